@@ -30,6 +30,8 @@ READER = "capi-rollout-reader"
 
 @dataclass(frozen=True, slots=True)
 class Account:
+    """A ServiceAccount in a workload cluster, with the RBAC rules (`grants`) that it needs."""
+
     name: str
     """The name of the ServiceAccount, and of its token, roles and bindings."""
     secret: str
@@ -38,7 +40,11 @@ class Account:
 
 
 def accounts_of(site: Site, cluster: Cluster) -> tuple[Account, ...]:
-    """Return the read-only account, then one for each storage system that is changed, and for each hook with rules."""
+    """Return the accounts that the cluster needs.
+
+    The first is the read-only account. Each storage system that runs modify, and each hook with RBAC rules, gets an
+    account of its own.
+    """
     grants_by_secret: dict[str, list[Grant]] = {}
     for entry in entries_of(site, cluster):
         grants_by_secret.setdefault(storage_secret(entry.kind), []).extend(profile_of(entry).changes)
@@ -81,16 +87,21 @@ def _distinct(grants: Iterable[Grant]) -> tuple[Grant, ...]:
 
 
 def _reader_grants(site: Site, cluster: Cluster) -> Iterator[Grant]:
-    """Yield the rights of the read-only account. Whatever names another Secret brings its own account."""
+    """Yield the rights of the read-only account.
+
+    A check or precondition that names a Secret of its own uses the user's credentials, and needs no rights here.
+    """
     yield from HEARTBEATS
     for check in checks_of(site, cluster):
         if isinstance(check.source, ObjectCheck) and check.source.secret == KUBECONFIGS:
-            yield from _check_grants(check.source)
+            yield from _grants_for_check(check.source)
+
     for entry in entries_of(site, cluster):
         profile = profile_of(entry)
         yield from profile.reads
         if profile.steps:
             yield from STEP_READS
+
     if site.enforces(cluster):
         budgets = site.preconditions.disruption_budgets
         if budgets and budgets.secret == KUBECONFIGS:
@@ -103,7 +114,7 @@ def _reader_grants(site: Site, cluster: Cluster) -> Iterator[Grant]:
             yield from WORKLOADS
 
 
-def _check_grants(check: ObjectCheck) -> Iterator[Grant]:
+def _grants_for_check(check: ObjectCheck) -> Iterator[Grant]:
     group = check.api_version.rpartition("/")[0]
     if check.name:
         yield Grant(group, (check.resource,), ("get",), check.namespace, (check.name,))

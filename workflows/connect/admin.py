@@ -10,19 +10,20 @@ from fnmatch import fnmatchcase
 
 from guards.shared.workload_access import Grant
 
-_READS = frozenset({"get", "list", "watch"})
-_REMOVES = frozenset({"delete", "deletecollection"})
+_READ_VERBS = frozenset({"get", "list", "watch"})
+_DELETE_VERBS = frozenset({"delete", "deletecollection"})
 
-_BY_ANY_VERB = {  # a WebSocket needs only `get`
+# Each table maps a risk to the space-separated GROUP/RESOURCE patterns that carry it.
+_RISKS_OF_ANY_VERB = {  # a WebSocket connection to these subresources needs only `get`
     "it can use the credentials and the network of those pods": "/pods/exec /pods/attach /pods/portforward /pods/proxy",
     "it can run commands in every pod of those Nodes": "/nodes/proxy",
     "it can reach those Services, whatever the network policies say": "/services/proxy",
 }
-_BY_ANY_WRITE = {
+_RISKS_OF_ANY_WRITE = {
     "it can change who may do what": "rbac.authorization.k8s.io/*",
     "it can switch off admission control, or read and change other requests": "admissionregistration.k8s.io/*",
 }
-_BY_CREATE_OR_UPDATE = {
+_RISKS_OF_CREATE_OR_UPDATE = {
     "it can run any code, with any ServiceAccount and Secret of the namespace": (
         "/pods /pods/ephemeralcontainers /replicationcontrollers apps/deployments apps/replicasets apps/statefulsets "
         "apps/daemonsets apps/controllerrevisions batch/jobs batch/cronjobs"
@@ -33,23 +34,23 @@ _BY_CREATE_OR_UPDATE = {
     "it can lift Pod Security admission": "/namespaces /namespaces/*",
     "it can make a privileged controller act for it": "argoproj.io/* *.fluxcd.io/* *cluster.x-k8s.io/* talos.dev/*",
 }
-"""The tables map a reason to patterns of the form GROUP/RESOURCE."""
 
 
 def why_admin(grant: Grant) -> str:
     """Return why a rule amounts to admin, or "" if no reason is known."""
-    return grant.amounts_to_admin or "; ".join(_reasons(grant))
+    return grant.amounts_to_admin or "; ".join(_find_risks(grant))
 
 
-def _reasons(grant: Grant) -> Iterator[str]:
-    writes = set(grant.verbs) - _READS
-    patterns_by_reason = dict(_BY_ANY_VERB)
+def _find_risks(grant: Grant) -> Iterator[str]:
+    writes = set(grant.verbs) - _READ_VERBS
+    patterns_by_reason = dict(_RISKS_OF_ANY_VERB)
     if writes:
-        patterns_by_reason |= _BY_ANY_WRITE
-    if writes - _REMOVES:
-        patterns_by_reason |= _BY_CREATE_OR_UPDATE
+        patterns_by_reason |= _RISKS_OF_ANY_WRITE
+    if writes - _DELETE_VERBS:
+        patterns_by_reason |= _RISKS_OF_CREATE_OR_UPDATE
         if grant.namespace in ("", "kube-system"):
             patterns_by_reason["it can reconfigure the cluster's own components"] = "/configmaps"
+
     for reason, patterns in patterns_by_reason.items():
         if any(_covers(grant, pattern) for pattern in patterns.split()):
             yield reason

@@ -74,12 +74,14 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
 
     if print_only and (undo or store_only):
         raise Problem(Exit.USAGE, "--print changes nothing. Next: pass it without --undo and --store-only")
+
     path = site or SITE
     config = load_site(path)
     selection = {"clusterName": cluster, "clusterNamespace": cluster_namespace}
     target = resolve(config, namespace, {name: value for name, value in selection.items() if value})
     request = Request.of(config, target, undo=undo)
     request = replace(request, may_lack_hooks=was_exported_by_a_program(path.parent))
+
     if print_only:
         warn(
             no_effect(
@@ -91,11 +93,13 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
         )
         _print_manifests(request.accounts, output)
         return
+
     access = workload_access(kubeconfig, workload_kubeconfig, workload_context)
     with management_cluster(kubeconfig, context) as client:
         result = request.run(
             client, access, server, store_only=store_only, agree=partial(_confirm_warnings, yes=yes), tell=say
         )
+
     names = "\n".join(account.name for account in request.accounts)
     emit(result, output, table="\n".join(_table_lines(result)), name=names)
 
@@ -112,6 +116,7 @@ def _print_manifests(accounts: tuple["Account", ...], output: Output) -> None:
 
     for warning in objects.admin_warnings(accounts, {}):
         say(f"warning: {warning}")
+
     manifests = objects.objects_of(accounts)
     names = "\n".join(str(objects.place(manifest)) for manifest in manifests)
     document = {"apiVersion": "v1", "kind": "List", "items": manifests}
@@ -124,6 +129,7 @@ def _table_lines(result: dict[str, Any]) -> list[str]:
     for account in result["accounts"]:
         lines.append(account["name"])
         lines += [f"  {right}" for right in account["rights"]]
+
     state = f"connected at {result['server']}" if result["connected"] else "not connected"
     if not result["changes"]:
         state += "; nothing was changed"

@@ -30,7 +30,7 @@ class Preview:
     """What `connect` has read before its first write."""
 
     store: Store
-    wanted: list[Object]
+    desired: list[Object]
     live: dict[Place, Object] = field(repr=False)
     warnings: list[str]
     """What the operator must agree to."""
@@ -48,7 +48,10 @@ class Connector:
     tell: Callable[[str], None]
     """Called with each change when it is made, and with each note."""
     may_lack_hooks: bool = False
-    """Whether a program has added hooks that the config does not show. Their accounts are then not just removed."""
+    """Whether a Python program may have exported hooks that the config file lacks.
+
+    Their accounts would look obsolete, so the operator is asked before any account is removed.
+    """
     changes: list[str] = field(default_factory=list, init=False)
 
     def examine(self, client: Client, accounts: tuple[Account, ...], *, store_only: bool) -> Preview:
@@ -56,6 +59,7 @@ class Connector:
         _require_namespaces(self.workload.management, {self.home}, "the management cluster, for argo.namespace")
         secrets = [account.secret for account in accounts]
         store = self._read_store(secrets)
+
         namespaces: set[str] = set()
         for account in accounts:
             namespaces.update(grant.namespace for grant in account.grants if grant.namespace)
@@ -63,17 +67,17 @@ class Connector:
         if store_only:
             return Preview(store, wanted=[], live={}, warnings=list(store.warnings(secrets)))
 
-        wanted = objects.objects_of(accounts)
-        live = _read_account_objects(client, wanted)
-        _require_ours(wanted, live)
+        desired = objects.objects_of(accounts)
+        live = _read_account_objects(client, desired)
+        _require_ours(desired, live)
         warnings = list(objects.admin_warnings(accounts, live))
         if self.may_lack_hooks:
-            warnings += _removal_warnings(wanted, live)
+            warnings += _removal_warnings(desired, live)
         warnings += store.warnings(secrets)
-        return Preview(store, wanted, live, warnings)
+        return Preview(store, desired, live, warnings)
 
     def connect(self, client: Client, accounts: tuple[Account, ...], server: str | None, *, store_only: bool) -> str:
-        """Create the accounts, prove that they work, and store their kubeconfigs. Return the address in those."""
+        """Create the accounts, test them, and store their kubeconfigs. Return the API server URL in the kubeconfigs."""
         preview = self.examine(client, accounts, store_only=store_only)
         chosen_server = server or preview.store.server()
         server = chosen_server or self.workload.endpoint()
@@ -92,7 +96,8 @@ class Connector:
                 proof.prove_by_the_operators_route(client, account, credential)
 
         # The old accounts go last, so that a failure leaves no stored kubeconfig without its account.
-        self._apply(self.workload.management, preview.store.writes(kubeconfigs, chosen_server), "management")
+        store_writes = preview.store.writes(kubeconfigs, chosen_server)
+        self._apply(self.workload.management, store_writes, cluster="management")
         self._apply(client, objects.removals(preview.wanted, preview.live))
         if why_unreachable:
             self.tell(
@@ -104,17 +109,19 @@ class Connector:
     def undo(self, client: Client | None) -> None:
         """Remove the Cluster's kubeconfigs and, given a client of the workload cluster, its accounts."""
         live = _read_account_objects(client, ()) if client else {}
-        self._apply(self.workload.management, self._read_store([KUBECONFIGS]).writes({}), "management")
+        store_writes = self._read_store([KUBECONFIGS]).writes({})
+        self._apply(self.workload.management, store_writes, cluster="management")
         if client:
             self._apply(client, objects.removals((), live))
-        foreign = [str(place) for place, item in live.items() if not objects.is_ours(item)]
+
+        foreign = [str(ref) for ref, item in live.items() if not objects.is_ours(item)]
         if foreign:
             self.tell(f"connect did not create these, so remove them where they come from: {', '.join(foreign)}")
 
     def _read_store(self, names: Iterable[str]) -> Store:
-        places = [Place("Secret", self.home, name) for name in names]
-        live = _read(self.workload.management, [SECRET], self.home, STORE, places)
-        secrets = {place.name: secret for place, secret in live.items()}
+        refs = [Place("Secret", self.home, name) for name in names]
+        live = _read(self.workload.management, [SECRET], self.home, STORE, refs)
+        secrets = {ref.name: secret for ref, secret in live.items()}
         return Store(self.home, self.workload.namespace, self.workload.name, secrets)
 
     def _apply(self, client: Client, writes: Iterable[Write], cluster: str = "workload") -> None:
@@ -127,20 +134,20 @@ class Connector:
 
 
 def _send(client: Client, write: Write) -> None:
-    place = objects.place(write.body)
-    kind = KINDS[place.kind]
+    ref = objects.place(write.body)
+    kind = KINDS[ref.kind]
     if write.verb == "create":
-        client.create(kind, place.namespace, write.body)
+        client.create(kind, ref.namespace, write.body)
     elif write.verb == "update":
-        client.update(kind, place.namespace, write.body)
+        client.update(kind, ref.namespace, write.body)
     else:
         metadata = write.body["metadata"]
         with suppress(NotFound):
-            client.delete(kind, place.namespace, place.name, metadata["uid"], metadata["resourceVersion"])
+            client.delete(kind, ref.namespace, ref.name, metadata["uid"], metadata["resourceVersion"])
 
 
-def _removal_warnings(wanted: list[Object], live: Mapping[Place, Object]) -> Iterator[str]:
-    for write in objects.removals(wanted, live):
+def _removal_warnings(desired: list[Object], live: Mapping[Place, Object]) -> Iterator[str]:
+    for write in objects.removals(desired, live):
         kind, _, name = objects.place(write.body)
         if kind == "ServiceAccount":
             yield (
@@ -165,14 +172,14 @@ def _explain_failure(write: Write) -> Iterator[None]:
         raise Problem(error.exit, f"cannot {write}: {cause}. Next: {advice}") from None
 
 
-def _read_account_objects(client: Client, wanted: Iterable[Object]) -> dict[Place, Object]:
-    return _read(client, KINDS.values(), HOME, WORKLOAD, map(objects.place, wanted))
+def _read_account_objects(client: Client, desired: Iterable[Object]) -> dict[Place, Object]:
+    return _read(client, KINDS.values(), HOME, WORKLOAD, map(objects.place, desired))
 
 
 def _read(
-    client: Client, kinds: Iterable[Kind], namespace: str, label: str, places: Iterable[Place]
+    client: Client, kinds: Iterable[Kind], namespace: str, label: str, refs: Iterable[Place]
 ) -> dict[Place, Object]:
-    """Return the objects that have the label, and those at `places`.
+    """Return the objects that have the label, and those at `refs`.
 
     Only roles and bindings are listed beyond `namespace`.
     """
@@ -183,10 +190,11 @@ def _read(
         for item in client.list(kind, "" if kind.group else namespace, label, dict):
             complete = type_meta | item
             live[objects.place(complete)] = complete
-    for place in places:
-        if place not in live:
+
+    for ref in refs:
+        if ref not in live:
             with suppress(NotFound):
-                live[place] = client.get(KINDS[place.kind], place.namespace, place.name)
+                live[ref] = client.get(KINDS[ref.kind], ref.namespace, ref.name)
     return live
 
 
@@ -204,10 +212,10 @@ def _require_namespaces(client: Client, names: Iterable[str], where: str) -> Non
             pass  # if the namespace is missing, the first write into it reports that
 
 
-def _require_ours(wanted: Iterable[Object], live: Mapping[Place, Object]) -> None:
-    if taken := objects.foreign(wanted, live):
+def _require_ours(desired: Iterable[Object], live: Mapping[Place, Object]) -> None:
+    if conflicts := objects.foreign(desired, live):
         raise Problem(
             Exit.REFUSED,
-            f"connect did not create {', '.join(map(str, taken))}. Nothing was changed. Next: if they come from "
+            f"connect did not create {', '.join(map(str, conflicts))}. Nothing was changed. Next: if they come from "
             "--print, update them there and pass --store-only; otherwise delete them",
         )

@@ -22,13 +22,16 @@ MAX_CLAIMS = 5
 
 @dataclass(frozen=True, slots=True)
 class Detected:
+    """The storage of a workload cluster that the config file does not cover."""
+
     systems: tuple[Entry, ...] = ()
-    """The systems without an entry. Their `disks` means nothing: only the user knows it."""
+    """A proposed `storage` entry for each system that has none. Its `disks` is a placeholder for the user's choice."""
     claims: tuple[str, ...] = ()
     """The claims with a node-local volume that no system looks after."""
     unread: tuple[str, ...] = ()
     """Why the result may be incomplete."""
     questions: tuple[Unanswered, ...] = ()
+    """The other volumes that the config file must account for, each with the lines that would do so."""
 
     def notes(self, *, held: bool) -> Iterator[str]:
         """Yield what to tell the user. `held` is whether `preconditions.localVolumes` applies."""
@@ -65,17 +68,21 @@ def detect(client: Client, policy: Policy = OF_A_NEW_CONFIG, pools: Collection[s
     """Read a workload cluster. A failed request only makes the result incomplete."""
     proposed: list[Entry] = []
     volumes = Survey()
-    unread = []
+    read_errors = []
     for kind in SIGNS:
         try:
             proposed += _missing_entries(kind, _namespaces_in_use(client, kind), policy.entries)
         except KubeError as error:
-            unread.append(str(error))
+            read_errors.append(str(error))
+
     try:
         volumes = survey(client, policy, pools)
     except KubeError as error:
-        unread.append(str(error))
-    return Detected(tuple(proposed), volumes.claims, tuple(unread), volumes.questions)
+        read_errors.append(str(error))
+
+    return Detected(
+        systems=tuple(proposed), claims=volumes.claims, unread=tuple(read_errors), questions=volumes.questions
+    )
 
 
 def _missing_entries(kind: StorageKind, in_use: set[str], configured: Collection[Entry]) -> list[Entry]:
@@ -83,6 +90,7 @@ def _missing_entries(kind: StorageKind, in_use: set[str], configured: Collection
     covered = {entry.namespace for entry in configured if entry.kind is kind}
     if "" in covered:
         return []
+
     uncovered = in_use - covered
     # A system without a default namespace, such as CloudNativePG, gets one entry for all namespaces.
     if uncovered and not covered and not NAMESPACES[kind]:

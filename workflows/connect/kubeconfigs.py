@@ -24,6 +24,8 @@ _FIRST_LINE = b"# Written by capi-rollout connect.\n"
 
 @dataclass(frozen=True, slots=True)
 class Credential:
+    """The token of a ServiceAccount, and the CA with which to verify its cluster."""
+
     account: str
     authority: str
     """The cluster's CA certificates, as base64 of PEM."""
@@ -45,7 +47,7 @@ class Credential:
 
 @dataclass(frozen=True, slots=True)
 class Store:
-    """The Secrets in `argo.namespace`, by name, as they concern one Cluster."""
+    """One Cluster's view of the Secrets in `argo.namespace` that hold the kubeconfigs."""
 
     home: str
     """The namespace of the Secrets."""
@@ -66,9 +68,9 @@ class Store:
         mark = base64.b64decode(self._data(KUBECONFIGS).get(connected_key(self.namespace, self.cluster)) or "")
         return mark.decode(errors="replace") if mark.startswith(b"https://") else ""
 
-    def warnings(self, wanted: Iterable[str]) -> Iterator[str]:
+    def warnings(self, secret_names: Iterable[str]) -> Iterator[str]:
         """Yield what the operator must agree to before kubeconfigs are stored in these Secrets."""
-        for name in wanted:
+        for name in secret_names:
             if self._has_our_kubeconfig(name):
                 continue
             if self.kubeconfig(name):
@@ -76,20 +78,20 @@ class Store:
             for owner in items(self.secrets.get(name, {}), "metadata", "ownerReferences"):
                 yield f"Secret {self.home}/{name} belongs to {owner['kind']} {owner['name']}, which may undo the change"
 
-    def writes(self, wanted: Mapping[str, bytes], server: str = "") -> Iterator[Write]:
-        """Yield the writes after which exactly the wanted Secrets hold a kubeconfig of `connect` for this Cluster.
+    def writes(self, kubeconfigs: Mapping[str, bytes], server: str = "") -> Iterator[Write]:
+        """Yield the writes that store `kubeconfigs` (by Secret name), and remove the others that `connect` wrote.
 
         The mark that the Cluster is connected is written together with the read-only kubeconfig. It remembers `server`,
         the address that the operator chose.
         """
-        mark = connected_key(self.namespace, self.cluster)
-        for name in dict.fromkeys((*wanted, *self.secrets)):
-            dropped = (mark, self.key) if self._has_our_kubeconfig(name) else (mark,)
+        mark_key = connected_key(self.namespace, self.cluster)
+        for name in dict.fromkeys((*kubeconfigs, *self.secrets)):
+            dropped = (mark_key, self.key) if self._has_our_kubeconfig(name) else (mark_key,)
             data = {key: value for key, value in self._data(name).items() if key not in dropped}
-            if name in wanted:
-                data[self.key] = _encode(wanted[name])
+            if name in kubeconfigs:
+                data[self.key] = _encode(kubeconfigs[name])
                 if name == KUBECONFIGS:
-                    data[mark] = _encode((server or "true").encode())
+                    data[mark_key] = _encode((server or "true").encode())
             if data != self._data(name):
                 yield self._write(name, data)
 

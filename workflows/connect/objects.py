@@ -1,7 +1,7 @@
 """The objects that make up the accounts in a workload cluster, and the writes that bring them about. No I/O.
 
 An account consists of a ServiceAccount, a token Secret, and a role with its binding for each namespace. The functions
-compare the `wanted` objects, which the config file needs, with the `live` ones in the cluster.
+compare the `desired` objects, which the config file needs, with the `live` ones in the cluster.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -46,6 +46,8 @@ class Place(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Write:
+    """One request to an API server, planned before any is sent."""
+
     verb: Literal["create", "update", "delete"]
     body: Object = field(repr=False)
 
@@ -80,6 +82,7 @@ def _account_objects(account: Account) -> Iterator[Object]:
     yield manifest("v1", "ServiceAccount", metadata(name, HOME), automountServiceAccountToken=False)
     token = metadata(name, HOME, annotations={"kubernetes.io/service-account.name": name})
     yield manifest("v1", "Secret", token, type="kubernetes.io/service-account-token")
+
     for namespace in sorted({grant.namespace for grant in account.grants}):
         kind = _role_kind(namespace)
         rules = [_rule(grant) for grant in account.grants if grant.namespace == namespace]
@@ -104,32 +107,32 @@ def _rule(grant: Grant) -> Object:
     return rule
 
 
-def foreign(wanted: Iterable[Object], live: Mapping[Place, Object]) -> list[Place]:
-    """Return the wanted objects that exist, but that `connect` did not create."""
-    return [key for key in map(place, wanted) if key in live and not is_ours(live[key])]
+def foreign(desired: Iterable[Object], live: Mapping[Place, Object]) -> list[Place]:
+    """Return the desired objects that already exist, but that `connect` did not create."""
+    return [key for key in map(place, desired) if key in live and not is_ours(live[key])]
 
 
-def additions(wanted: Iterable[Object], live: Mapping[Place, Object]) -> Iterator[Write]:
-    """Yield the writes that make the wanted objects exist as they are. None of them may be foreign."""
-    for item in wanted:
-        desired = labelled(item, {MANAGED_BY: CONNECT})
-        current = live.get(place(desired))
+def additions(desired: Iterable[Object], live: Mapping[Place, Object]) -> Iterator[Write]:
+    """Yield the writes that create or update the desired objects. The caller has checked that `connect` owns them."""
+    for item in desired:
+        body = labelled(item, {MANAGED_BY: CONNECT})
+        current = live.get(place(body))
         if current is None:
-            yield Write("create", desired)
-        elif current.get("roleRef") != desired.get("roleRef") or "aggregationRule" in current:
+            yield Write("create", body)
+        elif current.get("roleRef") != body.get("roleRef") or "aggregationRule" in current:
             # A roleRef is immutable, and Kubernetes overwrites the rules of an aggregated role.
             yield Write("delete", current)
-            yield Write("create", desired)
+            yield Write("create", body)
         else:
-            content = {key: value for key, value in desired.items() if key != "metadata"}
-            updated = labelled(current | content, desired["metadata"]["labels"])
+            content = {key: value for key, value in body.items() if key != "metadata"}
+            updated = labelled(current | content, body["metadata"]["labels"])
             if updated != current:
                 yield Write("update", updated)
 
 
-def removals(wanted: Iterable[Object], live: Mapping[Place, Object]) -> list[Write]:
+def removals(desired: Iterable[Object], live: Mapping[Place, Object]) -> list[Write]:
     """Return the deletions of what `connect` created and is no longer wanted, bindings first."""
-    kept = set(map(place, wanted))
+    kept = set(map(place, desired))
     obsolete = [key for key, item in live.items() if key not in kept and is_ours(item)]
     creation_order = list(KINDS)
     obsolete.sort(key=lambda key: creation_order.index(key.kind), reverse=True)

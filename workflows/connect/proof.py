@@ -54,6 +54,7 @@ def read_credential(client: Client, account: str) -> Credential:
     except NotFound:
         advice = "apply what the same command prints with --print"
         raise Problem(Exit.REFUSED, f"Secret {HOME}/{account} does not exist. Next: {advice}") from None
+
     token = text(secret, "data", "token")
     authority = text(secret, "data", "ca.crt")
     if not token or not authority:
@@ -72,7 +73,7 @@ def prove_directly(account: Account, kubeconfig: bytes) -> str:
     """
     with client_of(kubeconfig, account.secret) as client:
         try:
-            _prove(client, account)
+            _verify_account(client, account)
         except Unreachable as error:
             if kind_of(error) == CERTIFICATE:  # it would fail in the pods too
                 raise Problem(Exit.REFUSED, f"{error}. No kubeconfig was stored. Next: pass --server URL") from error
@@ -81,15 +82,18 @@ def prove_directly(account: Account, kubeconfig: bytes) -> str:
 
 
 def prove_by_the_operators_route(operator: Client, account: Account, credential: Credential) -> None:
-    """Prove an account at the address that the operator uses, with none of the operator's credentials."""
+    """Test an account's token at the address that the operator uses, with none of the operator's credentials."""
     token = bearer(credential.token, f"Secret {HOME}/{account.name}")
     endpoint = replace(operator.connection.endpoint, authorization=token, certificate=None, key=None, headers=())
     with closing(Client(Connection(account.name, "", lambda: endpoint), LIMITS)) as client:
-        _prove(client, account)
+        _verify_account(client, account)
 
 
-def _prove(client: Client, account: Account) -> None:
-    """Raise Problem unless the account has all its rights, and the read-only one is read-only and reads the Leases."""
+def _verify_account(client: Client, account: Account) -> None:
+    """Raise Problem unless the account has all its rights.
+
+    The read-only account must also be able to list the Nodes' Leases, and must really be read-only.
+    """
     rejected = f"is not accepted by {client.connection.server}"
 
     def find_fault() -> str:
@@ -105,12 +109,12 @@ def _prove(client: Client, account: Account) -> None:
         if fault == rejected:  # such as after a change of the cluster's signing key
             advice = f"check --server; or, for a new token, delete Secret {HOME}/{account.name} and repeat the command"
         raise Problem(Exit.FORBIDDEN, f"{account.name} {fault}. No kubeconfig was stored. Next: {advice}")
+
     if account.name == READER:
         client.list(LEASE, HEARTBEATS[0].namespace, "", lambda _: None)
         try:
             require_read_only(client, READER)
         except Unusable:
             advice = "kubectl get clusterrolebindings -o wide, and remove the binding that adds rights"
-            raise Problem(
-                Exit.REFUSED, f"{READER} is not read-only. No kubeconfig was stored. Next: {advice}"
-            ) from None
+            message = f"{READER} is not read-only. No kubeconfig was stored. Next: {advice}"
+            raise Problem(Exit.REFUSED, message) from None

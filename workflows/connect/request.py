@@ -26,7 +26,10 @@ def require_url(server: str | None) -> None:
 def workload_access(
     management: str | None, kubeconfig: str | None, context: str | None
 ) -> tuple[str | None, str | None]:
-    """Return the workload cluster's kubeconfig and context. A context alone is one of the `management` kubeconfig."""
+    """Return the workload cluster's kubeconfig and context.
+
+    A context that is given without a kubeconfig is looked up in `management`, the management cluster's kubeconfig.
+    """
     if context and not kubeconfig:
         return management, context
     return kubeconfig, context
@@ -49,12 +52,14 @@ class Request:
     @classmethod
     def of(cls, site: Site, target: Target, *, undo: bool) -> "Request":
         """Return the request for the target cluster. Raise Problem if the config file lacks it, except to `undo`."""
-        place = target.parameters.cluster_namespace, target.parameters.cluster_name
-        listed = next((cluster for cluster in site.clusters if (cluster.namespace, cluster.name) == place), None)
-        if listed is None and not undo:
-            cause = target.warning or f"{'/'.join(place)} is not in the config file"
+        namespace = target.parameters.cluster_namespace
+        name = target.parameters.cluster_name
+        matches = (cluster for cluster in site.clusters if (cluster.namespace, cluster.name) == (namespace, name))
+        entry = next(matches, None)
+        if entry is None and not undo:
+            cause = target.warning or f"{namespace}/{name} is not in the config file"
             raise Problem(Exit.USAGE, f"{cause.rstrip('?')}. Next: add it to `clusters`, or name another cluster")
-        return cls(site, target.namespace, *place, None if undo else listed)
+        return Request(site, home=target.namespace, namespace=namespace, name=name, cluster=None if undo else entry)
 
     @property
     def accounts(self) -> tuple[Account, ...]:
@@ -86,6 +91,7 @@ class Request:
         require_url(server)
         workload = Workload(management, self.namespace, self.name)
         connector = Connector(workload, self.home, agree, tell, self.may_lack_hooks)
+
         notes: list[str] = []
         if self.cluster is None:
             self._undo(connector, access, store_only=store_only)
@@ -95,6 +101,7 @@ class Request:
                 notes += self.storage_notes(client)
         for note in notes:
             tell(f"{workload}: {note}")
+
         accounts = [
             {"name": account.name, "secret": account.secret, "rights": list(map(described, account.grants))}
             for account in self.accounts

@@ -40,7 +40,7 @@ class Survey:
 
     questions: tuple[Unanswered, ...] = ()
     claims: tuple[str, ...] = ()
-    """The claims with a node-local volume that is in no question, and holds only its own machine."""
+    """The claims with a node-local volume that no question covers. Each holds only the machine that it is on."""
 
 
 def policy_of(site: Site, cluster: Cluster) -> Policy:
@@ -59,20 +59,24 @@ def survey(workload: Client, policy: Policy, pools: Collection[str]) -> Survey:
     """Return what is neither accounted for nor waived. Raises KubeError."""
     inventory = read_inventory(workload, policy)
     unguarded = inventory.unguarded(policy)
-    if unguarded.local and policy.entries:  # only then is it worth asking the storage systems
+    if unguarded.local and policy.entries:
+        # A configured storage system may replicate the data of some node-local volumes.
         covered: frozenset[str] = frozenset()
         for entry in policy.entries:
             covered |= copies_of(entry, workload).covered
         unguarded = inventory.unguarded(policy, covered)
+
     questions = []
     for question in unguarded.questions:
-        if not is_waived(policy.waivers, RULE, question.name):
-            is_held = holds(question, policy, pools)
-            effect = "Runs wait before the first machine" if is_held else "Runs do not wait for that"
-            if not policy.local_volumes:
-                effect += " until you set preconditions.allVolumes: true"
-            text = f"{advice.cause(question)}. {effect} [{RULE}]"
-            questions.append(Unanswered(text, advice.answers(question, policy), is_held))
+        if is_waived(policy.waivers, RULE, question.name):
+            continue
+        is_held = holds(question, policy, pools)
+        effect = "Runs wait before the first machine" if is_held else "Runs do not wait for that"
+        if not policy.local_volumes:
+            effect += " until you set preconditions.allVolumes: true"
+        text = f"{advice.cause(question)}. {effect} [{RULE}]"
+        questions.append(Unanswered(text, advice.answers(question, policy), is_held))
+
     claims = [bound.volume.claim for bound in unguarded.local_outside(unguarded.questions, policy)]
     unwaived = [claim for claim in claims if not is_waived(policy.waivers, "local-volume", claim)]
     return Survey(tuple(questions), tuple(unwaived))

@@ -59,6 +59,7 @@ class Workload:
         host = text(cluster, "spec", "controlPlaneEndpoint", "host")
         if not host:
             raise Problem(Exit.REFUSED, f"Cluster {self} has no controlPlaneEndpoint. Next: pass --server URL")
+
         if ":" in host and "[" not in host:  # a bare IPv6 address
             host = f"[{host}]"
         port = whole(cluster, "spec", "controlPlaneEndpoint", "port") or 6443
@@ -71,11 +72,12 @@ class Workload:
         It uses the named kubeconfig or context. Without one, it uses the management cluster if that is this cluster,
         and otherwise Cluster API's kubeconfig.
         """
-        labels = f"{CLUSTER_LABEL}={self.name}"
-        machines = set(filter(None, self.management.list(MACHINE, self.namespace, labels, _machine_identity)))
+        selector = f"{CLUSTER_LABEL}={self.name}"
+        machines = set(filter(None, self.management.list(MACHINE, self.namespace, selector, _machine_identity)))
         if not machines:
-            get = f"kubectl -n {self.namespace} get {MACHINES} -l {labels}"
-            raise Problem(Exit.REFUSED, f"Cluster {self} has no Machine with a Node. Next: {get}")
+            command = f"kubectl -n {self.namespace} get {MACHINES} -l {selector}"
+            raise Problem(Exit.REFUSED, f"Cluster {self} has no Machine with a Node. Next: {command}")
+
         with ExitStack() as stack:
             if kubeconfig or context:
                 client = stack.enter_context(closing(Client(_connection_from_flags(kubeconfig, context), LIMITS)))

@@ -1,4 +1,4 @@
-"""Whether the gate can hold a pool. Every command that says so asks `gaps.gap_of`, which does no I/O.
+"""Decide whether the gate can hold a pool. Every command that reports this uses gaps.py, which does no I/O.
 
-`policy` and `deployments` read its evidence from objects, which may come from a cluster or from git.
+policy.py and deployments.py read the evidence from Kubernetes objects, which may come from a cluster or from git.
 """

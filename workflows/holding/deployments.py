@@ -1,7 +1,12 @@
-"""Read a controller's release, flags and ServiceAccount from its Deployment."""
+"""Read a controller's release, flags and ServiceAccount from its Deployment.
+
+Whether the gate can hold a control plane depends on its provider's release, and on the ServiceAccount with which the
+provider deletes Machines. The same functions also read the settings of Argo's workflow controller.
+"""
 
 import re
 from dataclasses import dataclass
+from itertools import pairwise
 
 from guards.kube.access import Kind
 from guards.kube.capi.control_planes.adapter import Adapter
@@ -19,16 +24,21 @@ class Controller:
 
     name: str
     version: Version | None
+    """The version in its image tag. None if the tag has none, as with `latest`."""
     account: str
-    """As whom it authenticates, as NAMESPACE/NAME. Empty if that is unknown."""
+    """The ServiceAccount that it authenticates as, in the form NAMESPACE/NAME. Empty if that is unknown."""
 
 
 def controller_of(deployment: Object, adapter: Adapter) -> Controller:
-    account = ""
-    # With --kubeconfig, a controller does not authenticate as its pod's ServiceAccount.
-    if text(deployment, "metadata", "namespace") and not option(deployment, "kubeconfig", image=adapter.image):
-        account = account_of(deployment)
-    return Controller(describe(deployment), version_of(deployment, adapter.image), account)
+    """Describe the control-plane provider's controller that runs in this Deployment."""
+    # The account is unknown if a manifest from git omits its namespace, or if --kubeconfig supplies other credentials.
+    has_namespace = bool(text(deployment, "metadata", "namespace"))
+    is_account_known = has_namespace and not option(deployment, "kubeconfig", image=adapter.image)
+    return Controller(
+        name=describe(deployment),
+        version=version_of(deployment, adapter.image),
+        account=account_of(deployment) if is_account_known else "",
+    )
 
 
 def container_of(deployment: Object, image: str) -> Object | None:
@@ -40,32 +50,59 @@ def container_of(deployment: Object, image: str) -> Object | None:
 
 
 def option(deployment: Object, name: str, *, switch: bool = False, image: str) -> str:
-    """Return the value of a controller's flag `--NAME`, or else of its variable ARGO_NAME, or else "".
+    """Return the value of the flag `--NAME` in the container that runs `image`, or "" if it is not set.
 
-    If the flag is repeated, the last value wins. A `switch` is a flag that needs no value.
+    A `switch` is a flag that needs no value, such as `--namespaced`. Argo also accepts each flag as an environment
+    variable, so without `--managed-namespace`, for example, the value of ARGO_MANAGED_NAMESPACE is returned.
     """
     container = container_of(deployment, image) or {}
-    words = [*texts(container, "command"), *texts(container, "args")]
+    arguments = [*texts(container, "command"), *texts(container, "args")]
+
+    value = _find_flag_value(arguments, name, switch=switch)
+    if value is None:
+        env_name = "ARGO_" + name.upper().replace("-", "_")
+        return variable(deployment, container, env_name)
+    return _expand_env_references(value, deployment, container)
+
+
+def _find_flag_value(arguments: list[str], name: str, *, switch: bool) -> str | None:
+    """Return the value of the last `--NAME=VALUE` or `--NAME VALUE`, or None if the flag is absent."""
+    spellings = {f"--{name}"}
+    if name == "namespace":
+        spellings.add("-n")
+
     value = None
-    for word, following in zip(words, [*words[1:], ""], strict=False):
-        flag, equals, attached = word.partition("=")
-        if flag != f"--{name}" and (flag, name) != ("-n", "namespace"):
+    for argument, next_argument in pairwise([*arguments, ""]):
+        flag, equals_sign, attached_value = argument.partition("=")
+        if flag not in spellings:
             continue
-        if equals:
-            value = attached
+        if equals_sign:
+            value = attached_value
         elif switch:
             value = "true"
         else:
-            value = following
-    if value is None:
-        return variable(deployment, container, f"ARGO_{name.upper().replace('-', '_')}")
-    # The kubelet expands $(NAME), and leaves a reference to an unknown variable as it is.
-    return re.sub(r"\$\((\w+)\)", lambda match: variable(deployment, container, match[1]) or match[0], value)
+            value = next_argument
+    return value
+
+
+def _expand_env_references(value: str, deployment: Object, container: Object) -> str:
+    """Replace each `$(NAME)` with that variable's value. Like the kubelet, leave an unknown one as it is."""
+
+    def expand(reference: re.Match[str]) -> str:
+        return variable(deployment, container, reference["name"]) or reference.group()
+
+    return re.sub(r"\$\((?P<name>\w+)\)", expand, value)
 
 
 def variable(deployment: Object, container: Object, name: str) -> str:
-    """Return the value of a container's environment variable, or "". Raises Malformed if another object has it."""
-    entry = next((entry for entry in reversed(items(container, "env")) if text(entry, "name") == name), {})
+    """Return the value of a container's environment variable, or "" if it is not set.
+
+    Raises Malformed if the value is not in the Deployment itself, but comes from a ConfigMap or a Secret, for example.
+    """
+    # If a variable is defined twice, the last definition wins.
+    definitions = (entry for entry in reversed(items(container, "env")) if text(entry, "name") == name)
+    entry = next(definitions, {})
+
     if text(entry, "valueFrom", "fieldRef", "fieldPath") == "metadata.namespace":
         return text(deployment, "metadata", "namespace")
     if "valueFrom" in entry:
@@ -83,7 +120,8 @@ def provider_deployments(adapter: Adapter, deployments: list[Object], namespace:
     for deployment in deployments:
         if not container_of(deployment, adapter.image):
             continue
-        if option(deployment, "namespace", image=adapter.image) in ("", namespace):
+        watched_namespace = option(deployment, "namespace", image=adapter.image)
+        if not watched_namespace or watched_namespace == namespace:  # without the flag, it watches all namespaces
             responsible.append(deployment)
     return responsible
 
@@ -95,9 +133,12 @@ def account_of(deployment: Object) -> str:
 
 
 def version_of(deployment: Object, image: str) -> Version | None:
-    return version_in(text(container_of(deployment, image) or {}, "image"))
+    """Return the version of `image` that the Deployment runs, or None if that is unknown."""
+    container = container_of(deployment, image) or {}
+    return version_in(text(container, "image"))
 
 
 def version_in(reference: str) -> Version | None:
+    """Return (1, 2, 3) for an image such as `example.org/manager:v1.2.3`, or None if its tag is no version."""
     tag = re.search(r":v?(\d+)\.(\d+)\.(\d+)", reference)
     return (int(tag[1]), int(tag[2]), int(tag[3])) if tag else None

@@ -25,14 +25,14 @@ from workflows.holding.deployments import Controller, dotted
 from workflows.holding.policy import Policy
 
 EXPORT = "in rollout.yaml, then capi-rollout export"
-_APPLY = f"{EXPORT}, and apply"
+_APPLY_HINT = f"{EXPORT}, and apply"
 EXPORT_AGAIN = "run capi-rollout export, and apply gate-policy.yaml"
 UPGRADE = "follow docs/migrating.md#upgrade-the-controllers"
 
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """A pool of any kind."""
+    """A pool of any kind, supported or not, that the gate may be expected to hold."""
 
     kind: str
     name: str
@@ -53,6 +53,7 @@ class Evidence:
     configured: tuple[str, ...] = ()
     """The `controlPlaneProvider` of the config file and of the WorkflowTemplate."""
     exempt: tuple[str, ...] | None = None
+    """The keys of the pools that are configured as exempt. None if they are unknown."""
     policy: Policy | None = None
     controllers: tuple[Controller, ...] = ()
     is_account_missing: bool = False
@@ -89,27 +90,36 @@ def gap_of(pool: Subject, evidence: Evidence) -> Gap | None:
         return Gap(pool, "only the workers of a MachineDeployment need permits")
     if key in (evidence.exempt or ()):
         return Gap(pool, "it is exempt")
+
     if evidence.inactive:
-        return Gap(pool, evidence.inactive, "restore the gate, or set enforce: false for this cluster")
+        return Gap(pool, evidence.inactive, fix="restore the gate, or set enforce: false for this cluster")
     if policy and not policy.selects_cluster:
         return Gap(pool, "the admission policy does not list its cluster", EXPORT_AGAIN)
     if policy and key in policy.exempt:
-        return Gap(pool, "the admission policy exempts it", "" if evidence.exempt is None else EXPORT_AGAIN)
-    return next(_control_plane_gaps(pool, evidence), None) if pool.scope is Scope.CONTROL_PLANE else None
+        # If the configured exemptions are known, they lack this pool, so the policy is out of date.
+        fix = "" if evidence.exempt is None else EXPORT_AGAIN
+        return Gap(pool, "the admission policy exempts it", fix)
+
+    if pool.scope is Scope.CONTROL_PLANE:
+        return next(_control_plane_gaps(pool, evidence), None)
+    return None
 
 
 def _control_plane_gaps(pool: Subject, evidence: Evidence) -> Iterator[Gap]:
+    """Yield the gaps of a control plane: first a wrongly configured provider, then those of the provider itself."""
     candidates = pool.providers or (registry.OTHER,)
     for provider in evidence.configured:
         if provider in candidates:
             continue
-        if evidence.configured[0] in candidates:  # the config file has been corrected since
+        if evidence.configured[0] in candidates:  # the config file is right, but the WorkflowTemplate is older
             yield Gap(pool, f"the manifests were exported for {provider}", "run capi-rollout export, and apply")
         else:
             cause = f"its provider is {' or '.join(candidates)}, but controlPlaneProvider is {provider}"
-            yield Gap(pool, cause, f"set controlPlaneProvider: {' or '.join(candidates)} {_APPLY}")
+            yield Gap(pool, cause, f"set controlPlaneProvider: {' or '.join(candidates)} {_APPLY_HINT}")
+
     if not pool.providers:
         yield Gap(pool, "its kind is not supported")
+
     adapters = filter(None, map(registry.of_provider, evidence.configured[:1] or candidates))
     gaps = [next(_provider_gaps(pool, adapter, evidence), None) for adapter in adapters]
     if all(gaps):  # otherwise it may be run by a provider that the gate holds
@@ -119,9 +129,9 @@ def _control_plane_gaps(pool: Subject, evidence: Evidence) -> Iterator[Gap]:
 def _provider_gaps(pool: Subject, adapter: Adapter, evidence: Evidence) -> Iterator[Gap]:
     hook = adapter.gate.hook if isinstance(adapter.gate, DeleteGate) else ""
     if adapter.gate is None:
-        yield Gap(pool, f"the provider {adapter.provider} cannot be gated", f"set enforce: false {_APPLY}")
+        yield Gap(pool, f"the provider {adapter.provider} cannot be gated", f"set enforce: false {_APPLY_HINT}")
     elif evidence.policy and evidence.policy.hook != hook:
-        fix = EXPORT_AGAIN if evidence.configured else f"set controlPlaneProvider: {adapter.provider} {_APPLY}"
+        fix = EXPORT_AGAIN if evidence.configured else f"set controlPlaneProvider: {adapter.provider} {_APPLY_HINT}"
         yield Gap(pool, f"the admission policy was not exported for its provider, {adapter.provider}", fix)
     elif isinstance(adapter.gate, DeleteGate):
         yield from _delete_gate_gaps(pool, hook, evidence)
@@ -134,26 +144,28 @@ def _delete_gate_gaps(pool: Subject, hook: str, evidence: Evidence) -> Iterator[
     if without_hook := [machine for machine, keys in evidence.annotations.items() if hook not in keys]:
         fix = "run a release of the provider that sets it (docs/providers.md)"
         yield Gap(pool, f"the annotation {hook} is missing on {few(without_hook)}", fix)
+
     if evidence.policy is None:
         return
     account = evidence.policy.account
     for controller in evidence.controllers:
         if controller.account not in ("", account):
             cause = f"{controller.name} runs as {controller.account}, but the policy matches only {account}"
-            yield Gap(pool, cause, f"set controlPlaneServiceAccount: {controller.account} {_APPLY}")
+            yield Gap(pool, cause, f"set controlPlaneServiceAccount: {controller.account} {_APPLY_HINT}")
     if evidence.is_account_missing and not evidence.controllers:
         cause = f"the policy matches only ServiceAccount {account}, which does not exist"
-        yield Gap(pool, cause, f"set controlPlaneServiceAccount {_APPLY}")
+        yield Gap(pool, cause, f"set controlPlaneServiceAccount {_APPLY_HINT}")
 
 
 def _annotation_gate_gaps(pool: Subject, gate: AnnotationGate, evidence: Evidence) -> Iterator[Gap]:
     """Yield the gaps of an annotation gate. Only some releases and forks write `etcd-leaving` before they act."""
     keys = frozenset[str]().union(*evidence.annotations.values())
-    supported = "run a supported provider, and name it in controlPlaneProvider (docs/providers.md)"
+    fix = "run a supported provider, and name it in controlPlaneProvider (docs/providers.md)"
     for fork in registry.of_kind(pool.kind):
         if isinstance(fork.gate, DeleteGate) and fork.gate.hook in keys:
-            yield Gap(pool, "its provider deletes a Machine before it sets etcd-leaving", supported)
-    oldest, unknown_from = gate.releases
+            yield Gap(pool, "its provider deletes a Machine before it sets etcd-leaving", fix)
+
+    oldest, first_unknown = gate.releases
     for controller in evidence.controllers:
         version = controller.version
         if version is None:
@@ -163,8 +175,8 @@ def _annotation_gate_gaps(pool: Subject, gate: AnnotationGate, evidence: Evidenc
             upgrade = f"Upgrade the Talos control-plane provider from {dotted(version)} to {dotted(oldest)}: {command}"
             cause = f"provider {dotted(version)} removes the etcd member before any API write and cannot be gated"
             yield Gap(pool, f"{cause}; {dotted(oldest)} can", UPGRADE, upgrade)
-        elif version >= unknown_from:
-            yield Gap(pool, f"provider {dotted(version)} is not known to set etcd-leaving first", supported)
+        elif version >= first_unknown:
+            yield Gap(pool, f"provider {dotted(version)} is not known to set etcd-leaving first", fix)
 
 
 def annotations_of(machines: Iterable[Object]) -> dict[str, frozenset[str]]:

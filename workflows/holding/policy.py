@@ -36,6 +36,7 @@ class Policy:
     hook: str = ""
     """The annotation that such a Machine must have."""
     exempt: tuple[str, ...] = ()
+    """The keys of the exempt pools, such as `control-plane` or `workers/NAME`."""
 
 
 def read_policy(policy: Object, cluster: str) -> Policy:
@@ -44,10 +45,13 @@ def read_policy(policy: Object, cluster: str) -> Policy:
     for selector in items(policy, "spec", "matchConstraints", "objectSelector", "matchExpressions"):
         if text(selector, "key") == CLUSTER_LABEL:
             selects_cluster = cluster in texts(selector, "values")
+
     expressions = "\n".join(text(variable, "expression") for variable in items(policy, "spec", "variables"))
     exempt = tuple(re.findall(rf"'{re.escape(cluster)}/(control-plane|workers/[^']+)'", expressions))
+
     for clause in _GATED_DELETE.finditer(expressions):
         is_listed = clause["clusters"] is None or f"'{cluster}'" in clause["clusters"]
         if is_listed != bool(clause["negated"]):
-            return Policy(selects_cluster, clause["account"].replace(":", "/"), clause["hook"], exempt)
+            account = clause["account"].replace(":", "/")
+            return Policy(selects_cluster, account=account, hook=clause["hook"], exempt=exempt)
     return Policy(selects_cluster, exempt=exempt)

@@ -44,8 +44,8 @@ def _why_unsupported(cluster: Object) -> str:
 
 def workers_only(cluster: Object, *, enforce: bool) -> tuple[str, str]:
     """Return the notes for a Cluster whose control plane is unsupported: what that means, and how to start runs."""
-    where = f"{text(cluster, 'metadata', 'namespace')}/{text(cluster, 'metadata', 'name')}"
-    submit = f"capi-rollout submit --cluster {where} --scope workers"
+    cluster_name = f"{text(cluster, 'metadata', 'namespace')}/{text(cluster, 'metadata', 'name')}"
+    submit = f"capi-rollout submit --cluster {cluster_name} --scope workers"
     mode = "enforce" if enforce else "watch"
     return f"workers only, in {mode} mode: {_why_unsupported(cluster)}", f"start its runs with: {submit}"
 
@@ -58,9 +58,11 @@ def gating(
     `controllers` are the provider's Deployments. `has_policies` is whether the management cluster supports
     ValidatingAdmissionPolicies.
     """
-    pool = Subject(adapter.kind.name, text(control_plane, "metadata", "name"), Scope.CONTROL_PLANE, (adapter.provider,))
+    name = text(control_plane, "metadata", "name")
+    pool = Subject(adapter.kind.name, name, Scope.CONTROL_PLANE, providers=(adapter.provider,))
     running = tuple(controller_of(deployment, adapter) for deployment in controllers)
     gap = gap_of(pool, Evidence(controllers=running, annotations=annotations_of(machines)))
+
     obstacles = [f"its {adapter.kind}: {gap.cause}"] if gap else []
     if not has_policies:
         obstacles.append("the gate needs Kubernetes 1.30 or newer on the management cluster")
@@ -69,6 +71,7 @@ def gating(
         obstacles.append(f"runs refuse a control plane with fewer than 3 replicas, and it has {size}")
     if obstacles:
         return False, [f"watch mode only: {reason}" for reason in obstacles]
+
     notes = [f"enforce mode, but {row.seen}" for row in controller_rows(adapter, running) if row.mark is Mark.UNKNOWN]
     if isinstance(adapter.gate, DeleteGate) and not controllers:
         notes.append(f"set controlPlaneServiceAccount unless its provider runs as {adapter.gate.service_account}")
@@ -102,6 +105,7 @@ def strategy_edits(
         scope = Scope.WORKERS
         path = deployment_strategy_path(version)
         size = replicas(pool, "spec", "replicas")
+
     current = strategy(pool, *path)
     findings = strategy_of(replace(BLANK_POOL, scope=scope, replicas=size, strategy=current))
     rules = ", ".join(finding.rule for finding in findings)
@@ -124,6 +128,7 @@ def _locate_edit(cluster: Object, pool: Object, adapter: Adapter | None, edit: O
     """Return where the user must make an edit of the pool, and what it looks like there."""
     if not mapping(cluster, "spec", "topology") or label(pool, TOPOLOGY_OWNED) is None:
         return "its manifest", edit
+
     # The topology controller would revert an edit of the pool itself.
     if adapter:
         template = f"{adapter.template} {annotation(pool, CLONED_FROM_NAME) or ''}".strip()

@@ -28,6 +28,7 @@ def detect(client: Client, deployments: list[Object], namespace: str | None) -> 
     candidates = _read_instances(client, deployments)
     if namespace is not None:
         candidates = {instance for instance in candidates if instance.watched_namespace in ("", namespace)}
+
     notes = []
     if not has_argo(client):
         notes.append("Argo Workflows is not installed. Install it before you apply the export.")
@@ -38,10 +39,11 @@ def detect(client: Client, deployments: list[Object], namespace: str | None) -> 
     namespace = namespace or _choose_namespace(client, instance)
     if lacks_namespace(client, namespace):
         notes.append(f"Namespace {namespace} does not exist. Next: kubectl create namespace {namespace}")
+
     bus, bus_note = event_bus.detect(client, deployments, namespace)
     if bus_note:
         notes.append(bus_note)
-    return Runs(namespace, instance.instance_id or None, bus, tuple(notes))
+    return Runs(namespace, instance_id=instance.instance_id or None, bus=bus, notes=tuple(notes))
 
 
 def _choose_namespace(client: Client, instance: _Instance) -> str:

@@ -84,6 +84,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
         if install_crd:
             raise Problem(Exit.USAGE, "--machines works offline and cannot be combined with --install-crd")
         warn(no_effect("with --machines, which works offline", kubeconfig=kubeconfig, context=context))
+
     secrets = pull_secrets(image_pull_secret)
     draft = config_file.Draft(site, _choose_image(image), secrets)
 
@@ -105,6 +106,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
 def _next_steps(path: Path, result: "Result") -> str:
     if result.upgrades:
         return f"Next, before you apply anything, {result.upgrades}"
+
     site_flag = f"--site {shlex.quote(str(path))}"
     enforced = [cluster for cluster in result.clusters if cluster.enforce]
     commands = [f"capi-rollout connect {site_flag} --cluster {cluster}" for cluster in enforced]
@@ -136,10 +138,12 @@ def _cluster_from_flags(cluster: str | None, namespace: str, machines: str, prov
     if cluster is None or not kind:
         raise Problem(Exit.USAGE, "--machines takes a value like v1alpha3/MetalMachine, and needs --cluster NAME")
     prefix, _, name = cluster.rpartition("/")
+
     notes = () if provider else (ASSUMED,)
     provider = provider or registry.DEFAULT
     if provider not in registry.PROVIDERS:
         raise Problem(Exit.USAGE, f"--provider is {provider!r}, expected one of {', '.join(registry.PROVIDERS)}")
+
     adapter = registry.of_provider(provider)
     can_gate = adapter is None or adapter.gate is not None
     kinds = (infrastructure_kind(kind, INFRASTRUCTURE, version),)

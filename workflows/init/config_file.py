@@ -36,6 +36,7 @@ class Result:
     runs: Runs
     clusters: list[Cluster]
     has_bundle: bool = False
+    """Whether the export will include overlay/install, which one `kubectl apply -k` installs."""
     upgrades: str = ""
     """The numbered steps that upgrade the controllers which are too old. Empty if none is."""
 
@@ -55,9 +56,10 @@ def create_from_cluster(
     runs = argo.detect(client, controllers, runs_namespace)
     bundle = install_crd or register.is_established(client)
     period = sync_period.detect(controllers, [cluster.provider for cluster in chosen if cluster.enforce])
+
     content = text.site(runs, chosen, draft.image, bundle=bundle, sync_period=period, pull_secrets=draft.pull_secrets)
     write(draft.path, content, then=partial(register.install, client) if install_crd else None)
-    return Result(runs, chosen, bundle, _upgrade_steps(client, draft.path))
+    return Result(runs, chosen, has_bundle=bundle, upgrades=_upgrade_steps(client, draft.path))
 
 
 def _upgrade_steps(client: Client, path: Path) -> str:
@@ -70,22 +72,23 @@ def _upgrade_steps(client: Client, path: Path) -> str:
 
 
 def clusters(
-    client: Client, controllers: list[Object], wanted: str | None, access: storage.Access = (None, None)
+    client: Client, controllers: list[Object], cluster_name: str | None, access: storage.Access = (None, None)
 ) -> list[Cluster]:
     """Return the Clusters to write into the new config file, and print why each other Cluster is left out."""
     chosen = []
     left_out = []
     for cluster in found.clusters(client, controllers):
-        if not cluster.machines:
+        if not cluster.machines:  # an unsupported Cluster, whose only note gives the reason
             left_out.append(ClusterNote(str(cluster), f"left out: {cluster.notes[0]}"))
-        elif wanted in (None, cluster.name, str(cluster)):
+        elif cluster_name in (None, cluster.name, str(cluster)):
             chosen.append(cluster)
         else:
             left_out.append(ClusterNote(str(cluster), "left out: not selected by --cluster"))
+
     for note in merged(left_out):
         say(note)
     if not chosen:
-        subject = f"Cluster {wanted}" if wanted else "Cluster"
+        subject = f"Cluster {cluster_name}" if cluster_name else "Cluster"
         raise Problem(Exit.REFUSED, f"found no supported {subject}. Next: check --context and --cluster")
     return storage.with_storage(client, chosen, access)
 
@@ -102,6 +105,7 @@ def write(site: Path, content: str, then: Callable[[], None] | None = None) -> N
         raise Problem(Exit.REFUSED, f"{site} already exists. Next: edit it, or add --site FILE") from error
     except OSError as error:
         raise Problem(Exit.REFUSED, f"{site}: cannot be written ({error.strerror})") from error
+
     try:
         load_site(site)
         if then:

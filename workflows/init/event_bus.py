@@ -22,26 +22,28 @@ WITHOUT_EVENTS = "so a control-plane commit waits up to ten minutes for the back
 def detect(client: Client, controllers: list[Object], argo_namespace: str) -> tuple[EventBus | None, str]:
     """Return the bus, if there is one to use, and a note for the user, which may be empty."""
     try:
-        beside_runs = _names_by_namespace(client, argo_namespace)
+        local_buses = _list_bus_names(client, argo_namespace)
     except NotServed:
         return None, f"Argo Events is not installed, {WITHOUT_EVENTS}"
-    if beside_runs:
-        return EventBus(name=_choose_bus(beside_runs[argo_namespace])), ""
+    if local_buses:
+        return EventBus(name=_choose_bus(local_buses[argo_namespace])), ""
+
     try:
-        names = _names_by_namespace(client, EVERYWHERE)
+        all_buses = _list_bus_names(client, EVERYWHERE)
     except Forbidden:
-        names = {}
+        all_buses = {}
     # Whoever can create a pod in the Sensor's namespace can use its ServiceAccount to start runs. So a bus in an
     # application's namespace is never chosen, and only mentioned in the note.
     for namespace in (*_namespaces_of_argo_events(controllers), USUAL_NAMESPACE):
-        if namespace in names and not other_installation(client, namespace, argo_namespace):
-            bus = EventBus(name=_choose_bus(names[namespace]), namespace=namespace)
+        if namespace in all_buses and not other_installation(client, namespace, argo_namespace):
+            bus = EventBus(name=_choose_bus(all_buses[namespace]), namespace=namespace)
             note = f"The Sensor and the EventSource go beside EventBus {namespace}/{bus.name}"
             return bus, f"{note}; runs, in {argo_namespace}."
+
     note = f"Namespace {argo_namespace} has no EventBus, {WITHOUT_EVENTS}"
-    if names:
-        keys = "events: {enabled: true, eventBus: {name: NAME, namespace: NAMESPACE}}"
-        note += f"\nTo use a bus in {few(sorted(names))}, set in the config file: {keys}"
+    if all_buses:
+        setting = "events: {enabled: true, eventBus: {name: NAME, namespace: NAMESPACE}}"
+        note += f"\nTo use a bus in {few(sorted(all_buses))}, set in the config file: {setting}"
     return None, note
 
 
@@ -60,7 +62,7 @@ def other_installation(client: Client, namespace: str, argo_namespace: str) -> s
     return ""
 
 
-def _names_by_namespace(client: Client, namespace: str) -> dict[str, list[str]]:
+def _list_bus_names(client: Client, namespace: str) -> dict[str, list[str]]:
     names: dict[str, list[str]] = {}
     for bus in client.list(EVENT_BUS, namespace, "", dict):
         names.setdefault(text(bus, "metadata", "namespace"), []).append(text(bus, "metadata", "name"))

@@ -1,4 +1,4 @@
-"""What a new config file is made from, and the discovery of its Clusters."""
+"""Discover the Clusters of a management cluster, and describe each as a new config file will list it."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
@@ -42,8 +42,7 @@ class Cluster:
     """Notes on why the Cluster is unsupported or cannot be gated, and on the edits that its manifests need."""
     provider: str = registry.DEFAULT
     service_account: str | None = None
-    """The value for `controlPlaneServiceAccount` in the generated config file: the ServiceAccount that the
-    control-plane provider runs as.
+    """The ServiceAccount that the control-plane provider runs as, for `controlPlaneServiceAccount`.
 
     None if it is the provider's default, or if the admission gate does not need it.
     """
@@ -79,7 +78,8 @@ def notes_of(clusters: Iterable[Cluster]) -> Iterator[ClusterNote]:
 def clusters(client: Client, controllers: list[Object], site: Site | None = None) -> Iterator[Cluster]:
     """Yield every Cluster. `controllers` are the Deployments of the management cluster.
 
-    With the `site` of an existing config file, the notes leave out what that file has settled.
+    If a config file exists already, pass it as `site`. The notes then omit advice that it makes needless, such as a
+    strategy edit for an exempt pool.
     """
     reader = _ClusterReader(client, controllers, site)
     for cluster in reader.list_all(CLUSTER):
@@ -133,6 +133,7 @@ class _ClusterReader:
         notes += _worker_edits(cluster, workers, exempt, enforce=enforce)
         if enforce and not self._reboots_hosts:
             notes += notes_on_hosts(self._client, machines)
+
         return Cluster(
             namespace,
             name,
@@ -160,6 +161,7 @@ class _ClusterReader:
         adapters = registry.of_kind(target.kind)
         if not adapters:
             return None, {}
+
         adapter, control_planes = first_served(adapters, lambda adapter: (adapter, self.list_all(adapter.kind)))
         namespace = text(cluster, "metadata", "namespace")
         for control_plane in control_planes:

@@ -19,10 +19,12 @@ def notes_on_hosts(client: ManagementCluster, machines: list[Object]) -> Iterato
     provider_ids = {text(machine, "spec", "providerID") for machine in machines}
     if not any(provider_id.startswith("sidero://") for provider_id in provider_ids):
         return
+
     try:
         servers = client.list(client.discovered(SIDERO, "Server"), "", "", _name_and_power)
     except (Forbidden, NotServed):
         return  # the config file has a comment on it, and `host-power` holds the first rollout
+
     unmanaged = [name for name, is_managed in servers if not is_managed and f"sidero://{name}" in provider_ids]
     if unmanaged:
         yield (

@@ -23,8 +23,10 @@ def released() -> Image | None:
 
 
 def parse(reference: str) -> Image:
+    """Parse NAME:TAG[@DIGEST]. Raise Problem if the reference is invalid."""
     parts = re.fullmatch(r"([^@]+):([^:/@]+)(?:@(.+))?", reference)
     try:
+        # If the pattern does not match, the empty name makes `Image` raise, which gives the same message.
         name, tag, digest = parts.groups() if parts else ("", "", None)
         return Image(name=name, tag=tag, digest=digest)
     except ValueError as error:

@@ -25,6 +25,7 @@ def is_established(client: Client) -> bool:
         client.discovered(ROLLOUT_PERMIT.group, ROLLOUT_PERMIT.name)
     except (NotFound, NotServed, Forbidden):
         return False
+
     for condition in items(definition, "status", "conditions"):
         if text(condition, "type") == "Established" and text(condition, "status") == "True":
             return not text(definition, "metadata", "deletionTimestamp")
@@ -35,10 +36,12 @@ def install(client: Client) -> None:
     """Create the CRD unless it exists, and wait until it is established. Raises KubeError."""
     if is_established(client):
         return
+
     body = objects.definition()
     body["metadata"]["annotations"][LAST_APPLIED] = json.dumps(body)
     with suppress(Conflict):
         client.create(CRD, EVERYWHERE, body)
+
     for _ in range(POLLS):
         if is_established(client):
             return

@@ -13,8 +13,8 @@ from guards.kube.ports import Object
 
 Release = tuple[int, int, int]
 TESTED: Release = (1, 12, 6)
-_RUNNING = re.compile(r"Talos \(v(\d{1,4})\.(\d{1,4})\.(\d{1,4})\)")
-_CONTRACT = re.compile(r"v?(\d{1,4})\.(\d{1,4})(?:\.(\d{1,4}))?")
+_OS_IMAGE = re.compile(r"Talos \(v(\d{1,4})\.(\d{1,4})\.(\d{1,4})\)")
+_TALOS_VERSION = re.compile(r"v?(\d{1,4})\.(\d{1,4})(?:\.(\d{1,4}))?")
 
 
 def release(adapter: Adapter, control_plane: Object, machines: Iterable[Object]) -> Release:
@@ -25,12 +25,12 @@ def release(adapter: Adapter, control_plane: Object, machines: Iterable[Object])
     """
     releases = []
     for machine in machines:
-        if match := _RUNNING.fullmatch(text(machine, "status", "nodeInfo", "osImage")):
+        if match := _OS_IMAGE.fullmatch(text(machine, "status", "nodeInfo", "osImage")):
             releases.append(_parse_release(match))
     if not releases:
         releases.append(TESTED)
 
-    if match := _CONTRACT.fullmatch(text(control_plane, *adapter.config_path, "talosVersion")):
+    if match := _TALOS_VERSION.fullmatch(text(control_plane, *adapter.config_path, "talosVersion")):
         contract = _parse_release(match)
         if contract[:2] in SUPPORTED:  # another version may have no talosctl image
             releases.append(contract)

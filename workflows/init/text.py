@@ -93,6 +93,7 @@ def site(  # noqa: PLR0913 - a parameter is a part of the file
     bare_metal = any((kind.group, f"{kind.name}Template") in READERS for kind in kinds)
     uses_sidero = any(kind.name == "MetalMachine" for kind in kinds)
     secrets = [{"name": name} for name in pull_secrets]
+
     return FILE.format(
         pull_secrets=PULL_SECRETS.format(json.dumps(secrets)) if secrets else "",
         reboots=REBOOTS if uses_sidero else "",
@@ -138,10 +139,12 @@ def _cluster_lines(cluster: Cluster) -> Iterator[str]:
         yield f"    controlPlaneServiceAccount: {json.dumps(cluster.service_account)}"
     if not cluster.enforce:
         yield "    enforce: false           # cannot be gated"
+
     yield "    infrastructure:          # machine kinds that a run may read"
     for kind in cluster.machines:
         api = f"group: {kind.group}, version: {kind.versions[0]}"
         yield f"      - {{{api}, machines: {kind.name}, templates: {kind.name}Template}}"
+
     if cluster.enforce:
         hint = "detected; choose disks and uncomment" if cluster.storage else "storage systems on the machines"
         yield f"    storage:                 # {hint}: docs/storage.md"

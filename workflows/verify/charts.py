@@ -24,14 +24,18 @@ MOST = 64 * 2**20
 LACKS_CHARTS = "missing in charts/ directory"
 """Part of helm's error message if `helm dependency build` has not been run. Argo CD and Flux run it themselves."""
 NOT_VERIFIED = "objects are not verified; `--helm` does it with helm on PATH"
-_PARTS = re.compile(r"templates|charts|crds|files|ci|tests|Chart\.yaml|values.*")
+_CHART_ENTRY = re.compile(r"templates|charts|crds|files|ci|tests|Chart\.yaml|values.*")
 """Names of files and folders that belong to a chart, by Helm's rules or by convention."""
-_ASKS_THE_CLUSTER = re.compile(r"\blookup\s+[\"$.(]|\.Capabilities\b|\.Release\.(IsUpgrade|IsInstall|Revision)\b")
+_CLUSTER_LOOKUP = re.compile(r"\blookup\s+[\"$.(]|\.Capabilities\b|\.Release\.(IsUpgrade|IsInstall|Revision)\b")
 _VARYING_CALL = re.compile(r"(?<![\w.$])(now|ago|date|dateInZone|htmlDate|randInt|shuffle)\b")
-"""Functions that can agree in two renderings here, and differ in the next. Random text shows as a change anyway."""
+"""Matches the template functions whose result depends on the time or on chance.
+
+Two renderings in a row may agree, as with today's date, although the deployed chart differs. Functions that return
+random text are not listed, because their output differs in every rendering.
+"""
 _NOT_CODE = re.compile(r'^[-\s]*/\*.*|"[^"]*"', re.DOTALL)
 """A comment or a string in a template action."""
-_SOURCE = re.compile(r"^# Source: [^/\n]+/(.*)$", re.MULTILINE)
+_SOURCE_COMMENT = re.compile(r"^# Source: [^/\n]+/(.*)$", re.MULTILINE)
 
 
 class NotRendered(Exception):
@@ -63,27 +67,32 @@ class Charts:
     def __init__(self, paths: Iterable[str], helm: str | None, top: str, files: Files | None = None) -> None:
         folders = {os.path.dirname(path) or "." for path in paths if os.path.basename(path) == "Chart.yaml"}
         self._top = os.path.realpath(top)
-        self._at_the_top = {folder for folder in folders if os.path.realpath(folder) == self._top}
-        self.folders = {folder for folder in folders if self._outermost(folders, folder) in (folder, None)}
+        self._root_charts = {folder for folder in folders if os.path.realpath(folder) == self._top}
+        self.folders = {folder for folder in folders if self._find_outermost_chart(folders, folder) in (folder, None)}
         """Folders of the charts that are not subcharts."""
         self.used: set[str] = set()
         """Folders of the charts that an Argo CD Application or Flux HelmRelease in this repository uses."""
-        self._helm, self.renders = helm, helm is not None
+        self._helm = helm
+        self.renders = helm is not None
         self._files = files or Worktree()
 
     def of(self, path: str) -> str | None:
         """Return the folder of the chart that contains the file, or None."""
-        return self._outermost(self.folders, path)
+        return self._find_outermost_chart(self.folders, path)
 
-    def _outermost(self, charts: set[str], path: str) -> str | None:
-        return next((at for at in (".", *trail_of(path)) if at in charts and self._owns(at, path)), None)
+    def _find_outermost_chart(self, charts: set[str], path: str) -> str | None:
+        return next(
+            (folder for folder in (".", *trail_of(path)) if folder in charts and self._owns(folder, path)), None
+        )
 
     def _owns(self, chart: str, path: str) -> bool:
         """Return whether the path belongs to the chart.
 
         A chart at the repository root owns only the usual chart files.
         """
-        return chart not in self._at_the_top or bool(_PARTS.fullmatch(os.path.relpath(path, chart).partition("/")[0]))
+        return chart not in self._root_charts or bool(
+            _CHART_ENTRY.fullmatch(os.path.relpath(path, chart).partition("/")[0])
+        )
 
     def is_template(self, path: str) -> bool:
         return self.of(path) is not None and "templates" in path.split("/")[:-1]
@@ -93,11 +102,13 @@ class Charts:
         build = Build(folder, is_chart=True, values=set(release.files if release else ()))
         build.files.add(os.path.normpath(f"{folder}/Chart.yaml"))
         place = release.at.place if release else Place(os.path.normpath(f"{folder}/Chart.yaml"), 1)
+
         if self._helm is None:
             text = f"the chart {folder} is not rendered, its {NOT_VERIFIED}"
             build.problems.append(warning("unread", place.path, place, text, next=_verify_command(folder, release)))
             build.partial = True
             return build
+
         try:
             text, build.depends_on = self._run_helm(self._helm, folder, release)
             _add_rendered_objects(build, folder, text, place)
@@ -113,6 +124,7 @@ class Charts:
         """
         if self._helm is not None or len(folders) < 2:
             return [self.build(folder, None) for folder in folders]
+
         place = Place(os.path.normpath(f"{folders[0]}/Chart.yaml"), 1)
         text = f"{len(folders)} charts are not rendered ({few(folders)}), their {NOT_VERIFIED}"
         command = "capi-rollout verify . --helm"
@@ -121,7 +133,7 @@ class Charts:
 
     def _run_helm(self, helm: str, folder: str, release: Release | None) -> tuple[str, str]:
         """Return the output of `helm template`, and what else than the tree it depends on. Raises NotRendered."""
-        if link := self._escaping_symlink(folder):
+        if link := self._find_escaping_symlink(folder):
             raise NotRendered(f"{link} is a link out of this tree")
         command = [helm, "template", "--skip-schema-validation"]  # a `$ref` may name any host, or any file
         with tempfile.TemporaryDirectory() as scratch:
@@ -134,28 +146,29 @@ class Charts:
                     command += ["--values", file]
                 for setting in release.settings:
                     command += ["--set", setting]
+
             folder = self._files.on_disk(folder, f"{scratch}/chart")
             command += ["--", release.name if release else "release", os.path.abspath(folder)]  # `--` ends the options
-            environment = {
-                "PATH": os.environ.get("PATH", os.defpath),
-                "HOME": scratch,
-            }  # excludes the user's helm plugins
+            # With an empty home folder, helm loads none of the user's plugins.
+            environment = {"PATH": os.environ.get("PATH", os.defpath), "HOME": scratch}
+
             try:
-                done = subprocess.run(  # noqa: S603
+                process = subprocess.run(  # noqa: S603
                     command, capture_output=True, errors="replace", env=environment, timeout=SECONDS, check=False
                 )
             except subprocess.TimeoutExpired as error:
                 raise NotRendered(f"it takes longer than {SECONDS} s") from error
-            depends_on = _outside_input(folder, release)
-        if done.returncode:
-            lines = done.stderr.strip().splitlines() or [f"exit code {done.returncode}"]
+            depends_on = _find_external_input(folder, release)
+
+        if process.returncode:
+            lines = process.stderr.strip().splitlines() or [f"exit code {process.returncode}"]
             message = next((line for line in lines if line.startswith("Error: ")), lines[-1])
             raise NotRendered(message.removeprefix("Error: "))
-        if len(done.stdout) > MOST:
+        if len(process.stdout) > MOST:
             raise NotRendered("its output exceeds the size limit")
-        return done.stdout, depends_on
+        return process.stdout, depends_on
 
-    def _escaping_symlink(self, folder: str) -> str | None:
+    def _find_escaping_symlink(self, folder: str) -> str | None:
         """Return a symlink in the Helm chart that points outside the repository being verified, or None."""
         queue = [folder]
         for top in queue:
@@ -170,14 +183,14 @@ class Charts:
         return None
 
 
-def _outside_input(folder: str, release: Release | None) -> str:
+def _find_external_input(folder: str, release: Release | None) -> str:
     """Name what can make the chart render differently when it is deployed. Empty if nothing can."""
     texts = list(_templates_and_values(folder))
     if release:  # `tpl` renders a value as a template
         texts += [*release.values, *release.settings]
     for text in texts:
         for rest in text.split("{{")[1:]:
-            if _ASKS_THE_CLUSTER.search(rest):
+            if _CLUSTER_LOOKUP.search(rest):
                 return "the cluster"
             action = rest.partition("}}")[0]
             if _VARYING_CALL.search(_NOT_CODE.sub("", action)):
@@ -217,11 +230,12 @@ def as_text(values: Node) -> str:
 
 
 def _add_rendered_objects(build: Build, folder: str, text: str, place: Place) -> None:
-    """Add helm's rendered objects to the build, located at line 1 of their template, since output lines do not map
-    back.
+    """Add the objects in helm's output to the build.
+
+    Each is located at line 1 of its template, because an output line cannot be traced to a template line.
     """
     for part in re.split(r"^---$", text, flags=re.MULTILINE):
-        source = _SOURCE.search(part)
+        source = _SOURCE_COMMENT.search(part)
         path = os.path.normpath(f"{folder}/{source[1]}") if source else place.path
         try:
             for document in documents(part, path):

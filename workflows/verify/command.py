@@ -55,18 +55,23 @@ def verify(
 
     folder, only = _folder_and_files(paths)
     try:
-        options = Options(COMMIT if since is None else since, tuple(exclude or ()), only, with_helm(helm))
+        options = Options(
+            since=COMMIT if since is None else since,
+            exclude=tuple(exclude or ()),
+            only=only,
+            helm=with_helm(helm),
+        )
         with at_most(SECONDS):
             report = judge(folder, options)
     except BadSettings as error:
-        raise _usage(f"{error}. Next: ${{EDITOR:-vi}} {folder}/.capi-rollout-verify.yaml") from error
+        raise _usage_error(f"{error}. Next: ${{EDITOR:-vi}} {folder}/.capi-rollout-verify.yaml") from error
     except TooMany as error:
         text = f"{shell.path(folder)}: more than {error}, nothing was verified. Next: name a folder, or --exclude"
-        raise _usage(text) from error
-    _print_and_exit(report, output, folder, options, asked=since is not None)
+        raise _usage_error(text) from error
+    _print_and_exit(report, output, folder, options, has_since=since is not None)
 
 
-def _usage(text: str) -> Problem:
+def _usage_error(text: str) -> Problem:
     return Problem(Exit.USAGE, shell.printable(text))
 
 
@@ -77,67 +82,78 @@ def _folder_and_files(paths: list[Path]) -> tuple[str, frozenset[str]]:
     """
     for path in paths:
         if not path.exists():
-            raise _usage(f"{path}: no such file or folder. Next: capi-rollout verify .")
+            raise _usage_error(f"{path}: no such file or folder. Next: capi-rollout verify .")
+
     if any(path.is_dir() for path in paths):
         if len(paths) > 1:
-            raise _usage("expected either one folder or a list of files. Next: capi-rollout verify .")
+            raise _usage_error("expected either one folder or a list of files. Next: capi-rollout verify .")
         return os.path.relpath(paths[0]), frozenset()
+
     files = frozenset(os.path.relpath(path) for path in paths)
     for file in sorted(files):
         if file.startswith(".."):
             text = f"{file} is outside the current directory. Next: cd to the repository's root"
-            raise _usage(text)
+            raise _usage_error(text)
     return ".", files
 
 
-def _require_files(report: "Report", where: str, options: "Options") -> None:
+def _require_files(report: "Report", quoted_folder: str, options: "Options") -> None:
     """Fail if no file was verified, because a report without findings would read as a pass."""
     from guards.core.wording import few
     from workflows.verify.settings import NAME
 
     if not report.files and report.left_out:
-        text = f"{where}: all {report.left_out} YAML files are excluded (--exclude, {NAME}), nothing was verified"
-        without = f"capi-rollout verify {where}" if options.exclude else f"cat {where}/{NAME}"
-        raise _usage(f"{text}. Next: {without}")
+        text = (
+            f"{quoted_folder}: all {report.left_out} YAML files are excluded (--exclude, {NAME}), nothing was verified"
+        )
+        next_command = f"capi-rollout verify {quoted_folder}" if options.exclude else f"cat {quoted_folder}/{NAME}"
+        raise _usage_error(f"{text}. Next: {next_command}")
+
     if not report.files:
-        hidden = f"find {where} -name '*.y*ml' -not -path '*/.*'"
-        raise _usage(f"{where}: no YAML files outside of hidden folders, nothing was verified. Next: {hidden}")
+        find_command = f"find {quoted_folder} -name '*.y*ml' -not -path '*/.*'"
+        raise _usage_error(
+            f"{quoted_folder}: no YAML files outside of hidden folders, nothing was verified. Next: {find_command}"
+        )
+
     if report.missed:
         message = f"{few(list(map(shell.printable, report.missed)))}: not a YAML file that this tree uses"
         if len(report.missed) == len(options.only):
-            raise _usage(f"{message}, nothing was verified. Next: capi-rollout verify .")
+            raise _usage_error(f"{message}, nothing was verified. Next: capi-rollout verify .")
         say(message)
 
 
-def _print_and_exit(report: "Report", output: Form, folder: str, options: "Options", *, asked: bool) -> None:
+def _print_and_exit(report: "Report", output: Form, folder: str, options: "Options", *, has_since: bool) -> None:
     """Print the `verify` report and set the exit code.
 
-    The command fails if the report has errors, or if the requested files or changes could not be verified. `asked` is
-    true if the user passed --since.
+    The command fails if the report has errors, or if the requested files or changes could not be verified. `has_since`
+    is true if the user passed --since.
     """
     from workflows.verify.findings import Level
     from workflows.verify.render import rendered, summary
 
-    where = shell.path(folder)
-    _require_files(report, where, options)
-    missing = report.unseen if asked else ""
-    if text := rendered(report, output, missing):
+    quoted_folder = shell.path(folder)
+    _require_files(report, quoted_folder, options)
+
+    comparison_error = report.unseen if has_since else ""
+    if text := rendered(report, output, comparison_error):
         typer.echo(as_typed(text) if output is Form.TABLE else text)
+
     if report.unseen:
         say(shell.printable(f"changes since {options.since} were not verified ({report.unseen})"))
     if report.same:
-        other = "" if asked else "; --since names another commit"
-        say(shell.printable(f"nothing differs from {options.since}: there was no change to verify{other}"))
+        hint = "" if has_since else "; --since names another commit"
+        say(shell.printable(f"nothing differs from {options.since}: there was no change to verify{hint}"))
     for line in (*report.not_checked, *report.unset):
         say(shell.printable(line))
     say(summary(report))
+
     if report.count(Level.ERROR):
         raise typer.Exit(Exit.REFUSED)
-    if missing:
-        message = f"--since {options.since}: {missing}, nothing was compared with it"
-        raise _usage(f"{message}. Next: {report.fetch or 'git log'}")
+    if comparison_error:
+        message = f"--since {options.since}: {comparison_error}, nothing was compared with it"
+        raise _usage_error(f"{message}. Next: {report.fetch or 'git log'}")
     if not report.objects and not report.unreached:
-        raise _usage(
-            f"{where}: {report.files} YAML files and no relevant objects (MachineDeployment, "
+        raise _usage_error(
+            f"{quoted_folder}: {report.files} YAML files and no relevant objects (MachineDeployment, "
             "control plane, …), nothing was verified. Next: grep -rl 'kind: MachineDeployment' .",
         )

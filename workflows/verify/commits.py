@@ -29,12 +29,13 @@ class Commit:
         self._files: dict[str, tuple[Repository, Entry]] = {}
         self._names: set[str] = set()
         """All files and folders."""
-        self._opaque: set[str] = set()
+        self._links_and_submodules: set[str] = set()
         """Symlinks and submodules, below which any path may exist."""
-        self._absent: dict[str, Entry] = {}
+        self._absent_submodules: dict[str, Entry] = {}
         """The submodules that are not checked out."""
         self.changed: set[str] = set()
         """Files that differ between this commit and the working tree."""
+
         commit = repository.commit(name)
         self._index_files(repository, commit if name == tip else repository.common(commit, tip), "")
 
@@ -47,32 +48,33 @@ class Commit:
         for name, entry in repository.tree(commit).items():
             self._names.update(trail_of(prefix + name))
             if entry.mode in (LINK, SUBMODULE):
-                self._opaque.add(prefix + name)
+                self._links_and_submodules.add(prefix + name)
             if entry.mode != SUBMODULE:
                 self._files[prefix + name] = repository, entry
             elif os.path.exists(f"{repository.top}/{name}/.git"):
-                inner = repository.module(name)
+                submodule = repository.module(name)
                 try:
-                    self._index_files(inner, inner.commit(entry.id), f"{prefix}{name}/")
+                    self._index_files(submodule, submodule.commit(entry.id), f"{prefix}{name}/")
                 except NoCommit as error:
                     raise NoCommit(f"submodule {name}: {error}", f"git -C {shell.path(name)} fetch --all") from error
             else:
-                self._absent[prefix + name] = entry
+                self._absent_submodules[prefix + name] = entry
 
     def differing(self, other: "Commit | None") -> set[str]:
         """Return the files and submodules that differ in another commit, or else in the working tree."""
         if other is None:
             pinned = self.repository.submodules()
             absent = {name for name in pinned if not os.path.exists(f"{self.repository.top}/{name}/.git")}
-            old_pins = {name: entry.id for name, entry in self._absent.items()}
+            old_pins = {name: entry.id for name, entry in self._absent_submodules.items()}
             moved = {name for name in absent | old_pins.keys() if pinned.get(name) != old_pins.get(name)}
             return self.changed | self._untracked | moved
+
         entries = self._entries()
         other_entries = other._entries()
         return {name for name in entries | other_entries if entries.get(name) != other_entries.get(name)}
 
     def _entries(self) -> dict[str, Entry]:
-        return {name: entry for name, (_, entry) in self._files.items()} | self._absent
+        return {name: entry for name, (_, entry) in self._files.items()} | self._absent_submodules
 
     @cached_property
     def _untracked(self) -> set[str]:
@@ -88,7 +90,7 @@ class Commit:
 
     def links(self) -> dict[str, str]:
         """Return the target of each symlink, by name."""
-        return {name: self._resolve_links(name) for name in self._opaque if name in self._files}
+        return {name: self._resolve_links(name) for name in self._links_and_submodules if name in self._files}
 
     def is_same(self, path: str) -> bool:
         """Return whether the file is identical in the working tree and in this commit."""
@@ -98,10 +100,10 @@ class Commit:
 
     def is_same_in(self, other: "Commit", path: str) -> bool:
         """Return whether the file is identical in both commits."""
-        entry = self._entry_behind(path)
-        return entry is not None and entry == other._entry_behind(path)
+        entry = self._resolve_entry(path)
+        return entry is not None and entry == other._resolve_entry(path)
 
-    def _entry_behind(self, path: str) -> Entry | None:
+    def _resolve_entry(self, path: str) -> Entry | None:
         name = self._resolve_links(self.repository.inside(path))
         return self._files[name][1] if name in self._files else None
 
@@ -113,7 +115,7 @@ class Commit:
 
     def has(self, path: str) -> bool:
         name = self.repository.inside(path)
-        return name == "." or name in self._names or not self._opaque.isdisjoint(trail_of(name))
+        return name == "." or name in self._names or not self._links_and_submodules.isdisjoint(trail_of(name))
 
     def under(self, folder: str) -> Iterator[str]:
         return self._list_files(folder, hidden=False)
@@ -124,9 +126,12 @@ class Commit:
     def _list_files(self, folder: str, *, hidden: bool) -> Iterator[str]:
         root = self.repository.inside(folder)
         for name in sorted(self._files):
-            inside = root == "." or name.startswith(f"{root}/")
-            if inside and is_read(os.path.basename(name)) and is_hidden(os.path.relpath(name, root)) is hidden:
-                yield os.path.normpath(f"{folder}/{os.path.relpath(name, root)}")
+            is_inside = root == "." or name.startswith(f"{root}/")
+            if not is_inside or not is_read(os.path.basename(name)):
+                continue
+            relative_path = os.path.relpath(name, root)
+            if is_hidden(relative_path) is hidden:
+                yield os.path.normpath(f"{folder}/{relative_path}")
 
     def on_disk(self, folder: str, scratch: str) -> str:
         """Return a directory on disk that holds the folder as it was at this commit.
@@ -137,15 +142,18 @@ class Commit:
         root = self.repository.inside(folder)
         if not below(root, [*self.changed, *self._untracked]):
             return folder
+
         files = {}
         for archive in Path(folder).glob("charts/*.tgz"):
             if archive.is_file():
                 files[f"charts/{archive.name}"] = archive.read_bytes()
+
         for name in below(root, [*self._files]):
             target = self._resolve_links(name)
             leaves_the_copy = any(part in ("", "..") for part in name.split("/"))
             if target in self._files and not leaves_the_copy:
                 files[os.path.relpath(name, root)] = self._content(target)
+
         for name, content in files.items():
             Path(scratch, name).parent.mkdir(parents=True, exist_ok=True)
             Path(scratch, name).write_bytes(content)

@@ -10,9 +10,10 @@ from workflows.yamls.located import Node
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One item of `clusters`."""
+    """One item of the `clusters` list in a rollout.yaml."""
 
     file: Node
+    """The whole document, whose top-level keys are the defaults for every cluster."""
     node: Node
 
     @property
@@ -36,6 +37,10 @@ class Entry:
 
 
 def entries_in(documents: Iterable[Node]) -> Iterator[Entry]:
+    """Yield the named clusters of every rollout.yaml.
+
+    A file of that name with a `kind` is a manifest, and is skipped.
+    """
     for document in documents:
         if os.path.basename(document.place.path) == CONFIG_FILE and not document.at("kind"):
             yield from (Entry(document, node) for node in document.items("clusters") if node.text("name"))

@@ -22,13 +22,14 @@ USED = Path("/proc/self/statm")
 def at_most(seconds: int) -> Iterator[None]:
     """Limit the time (by SIGALRM, where available), memory and recursion of the block. Raises TooMany."""
 
-    def stop(number: int, frame: object) -> None:
+    def stop(signal_number: int, frame: object) -> None:
         raise TooMany(f"{seconds} seconds of work")
 
     alarm = getattr(signal, "SIGALRM", None)
-    before = signal.signal(alarm, stop) if alarm else None
+    previous_handler = signal.signal(alarm, stop) if alarm else None
     if alarm:
         signal.alarm(seconds)
+
     try:
         with _bounded_memory():
             yield
@@ -39,12 +40,12 @@ def at_most(seconds: int) -> Iterator[None]:
     finally:
         if alarm:
             signal.alarm(0)
-            signal.signal(alarm, before)
+            signal.signal(alarm, previous_handler)
 
 
 @contextmanager
 def _bounded_memory() -> Iterator[None]:
-    """Limit the data segment to its current size plus MEMORY.
+    """Let the data segment grow by at most `MEMORY`.
 
     An existing limit is kept, and none is set if other threads exist, since it would affect them. git and helm inherit
     the limit. It counts writable memory, not the address space that a Go program reserves.
@@ -55,8 +56,9 @@ def _bounded_memory() -> Iterator[None]:
     import resource  # not available on Windows
 
     soft, hard = resource.getrlimit(resource.RLIMIT_DATA)
-    most = int(USED.read_text().split()[5]) * resource.getpagesize() + MEMORY * 2**20
-    resource.setrlimit(resource.RLIMIT_DATA, (most if soft == resource.RLIM_INFINITY else soft, hard))
+    used_bytes = int(USED.read_text().split()[5]) * resource.getpagesize()
+    limit_bytes = used_bytes + MEMORY * 2**20 if soft == resource.RLIM_INFINITY else soft
+    resource.setrlimit(resource.RLIMIT_DATA, (limit_bytes, hard))
     try:
         yield
     finally:

@@ -69,20 +69,21 @@ class Worktree:
 
     def __init__(self, top: str | None = None) -> None:
         self._top = os.path.realpath(top) if top is not None else None
-        self._walked: str | None = None
+        self._listed_folder: str | None = None
+        """The folder that was listed last. It serves as the boundary if `top` is unknown."""
         self._folders = Folders()
 
     def text(self, path: str) -> str | None:
         try:
-            real = self._real(path)
-            about = os.stat(real)
-            if stat.S_ISDIR(about.st_mode):
-                os.scandir(real).close()
+            real_path = self._real(path)
+            status = os.stat(real_path)
+            if stat.S_ISDIR(status.st_mode):
+                os.scandir(real_path).close()  # raises if the folder cannot be listed
                 return None
-            if not stat.S_ISREG(about.st_mode):
+            if not stat.S_ISREG(status.st_mode):
                 raise Unreadable("not a regular file")
-            with open(real, "rb") as file:
-                return decoded(file.read(min(about.st_size, LARGEST) + 1))
+            with open(real_path, "rb") as file:
+                return decoded(file.read(min(status.st_size, LARGEST) + 1))
         except (FileNotFoundError, NotADirectoryError):
             if os.path.islink(path):
                 raise Unreadable("a broken symlink") from None
@@ -93,25 +94,31 @@ class Worktree:
     def _real(self, path: str) -> str:
         """Return the real path, and raise if a symlink leads to a file outside the tree."""
         real = self._folders.place(path)
-        linked = os.path.islink(real)
-        if linked:
+        is_link = os.path.islink(real)
+        if is_link:
             real = os.path.realpath(real)
-        top = self._top or self._walked
-        # A parent folder may be the symlink.
-        must_be_inside = linked or self._top or (top and within(os.path.abspath(path), top))
-        if must_be_inside and top and not within(real, top) and not os.path.isdir(real):
-            raise Unreadable("a symlink that points outside this tree") if linked else FileNotFoundError(path)
-        return real
+
+        top = self._top or self._listed_folder
+        if not top:
+            return real
+
+        # A path that looks as if it is inside the tree can still leave it, if a parent folder is a symlink.
+        must_be_inside = is_link or self._top or within(os.path.abspath(path), top)
+        if not must_be_inside or within(real, top) or os.path.isdir(real):
+            return real
+        if is_link:
+            raise Unreadable("a symlink that points outside this tree")
+        raise FileNotFoundError(path)
 
     def has(self, path: str) -> bool:
         return os.path.lexists(path)
 
     def under(self, folder: str) -> Iterator[str]:
-        self._walked = os.path.realpath(folder)
-        yield from map(os.path.normpath, _walked(folder))
+        self._listed_folder = os.path.realpath(folder)
+        yield from map(os.path.normpath, _walk(folder))
 
     def hidden(self, folder: str) -> Iterator[str]:
-        paths = _walked(folder, dots=True)
+        paths = _walk(folder, include_hidden=True)
         return (os.path.normpath(path) for path in paths if is_hidden(path.removeprefix(folder)))
 
     def on_disk(self, folder: str, scratch: str) -> str:
@@ -128,20 +135,24 @@ def decoded(content: bytes) -> str:
         raise Unreadable("not UTF-8 text") from error
 
 
-def _walked(top: str, *, dots: bool = False) -> Iterator[str]:
+def _walk(top: str, *, include_hidden: bool = False) -> Iterator[str]:
+    """Yield the source files below `top`, depth first and sorted, and each folder that cannot be listed."""
     pending = [top]
     while pending:
-        at = pending.pop()
+        folder = pending.pop()
         try:
-            with os.scandir(at) as listing:
+            with os.scandir(folder) as listing:
                 entries = sorted(listing, key=lambda entry: entry.name)
         except OSError:
-            yield at
+            yield folder
             continue
-        folders = {entry.name for entry in entries if entry.is_dir(follow_symlinks=False)}
-        entered = (name for name in folders - {".git"} if dots or not name.startswith("."))
-        pending += [f"{at}/{name}" for name in sorted(entered, reverse=True)]
-        yield from (f"{at}/{entry.name}" for entry in entries if is_read(entry.name) and entry.name not in folders)
+
+        subfolders = {entry.name for entry in entries if entry.is_dir(follow_symlinks=False)}
+        to_visit = (name for name in subfolders - {".git"} if include_hidden or not name.startswith("."))
+        pending += [f"{folder}/{name}" for name in sorted(to_visit, reverse=True)]
+        yield from (
+            f"{folder}/{entry.name}" for entry in entries if is_read(entry.name) and entry.name not in subfolders
+        )
 
 
 class Without:

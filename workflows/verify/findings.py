@@ -19,6 +19,8 @@ class Level(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Finding:
+    """A violation of one of the `RULES`, at a line of a file in the repository."""
+
     rule: str
     level: Level
     place: Place
@@ -52,13 +54,13 @@ def warning(rule: str, subject: Object | str, place: Place, text: str, *, next: 
     return replace(finding(rule, subject, place, text, next=next), level=Level.WARNING)
 
 
-def verify_what(prints: str) -> str:
+def verify_what(build_command: str) -> str:
     """Return a shell command that builds manifests with an external tool and then runs `verify` on the result.
 
-    It is suggested for manifests that `verify` cannot build itself. `prints` is the build command, such as `helm
-    template CHART`. The result goes to a temporary folder outside the repository, because it may contain Secrets.
+    It is suggested for manifests that `verify` cannot build itself. `build_command` prints them, as `helm template`
+    does. The result goes to a temporary folder outside the repository, because it may contain Secrets.
     """
-    return f'built=$(mktemp -d) && {prints} > "$built/all.yaml" && capi-rollout verify "$built"'
+    return f'built=$(mktemp -d) && {build_command} > "$built/all.yaml" && capi-rollout verify "$built"'
 
 
 RULES = {

@@ -1,4 +1,8 @@
-"""Send the reader of a finding in an exported file to the config file, because `export` would undo an edit."""
+"""Adjust the suggested command of findings in files that `export` generated.
+
+A finding normally suggests opening its file in an editor. The next `export` would overwrite an edit of a generated
+file, so the user has to edit rollout.yaml and export again.
+"""
 
 import os
 from collections.abc import Iterable
@@ -16,10 +20,10 @@ CONFIG_FILE = "rollout.yaml"
 
 def at_the_source(findings: Iterable[Finding], sources: Sources) -> list[Finding]:
     """Return the findings. Those that would open a generated file open the config file and export it instead."""
-    generated = cache(partial(is_generated, sources))
+    is_generated_file = cache(partial(is_generated, sources))
     redirected = []
     for finding in findings:
-        if finding.next == edit(finding.place) and generated(finding.place.path):
+        if finding.next == edit(finding.place) and is_generated_file(finding.place.path):
             finding = replace(finding, next=_edit_and_export(finding.place.path))
         redirected.append(finding)
     return redirected
@@ -29,11 +33,11 @@ def is_generated(sources: Sources, path: str) -> bool:
     return (sources.text(path) or "").startswith((HEADER.rstrip(), EARLIER_HEADER.rstrip()))
 
 
-def _edit_and_export(generated: str) -> str:
-    """Use the nearest config file above the generated one, or else that of the current folder."""
-    above = (os.path.relpath(folder / CONFIG_FILE) for folder in PurePath(os.path.abspath(generated)).parents)
-    file = next(filter(os.path.isfile, above), CONFIG_FILE)
-    return f"${{EDITOR:-vi}} {shell.path(file)} && {export_of(file)}"
+def _edit_and_export(generated_path: str) -> str:
+    """Return a command that edits and exports the nearest rollout.yaml above the file, or else the one in `.`."""
+    candidates = (os.path.relpath(folder / CONFIG_FILE) for folder in PurePath(os.path.abspath(generated_path)).parents)
+    config_file = next(filter(os.path.isfile, candidates), CONFIG_FILE)
+    return f"${{EDITOR:-vi}} {shell.path(config_file)} && {export_of(config_file)}"
 
 
 def export_of(config_file: str) -> str:

@@ -26,6 +26,7 @@ OFFLINE = {"GIT_ALLOW_PROTOCOL": "none", "GIT_NO_LAZY_FETCH": "1", "GIT_OPTIONAL
 ENCRYPTED = (b"\0GITCRYPT", b"U2FsdGVkX1")
 """The first bytes of files encrypted by git-crypt and transcrypt."""
 SAFE = ("-c", "core.fsmonitor=false", "-c", "core.hooksPath=/dev/null")
+"""Options that stop git from running the programs that a checkout configures."""
 
 
 class NoCommit(Exception):
@@ -41,7 +42,7 @@ class Entry:
     """The git file mode and object id of one file in a commit."""
 
     mode: str
-    id: str
+    blob_id: str
 
 
 class Repository:
@@ -70,12 +71,13 @@ class Repository:
         return sha
 
     def _fetch_command(self, name: str) -> str:
+        """Return the command to suggest if the revision `name`, such as `origin/main~2`, is not in this clone."""
         remotes = git(self.top, "remote").split()
         remote, _, branch = name.partition("/")
         if branch and (remote in remotes or remote == "origin"):
             branch = re.split("[~^]", branch)[0]
-            into = shell.word(f"{branch}:refs/remotes/{remote}/{branch}")  # for single-branch clones
-            return f"git fetch {'--unshallow ' if self._is_shallow else ''}{shell.word(remote)} {into}"
+            refspec = shell.word(f"{branch}:refs/remotes/{remote}/{branch}")  # for single-branch clones
+            return f"git fetch {'--unshallow ' if self._is_shallow else ''}{shell.word(remote)} {refspec}"
         if self._is_shallow:
             return "git fetch --unshallow"
         return "git fetch --all --tags" if remotes else "git log --all --oneline"
@@ -85,12 +87,14 @@ class Repository:
         return git(self.top, "rev-parse", "--is-shallow-repository").strip() == "true"
 
     def common(self, commit: str, tip: str = "HEAD") -> str:
-        """Return the merge base of `commit` and `tip`, so that later commits on the base branch do not count as
-        changes.
+        """Return the merge base of `commit` and `tip`.
+
+        A branch is compared with its merge base, so that later commits on the base branch do not count as its changes.
         """
         head = git(self.top, "cat-file", "commit", tip).partition("\n\n")[0]
         if f"parent {commit}" in head.splitlines():
             return commit  # also works for a merge commit that CI checked out without history
+
         base = run(self.top, "merge-base", tip, commit).stdout.decode().strip()
         if not base and self._is_shallow:
             raise NoCommit("this shallow clone lacks the merge base", "git fetch --unshallow")
@@ -98,20 +102,25 @@ class Repository:
 
     def tree(self, commit: str) -> dict[str, Entry]:
         """Return the commit's files by name."""
-        lines = (line.partition("\t") for line in git(self.top, "ls-tree", "-r", "-z", commit).split("\0") if line)
-        return {name: Entry(about[:6], about.split()[2]) for about, _, name in lines}
+        entries = {}
+        for line in git(self.top, "ls-tree", "-r", "-z", commit).split("\0"):
+            if line:
+                header, _, name = line.partition("\t")
+                mode, _type, object_id = header.split()
+                entries[name] = Entry(mode, object_id)
+        return entries
 
     def changed(self, commit: str) -> set[str]:
         """Return the files that differ from the commit, excluding untracked files and submodules."""
         arguments = ("--name-only", "-z", "--no-renames", "--no-ext-diff", "--no-textconv", "--ignore-submodules=all")
-        listed = git(self.top, "diff", *arguments, commit, settings=self._without_filters)
-        return {name for name in listed.split("\0") if name}
+        output = git(self.top, "diff", *arguments, commit, settings=self._without_filters)
+        return {name for name in output.split("\0") if name}
 
     @property
     def _without_filters(self) -> dict[str, str]:
         """Return git settings that disable all filter drivers, which would otherwise run external programs."""
-        listed = run(self.top, "config", "--name-only", "-z", "--get-regexp", r"^filter\.").stdout.decode()
-        drivers = {name.rpartition(".")[0] for name in listed.split("\0") if name}
+        output = run(self.top, "config", "--name-only", "-z", "--get-regexp", r"^filter\.").stdout.decode()
+        drivers = {name.rpartition(".")[0] for name in output.split("\0") if name}
         settings = {}
         for driver in drivers:
             for key, value in _NO_FILTER.items():
@@ -119,22 +128,23 @@ class Repository:
         return settings
 
     def holds_open(self, path: str) -> bool:
-        """Return whether git would store this file in plaintext: it is neither ignored nor encrypted by git-crypt or
-        transcrypt.
+        """Return whether git would store the file in plaintext.
+
+        It would unless the file is ignored, or encrypted by git-crypt or transcrypt.
         """
-        id = self._staged.get(self.inside(path))
-        return self.holds(path) and not (id and self.content(id).startswith(ENCRYPTED))
+        blob_id = self._staged.get(self.inside(path))
+        return self.holds(path) and not (blob_id and self.content(blob_id).startswith(ENCRYPTED))
 
     @cached_property
     def _staged(self) -> dict[str, str]:
         """Return the blob id of each file in the git index, by name."""
         lines = (line.partition("\t") for line in git(self.top, "ls-files", "--stage", "-z").split("\0") if line)
-        return {name: about.split()[1] for about, _, name in lines if not about.startswith(SUBMODULE)}
+        return {name: header.split()[1] for header, _, name in lines if not header.startswith(SUBMODULE)}
 
     def submodules(self) -> dict[str, str]:
         """Return the commit at which the git index pins each submodule, by name."""
         lines = (line.partition("\t") for line in git(self.top, "ls-files", "--stage", "-z").split("\0") if line)
-        return {name: about.split()[1] for about, _, name in lines if about.startswith(SUBMODULE)}
+        return {name: header.split()[1] for header, _, name in lines if header.startswith(SUBMODULE)}
 
     def holds(self, path: str) -> bool:
         """Return whether git tracks the file or folder, or would: that is, it is not ignored."""
@@ -143,8 +153,8 @@ class Repository:
     @cached_property
     def _ignored(self) -> set[str]:
         """Return the files and the whole folders that git ignores."""
-        listed = git(self.top, "ls-files", "--others", "--ignored", "--exclude-standard", "--directory", "-z")
-        return {name.removesuffix("/") for name in listed.split("\0")}
+        output = git(self.top, "ls-files", "--others", "--ignored", "--exclude-standard", "--directory", "-z")
+        return {name.removesuffix("/") for name in output.split("\0")}
 
     def untracked(self) -> set[str]:
         """Return the files that git neither tracks nor ignores."""
@@ -161,15 +171,17 @@ class Repository:
         inside = real.removeprefix(f"{self.top}/")
         return inside if inside != real else os.path.relpath(real, self.top)
 
-    def content(self, id: str) -> bytes:
+    def content(self, blob_id: str) -> bytes:
         """Return the content of a git blob. Raises NoCommit."""
         stdin, stdout = self._batch()
-        stdin.write(f"{id}\n".encode())
+        stdin.write(f"{blob_id}\n".encode())
         stdin.flush()
-        about = stdout.readline().split()
-        if len(about) != 3:
+
+        # git replies with the line "ID TYPE SIZE", the content and a newline, or else with "ID missing".
+        header = stdout.readline().split()
+        if len(header) != 3:
             raise _partial_clone_error()
-        return stdout.read(int(about[2]) + 1)[:-1]
+        return stdout.read(int(header[2]) + 1)[:-1]
 
     def _batch(self) -> tuple[IO[bytes], IO[bytes]]:
         """Return the pipes of one long-running `git cat-file --batch`, so that no file needs a process of its own."""
@@ -210,14 +222,14 @@ _ADVICE = re.compile(rb"^\s+(git config .*)$", re.MULTILINE)
 
 def git(folder: str, *arguments: str, settings: Mapping[str, str] | None = None) -> str:
     """Run git and return its output. Raises NoCommit if it fails."""
-    done = run(folder, *arguments, settings=settings)
-    if b"promisor remote" in done.stderr:
+    process = run(folder, *arguments, settings=settings)
+    if b"promisor remote" in process.stderr:
         raise _partial_clone_error()
-    if done.returncode:
-        message = done.stderr.decode(errors="replace").strip() or arguments[-1]
-        advice = _ADVICE.search(done.stderr)  # git's hint on dubious ownership, common in CI containers
+    if process.returncode:
+        message = process.stderr.decode(errors="replace").strip() or arguments[-1]
+        advice = _ADVICE.search(process.stderr)  # git's hint on dubious ownership, common in CI containers
         raise NoCommit(f"git {arguments[0]}: {message}".splitlines()[0], advice[1].decode() if advice else "")
-    return done.stdout.decode(errors="surrogateescape")
+    return process.stdout.decode(errors="surrogateescape")
 
 
 def _partial_clone_error() -> NoCommit:
@@ -238,8 +250,8 @@ def _environment(settings: Mapping[str, str]) -> dict[str, str]:
 
     The settings are passed as variables because these can hold any git config key name.
     """
-    known = {key: value for key, value in os.environ.items() if key not in OF_A_HOOK} | OFFLINE
-    first = int(known.get("GIT_CONFIG_COUNT") or 0)
+    environment = {key: value for key, value in os.environ.items() if key not in OF_A_HOOK} | OFFLINE
+    first = int(environment.get("GIT_CONFIG_COUNT") or 0)
     for number, (name, value) in enumerate(settings.items(), first):
-        known |= {f"GIT_CONFIG_KEY_{number}": name, f"GIT_CONFIG_VALUE_{number}": value}
-    return known | {"GIT_CONFIG_COUNT": str(first + len(settings))}
+        environment |= {f"GIT_CONFIG_KEY_{number}": name, f"GIT_CONFIG_VALUE_{number}": value}
+    return environment | {"GIT_CONFIG_COUNT": str(first + len(settings))}

@@ -19,32 +19,39 @@ from workflows.verify.objects import Object
 from workflows.verify.tree import Tree, name_of
 from workflows.yamls.located import Node
 
-_VALUES = (".yaml", ".yml", ".json")
-_ROOT = re.compile(r"^(\$[\w-]+/|\.{0,2}/)+")
+_VALUES_SUFFIXES = (".yaml", ".yml", ".json")
+_PATH_PREFIX = re.compile(r"^(\$[\w-]+/|\.{0,2}/)+")
+"""Matches the start of a values file's path that only says what it is relative to: `$ref/`, `/`, `./` or `../`."""
 _VARIABLE = re.compile(r"\{\{.*?\}\}")
-_PATHS = ("valuesFile", "additionalValuesFiles", "chartHome", "values")
+_HELM_PATH_KEYS = ("valuesFile", "additionalValuesFiles", "chartHome", "values")
 """The keys of a kustomization's Helm settings that name files or folders."""
 
 
 def is_incomplete(applier: Applier) -> bool:
-    """Return whether an Argo CD Application or Flux Kustomization may apply manifests that could not be read, such as
-    from charts, plugins, remote bases or other repositories.
+    """Return whether the applier may apply manifests that could not be read.
+
+    These come from charts, plugins, remote bases or other repositories.
     """
     return bool(applier.elsewhere) or any(problem.rule == "unread" for problem in applier.problems)
 
 
 def content_of(tree: Tree, applier: Applier) -> tuple[Any, dict[str, str | None]]:
     """Return the inputs of an applier's object, and the text of each file that it may read."""
-    by = applier.by
-    charts = tree.charts.folders - tree.charts.used if by is None else {build.folder for build in applier.builds}
+    manifest = applier.by
+    if manifest is None:
+        charts = tree.charts.folders - tree.charts.used
+    else:
+        charts = {build.folder for build in applier.builds}
+
     chart_inputs: set[str] = set()
     for build in applier.builds:
         if build.partial:
             chart_inputs.update(of_charts(tree, build))
+
     paths = applier.files | chart_inputs
     for folder in (charts & tree.charts.folders) | chart_inputs:
         paths.update(below(folder, [*tree.templates, *tree.paths]))
-    return by and inputs_of(tree, by), {path: tree.sources.text(path) for path in paths}
+    return manifest and inputs_of(tree, manifest), {path: tree.sources.text(path) for path in paths}
 
 
 def of_charts(tree: Tree, build: Build) -> Iterator[str]:
@@ -62,47 +69,53 @@ def of_charts(tree: Tree, build: Build) -> Iterator[str]:
 
 
 def _paths_in(settings: Node) -> Iterator[str]:
-    for node in _nodes(settings):
+    for node in _walk_nodes(settings):
         for key, value in node.entries().items():
-            if key in _PATHS:
-                yield from (scalar.text() for scalar in _nodes(value) if scalar.text())
+            if key in _HELM_PATH_KEYS:
+                yield from (scalar.text() for scalar in _walk_nodes(value) if scalar.text())
 
 
-def inputs_of(tree: Tree, by: Object) -> tuple[Any, set[str], dict[str, str | None]]:
+def inputs_of(tree: Tree, manifest: Object) -> tuple[Any, set[str], dict[str, str | None]]:
     """Return the inputs of a GitOps object such as an Argo CD Application.
 
     The result has three parts: its spec, the contents of the objects that it references, and the text of the values
     files that it references.
     """
     contents = set()
-    for item in named_by(tree, by):
+    for item in named_by(tree, manifest):
         contents.add(repr([item.plain.get(key) for key in ("spec", "data", "stringData")]))
-    names = {node.text() for node in _nodes(by.root.at("spec") or by.root) if node.text().endswith(_VALUES)}
+
+    names = {
+        node.text()
+        for node in _walk_nodes(manifest.root.at("spec") or manifest.root)
+        if node.text().endswith(_VALUES_SUFFIXES)
+    }
     texts = {}
     for name in names:
         # The folder that a name is relative to is not known here, so any file that ends like it counts.
-        pattern = _VARIABLE.sub("*", _ROOT.sub("", name))
+        pattern = _VARIABLE.sub("*", _PATH_PREFIX.sub("", name))
         for path in tree.paths:
             if fnmatchcase(f"/{path}", f"*/{pattern}"):
                 texts[path] = tree.sources.text(path)
-    return by.plain.get("spec"), contents, texts
+    return manifest.plain.get("spec"), contents, texts
 
 
-def named_by(tree: Tree, by: Object) -> Iterator[Object]:
+def named_by(tree: Tree, manifest: Object) -> Iterator[Object]:
     """Yield the objects that a GitOps object refers to by kind and name, such as a ConfigMap of variables."""
     if not tree.subjects:
         return
+
     visible = tree.around(tree.subjects[0], name_of)
-    for reference in _nodes(by.root.at("spec") or by.root):
+    for reference in _walk_nodes(manifest.root.at("spec") or manifest.root):
         kind = reference.text("kind")
         name = reference.text("name")
         if kind:
             deployed = [item for _, item in visible.get(name, []) if item.kind == kind]
-            # What applies `by` may be outside the tree, and apply its inputs too.
+            # If the manifest is applied from outside this repository, its inputs may look undeployed too.
             yield from deployed or (item for _, item in tree.named(name) if item.kind == kind)
 
 
-def _nodes(node: Node) -> Iterator[Node]:
+def _walk_nodes(node: Node) -> Iterator[Node]:
     yield node
     for child in (*node.entries().values(), *node.items()):
-        yield from _nodes(child)
+        yield from _walk_nodes(child)

@@ -53,6 +53,7 @@ def broken(tree: Tree) -> Iterator[Finding]:
     for applier in tree.subjects:
         yield from applier.problems
         paths |= applier.files
+
     has_undeployed = any(not applier.reached for applier in tree.appliers)
     is_last_call = not tree.reached if has_undeployed else tree.reached
     if is_last_call:
@@ -80,10 +81,9 @@ OF_WHAT_IS_APPLIED: tuple[Rule, ...] = (
     groups.misspelt,
     broken,
 )
+"""The rules that check each object as it would be applied, after kustomize or Helm has built it."""
 OF_FILES: tuple[Rule, ...] = (plaintext.plaintext, appliers.elsewhere, appliers.unlisted, uncovered.misnamed)
-"""The rules that check each file as it is written, whether or not an Argo CD Application or Flux Kustomization applies
-it.
-"""
+"""The rules that check each file as it is written, whether or not anything applies it."""
 OF_A_CHANGE = (
     changes.immutable,
     fixed.fixed,
@@ -97,6 +97,7 @@ OF_A_CHANGE = (
     successors.steps,
     safeguards.dropped,
 )
+"""The rules that compare the tree with an earlier commit."""
 NOBODY = "; nothing in this tree applies it"
 
 
@@ -133,17 +134,13 @@ class Report:
     same: bool = False
     """Whether the working tree is identical to the `--since` commit, so that there was no change to verify."""
     unreached: int = 0
-    """The number of objects of the kinds that `verify` checks that are in the repository but are never deployed from
-    it.
-    """
+    """The number of objects that are of a checked kind, but that nothing in the repository deploys."""
     left_out: int = 0
     """The number of YAML files that the user excluded."""
     elsewhere: int = 0
     """The number of findings that are omitted because they are outside the files named on the command line."""
     missed: tuple[str, ...] = ()
-    """The files named on the command line that were not verified, because they are not YAML files used by the
-    repository.
-    """
+    """The files named on the command line that are not YAML files which the repository uses."""
 
     not_checked: tuple[str, ...] = ()
     """A line for each rule that lacked an input, such as the network or talosctl."""
@@ -163,35 +160,41 @@ def judge(folder: str, options: Options | None = None) -> Report:
     repository: Repository | None = None
     with suppress(NoCommit):
         repository = Repository(folder)
+
     worktree = Worktree(repository.top if repository else None)
     patterns = (*options.exclude, *settings(worktree, folder).exclude)
     files = Without(worktree, folder, patterns, repository.holds if repository else lambda path: True)
     sources = Sources(files)
-    tree = _load(sources, folder, repository, options.helm)
+    tree = _load_repository(sources, folder, repository, options.helm)
+
     findings = list(_run_rules(tree, OF_WHAT_IS_APPLIED))
     for rule in OF_FILES:
         findings += rule(tree)
     findings += config_file.unloadable(tree)
-    unseen, fetch, same = "", "", False
+
+    comparison_error = ""
+    fetch_command = ""
+    is_unchanged = False
     try:
         commit = Commit(repository or Repository(folder), options.since)
-        same = not commit.changed and not commit.repository.untracked()
-        if not same:
+        is_unchanged = not commit.changed and not commit.repository.untracked()
+        if not is_unchanged:
             findings += _change_findings(tree, commit, patterns, options)
     except NoCommit as error:
-        unseen = str(error)
-        fetch = error.fetch
+        comparison_error = str(error)
+        fetch_command = error.fetch
     finally:
         if repository:
             repository.close()
+
     reported = [finding for finding in findings if not options.only or finding.place.path in options.only]
     return Report(
-        findings=tuple(at_the_source(_in_order(reported), sources)),
+        findings=tuple(at_the_source(_sort_and_deduplicate(reported), sources)),
         files=len(tree.paths),
         objects=len(_checked_objects(tree, reached=True)),
-        unseen=unseen,
-        fetch=fetch,
-        same=same,
+        unseen=comparison_error,
+        fetch=fetch_command,
+        same=is_unchanged,
         unreached=len(_checked_objects(tree, reached=False)),
         left_out=len(files.left_out),
         elsewhere=len(set(findings)) - len(set(reported)),
@@ -201,7 +204,7 @@ def judge(folder: str, options: Options | None = None) -> Report:
     )
 
 
-def _load(sources: Sources, folder: str, repository: Repository | None, helm: str | None) -> Tree:
+def _load_repository(sources: Sources, folder: str, repository: Repository | None, helm: str | None) -> Tree:
     remotes = repository.remotes() if repository else set[str]()
     tree = load(sources, folder, repository.top if repository else None, remotes, helm)
     if repository:
@@ -212,7 +215,9 @@ def _load(sources: Sources, folder: str, repository: Repository | None, helm: st
 
 def _change_findings(tree: Tree, commit: Commit, patterns: tuple[str, ...], options: Options) -> Iterator[Finding]:
     files = Without(commit, tree.folder, patterns)
-    before = _load(Sources(files, tree.sources, commit.is_same), tree.folder, commit.repository, options.helm)
+    before = _load_repository(
+        Sources(files, tree.sources, commit.is_same), tree.folder, commit.repository, options.helm
+    )
     rules: tuple[Rule, ...] = tuple(partial(rule, before=before, since=options.since) for rule in OF_A_CHANGE)
     return _run_rules(tree, rules)
 
@@ -224,11 +229,11 @@ def _run_rules(tree: Tree, rules: Iterable[Rule]) -> Iterator[Finding]:
     sample, or be applied from outside this repository.
     """
     rules = tuple(rules)
-    for reached in (True, False):
-        part = tree.of(reached=reached)
+    for is_deployed in (True, False):
+        part = tree.of(reached=is_deployed)
         for rule in rules:
             for finding in rule(part):
-                yield finding if reached else _as_warning(finding)
+                yield finding if is_deployed else _as_warning(finding)
 
 
 def _as_warning(finding: Finding) -> Finding:
@@ -245,7 +250,7 @@ def _checked_objects(tree: Tree, *, reached: bool) -> set[tuple[str, ...]]:
     }
 
 
-def _in_order(findings: list[Finding]) -> list[Finding]:
+def _sort_and_deduplicate(findings: list[Finding]) -> list[Finding]:
     """Sort the findings and remove duplicates. If one is both an error and a warning, keep the error.
 
     Duplicates arise because a kustomize base produces the same finding in each overlay that uses it.

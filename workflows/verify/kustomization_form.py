@@ -5,7 +5,13 @@ from typing import Any
 
 from workflows.yamls.located import Node, Place
 
-TEXT, FLAG, NUMBER, ANY, TEXTS = "text", "true or false", "a whole number", "anything", "a mapping of text to text"
+# The names of the basic types, as error messages print them.
+TEXT = "text"
+FLAG = "true or false"
+NUMBER = "a whole number"
+ANY = "anything"
+TEXTS = "a mapping of text to text"
+
 Shape = Any
 """The expected type of a value in a kustomization.yaml.
 
@@ -55,7 +61,7 @@ FORM: dict[str, Shape] = {
     "helmChartInflationGenerator": [ANY],
     "generatorOptions": _GENERATOR_OPTIONS,
 }
-_SPELLED = {key.lower(): key for key in FORM}
+_CANONICAL_KEYS = {key.lower(): key for key in FORM}
 VERSIONS = {"Kustomization": "kustomize.config.k8s.io/v1beta1", "Component": "kustomize.config.k8s.io/v1alpha1"}
 
 Problem = tuple[Place, str]
@@ -63,18 +69,20 @@ Problem = tuple[Place, str]
 
 def normal(content: Node) -> Node:
     """Return the kustomization with its top-level keys in canonical case. kustomize ignores the case of keys."""
-    return Node({_SPELLED.get(key.lower(), key): node for key, node in content.entries().items()}, content.place)
+    return Node({_CANONICAL_KEYS.get(key.lower(), key): node for key, node in content.entries().items()}, content.place)
 
 
 def problems(content: Node) -> Iterator[Problem]:
     """Yield the reasons why kustomize would reject this normalized kustomization."""
     yield from _check_value(content, FORM, "")
+
     kind = content.text("kind") or "Kustomization"
     if kind not in VERSIONS:
         yield content.nearest("kind")[0].place, f"kind is {kind!r}, expected {' or '.join(VERSIONS)}"
     elif content.text("apiVersion") not in ("", VERSIONS[kind]):
-        wanted = f"apiVersion is {content.text('apiVersion')!r}, expected {VERSIONS[kind]} for a {kind}"
-        yield content.nearest("apiVersion")[0].place, wanted
+        message = f"apiVersion is {content.text('apiVersion')!r}, expected {VERSIONS[kind]} for a {kind}"
+        yield content.nearest("apiVersion")[0].place, message
+
     if all(key in ("apiVersion", "kind") or node.value is None for key, node in content.entries().items()):
         yield content.place, "is empty"
 
@@ -98,14 +106,15 @@ def _check_mapping(node: Node, shape: dict[str, Shape], path: str) -> Iterator[P
     if not isinstance(node.value, dict):
         yield node.place, f"{path} is {_describe(node)}, expected a mapping"
         return
-    known = {key.lower(): inner for key, inner in shape.items()}
-    for key, below in node.value.items():
-        inner = known.get(key.lower())
+
+    field_shapes = {key.lower(): field_shape for key, field_shape in shape.items()}
+    for key, child in node.value.items():
+        field_shape = field_shapes.get(key.lower())
         field = f"{path}.{key}" if path else key
-        if inner is None:
-            yield below.place, f"{field} is not a field of a kustomization"
+        if field_shape is None:
+            yield child.place, f"{field} is not a field of a kustomization"
         else:
-            yield from _check_value(below, inner, field)
+            yield from _check_value(child, field_shape, field)
 
 
 def _has_type(node: Node, shape: str) -> bool:

@@ -30,8 +30,10 @@ AUTOSCALER = "cluster.x-k8s.io/cluster-api-autoscaler-node-group"
 MACHINE_KINDS = ("MachineDeployment", "MachinePool", "MachineSet", "Machine")
 
 APPLIERS = {
-    *((ARGO, "Application"), (ARGO, "ApplicationSet")),
-    *((FLUX, "Kustomization"), (FLUX_HELM, "HelmRelease")),
+    (ARGO, "Application"),
+    (ARGO, "ApplicationSet"),
+    (FLUX, "Kustomization"),
+    (FLUX_HELM, "HelmRelease"),
 }
 """The (group, kind) pairs of the Argo CD and Flux objects that apply other objects."""
 
@@ -63,7 +65,7 @@ JUDGED = (
     SENSOR,
 )
 """The Kubernetes kinds that `verify` checks. If a repository has none of them, there is nothing to verify."""
-_JUDGED = {(kind.group, kind.name) for kind in JUDGED}
+_CHECKED_GROUP_KINDS = {(kind.group, kind.name) for kind in JUDGED}
 
 ANY_NAMESPACE = ""
 """The placeholder namespace of an object that specifies none. Its Application or Kustomization sets the real one."""
@@ -149,8 +151,8 @@ class Object:
     @property
     def is_empty(self) -> bool:
         """Return whether this is a MachineDeployment with 0 replicas that the cluster autoscaler does not manage."""
-        scaled = self.annotation(f"{AUTOSCALER}-max-size")
-        return self.is_a(MACHINE_DEPLOYMENT) and self.root.text("spec", "replicas") == "0" and not scaled
+        autoscaler_max = self.annotation(f"{AUTOSCALER}-max-size")
+        return self.is_a(MACHINE_DEPLOYMENT) and self.root.text("spec", "replicas") == "0" and not autoscaler_max
 
     @property
     def is_control_plane(self) -> bool:
@@ -160,7 +162,7 @@ class Object:
     @cached_property
     def judged(self) -> bool:
         """Return whether this is one of the kinds that `verify` checks."""
-        return (self.group, self.kind) in _JUDGED or self.is_machine_template
+        return (self.group, self.kind) in _CHECKED_GROUP_KINDS or self.is_machine_template
 
     @property
     def is_machine_template(self) -> bool:

@@ -20,20 +20,21 @@ SIGNS = {Level.ERROR: "✖", Level.WARNING: "⚠"}
 SARIF_SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
 
 
-def rendered(report: "Report", form: Form, missing: str = "") -> str:
+def rendered(report: "Report", form: Form, comparison_error: str = "") -> str:
     """Return the report in the given format.
 
-    If the comparison with the `--since` commit failed, `missing` gives the reason, which CI formats show as an error.
+    `comparison_error` says why the comparison with the `--since` commit failed. The CI formats show it as an error.
     """
     if form is Form.JSON:
         return json.dumps(document(report), indent=2)
     if form is Form.SARIF:
-        return json.dumps(sarif(report, missing), indent=2)
+        return json.dumps(sarif(report, comparison_error), indent=2)
     if form is Form.TABLE:
-        return "\n".join(map(_block, report.findings))
-    commands = [_command(finding) for finding in report.findings]
-    if missing:
-        commands.append(_not_compared(report, missing))
+        return "\n".join(map(_format_table_entry, report.findings))
+
+    commands = [_format_annotation(finding) for finding in report.findings]
+    if comparison_error:
+        commands.append(_format_comparison_error(report, comparison_error))
     return "\n".join(commands)
 
 
@@ -54,24 +55,25 @@ def _checked_counts(report: "Report") -> str:
     return f"{plural(report.objects, 'object')} of {plural(report.files, 'file')}"
 
 
-def _block(finding: Finding) -> str:
+def _format_table_entry(finding: Finding) -> str:
     where = f"{printable(finding.place.path)}:{finding.place.line}"
     return f"{SIGNS[finding.level]} {where}  {finding.rule}\n  {printable(finding.sentence)}\n  next: {finding.next}"
 
 
-def _command(finding: Finding) -> str:
+def _format_annotation(finding: Finding) -> str:
     """Format a finding as a GitHub Actions workflow command, which Forgejo and Gitea also read."""
-    file = _escaped(_utf8(finding.place.path), also=":,")
-    message = _escaped(f"{printable(finding.sentence)}. Next: {finding.next}")
+    file = _percent_encode(_utf8(finding.place.path), also=":,")
+    message = _percent_encode(f"{printable(finding.sentence)}. Next: {finding.next}")
     return f"::{finding.level} file={file},line={finding.place.line},title={finding.rule}::{message}"
 
 
-def _not_compared(report: "Report", missing: str) -> str:
+def _format_comparison_error(report: "Report", comparison_error: str) -> str:
     fetch = f". Next: {report.fetch}" if report.fetch else ""
-    return f"::error title=since::{_escaped(printable(f'changes were not verified: {missing}'))}{_escaped(fetch)}"
+    message = printable(f"changes were not verified: {comparison_error}")
+    return f"::error title=since::{_percent_encode(message)}{_percent_encode(fetch)}"
 
 
-def _escaped(text: str, also: str = "") -> str:
+def _percent_encode(text: str, also: str = "") -> str:
     return "".join(f"%{ord(char):02X}" if char in f"%\r\n{also}" else char for char in text)
 
 
@@ -104,17 +106,19 @@ def document(report: "Report") -> dict[str, Any]:
     }
 
 
-def sarif(report: "Report", missing: str = "") -> dict[str, Any]:
-    names = list(RULES)
+def sarif(report: "Report", comparison_error: str = "") -> dict[str, Any]:
+    rule_ids = list(RULES)
     driver = {
         "name": "capi-rollout verify",
-        "rules": [{"id": rule, "shortDescription": {"text": holds}} for rule, holds in RULES.items()],
+        "rules": [{"id": rule, "shortDescription": {"text": requirement}} for rule, requirement in RULES.items()],
     }
-    invocation: dict[str, Any] = {"executionSuccessful": not missing}
-    if missing:
-        text = f"changes were not verified: {missing}. Next: {report.fetch}"
+
+    invocation: dict[str, Any] = {"executionSuccessful": not comparison_error}
+    if comparison_error:
+        text = f"changes were not verified: {comparison_error}. Next: {report.fetch}"
         invocation["toolExecutionNotifications"] = [{"level": "error", "message": {"text": text}}]
-    results = [_result(finding, names) for finding in report.findings]
+
+    results = [_sarif_result(finding, rule_ids) for finding in report.findings]
     return {
         "$schema": SARIF_SCHEMA,
         "version": "2.1.0",
@@ -122,12 +126,12 @@ def sarif(report: "Report", missing: str = "") -> dict[str, Any]:
     }
 
 
-def _result(finding: Finding, names: list[str]) -> dict[str, Any]:
+def _sarif_result(finding: Finding, rule_ids: list[str]) -> dict[str, Any]:
     uri = quote(os.fsencode(finding.place.path))
     location = {"artifactLocation": {"uri": uri}, "region": {"startLine": finding.place.line}}
     return {
         "ruleId": finding.rule,
-        "ruleIndex": names.index(finding.rule),
+        "ruleIndex": rule_ids.index(finding.rule),
         "level": str(finding.level),
         "message": {"text": f"{finding.sentence}. Next: {finding.next}"},
         "locations": [{"physicalLocation": location}],

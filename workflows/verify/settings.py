@@ -34,17 +34,18 @@ def settings(files: Files, folder: str) -> Settings:
         raise BadSettings(f"{path}: {error}") from error
     except NotYaml as error:
         raise BadSettings(f"{path}:{error.place.line}: is not YAML: {error}") from error
-    return _settings(content, path) if content is not None else Settings()
+    return _parse_settings(content, path) if content is not None else Settings()
 
 
-def _settings(content: Node, path: str) -> Settings:
+def _parse_settings(content: Node, path: str) -> Settings:
     if not isinstance(content.value, dict):
         raise BadSettings(f"{path}: is not a mapping, expected `exclude: [samples]`")
+
     paths = {}
     for key, node in content.value.items():
         if key not in KEYS:
-            near = did_you_mean(key, KEYS)
-            raise BadSettings(f"{path}:{node.place.line}: {key} is unknown, expected {' or '.join(KEYS)}{near}")
+            suggestion = did_you_mean(key, KEYS)
+            raise BadSettings(f"{path}:{node.place.line}: {key} is unknown, expected {' or '.join(KEYS)}{suggestion}")
         if not node.items() or not all(isinstance(item.value, str) and item.value for item in node.items()):
             raise BadSettings(f"{path}:{node.place.line}: {key} is not a list of paths, like [{EXAMPLES[key]}]")
         paths[key] = tuple(item.text() for item in node.items())

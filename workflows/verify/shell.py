@@ -1,21 +1,22 @@
-"""Quote values for the shell commands that `verify` suggests, because text from the verified repository may be
-malicious.
+"""Quote values for the shell commands that `verify` suggests.
+
+Users paste these commands, and text from the verified repository may be malicious.
 """
 
 import re
 from shlex import quote
 
-_NAME = re.compile(r"[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?")
+_OBJECT_NAME = re.compile(r"[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?")
 
 
 def word(text: str) -> str:
     """Quote any text as a single word on one line, for bash and zsh."""
     if text.isprintable():
         return quote(text)
-    return "$'" + "".join(map(_escaped, text.encode(errors="surrogateescape"))) + "'"
+    return "$'" + "".join(map(_escape_byte, text.encode(errors="surrogateescape"))) + "'"
 
 
-def _escaped(byte: int) -> str:
+def _escape_byte(byte: int) -> str:
     char = chr(byte)
     return char if " " <= char <= "~" and char not in "'\\" else f"\\x{byte:02x}"
 
@@ -27,7 +28,7 @@ def path(text: str) -> str:
 
 def name(text: str, instead: str = "NAME") -> str:
     """Return the text if it is a valid Kubernetes object name, else the placeholder `instead`."""
-    return text if _NAME.fullmatch(text) else instead
+    return text if _OBJECT_NAME.fullmatch(text) else instead
 
 
 def printable(text: str) -> str:

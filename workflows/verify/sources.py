@@ -33,13 +33,16 @@ class Sources:
     """A cache of parsed YAML documents by file, with the findings from reading them."""
 
     def __init__(self, files: Files, known: "Sources | None" = None, is_same: IsSame = lambda path: False) -> None:
-        """Set up the cache. Files for which `is_same` returns True are not parsed again, but taken from the cache
-        `known`.
+        """Set up the cache.
+
+        When two commits are compared, most files are identical. A file for which `is_same` returns True is not parsed
+        again, but taken from `known`, the cache of the other commit.
         """
         self.files = files
         self.problems: dict[str, list[Finding]] = {}
         """Read and parse errors, by file."""
-        self._known, self._is_same = known, is_same
+        self._other_cache = known
+        self._is_same = is_same
         self._budget = Budget()
         self._documents: dict[str, list[Node] | None] = {}
         self._kustomizations: dict[str, Node | None] = {}
@@ -58,8 +61,8 @@ class Sources:
 
     def text(self, path: str) -> str | None:
         """Return the raw text of any file: "" if it is unreadable, None if it does not exist."""
-        if self._known is not None and self._is_same(path):
-            return self._known.text(path)
+        if self._other_cache is not None and self._is_same(path):
+            return self._other_cache.text(path)
         try:
             return self.files.text(path)
         except Unreadable:
@@ -72,8 +75,8 @@ class Sources:
 
     def is_manifest(self, path: str) -> bool:
         """Return whether a file looks like a manifest. True if it is unreadable."""
-        if self._known is not None and self._is_same(path):
-            return self._known.is_manifest(path)
+        if self._other_cache is not None and self._is_same(path):
+            return self._other_cache.is_manifest(path)
         try:
             text = self.files.text(path) or ""
         except Unreadable:
@@ -86,7 +89,9 @@ class Sources:
 
     def try_inline(self, scalar: Node) -> tuple[list[Node], Broken | None]:
         """Parse the YAML documents embedded in a scalar, and return them with any error for the caller to report."""
-        return self._parse_text(str(scalar.value), scalar.place.path, scalar.place.line - (not scalar.block))
+        # A block scalar's text starts on the line after its `|`. Any other starts on the scalar's own line.
+        line_offset = scalar.place.line if scalar.block else scalar.place.line - 1
+        return self._parse_text(str(scalar.value), scalar.place.path, line_offset)
 
     def kustomization(self, folder: str) -> Node | None:
         """Return a folder's kustomization with its keys in canonical case, or None."""
@@ -101,44 +106,54 @@ class Sources:
         """
         by_path = {}
         for path in (os.path.normpath(f"{folder}/{name}") for name in FILE_NAMES):
-            read = self.documents(path)
-            if read is None or path in self.problems:
+            parsed = self.documents(path)
+            if parsed is None or path in self.problems:
                 continue
-            content = read[0] if read else Node({}, Place(path, 1))
+            content = parsed[0] if parsed else Node({}, Place(path, 1))
             if not content.text("apiVersion").startswith(FLUX):
                 by_path[path] = kustomization_form.normal(content)
         return by_path
 
     def _parse_file(self, path: str) -> list[Node] | None:
-        if self._known is not None and self._is_same(path):
-            parsed = self._known.documents(path)
-            if path in self._known.problems:
-                self.problems[path] = self._known.problems[path]
+        if self._other_cache is not None and self._is_same(path):
+            parsed = self._other_cache.documents(path)
+            if path in self._other_cache.problems:
+                self.problems[path] = self._other_cache.problems[path]
             return parsed
+
         try:
             text = self.files.text(path)
         except Unreadable as error:
             return self._record_error([], Broken(Place(path, 1), f"cannot be read ({error})"))
-        if text is not None and path.endswith(JSON):
-            text = text.replace("\t", " ")  # apart from tabs, JSON is valid YAML
-        return None if text is None else self._record_error(*self._parse_text(text, path, 0))
+        if text is None:
+            return None
 
-    def _parse_text(self, text: str, path: str, before: int) -> tuple[list[Node], Broken | None]:
-        """Return the documents up to the first error, and that error. `before` lines precede the text in its file."""
+        if path.endswith(JSON):
+            text = text.replace("\t", " ")  # apart from tabs, JSON is valid YAML
+        return self._record_error(*self._parse_text(text, path, line_offset=0))
+
+    def _parse_text(self, text: str, path: str, line_offset: int) -> tuple[list[Node], Broken | None]:
+        """Return the documents up to the first error, and that error.
+
+        `line_offset` is the number of lines that precede the text in its file.
+        """
         parsed: list[Node] = []
         try:
-            parsed.extend(documents(text, path, before, self._budget))
+            parsed.extend(documents(text, path, line_offset, self._budget))
         except NotYaml as error:
-            number = error.place.line - before - 1
-            template = any(map(TO_FILL_IN.search, text.split("\n")[number : number + 1]))
-            return parsed, Broken(error.place, f"is not YAML: {error}", Level.WARNING if template else Level.ERROR)
+            index = error.place.line - line_offset - 1
+            is_template = any(map(TO_FILL_IN.search, text.split("\n")[index : index + 1]))
+            level = Level.WARNING if is_template else Level.ERROR
+            return parsed, Broken(error.place, f"is not YAML: {error}", level)
         except RecursionError:
-            return parsed, Broken(Place(path, before + 1), f"is nested too deeply, at most {LEVELS} levels are read")
+            return parsed, Broken(
+                Place(path, line_offset + 1), f"is nested too deeply, at most {LEVELS} levels are read"
+            )
         return parsed, None
 
-    def _record_error(self, parsed: list[Node], broken: Broken | None) -> list[Node]:
-        if broken:
-            place, text, level = broken
+    def _record_error(self, parsed: list[Node], failure: Broken | None) -> list[Node]:
+        if failure:
+            place, text, level = failure
             not_yaml = finding("not-yaml", place.path, place, f"{text}; nothing after it is verified")
             self.problems.setdefault(place.path, []).append(replace(not_yaml, level=level))
         return parsed

@@ -1,5 +1,6 @@
-"""The model of a GitOps repository: its files, the builds made from them, and the Argo CD or Flux objects that apply
-them.
+"""The model of a GitOps repository: its files, the objects built from them, and what applies those objects.
+
+An *applier* is an Argo CD Application, a Flux Kustomization, a HelmRelease or a plain folder.
 """
 
 import json
@@ -37,9 +38,7 @@ PLACEHOLDER = "${"
 """The text that marks an object's name as part of a `clusterctl generate` template, which is never applied as it is."""
 
 BRINGS = re.compile(r"kind\W+(Application|ApplicationSet|Kustomization|HelmRelease)\b")
-"""Matches text such as `kind: Application`, to detect Argo CD or Flux objects in templates that `verify` does not
-render.
-"""
+"""Matches text such as `kind: Application`, to detect Argo CD or Flux objects in templates that are not rendered."""
 
 Applied = tuple[Applier, Object]
 """A pair of an Applier (an Application, Kustomization or folder) and one Kubernetes object that it applies."""
@@ -98,10 +97,10 @@ class Tree:
     not_checked: list[Unchecked] = field(default_factory=list)
     """What the rules could not check for lack of an input. The copies of a tree share the list."""
     verdicts: dict[object, object] = field(default_factory=dict, repr=False)
-    """What talosctl has said, by its whole input. The copies of a tree share it, and so may two trees."""
+    """The cached results of talosctl, keyed by its whole input. Several trees may share the cache."""
     comparisons: "list[tuple[Tree, list[Pair]]]" = field(default_factory=list, init=False, repr=False)
-    """The earlier trees with which the subjects have been paired. See `rules.changes.both`."""
-    _groups: dict[tuple[Callable[[Object], str], bool], dict[str, list[Applied]]] = field(default_factory=dict)
+    """A cache of the earlier trees that this one was compared with, each with the objects that exist in both."""
+    _indexes: dict[tuple[Callable[[Object], str], bool], dict[str, list[Applied]]] = field(default_factory=dict)
 
     @cached_property
     def written(self) -> list[Object]:
@@ -115,52 +114,48 @@ class Tree:
 
     @cached_property
     def applied(self) -> list[Applied]:
-        """Return every object as it would be applied, paired with the Application, Kustomization or folder that applies
-        it.
+        """Return every object as it would be applied, paired with its applier.
 
-        An object that several of them apply appears once for each.
+        An object that has several appliers appears once for each.
         """
         return _applied_by(self.appliers)
 
     @cached_property
     def judged(self) -> list[Applied]:
-        """Return the objects being checked, each paired with the Application, Kustomization or
-        folder that applies it.
-        """
+        """Return the objects being checked, each paired with its applier."""
         return _applied_by(self.subjects)
 
-    def meant(self, applier: Applier, name: str, means: Callable[[Object], bool]) -> list[Applied]:
-        """Return the objects that a reference to `name` may point to. The filter `means` limits the candidates.
+    def meant(self, applier: Applier, name: str, is_match: Callable[[Object], bool]) -> list[Applied]:
+        """Return the objects that a reference to `name` may point to. The filter `is_match` limits the candidates.
 
         The closest matches win: first those deployed by `applier` (an Application, Kustomization or folder), then those
         deployed to the same cluster, then all others.
         """
         named = self.around(applier, name_of).get(name, [])
-        candidates = [(owner, item) for owner, item in named if means(item)]
+        candidates = [(owner, item) for owner, item in named if is_match(item)]
         return closest(applier, candidates) or candidates
 
-    def around(self, applier: Applier, by: Callable[[Object], str]) -> dict[str, list[Applied]]:
-        """Return the objects that this Application's or Kustomization's manifests can refer to, grouped by
-        `by(object)`.
+    def around(self, applier: Applier, key: Callable[[Object], str]) -> dict[str, list[Applied]]:
+        """Return the objects that the applier's manifests can refer to, grouped by `key(object)`.
 
         Deployed manifests can refer only to objects that are deployed too. The result is cached, because there may be a
         thousand clusters.
         """
-        return self._visible(by, applier.reached)
+        return self._index_objects(key, applier.reached)
 
     def named(self, name: str) -> list[Applied]:
         """Return the objects with this name, whether or not the tree shows what deploys them."""
-        return self._visible(name_of, reached=False).get(name, [])
+        return self._index_objects(name_of, reached=False).get(name, [])
 
-    def _visible(self, by: Callable[[Object], str], reached: bool) -> dict[str, list[Applied]]:
-        if (by, reached) not in self._groups:
+    def _index_objects(self, key: Callable[[Object], str], reached: bool) -> dict[str, list[Applied]]:
+        if (key, reached) not in self._indexes:
             visible = [(applier, item) for applier, item in self.applied if applier.reached or not reached]
-            self._groups[by, reached] = grouped((by(item), (applier, item)) for applier, item in visible)
-        return self._groups[by, reached]
+            self._indexes[key, reached] = grouped((key(item), (applier, item)) for applier, item in visible)
+        return self._indexes[key, reached]
 
     def is_substituted(self, item: Object) -> bool:
         """Return whether one of the object's appliers may replace a variable in it."""
-        named = self._visible(name_of, self.reached).get(item.name, [])
+        named = self._index_objects(name_of, self.reached).get(item.name, [])
         appliers = [applier for applier, other in named if other is item]
         return not appliers or any(applier.substitutes(item) for applier in appliers)
 
@@ -197,8 +192,8 @@ class Tree:
 
 def closest(applier: Applier, candidates: list[Applied]) -> list[Applied]:
     """Return the candidates that `applier` applies itself, or else those that are applied to the same cluster."""
-    together = [(owner, item) for owner, item in candidates if owner is applier]
-    return together or [(owner, item) for owner, item in candidates if owner.realm == applier.realm]
+    of_same_applier = [(owner, item) for owner, item in candidates if owner is applier]
+    return of_same_applier or [(owner, item) for owner, item in candidates if owner.realm == applier.realm]
 
 
 def load(sources: Sources, folder: str, top: str | None, remotes: set[str], helm: str | None) -> Tree:
@@ -210,26 +205,28 @@ def load(sources: Sources, folder: str, top: str | None, remotes: set[str], helm
     charts = Charts(files, helm, top or folder, sources.files)
     templates = {path for path in files if charts.is_template(path)}
     files = [path for path in files if path not in templates]
+
     paths = sources.manifests(files)
     documents = []
     for path in paths:
         documents += sources.documents(path) or []
     kustomized = _kustomization_folders(sources, paths)
     tree = Tree(folder, paths, documents, sources, kustomized, charts, templates)
+
     restricted = not any(UNRESTRICTED in str(node.value) for node in settings_of(documents, OPTIONS))
-    real = program.installed(top or folder)
+    kustomize = program.installed(top or folder)
     context = Context(
-        sources,
-        [path for path in paths if charts.of(path) is None],
-        files,
-        Places(folder, paths, top, remotes),
-        Builder(sources, restricted=restricted, real=real),
-        Builder(sources, restricted=False, real=real),
-        charts,
-        tree.written,
-        folder,
+        sources=sources,
+        paths=[path for path in paths if charts.of(path) is None],
+        files=files,
+        places=Places(folder, paths, top, remotes),
+        builder=Builder(sources, restricted=restricted, real=kustomize),
+        flux_builder=Builder(sources, restricted=False, real=kustomize),
+        charts=charts,
+        known=tree.written,
+        folder=folder,
     )
-    tree.appliers = list(_appliers(tree, context))
+    tree.appliers = list(_find_appliers(tree, context))
     tree.elsewhere = context.elsewhere
     tree.subjects = tree.appliers
     return tree
@@ -245,28 +242,30 @@ def brings_appliers(tree: Tree) -> bool:
     return not tree.charts.renders and any(BRINGS.search(tree.sources.text(path) or "") for path in tree.templates)
 
 
-def _appliers(tree: Tree, context: Context) -> Iterator[Applier]:
-    """Yield everything that applies objects in the repository: Applications, Kustomizations, HelmReleases and plain
-    folders.
+def _find_appliers(tree: Tree, context: Context) -> Iterator[Applier]:
+    """Yield everything that applies objects: Applications, Kustomizations, HelmReleases and plain folders.
 
     A folder that no Argo CD or Flux object refers to is normally assumed to be applied too. It is marked as unused only
     if Argo CD or Flux deploys the Clusters or pools, and `verify` could read every Argo CD and Flux object.
     """
-    roots = _roots(tree, context)
-    loose = [path for path in context.paths if not tree.governed(path)]
-    entry_points = unnamed(context, roots, loose, tree.folder)
+    roots = _find_root_kustomizations(tree, context)
+    plain_files = [path for path in context.paths if not tree.governed(path)]
+    entry_points = unnamed(context, roots, plain_files, tree.folder)
     context.known = [*_objects_of(entry_points), *tree.written]
-    named = arrivals.named(entry_points, context)
-    yield from named
+    gitops_appliers = arrivals.named(entry_points, context)
+    yield from gitops_appliers
 
     # Appliers of only templates or workflows do not show what applies the clusters.
-    applies_machines = any(item.is_pool or item.is_a(CLUSTER) for item in _objects_of(named))
+    applies_machines = any(item.is_pool or item.is_a(CLUSTER) for item in _objects_of(gitops_appliers))
     are_all_known = applies_machines and not context.anywhere and not brings_appliers(tree)
     engine = Engine.FLUX if _has_only_flux(tree) else Engine.UNKNOWN
-    for applier in _unreferenced(tree, context, named, roots, loose):
+    for applier in _find_unreferenced(tree, context, gitops_appliers, roots, plain_files):
         yield from _classify_unreferenced(replace(applier, engine=engine), are_all_known)
-    unused = sorted(chart for chart in context.charts.folders - context.charts.used if _makes_objects(tree, chart))
-    if builds := context.charts.alone(unused):
+
+    unused_charts = sorted(
+        chart for chart in context.charts.folders - context.charts.used if _makes_objects(tree, chart)
+    )
+    if builds := context.charts.alone(unused_charts):
         yield Applier("charts", engine, builds, reached=not are_all_known)
 
 
@@ -282,17 +281,17 @@ def _objects_of(appliers: list[Applier]) -> Iterator[Object]:
         yield from applier.objects
 
 
-def _unreferenced(
-    tree: Tree, context: Context, named: list[Applier], roots: list[str], loose: list[str]
+def _find_unreferenced(
+    tree: Tree, context: Context, gitops_appliers: list[Applier], roots: list[str], plain_files: list[str]
 ) -> list[Applier]:
-    """Return the kustomizations among `roots`, and the folders of the `loose` files, that no named applier reads."""
+    """Return the kustomizations among `roots`, and the folders of `plain_files`, that Argo CD and Flux do not read."""
     used_files = set()
     used_folders = set()
-    for applier in named:
+    for applier in gitops_appliers:
         used_files |= applier.files
         used_folders |= applier.kustomized
     unused_roots = [folder for folder in roots if folder not in used_folders]
-    unused_files = [path for path in loose if path not in used_files]
+    unused_files = [path for path in plain_files if path not in used_files]
     return unnamed(context, unused_roots, unused_files, tree.folder)
 
 
@@ -303,15 +302,15 @@ def _has_only_flux(tree: Tree) -> bool:
 
 
 def _makes_objects(tree: Tree, chart: str) -> bool:
-    about = tree.sources.documents(os.path.normpath(f"{chart}/Chart.yaml")) or []
-    return all(document.text("type") != "library" for document in about)
+    metadata = tree.sources.documents(os.path.normpath(f"{chart}/Chart.yaml")) or []
+    return all(document.text("type") != "library" for document in metadata)
 
 
-def _classify_unreferenced(applier: Applier, known: bool) -> Iterator[Applier]:
-    """Yield a folder or kustomization that nothing refers to, with `reached` set to whether it counts as deployed.
+def _classify_unreferenced(applier: Applier, are_all_known: bool) -> Iterator[Applier]:
+    """Yield a folder or kustomization that nothing refers to, marked as deployed or not.
 
-    `known` is true if Argo CD or Flux objects in the repository deploy the machine pools. An unreferenced folder then
-    normally counts as not deployed.
+    `are_all_known` is true if Argo CD or Flux objects in the repository deploy the machine pools. An unreferenced
+    folder then normally counts as not deployed.
 
     Each clusterctl template in the folder is yielded separately, and never counts as deployed.
     """
@@ -320,22 +319,26 @@ def _classify_unreferenced(applier: Applier, known: bool) -> Iterator[Applier]:
     templates = {item.path for item in unfilled if applier.label.startswith("folder")}
     if not templates:
         bootstraps = bool(build.folders) and any(map(arrivals.is_applier, build.objects))  # applied by hand, once
-        yield replace(applier, reached=bootstraps or not known)
+        yield replace(applier, reached=bootstraps or not are_all_known)
         return
-    kept = [item for item in build.objects if item.path not in templates]
-    yield replace(applier, builds=[replace(build, objects=kept, files=build.files - templates)], reached=not known)
+
+    manifests = [item for item in build.objects if item.path not in templates]
+    yield replace(
+        applier, builds=[replace(build, objects=manifests, files=build.files - templates)], reached=not are_all_known
+    )
+
     for path, items in grouped((item.path, item) for item in build.objects if item.path in templates).items():
         yield Applier(f"template {path}", applier.engine, [replace(build, objects=items, files={path})], reached=False)
 
 
 def folders_above(path: str, top: str) -> Iterator[str]:
     """Yield the file's folder and its parents, up to `top`."""
-    at = os.path.dirname(path) or "."
+    folder = os.path.dirname(path) or "."
     while True:
-        yield at
-        if at in (top, ".", "/"):
+        yield folder
+        if folder in (top, ".", "/"):
             return
-        at = os.path.dirname(at) or "."
+        folder = os.path.dirname(folder) or "."
 
 
 def _kustomization_folders(sources: Sources, paths: list[str]) -> set[str]:
@@ -348,10 +351,10 @@ def is_component(sources: Sources, folder: str) -> bool:
     return content is not None and content.text("kind") == "Component"
 
 
-def _roots(tree: Tree, context: Context) -> list[str]:
+def _find_root_kustomizations(tree: Tree, context: Context) -> list[str]:
     """Return the folders of the kustomizations that no other kustomization includes."""
-    whole = sorted(folder for folder in tree.kustomized if not is_component(tree.sources, folder))
-    parts = set()
-    for folder in whole:
-        parts |= context.builder.own(folder).folders - {folder}
-    return [folder for folder in whole if folder not in parts]  # a cycle yields its first folder
+    candidates = sorted(folder for folder in tree.kustomized if not is_component(tree.sources, folder))
+    included = set()
+    for folder in candidates:
+        included |= context.builder.own(folder).folders - {folder}
+    return [folder for folder in candidates if folder not in included]  # a cycle yields its first folder

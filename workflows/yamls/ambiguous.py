@@ -12,19 +12,19 @@ from typing import NamedTuple
 import yaml
 
 # What precedes an unquoted scalar on its line, and what follows it.
-_VALUE = r"(?:^\s*|[:,-]\s+|[\[{,]\s*)(?:&\S+\s+)?"
-_END = r"(?=\s*(?:$|[,\]}]|:(?:\s|$))|\s#)"
-_FORMS = {
-    "an unquoted y, n, yes, no, on or off": rf"{_VALUE}(?i:y|n|yes|no|on|off){_END}",
-    "an unquoted date": rf"{_VALUE}\d{{4}}-\d\d?-\d\d?{_END}",
-    "this form of a number": rf"{_VALUE}[-+]?(?:0\d*[89]\d*|0[oObBX]\w+|\d+_[\d_]*){_END}",
+_SCALAR_START = r"(?:^\s*|[:,-]\s+|[\[{,]\s*)(?:&\S+\s+)?"
+_SCALAR_END = r"(?=\s*(?:$|[,\]}]|:(?:\s|$))|\s#)"
+_AMBIGUOUS_FORMS = {
+    "an unquoted y, n, yes, no, on or off": rf"{_SCALAR_START}(?i:y|n|yes|no|on|off){_SCALAR_END}",
+    "an unquoted date": rf"{_SCALAR_START}\d{{4}}-\d\d?-\d\d?{_SCALAR_END}",
+    "this form of a number": rf"{_SCALAR_START}[-+]?(?:0\d*[89]\d*|0[oObBX]\w+|\d+_[\d_]*){_SCALAR_END}",
     "a tag": r"(?:^\s*|[:-]\s+)!(?!!str\b)[!\w<]",
     "this marker of a document": r"^(?:\.\.\.|---\s+[^#\s]|%YAML|%TAG)",
     "this line break": "[\x85\u2028\u2029]|\r(?!$)",
 }
-_PATTERNS = {description: re.compile(pattern) for description, pattern in _FORMS.items()}
+_PATTERNS = {description: re.compile(pattern) for description, pattern in _AMBIGUOUS_FORMS.items()}
 _LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-_MERGE = "tag:yaml.org,2002:merge"
+_MERGE_TAG = "tag:yaml.org,2002:merge"
 
 
 class Ambiguity(NamedTuple):
@@ -52,8 +52,8 @@ def _ambiguous_line(new: str, old: str) -> Ambiguity | None:
 
 
 def _ambiguous_merge(new: str, old: str) -> Ambiguity | None:
-    new_overrides = dict(_overrides(new))
-    old_overrides = dict(_overrides(old))
+    new_overrides = dict(_find_merge_overrides(new))
+    old_overrides = dict(_find_merge_overrides(old))
     changed = new_overrides.keys() ^ old_overrides.keys()
     if not changed:
         return None
@@ -61,29 +61,35 @@ def _ambiguous_merge(new: str, old: str) -> Ambiguity | None:
     return Ambiguity(lines[min(changed)], "a merge key after a key that it sets too")
 
 
-def _overrides(text: str) -> Iterator[tuple[str, int]]:
-    """Yield the two values of each key that a later `<<` sets again, with its line. kubectl lets the merge win."""
+def _find_merge_overrides(text: str) -> Iterator[tuple[str, int]]:
+    """Yield a fingerprint and the line of each key that a later `<<` in the same mapping sets again.
+
+    In `{a: 1, <<: {a: 2}}`, YAML keeps the explicit 1, but kubectl lets the merge win. The fingerprint consists of the
+    key and both values.
+    """
     if "<<" not in text:
         return
-    for mapping in _mappings(text):
+
+    for mapping in _walk_mappings(text):
         earlier: dict[str, yaml.Node] = {}
         for key, value in mapping.value:
-            if key.tag != _MERGE:
+            if key.tag != _MERGE_TAG:
                 earlier[str(key.value)] = value
                 continue
             merged = _merged_entries(value)
             for name in merged.keys() & earlier.keys():
-                override = f"{name} {_source(text, earlier[name])} {_source(text, merged[name])}"
+                override = f"{name} {_source_text(text, earlier[name])} {_source_text(text, merged[name])}"
                 yield override, key.start_mark.line + 1
             earlier |= merged
 
 
-def _mappings(text: str) -> Iterator[yaml.MappingNode]:
+def _walk_mappings(text: str) -> Iterator[yaml.MappingNode]:
     """Yield each mapping of a file once, however many aliases refer to it."""
     try:
         pending = deque(yaml.compose_all(text, Loader=_LOADER))
     except yaml.YAMLError:
         return  # a template, or a file that is reported as invalid
+
     visited = set()
     while pending:
         node = pending.popleft()
@@ -110,11 +116,11 @@ def _merged_entries(merged: yaml.Node) -> dict[str, yaml.Node]:
         if isinstance(node, yaml.SequenceNode):
             pending.extend(node.value)
         elif isinstance(node, yaml.MappingNode):
-            pending.extend(value for key, value in node.value if key.tag == _MERGE)
-            direct = {str(key.value): value for key, value in node.value if key.tag != _MERGE}
+            pending.extend(value for key, value in node.value if key.tag == _MERGE_TAG)
+            direct = {str(key.value): value for key, value in node.value if key.tag != _MERGE_TAG}
             entries = direct | entries
     return entries
 
 
-def _source(text: str, node: yaml.Node) -> str:
+def _source_text(text: str, node: yaml.Node) -> str:
     return text[node.start_mark.index : node.end_mark.index]

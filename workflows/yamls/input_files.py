@@ -36,9 +36,10 @@ def parse(text: str, path: str, before: int = 0) -> list[Node]:
 
     `before` is the number of lines that precede the text in its file, and is added to the line numbers.
     """
-    start = Place(path, before + 1)
+    first_line = Place(path, before + 1)
     budget = Budget()
     budget.left = MAX_VALUES
+
     try:
         roots = list(documents(text, path, before, budget))
     except NotYaml as error:
@@ -46,12 +47,13 @@ def parse(text: str, path: str, before: int = 0) -> list[Node]:
             raise NotYaml(error.place, explanation) from error
         raise
     except TooMany as error:
-        raise OverLimit(start, f"too large: the limit is {MAX_VALUES:,} values") from error
+        raise OverLimit(first_line, f"too large: the limit is {MAX_VALUES:,} values") from error
     except RecursionError as error:
-        raise _too_deep(start) from error
+        raise _too_deep(first_line) from error
     except UnicodeEncodeError as error:
-        raise NotYaml(start, "a character that UTF-8 cannot encode") from error
-    _check_expanded(roots, start)
+        raise NotYaml(first_line, "a character that UTF-8 cannot encode") from error
+
+    _check_expanded(roots, first_line)
     return roots
 
 
@@ -86,6 +88,7 @@ def _check_expanded(level: list[Node], start: Place) -> None:
             else:
                 characters += sum(len(key) for key in node.entries())
         level = children
+
     if level:
         raise _too_deep(level[0].place)
     if characters > MAX_BYTES:

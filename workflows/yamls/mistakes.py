@@ -39,17 +39,18 @@ def mistakes(
     reported = set()
     for problem in sorted(error.errors(), key=lambda problem: len(problem["loc"])):
         node, path = _locate(root, problem["loc"])
-        complaint = _complaint(problem, node, model, forms, nested or {})
+        complaint = _describe_error(problem, node, model, forms, nested or {})
         last_key = problem["loc"][-1:]
         identity = (node.place, last_key, complaint)
         if identity not in reported:
             reported.add(identity)
             messages.append((node.place, f"{path}: {complaint}"))
+
     messages.sort(key=itemgetter(0))
     return [f"{place.path}:{place.line}: {message}" for place, message in messages]
 
 
-def _complaint(
+def _describe_error(
     problem: Any, node: Node, model: type[BaseModel], forms: Mapping[str, str], nested: Mapping[str, str]
 ) -> str:
     kind = problem["type"]
@@ -60,7 +61,7 @@ def _complaint(
         return str(context["error"])
     if kind == "extra_forbidden":
         *parents, key = problem["loc"]
-        return _unknown_key(str(key), _keys_at(model, parents), nested)
+        return _describe_unknown_key(str(key), _keys_at(model, parents), nested)
 
     if kind == "model_type":
         expected = f"a mapping; its keys are {', '.join(_keys_at(model, problem['loc']))}"
@@ -69,11 +70,11 @@ def _complaint(
     else:
         expected = EXPECTED[kind].format(**context)
     # Show what the user typed: YAML has already turned a version such as 1.10 into the number 1.1.
-    seen = node.typed if kind == "string_type" and node.typed else _describe(problem["input"])
+    seen = node.typed if kind == "string_type" and node.typed else _describe_value(problem["input"])
     return f"seen {seen}, expected {expected}"
 
 
-def _unknown_key(key: str, valid_keys: list[str], nested: Mapping[str, str]) -> str:
+def _describe_unknown_key(key: str, valid_keys: list[str], nested: Mapping[str, str]) -> str:
     parent = nested.get(key)
     if parent in valid_keys:
         return f"unknown key here; move it under `{parent}`"
@@ -82,7 +83,7 @@ def _unknown_key(key: str, valid_keys: list[str], nested: Mapping[str, str]) -> 
     return f"unknown key, expected one of {', '.join(valid_keys)}"
 
 
-def _describe(value: object) -> str:
+def _describe_value(value: object) -> str:
     if value is None:
         return "nothing"
     if isinstance(value, bool):

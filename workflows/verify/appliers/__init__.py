@@ -1,5 +1,4 @@
-"""Discovery of what applies the manifests in a GitOps repository: Argo CD Applications, Flux Kustomizations,
-HelmReleases and unreferenced folders.
+"""Find what applies the manifests in a GitOps repository.
 
-The code calls each of these an applier.
+An *applier* is an Argo CD Application, a Flux Kustomization, a HelmRelease, or a folder that none of them refers to.
 """

@@ -40,7 +40,7 @@ class Spot:
         return len(self._folders & other._folders), len(self._names & other._names)
 
 
-def _spot(applier: Applier, item: Object) -> Spot:
+def _locate(applier: Applier, item: Object) -> Spot:
     return Spot((applier.home, applier.folder, item.path, applier.by.path if applier.by else item.path))
 
 
@@ -54,7 +54,7 @@ class ArgoCd:
 
     @cached_property
     def spot(self) -> Spot:
-        return _spot(self.by, self.config)
+        return _locate(self.by, self.config)
 
     @property
     def files(self) -> set[str]:
@@ -65,18 +65,20 @@ class ArgoCd:
 class ArgoCds:
     """The Argo CD instances that a GitOps repository configures."""
 
-    def __init__(self, appliers: list[Applier], documents: list[Node], written: list[Object]) -> None:
+    def __init__(self, appliers: list[Applier], documents: list[Node], raw_objects: list[Object]) -> None:
         self._appliers = appliers
         self._settings: dict[tuple[ArgoCd | None, str], list[Node]] = {}
-        patches = [item for item in written if _is_config(item)]
+
+        patches = [item for item in raw_objects if _is_argocd_cm(item)]
         self.known: list[ArgoCd] = []
         for applier in appliers:
-            self.known += [ArgoCd(applier, config) for config in _configs(applier, patches)]
-        claimed: set[str] = set()
+            self.known += [ArgoCd(applier, config) for config in _find_config_maps(applier, patches)]
+
+        instance_files: set[str] = set()
         if len(self.known) > 1:  # the files of one instance must not configure another
             for instance in self.known:
-                claimed |= instance.files
-        self._documents = [document for document in documents if document.place.path not in claimed]
+                instance_files |= instance.files
+        self._documents = [document for document in documents if document.place.path not in instance_files]
 
     def of(self, applier: Applier, item: Object) -> list[ArgoCd | None]:
         """Return the Argo CD instances that may sync this object.
@@ -88,13 +90,14 @@ class ArgoCds:
         if len(self.known) < 2:
             return [*self.known] or [None]
         namespace = applier.by.namespace if applier.by else ""
-        spot = _spot(applier, item)
+        location = _locate(applier, item)
 
-        def fit(instance: ArgoCd) -> tuple[bool | int, ...]:
-            beside = same_namespace(instance.config.namespace, namespace)
-            return instance.by.realm == applier.seat, beside, *instance.spot.nearness(spot), instance.by.reached
+        def rank(instance: ArgoCd) -> tuple[bool | int, ...]:
+            in_same_cluster = instance.by.realm == applier.seat
+            in_same_namespace = same_namespace(instance.config.namespace, namespace)
+            return in_same_cluster, in_same_namespace, *instance.spot.nearness(location), instance.by.reached
 
-        return [*_best_matches(self.known, fit)]
+        return [*_best_matches(self.known, rank)]
 
     def settings(self, instance: ArgoCd | None, key: str) -> list[Node]:
         """Return every definition of the setting `key` for an instance, those in its argocd-cm first."""
@@ -109,13 +112,14 @@ class ArgoCds:
 
     def _may_configure(self, instance: ArgoCd, path: str) -> bool:
         """Return whether the settings in a file may reach the instance."""
-        if instance not in self._nearest(path):
+        if instance not in self._nearest_instances(path):
             return False
         applier = instance.by
         if applier.by is None:  # whoever applies argocd-cm by hand may apply this file too
             return True
         if path in instance.files or path in self._applied_files:
             return True
+
         # A chart that is not rendered may read any values file, but no manifest or patch.
         may_read_values = bool(applier.elsewhere) or any(build.partial for build in applier.builds)
         documents = [document for document in self._documents if document.place.path == path]
@@ -129,45 +133,45 @@ class ArgoCds:
                 paths.update(item.path for item in applier.objects)
         return paths
 
-    def _nearest(self, path: str) -> list[ArgoCd]:
-        spot = Spot([path])
-        return _best_matches(self.known, lambda instance: instance.spot.nearness(spot))
+    def _nearest_instances(self, path: str) -> list[ArgoCd]:
+        location = Spot([path])
+        return _best_matches(self.known, lambda instance: instance.spot.nearness(location))
 
 
-def _best_matches(known: list[ArgoCd], fit: Callable[[ArgoCd], tuple[int, ...]]) -> list[ArgoCd]:
-    """Return the Argo CD instances for which the function `fit` gives the highest score.
+def _best_matches(instances: list[ArgoCd], rank: Callable[[ArgoCd], tuple[int, ...]]) -> list[ArgoCd]:
+    """Return the Argo CD instances for which the function `rank` gives the highest score.
 
     If several tie, return all of them.
     """
-    scores = {instance: fit(instance) for instance in known}
+    scores = {instance: rank(instance) for instance in instances}
     best = max(scores.values())
     return [instance for instance, score in scores.items() if score == best]
 
 
-def _is_config(item: Object) -> bool:
+def _is_argocd_cm(item: Object) -> bool:
     return item.kind == "ConfigMap" and item.name == SETTINGS
 
 
-def _configs(applier: Applier, patches: list[Object]) -> list[Object]:
+def _find_config_maps(applier: Applier, patches: list[Object]) -> list[Object]:
     """Return the argocd-cm ConfigMaps that an Application or Kustomization applies.
 
     If there are none, return its argocd-cm patches, whose base ConfigMap comes from a source that `verify` does not
     read.
     """
-    return [*filter(_is_config, applier.objects)] or [item for item in patches if item.path in applier.files]
+    return [*filter(_is_argocd_cm, applier.objects)] or [item for item in patches if item.path in applier.files]
 
 
 def settings_of(documents: list[Node], key: str) -> list[Node]:
     """Return every definition of an Argo CD setting in the documents: ConfigMaps, patches and Helm values."""
     definitions: list[Node] = []
     for document in documents:
-        definitions += _values(document, key)
+        definitions += _find_values(document, key)
     return definitions
 
 
-def _values(node: Node, key: str) -> Iterator[Node]:
+def _find_values(node: Node, key: str) -> Iterator[Node]:
     if isinstance(node.value, dict) and key in node.value:
         yield node.value[key]
-    for below in node.value.values() if isinstance(node.value, dict) else node.items():
-        if isinstance(below.value, dict | list):
-            yield from _values(below, key)
+    for child in node.value.values() if isinstance(node.value, dict) else node.items():
+        if isinstance(child.value, dict | list):
+            yield from _find_values(child, key)

@@ -40,28 +40,37 @@ CHOICES = 1_000
 _BRACES = re.compile(r"(\{[^{}]*\})")
 
 
-def application(item: Object, context: Context, sign: str = "") -> Applier:
-    """Render an Argo CD Application's sources, and return the resulting objects with their destination cluster and
-    namespace.
+def application(app: Object, context: Context, instance_id: str = "") -> Applier:
+    """Render an Application's sources, and return the objects with their destination cluster and namespace.
 
     A source in another repository is not rendered. It is only recorded in `context.elsewhere`, so that `verify` can
     warn about it.
 
-    `sign` tells apart the Applications that one ApplicationSet generates.
+    `instance_id` tells apart the Applications that one ApplicationSet generates.
     """
-    spec = item.root.at("spec") or item.root
+    spec = app.root.at("spec") or app.root
     builds = []
     for source in _sources(spec):
-        if build := _build(item, source, spec, context):
+        if build := _build_source(app, source, spec, context):
             builds.append(build)
-    realm = spec.text("destination", "server") or spec.text("destination", "name")
-    if realm in ITSELF:
-        realm = ""
-    elif "{{" in realm:  # unresolved, so each generated Application may have another cluster
-        realm = f"{realm} {sign}"
-    label = f"Application {item.name}"
+
+    destination = spec.text("destination", "server") or spec.text("destination", "name")
+    if destination in ITSELF:
+        destination = ""
+    elif "{{" in destination:  # unresolved, so each generated Application may have another cluster
+        destination = f"{destination} {instance_id}"
+
+    label = f"Application {app.name}"
     namespace = spec.text("destination", "namespace")
-    return Applier(label, Engine.ARGO_CD, _without_replaced(builds), item, namespace, realm, sign=sign)
+    return Applier(
+        label,
+        Engine.ARGO_CD,
+        _without_replaced(builds),
+        by=app,
+        namespace=namespace,
+        realm=destination,
+        sign=instance_id,
+    )
 
 
 def _without_replaced(builds: list[Build]) -> list[Build]:
@@ -70,6 +79,7 @@ def _without_replaced(builds: list[Build]) -> list[Build]:
     for number, build in enumerate(builds):
         for item in build.objects:
             last_source[item.key] = number
+
     reduced = []
     for number, build in enumerate(builds):
         kept = [item for item in build.objects if last_source[item.key] == number]
@@ -83,54 +93,62 @@ def _sources(spec: Node) -> list[Node]:
     return spec.items("sources") or ([single] if single else [])
 
 
-def _build(item: Object, source: Node, spec: Node, context: Context) -> Build | None:
+def _build_source(app: Object, source: Node, spec: Node, context: Context) -> Build | None:
     """Render one source of an Application. Return None if it has no manifests in this repository."""
     url = source.text("repoURL")
     path = source.text("path")
     if chart := source.at("chart"):
-        context.elsewhere.append(Elsewhere(item, f"chart {chart.value}", chart, _verify_command(item), is_chart=True))
+        context.elsewhere.append(Elsewhere(app, f"chart {chart.value}", chart, _verify_command(app), is_chart=True))
         return None
     if not path:
         return None  # a `ref` source, used only for values files
-    at = source.value["path"]
-    if source.text("targetRevision") in MOVING and (gone := context.gone(item, at, url)):
-        return gone
+
+    path_node = source.value["path"]
+    if source.text("targetRevision") in MOVING and (failed_build := context.gone(app, path_node, url)):
+        return failed_build
     folder = context.places.find(path) if context.is_ours(url) else None
     if folder is None:
-        context.elsewhere.append(Elsewhere(item, f"{path} of {url or 'another repository'}", at, _verify_command(item)))
+        context.elsewhere.append(
+            Elsewhere(app, f"{path} of {url or 'another repository'}", path_node, _verify_command(app))
+        )
         return None
-    for name in (".argocd-source.yaml", f".argocd-source-{item.name}.yaml"):
+
+    for name in (".argocd-source.yaml", f".argocd-source-{app.name}.yaml"):
         for overrides in context.sources.documents(os.path.normpath(f"{folder}/{name}")) or []:
             source = _merge_patch(source, overrides)
-    build = _render_source(item, source, spec, folder, context)
+    build = _render_source(app, source, spec, folder, context)
+
     if plugin := source.at("plugin"):
         text = f"the plugin {plugin.text('name') or 'that Argo CD finds'} may change what is in {folder}"
-        build = replace(build, problems=[*build.problems, *_unread_findings(build, item, plugin, text)], by_plugin=True)
+        build = replace(build, problems=[*build.problems, *_unread_findings(build, app, plugin, text)], by_plugin=True)
         if not any(built.judged for built in build.objects):
-            context.elsewhere.append(Elsewhere(item, f"what a plugin makes of {path}", plugin, _verify_command(item)))
+            context.elsewhere.append(Elsewhere(app, f"what a plugin makes of {path}", plugin, _verify_command(app)))
     return build
 
 
-def _merge_patch(under: Node, above: Node) -> Node:
+def _merge_patch(base: Node, patch: Node) -> Node:
     """Apply a JSON merge patch, which is how .argocd-source files override the options of a source."""
-    if not isinstance(above.value, dict):
-        return above
-    known = under.entries()
-    changed = {key: _merge_patch(known[key], node) if key in known else node for key, node in above.value.items()}
-    return Node(known | changed, under.place)
+    if not isinstance(patch.value, dict):
+        return patch
+    entries = base.entries()
+    changed = {key: _merge_patch(entries[key], node) if key in entries else node for key, node in patch.value.items()}
+    return Node(entries | changed, base.place)
 
 
-def _render_source(item: Object, source: Node, spec: Node, folder: str, context: Context) -> Build:
+def _render_source(app: Object, source: Node, spec: Node, folder: str, context: Context) -> Build:
     kind = _source_type(source, folder, context)
     if kind == "helm" and folder in context.charts.folders:
         context.charts.used.add(folder)
-        return context.charts.build(folder, _release(item, source, spec, folder, context))
+        return context.charts.build(folder, _helm_release(app, source, spec, folder, context))
     if kind == "kustomize" and context.kustomized(folder):
-        return context.builder.build(folder, _overlay(source, folder, context), prints=_manifests_command(item))
-    build = _directory(item, source, folder, context)
+        return context.builder.build(
+            folder, _kustomize_overrides(source, folder, context), prints=_manifests_command(app)
+        )
+
+    build = _build_directory(app, source, folder, context)
     if kind == "kustomize" and any(built.judged for built in build.objects):
         text = f"{folder} has no kustomization.yaml, and these options are for one"
-        build.problems.append(finding("build", item, source.value[kind].place, text))
+        build.problems.append(finding("build", app, source.value[kind].place, text))
     return build
 
 
@@ -146,7 +164,7 @@ def _source_type(source: Node, folder: str, context: Context) -> str:
     return "kustomize" if context.kustomized(folder) else "helm"
 
 
-def _overlay(source: Node, folder: str, context: Context) -> Overlay | None:
+def _kustomize_overrides(source: Node, folder: str, context: Context) -> Overlay | None:
     overlay = {}
     for key in OVERLAID:
         if node := source.at("kustomize", key):
@@ -156,19 +174,21 @@ def _overlay(source: Node, folder: str, context: Context) -> Overlay | None:
     return overlay or None
 
 
-def _directory(item: Object, source: Node, folder: str, context: Context) -> Build:
+def _build_directory(app: Object, source: Node, folder: str, context: Context) -> Build:
     """Build a directory source from plain files. For a duplicate object, Argo CD applies the last one and warns."""
     selection = folder, *(source.text("directory", key) for key in ("recurse", "include", "exclude"))
     if selection not in context.folders:
         context.folders[selection] = _read_files(selection, context)
     build = replace(context.folders[selection], problems=list(context.folders[selection].problems))
+
     if jsonnet := source.at("directory", "jsonnet"):
         build.partial = True
         build.problems += _unread_findings(
-            build, item, jsonnet, f"what the Jsonnet files of {folder} make is not known here"
+            build, app, jsonnet, f"what the Jsonnet files of {folder} make is not known here"
         )
     for path in _selected_files(selection, context.jsonnet):
-        context.elsewhere.append(Elsewhere(item, f"what {path} makes", source, _verify_command(item)))
+        context.elsewhere.append(Elsewhere(app, f"what {path} makes", source, _verify_command(app)))
+
     if not source.at("plugin"):
         for path in sorted(build.files):
             build.problems += _invalid_manifest_errors(path, context)
@@ -183,19 +203,22 @@ def _invalid_manifest_errors(path: str, context: Context) -> Iterator[Finding]:
     """
     errors = [replace(problem, level=Level.ERROR) for problem in context.sources.problems.get(path, [])]
     for document in context.sources.documents(path) or []:
-        lacks = [key for key in ("apiVersion", "kind") if not document.text(key)]
-        if lacks and document.at("metadata"):
-            text = f"has no {lacks[0]}, must have one: Argo CD applies this file"
+        missing_keys = [key for key in ("apiVersion", "kind") if not document.text(key)]
+        if missing_keys and document.at("metadata"):
+            text = f"has no {missing_keys[0]}, must have one: Argo CD applies this file"
             errors.append(finding("build", path, document.place, text))
     if errors and (context.sources.is_manifest(path) or os.path.basename(path) in FILE_NAMES):
         yield from errors
 
 
 def _selected_files(selection: tuple[str, ...], paths: list[str]) -> Iterator[str]:
+    """Yield the paths that a directory source selects with its folder, `recurse`, `include` and `exclude`."""
     folder, recurse, include, exclude = selection
     for path in below(folder, paths):
-        inside = os.path.relpath(path, folder)
-        if ("/" not in inside or recurse == "True") and _fits(include or "*", inside) and not _fits(exclude, inside):
+        relative_path = os.path.relpath(path, folder)
+        if "/" in relative_path and recurse != "True":
+            continue
+        if _matches_glob(include or "*", relative_path) and not _matches_glob(exclude, relative_path):
             yield path
 
 
@@ -207,6 +230,7 @@ def _read_files(selection: tuple[str, ...], context: Context) -> Build:
         if SKIPPED not in str(context.sources.text(path)):
             paths.add(path)
             objects += context.sources.objects(path)
+
     by_identity: dict[Identity, Object] = {}
     problems = []
     for duplicate, text in appended(by_identity, objects):
@@ -214,7 +238,7 @@ def _read_files(selection: tuple[str, ...], context: Context) -> Build:
     return Build(folder, list(by_identity.values()), problems=problems, files=paths)
 
 
-def _fits(pattern: str, path: str) -> bool:
+def _matches_glob(pattern: str, path: str) -> bool:
     """Return whether the path matches an Argo CD glob, in which `*` also matches `/` and `{a,b}` matches either."""
     parts = [part[1:-1].split(",") if part[:1] == "{" else [part] for part in _BRACES.split(pattern)]
     if prod(map(len, parts)) > CHOICES:
@@ -222,21 +246,22 @@ def _fits(pattern: str, path: str) -> bool:
     return any(fnmatchcase(path, "".join(choice)) for choice in product(*parts))
 
 
-def _release(item: Object, source: Node, spec: Node, folder: str, context: Context) -> Release:
+def _helm_release(app: Object, source: Node, spec: Node, folder: str, context: Context) -> Release:
     entries = source.items("helm", "valueFiles")
-    files = [(entry, _values_file(str(entry.value), folder, spec, context)) for entry in entries]
+    files = [(entry, _resolve_values_file(str(entry.value), folder, spec, context)) for entry in entries]
     optional = source.text("helm", "ignoreMissingValueFiles") == "True"
-    texts = context.values(item, files, _verify_command(item), optional=optional)
+    texts = context.values(app, files, _verify_command(app), optional=optional)
     values = source.at("helm", "valuesObject")
     texts.append(as_text(values) if values else source.text("helm", "values"))
-    settings = tuple(map(_setting, source.items("helm", "parameters")))
+
+    settings = tuple(map(_format_set_argument, source.items("helm", "parameters")))
     namespace = source.text("helm", "namespace") or spec.text("destination", "namespace")
-    name = source.text("helm", "releaseName") or item.name
+    name = source.text("helm", "releaseName") or app.name
     paths = tuple(path for _, path in files if path)
-    return Release(name, namespace, tuple(filter(None, texts)), source, settings, paths)
+    return Release(name, namespace, values=tuple(filter(None, texts)), at=source, settings=settings, files=paths)
 
 
-def _setting(parameter: Node) -> str:
+def _format_set_argument(parameter: Node) -> str:
     """Return a Helm parameter as `name=value`, with commas escaped as Argo CD does, except in a `{a,b}` list."""
     value = parameter.text("value")
     if not _BRACES.fullmatch(value):
@@ -244,7 +269,7 @@ def _setting(parameter: Node) -> str:
     return f"{parameter.text('name')}={value}"
 
 
-def _values_file(name: str, folder: str, spec: Node, context: Context) -> str | None:
+def _resolve_values_file(name: str, folder: str, spec: Node, context: Context) -> str | None:
     """Resolve the path of a Helm values file. Return None if it is outside the tree.
 
     `$ref/path` is relative to the source named ref, and `/path` to the root of the same repository.
@@ -264,7 +289,7 @@ def _manifests_command(item: Object) -> str:
     return f"argocd app manifests {shell.name(item.name, 'APPLICATION')}"
 
 
-def _unread_findings(build: Build, item: Object, at: Node, text: str) -> list[Finding]:
-    judged = [str(built) for built in build.objects if built.judged]
-    message = f"{text} ({few(judged)}), and verify does not follow it"
-    return [finding("unread", item, at.place, message, next=_verify_command(item))] if judged else []
+def _unread_findings(build: Build, app: Object, node: Node, text: str) -> list[Finding]:
+    affected = [str(built) for built in build.objects if built.judged]
+    message = f"{text} ({few(affected)}), and verify does not follow it"
+    return [finding("unread", app, node.place, message, next=_verify_command(app))] if affected else []

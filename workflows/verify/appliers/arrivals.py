@@ -21,9 +21,7 @@ from workflows.yamls.located import Place
 from workflows.yamls.reading import TooMany
 
 MOST = 20_000
-"""The maximum number of Applications, Kustomizations and HelmReleases that `verify` reads in one repository: 100
-clusters with 200 each.
-"""
+"""The maximum number of Applications, Kustomizations and HelmReleases in a repository: 100 clusters with 200 each."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -54,68 +52,73 @@ class Arrival:
 
 
 Brought = list[tuple[Applier, list[Arrival]]]
-"""A list that pairs each Application, Kustomization or HelmRelease with the nested Applications, Kustomizations and
-HelmReleases that it deploys.
-"""
+"""Pairs each rendered Application, Kustomization or HelmRelease with the nested ones that it deploys."""
 
 
 def is_applier(item: Object) -> bool:
     return (item.group, item.kind) in APPLIERS
 
 
-def named(first: list[Applier], context: Context) -> list[Applier]:
-    """Return all Applications, Flux Kustomizations and HelmReleases in the repository, each with the objects that it
-    applies.
+def named(entry_points: list[Applier], context: Context) -> list[Applier]:
+    """Return all Applications, Flux Kustomizations and HelmReleases, each with the objects that it applies.
 
-    The search starts from `first`: the manifests as read from the files, before Argo CD or Flux patches them.
+    The search starts from `entry_points`: the manifests as read from the files, before Argo CD or Flux patches them.
     """
-    arrivals = []
-    for applier in first:
+    uses = []
+    for applier in entry_points:
         for item in filter(is_applier, applier.objects):
-            arrivals.append(Arrival(item, applier.objects, *_home_and_start(applier, item)))
+            uses.append(Arrival(item, applier.objects, *_locate_root(applier, item)))
+
     reader = _Reader(context)
     roots = []
     visited: list[Arrival] = []
-    for start, descendants in _walk_from_roots(arrivals, reader).items():
+    for start, descendants in _walk_from_roots(uses, reader).items():
         appliers = [applier for applier, _ in descendants]
-        has_children = any(arrival is not start for _, arrival in descendants)
-        roots.append(Root(start.item, start.home, start.start, appliers, has_children))
-        visited += [arrival for _, arrival in descendants]
+        has_children = any(use is not start for _, use in descendants)
+        roots.append(Root(start.item, home=start.home, start=start.start, appliers=appliers, brings=has_children))
+        visited += [use for _, use in descendants]
+
     context.elsewhere = reader.elsewhere(visited)
-    return list(_with_sites(roots))
+    return list(_qualify_clusters(roots))
 
 
-def _walk_from_roots(arrivals: list[Arrival], reader: "_Reader") -> dict[Arrival, list[tuple[Applier, Arrival]]]:
-    """Return each top-level arrival, with everything that it leads to."""
+def _walk_from_roots(uses: list[Arrival], reader: "_Reader") -> dict[Arrival, list[tuple[Applier, Arrival]]]:
+    """Map each top-level Application or Kustomization to itself and everything that it applies, at any depth."""
     nested: set[Place] = set()
-    for arrival in arrivals:
-        for _, children in reader.read(arrival):
-            nested.update(child.place for child in children if child.place != arrival.place)
+    for use in uses:
+        for _, children in reader.read(use):
+            nested.update(child.place for child in children if child.place != use.place)
+
     walks = {}
     reached: set[Place] = set()
-    for start in sorted(arrivals, key=lambda arrival: arrival.place in nested):
+    for start in sorted(uses, key=lambda use: use.place in nested):
         # In a cycle all are nested, so the first that no walk has reached stands for the top.
         if start.place not in nested or start.place not in reached:
             walks[start] = list(reader.reach(start))
-            reached.update(arrival.place for _, arrival in walks[start])
+            reached.update(use.place for _, use in walks[start])
     return walks
 
 
-def _with_sites(roots: list[Root]) -> Iterator[Applier]:
+def _qualify_clusters(roots: list[Root]) -> Iterator[Applier]:
     """Yield the appliers with their clusters qualified by their management cluster."""
-    for root, site in sites(roots).items():
-        home = site or root.home
+    for root, cluster_id in sites(roots).items():
+        home = cluster_id or root.home
         for applier in root.appliers:
-            yield replace(applier, realm=f"{site} {applier.realm}", seat=f"{site} {applier.seat}", home=home)
+            yield replace(
+                applier, realm=f"{cluster_id} {applier.realm}", seat=f"{cluster_id} {applier.seat}", home=home
+            )
 
 
-def _home_and_start(first: Applier, item: Object) -> tuple[str, str]:
+def _locate_root(parent: Applier, item: Object) -> tuple[str, str]:
     """Return two paths for a top-level Argo CD Application or Flux Kustomization.
 
     The first is the folder that holds its manifest. The second is the file or kustomization folder that a user applies
     by hand to create it.
     """
-    return (first.folder, first.folder) if first.builds[0].folders else (os.path.dirname(item.path), item.path)
+    is_kustomization = bool(parent.builds[0].folders)
+    if is_kustomization:
+        return parent.folder, parent.folder
+    return os.path.dirname(item.path), item.path
 
 
 class _Reader:
@@ -126,63 +129,64 @@ class _Reader:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._read: dict[tuple[int, int], tuple[Arrival, Brought, list[Elsewhere]]] = {}
+        self._cache: dict[tuple[int, int], tuple[Arrival, Brought, list[Elsewhere]]] = {}
 
-    def read(self, arrival: Arrival) -> Brought:
+    def read(self, use: Arrival) -> Brought:
         """Render one Application, ApplicationSet, Kustomization or HelmRelease.
 
         Return it paired with the nested objects of these four kinds that it deploys. For an ApplicationSet, return one
         pair for each Application that it generates. Raises TooMany if the repository has too many such objects.
         """
-        key = id(arrival.item.root), id(arrival.around)
-        if key not in self._read:
-            if len(self._read) == MOST:
+        key = id(use.item.root), id(use.around)
+        if key not in self._cache:
+            if len(self._cache) == MOST:
                 raise TooMany(f"{MOST:,} Applications, Kustomizations and HelmReleases")
+
             self._context.elsewhere = []
-            appliers = list(_appliers(arrival, self._context))
-            first_unread = {id(source.by): source.what for source in reversed(self._context.elsewhere)}
-            brought: Brought = []
+            appliers = list(_render_appliers(use, self._context))
+            first_external = {id(source.by): source.what for source in reversed(self._context.elsewhere)}
+
+            results: Brought = []
             for applier in appliers:
-                applier.elsewhere = applier.elsewhere or first_unread.get(id(applier.by), "")
+                applier.elsewhere = applier.elsewhere or first_external.get(id(applier.by), "")
                 children = [Arrival(item, applier.objects) for item in applier.objects if is_applier(item)]
-                brought.append((applier, children))
-            self._read[key] = arrival, brought, self._context.elsewhere
-        return self._read[key][1]
+                results.append((applier, children))
+            self._cache[key] = use, results, self._context.elsewhere
+        return self._cache[key][1]
 
     def reach(self, start: Arrival) -> Iterator[tuple[Applier, Arrival]]:
-        """Yield an Application or Kustomization and all those that it applies, directly or indirectly, each with its
-        destination cluster.
+        """Yield an applier and all that it applies, directly or indirectly, each with its destination cluster set.
 
-        One that applies itself is yielded once.
+        An Application or Kustomization that applies itself is yielded once.
         """
         seen = set[tuple[Place, str, str]]()
         queue = [(start, frozenset((start.place,)), "")]
-        for arrival, ancestors, cluster in queue:
-            for applier, children in self.read(arrival):
-                realm = f"{cluster} {applier.realm}".strip()
-                yield replace(applier, realm=realm, seat=cluster), arrival
+        for use, ancestors, cluster in queue:
+            for applier, children in self.read(use):
+                destination = f"{cluster} {applier.realm}".strip()
+                yield replace(applier, realm=destination, seat=cluster), use
                 for child in children:
-                    key = child.place, child.content, realm
+                    key = child.place, child.content, destination
                     if child.place not in ancestors and key not in seen:
                         seen.add(key)
-                        queue.append((child, ancestors | {child.place}, realm))
+                        queue.append((child, ancestors | {child.place}, destination))
 
-    def elsewhere(self, arrivals: Iterable[Arrival]) -> list[Elsewhere]:
+    def elsewhere(self, uses: Iterable[Arrival]) -> list[Elsewhere]:
         unique = {}
-        for arrival in arrivals:
-            _, _, sources = self._read[id(arrival.item.root), id(arrival.around)]
+        for use in uses:
+            _, _, sources = self._cache[id(use.item.root), id(use.around)]
             for source in sources:
                 unique[source.by.root.place, source.what] = source
         return list(unique.values())
 
 
-def _appliers(arrival: Arrival, context: Context) -> Iterator[Applier]:
-    item = arrival.item
+def _render_appliers(use: Arrival, context: Context) -> Iterator[Applier]:
+    item = use.item
     if item.kind == "Application":
         yield argocd.application(item, context)
     elif item.kind == "ApplicationSet":
         yield from applicationsets.applications(item, context)
     elif flux.is_kustomization(item):
-        yield flux.kustomization(item, arrival.around, context)
+        yield flux.kustomization(item, use.around, context)
     else:
-        yield flux.release(item, arrival.around, context)
+        yield flux.release(item, use.around, context)

@@ -1,6 +1,4 @@
-"""The state that `verify` shares while it renders Argo CD Applications and Flux Kustomizations: files, folders,
-builders and known objects.
-"""
+"""The state that `verify` shares while it renders Argo CD Applications and Flux Kustomizations."""
 
 import os
 from collections.abc import Iterator
@@ -20,9 +18,7 @@ from workflows.verify.sources import Sources
 from workflows.yamls.located import Node
 
 MOVING = ("", "HEAD", "main", "master")
-"""The git revisions in an Argo CD or Flux source that are assumed to mean the checkout being verified, either now or
-after it is merged.
-"""
+"""The git revisions of a source that are assumed to mean the checkout being verified, now or once it is merged."""
 OWN = "flux-system"
 """The name of the source that `flux bootstrap` creates for this repository."""
 
@@ -49,6 +45,7 @@ class Context:
     folder: str
     """The folder being verified."""
     elsewhere: list[Elsewhere] = field(default_factory=list)
+    """The sources that could not be read because they are outside this repository, such as remote charts."""
     folders: dict[tuple[str, ...], Build] = field(default_factory=dict)
     """Cached builds of Argo CD directory sources, by (folder, recurse, include, exclude)."""
     anywhere: bool = False
@@ -63,16 +60,16 @@ class Context:
             self._indexes[id(items)] = items, grouped(((item.kind, item.name), item) for item in items)
         return self._indexes[id(items)][1].get((entry.text("kind"), entry.text("name")), [])
 
-    def referred(self, entry: Node, by: Object, around: list[Object]) -> Object | None:
-        """Return the ConfigMap or Secret named in `entry`, such as a `valuesFrom` item of the Flux object `by`, or
-        None.
+    def referred(self, entry: Node, owner: Object, siblings: list[Object]) -> Object | None:
+        """Return the ConfigMap or Secret that `entry` names, or None.
 
-        Several clusters may each have an object with that name. Prefer those in `around`, the objects applied together
-        with `by`. Then prefer the one whose file is nearest to the file of `by`.
+        `entry` is an item of a list such as `valuesFrom` in the Flux object `owner`. Several clusters may each have an
+        object with that name. Prefer the `siblings`, which are applied together with `owner`, and then the object whose
+        file is nearest to that of `owner`.
         """
-        named = self._find_by_name(around, entry) or self._find_by_name(self.known, entry)
-        candidates = [item for item in named if item.namespace in ("", by.namespace)]
-        return max(candidates, key=lambda item: _nearness(item.path, by.path), default=None)
+        named = self._find_by_name(siblings, entry) or self._find_by_name(self.known, entry)
+        candidates = [item for item in named if item.namespace in ("", owner.namespace)]
+        return max(candidates, key=lambda item: _nearness(item.path, owner.path), default=None)
 
     @cached_property
     def repositories(self) -> dict[tuple[str, str], str]:
@@ -82,9 +79,7 @@ class Context:
 
     @cached_property
     def pinned(self) -> set[tuple[str, str]]:
-        """Return the (kind, name) of each Flux source whose content may differ from this checkout, because it pins a
-        revision, follows another branch or includes other repositories.
-        """
+        """Return the (kind, name) of each Flux source whose content may differ from this checkout."""
         return {
             (item.kind, item.name)
             for item in self.known
@@ -93,9 +88,7 @@ class Context:
 
     @cached_property
     def ignores(self) -> dict[tuple[str, str], str]:
-        """Return each Flux source's `spec.ignore` by (kind, name), omitting sources for which it differs between
-        clusters.
-        """
+        """Return each Flux source's `spec.ignore` by (kind, name), unless it differs between clusters."""
         patched = {item.root.place: item for item in reversed(self.known) if item.group == FLUX_SOURCE}
         by_source = grouped(((item.kind, item.name), item.root.text("spec", "ignore")) for item in patched.values())
         return {source: candidates[0] for source, candidates in by_source.items() if len(set(candidates)) == 1}
@@ -109,11 +102,7 @@ class Context:
 
     @property
     def remotes(self) -> set[str]:
-        """Return this checkout's git remotes, limited to those that one of its Argo CD or Flux manifests uses as a
-        source.
-
-        Empty if there are none.
-        """
+        """Return those git remotes of this checkout that one of its Argo CD or Flux manifests uses as a source."""
         return self.places.remotes & self._addresses
 
     def is_ours(self, url: str) -> bool:
@@ -124,32 +113,33 @@ class Context:
         """
         return not url or "{{" in url or not self.remotes or address(url) in self.remotes
 
-    def gone(self, item: Object, at: Node, url: str) -> Build | None:
+    def gone(self, item: Object, path_node: Node, url: str) -> Build | None:
         """Return a failed Build if an Argo CD or Flux object refers to a path that is missing from this repository.
 
-        `at` is the YAML node that holds the path. `url` is the object's source repository. Return None if the path
+        `path_node` is the YAML node that holds the path. `url` is the object's source repository. Return None if the path
         exists, or if the source is another repository.
         """
-        path = str(at.value)
+        path = str(path_node.value)
         if address(url) not in self.remotes or "{{" in path or not self.places.lacks(path, self.sources.files.has):
             return None
-        text = f"{at.value} is not in this repository, must be: nothing is applied from there"
-        return Build(os.path.normpath(path), problems=[finding("build", item, at.place, text)])
+        text = f"{path_node.value} is not in this repository, must be: nothing is applied from there"
+        return Build(os.path.normpath(path), problems=[finding("build", item, path_node.place, text)])
 
-    def values(self, by: Object, files: list[tuple[Node, str | None]], next: str, *, optional: bool) -> list[str]:
-        """Return the text of each Helm values file. Each item of `files` is the YAML entry that names a file, and the
-        file's path.
+    def values(
+        self, owner: Object, files: list[tuple[Node, str | None]], next_command: str, *, optional: bool
+    ) -> list[str]:
+        """Return the text of each Helm values file.
 
-        A missing file is recorded in `self.elsewhere`, the list of content that `verify` could not read.
-
-        `next` is the command to suggest in that case. With `optional`, a file of this repository may be missing.
+        Each item of `files` is the YAML entry that names a file, and the file's path. A missing file is recorded in
+        `self.elsewhere`, with `next_command` as the suggestion. With `optional`, a file of this repository may be
+        missing.
         """
         texts = []
         for entry, path in files:
             if path and (text := self.sources.text(path)) is not None:
                 texts.append(text)
             elif not (path and optional):
-                self.elsewhere.append(Elsewhere(by, f"values of {entry.value}", entry, next, is_values=True))
+                self.elsewhere.append(Elsewhere(owner, f"values of {entry.value}", entry, next_command, is_values=True))
         return texts
 
     def there(self, components: Node, folder: str) -> Node:

@@ -30,6 +30,7 @@ class Applier:
     """An Application (also a generated one), Flux Kustomization, HelmRelease or folder that applies objects."""
 
     label: str
+    """The name that messages use, such as "Application homelab" or "folder clusters"."""
     engine: Engine
     builds: list[Build]
     by: Object | None = None
@@ -71,7 +72,7 @@ class Applier:
     @cached_property
     def objects(self) -> list[Object]:
         built = chain.from_iterable(build.objects for build in self.builds)
-        return [item for item in built if not _is_local(item)]
+        return [item for item in built if not _is_local_config(item)]
 
     @property
     def generators(self) -> list[Object]:
@@ -105,9 +106,7 @@ class Applier:
 
     @property
     def by_flux(self) -> Object | None:
-        """Return the Flux Kustomization or HelmRelease that applies these objects, or None if Flux
-        does not apply them.
-        """
+        """Return the Flux Kustomization or HelmRelease that applies these objects, or None if there is none."""
         return self.by if self.engine in (Engine.FLUX, Engine.HELM) else None
 
     @property
@@ -120,20 +119,20 @@ class Applier:
 
     @property
     def suspended(self) -> bool:
-        """Return whether the Flux Kustomization or HelmRelease has `spec.suspend` set, as is usual when it is being
-        replaced.
-        """
+        """Return whether the Flux object has `spec.suspend` set, as is usual while it is being replaced."""
         return self.by_flux is not None and self.by_flux.root.text("spec", "suspend") == "True"
 
     def substitutes(self, item: Object) -> bool:
         """Return whether a variable that is left in one of the objects may still be replaced before it is applied."""
         if self.by is None:  # nothing shows how it is applied
             return True
-        return self._has_open_inputs or any(build.by_plugin or item.key in build.unresolved for build in self.builds)
+        return self._has_variables_in_inputs or any(
+            build.by_plugin or item.key in build.unresolved for build in self.builds
+        )
 
     @cached_property
-    def _has_open_inputs(self) -> bool:
-        """Whether its patches or values have a variable, which whatever applies those may replace."""
+    def _has_variables_in_inputs(self) -> bool:
+        """Whether this applier's own manifest or values contain a variable, which its parent may replace."""
         inputs = [self.by]
         for build in self.builds:
             inputs += [source for _, source in build.supplied]
@@ -148,7 +147,7 @@ class Applier:
         return group, kind, namespace or self.namespace, name
 
 
-def _is_local(item: Object) -> bool:
+def _is_local_config(item: Object) -> bool:
     """Return whether the object is marked local-config, which kustomize omits from its output."""
     mark = item.annotation("config.kubernetes.io/local-config")
     return mark is not None and str(mark.value).lower() != "false"
@@ -156,13 +155,14 @@ def _is_local(item: Object) -> bool:
 
 @dataclass
 class Elsewhere:
-    """Manifests or values that Argo CD or Flux takes from a source that `verify` does not read, such as another
-    repository.
-    """
+    """Manifests or values from a source that `verify` does not read, such as another repository."""
 
     by: Object
+    """The Argo CD or Flux object that refers to the source."""
     what: str
+    """The source as messages name it, such as "chart cilium"."""
     at: Node
     next: str = field(default="")
+    """A command with which the user can inspect the source."""
     is_chart: bool = False
     is_values: bool = False

@@ -21,49 +21,54 @@ MOST = 5_000
 """The maximum number of Applications that `verify` generates from one ApplicationSet. More raise TooMany."""
 OPEN = re.compile(r"\{\{.*?\}\}", re.DOTALL)
 _FIELD = re.compile(r"\{\{-?\s*\.?([\w.\[\]-]+)\s*-?\}\}")
-_NOTHING = Node({}, Place("", 0))
+"""Matches a plain placeholder such as `{{name}}` or `{{ .path.basename }}`."""
+_EMPTY_MAPPING = Node({}, Place("", 0))
 _INDEXED = re.compile(r"\{\{-?\s*index \.([\w.]+) (\d+)\s*-?\}\}")
+"""Matches a Go template lookup such as `{{ index .path.segments 1 }}`."""
 
 
-def values_of(generator: Node, known: Values, context: Context) -> list[Values]:
+def values_of(generator: Node, inherited: Values, context: Context) -> list[Values]:
     """Return one set of template parameters for each Application that an ApplicationSet generator produces.
 
     If the repository alone does not determine the parameters, return a single empty set.
     """
     selector = generator.at("selector")
-    parameter_sets = _unfiltered_values(generator, known, context)
-    return [values for values in parameter_sets if selector is None or not values or _selects(selector, values)]
+    parameter_sets = _unfiltered_values(generator, inherited, context)
+    return [
+        values for values in parameter_sets if selector is None or not values or _matches_selector(selector, values)
+    ]
 
 
-def _selects(selector: Node, values: Values) -> bool:
+def _matches_selector(selector: Node, values: Values) -> bool:
     """Return whether the values match the generator's label selector."""
     expressions = [(key, "In", [node]) for key, node in selector.entries("matchLabels").items()]
     for entry in selector.items("matchExpressions"):
         expressions.append((entry.text("key"), entry.text("operator"), entry.items("values")))
+
     for key, operator, nodes in expressions:
-        value = _at(values, key)
-        label = None if value is None else _text(value)
+        value = _look_up(values, key)
+        label = None if value is None else _format_value(value)
         listed = [node.value for node in nodes if node.value is not None]
         if not meets_expression(label, operator if operator in OPERATORS else "NotIn", listed):
             return False
     return True
 
 
-def _unfiltered_values(generator: Node, known: Values, context: Context) -> list[Values]:
+def _unfiltered_values(generator: Node, inherited: Values, context: Context) -> list[Values]:
     """Return the parameter sets that an ApplicationSet generator produces, before its selector filters them.
 
-    Inside a matrix generator, `known` holds the parameters from the previous child generator.
+    Inside a matrix generator, `inherited` holds the parameters from the previous child generator.
     """
-    generator = generator.scalars(partial(filled, values=known))
+    generator = generator.scalars(partial(filled, values=inherited))
     if (entries := generator.at("list")) is not None:
         return _list_values(entries, context)
     if (git := generator.at("git")) is not None:
         if not context.is_ours(git.text("repoURL")):
             return [{}]
-        parameter_sets = _directories(git, context) if git.items("directories") else _files(git, context)
+        parameter_sets = _directory_values(git, context) if git.items("directories") else _file_values(git, context)
         return [_with_extra_values(values, git) for values in parameter_sets]
     if (matrix := generator.at("matrix")) is not None:
-        return _product(matrix.items("generators"), context)
+        return _matrix_values(matrix.items("generators"), context)
     if (merge := generator.at("merge")) is not None:
         return _merge_values(merge, context)
     return [{}]
@@ -77,6 +82,7 @@ def _list_values(entries: Node, context: Context) -> list[Values]:
     text = entries.at("elementsYaml")
     if text is not None and OPEN.search(str(text.value)):
         return [{}]
+
     elements = list(entries.items("elements"))
     if text is not None:
         for document in context.sources.inline(text):
@@ -84,12 +90,13 @@ def _list_values(entries: Node, context: Context) -> list[Values]:
     return [element.plain() for element in elements if element.entries()]
 
 
-def _directories(git: Node, context: Context) -> Iterator[Values]:
-    included, excluded = _patterns(git.items("directories"))
-    unwanted = set(_folders_matching(excluded, context))
+def _directory_values(git: Node, context: Context) -> Iterator[Values]:
+    """Yield the template parameters for each folder that a git directory generator selects."""
+    included, excluded = _split_patterns(git.items("directories"))
+    excluded_folders = set(_folders_matching(excluded, context))
     for path in dict.fromkeys(_folders_matching(included, context)):
         is_hidden = any(part.startswith(".") for part in path.split("/"))
-        if path not in unwanted and not is_hidden:
+        if path not in excluded_folders and not is_hidden:
             yield _path_values(git, path)
 
 
@@ -99,19 +106,20 @@ def _folders_matching(patterns: list[str], context: Context) -> Iterator[str]:
             yield path
 
 
-def _files(git: Node, context: Context) -> Iterator[Values]:
+def _file_values(git: Node, context: Context) -> Iterator[Values]:
     """Yield the template parameters that an ApplicationSet's git file generator produces.
 
     Each mapping in a matching file gives one set: its own keys, plus parameters such as `path.basename`. An empty file
     gives only the `path` parameters.
     """
-    included, excluded = _patterns(git.items("files"))
+    included, excluded = _split_patterns(git.items("files"))
     for file in context.files:
         path = _path_matching(file, included, context)
         if not path or _path_matching(file, excluded, context):
             continue
+
         documents = context.sources.documents(file)
-        content = documents[0] if documents else _NOTHING
+        content = documents[0] if documents else _EMPTY_MAPPING
         for mapping in content.items() or [content]:
             entries = {key: node.plain() for key, node in mapping.entries().items()}
             yield entries | _path_values(git, os.path.dirname(path) or ".", filename=os.path.basename(path))
@@ -124,7 +132,7 @@ def _path_matching(file: str, patterns: list[str], context: Context) -> str | No
     return None
 
 
-def _patterns(entries: list[Node]) -> tuple[list[str], list[str]]:
+def _split_patterns(entries: list[Node]) -> tuple[list[str], list[str]]:
     """Split a git generator's path patterns into two lists: included and excluded."""
     included = [entry.text("path") for entry in entries if entry.text("exclude") != "True"]
     excluded = [entry.text("path") for entry in entries if entry.text("exclude") == "True"]
@@ -141,11 +149,11 @@ def _path_values(git: Node, path: str, **more: str) -> Values:
 
 
 def _with_extra_values(values: Values, generator: Node) -> Values:
-    extra = {key: _text(filled(node, values).value) for key, node in generator.entries("values").items()}
+    extra = {key: _format_value(filled(node, values).value) for key, node in generator.entries("values").items()}
     return {**values, "values": extra} if extra else values
 
 
-def _product(generators: list[Node], context: Context) -> list[Values]:
+def _matrix_values(generators: list[Node], context: Context) -> list[Values]:
     """Return all parameter combinations of a matrix generator's child generators.
 
     The second child may use the first one's values, which take precedence.
@@ -180,17 +188,17 @@ def _merge_values(merge: Node, context: Context) -> list[Values]:
 
 def _merge_matching(values: Values, others: list[Values], keys: list[str]) -> Values:
     for other in others:
-        if all(_at(other, key) == _at(values, key) for key in keys):
+        if all(_look_up(other, key) == _look_up(values, key) for key in keys):
             values = _deep_merge(values, other)
     return values
 
 
-def _deep_merge(below: Values, above: Values) -> Values:
-    """Merge `above` over `below` recursively."""
-    merged = below | above
-    for key, value in above.items():
-        if isinstance(value, dict) and isinstance(below.get(key), dict):
-            merged[key] = _deep_merge(below[key], value)
+def _deep_merge(base: Values, override: Values) -> Values:
+    """Merge `override` over `base` recursively."""
+    merged = base | override
+    for key, value in override.items():
+        if isinstance(value, dict) and isinstance(base.get(key), dict):
+            merged[key] = _deep_merge(base[key], value)
     return merged
 
 
@@ -198,32 +206,33 @@ def filled(node: Node, values: Values) -> Node:
     """Replace the `{{ }}` placeholders in a scalar with their values. Unknown placeholders stay as they are."""
     if not isinstance(node.value, str) or "{{" not in node.value:
         return node
-    text = _INDEXED.sub(lambda match: _value(match, values, f"{match[1]}[{match[2]}]"), node.value)
-    text = _FIELD.sub(lambda match: _value(match, values, match[1]), text)
+    text = _INDEXED.sub(lambda match: _resolve_placeholder(match, values, f"{match[1]}[{match[2]}]"), node.value)
+    text = _FIELD.sub(lambda match: _resolve_placeholder(match, values, match[1]), text)
     return Node(text, node.place, node.style)
 
 
-def _value(match: re.Match[str], values: Values, path: str) -> str:
-    value = _at(values, path)
+def _resolve_placeholder(match: re.Match[str], values: Values, path: str) -> str:
+    value = _look_up(values, path)
     if isinstance(value, dict):
         value = value.get("")  # `{{path}}` is the path itself
-    return match[0] if value is None or isinstance(value, list) else _text(value)
+    return match[0] if value is None or isinstance(value, list) else _format_value(value)
 
 
-def _at(values: Any, path: str) -> Any:
+def _look_up(values: Any, path: str) -> Any:
     """Look up a path such as `a.b` or `a[0]`, or a literal key with dots. Return None if it is absent."""
     if isinstance(values, dict) and path in values:
         return values[path]
-    here = values
+
+    current = values
     for part in re.findall(r"[^.\[\]]+", path.replace("path[", "path.segments[")):
-        if isinstance(here, list) and part.isdecimal() and int(part) < len(here):
-            here = here[int(part)]
-        elif isinstance(here, dict) and part in here:
-            here = here[part]
+        if isinstance(current, list) and part.isdecimal() and int(part) < len(current):
+            current = current[int(part)]
+        elif isinstance(current, dict) and part in current:
+            current = current[part]
         else:
             return None
-    return here
+    return current
 
 
-def _text(value: Any) -> str:
+def _format_value(value: Any) -> str:
     return str(value).lower() if isinstance(value, bool) else str(value)

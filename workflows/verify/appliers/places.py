@@ -21,12 +21,13 @@ class Places:
     """
 
     def __init__(self, folder: str, paths: Iterable[str], top: str | None, remotes: Iterable[str]) -> None:
-        self._real = os.path.realpath(folder)
+        self._real_folder = os.path.realpath(folder)
         self._folder = os.path.normpath(folder)
-        above = [os.path.normpath(f"{self._real}/{'../' * up}") for up in range(UPWARDS)]
+        ancestors = [os.path.normpath(f"{self._real_folder}/{'../' * levels}") for levels in range(UPWARDS)]
         self._top = top
-        self._roots = [top, *above] if top else above
+        self._candidate_roots = [top, *ancestors] if top else ancestors
         self.remotes = {address(url) for url in remotes}
+
         self._by_real_path: dict[str, str] = {}
         """The path of each non-empty folder being verified, as the caller wrote it, keyed by the folder's real path."""
         for parent in {os.path.dirname(path) or "." for path in paths}:
@@ -35,16 +36,19 @@ class Places:
                 parent = parent if parent == self._folder else os.path.dirname(parent) or "."
 
     def _real_path(self, path: str) -> str:
-        return os.path.normpath(f"{self._real}/{os.path.relpath(path, self._folder)}")
+        return os.path.normpath(f"{self._real_folder}/{os.path.relpath(path, self._folder)}")
 
     def find(self, path: str) -> str | None:
         """Return the local folder for a repository path, or None."""
-        for root in self._roots:
-            at = os.path.normpath(f"{root}/{path}")
-            if folder := self._by_real_path.get(at) or self._by_real_path.get(os.path.realpath(at)):
+        for root in self._candidate_roots:
+            candidate = os.path.normpath(f"{root}/{path}")
+            if folder := self._by_real_path.get(candidate) or self._by_real_path.get(os.path.realpath(candidate)):
                 return folder
-        ends = [at for real, at in self._by_real_path.items() if real.endswith(f"/{os.path.normpath(path)}")]
-        return ends[0] if len(ends) == 1 else None
+
+        # The repository root may be below the verified folder. Accept a folder that ends in the path, if it is unique.
+        suffix = f"/{os.path.normpath(path)}"
+        matches = [local for real, local in self._by_real_path.items() if real.endswith(suffix)]
+        return matches[0] if len(matches) == 1 else None
 
     def file(self, path: str) -> str | None:
         """Return the local path for a file's repository path, or None if its folder is unknown.
@@ -54,13 +58,13 @@ class Places:
         folder = self.find(os.path.dirname(path) or ".")
         return os.path.normpath(f"{folder}/{os.path.basename(path)}") if folder else None
 
-    def lacks(self, path: str, has: Callable[[str], bool] = os.path.lexists) -> bool:
+    def lacks(self, path: str, exists: Callable[[str], bool] = os.path.lexists) -> bool:
         """Return whether the path is missing from the repository. False if the repository root is unknown."""
-        return self._top is not None and not has(f"{self._top}/{path}")
+        return self._top is not None and not exists(f"{self._top}/{path}")
 
     def matching(self, pattern: str) -> list[tuple[str, str]]:
         """Return (repository path, local folder) for each folder that matches the pattern."""
-        for root in self._roots:
+        for root in self._candidate_roots:
             folders = [(os.path.relpath(real, root), folder) for real, folder in self._by_real_path.items()]
             if matches := sorted((path, folder) for path, folder in folders if fits(path, pattern)):
                 return matches
@@ -68,20 +72,21 @@ class Places:
 
     def path_of(self, file: str, pattern: str) -> str | None:
         """Return the file's repository path if it matches the pattern, else None. As in git, `*` also matches `/`."""
-        paths = (os.path.relpath(self._real_path(file), root) for root in self._roots)
+        paths = (os.path.relpath(self._real_path(file), root) for root in self._candidate_roots)
         return next((path for path in paths if fnmatchcase(path, os.path.normpath(pattern))), None)
 
 
 def fits(path: str, pattern: str) -> bool:
     """Return whether the path matches the pattern as in Go's path.Match, where `*` does not match `/`."""
     names = path.split("/")
-    wanted = os.path.normpath(pattern).replace("[^", "[!").split("/")
-    return len(names) == len(wanted) and all(map(fnmatchcase, names, wanted))
+    pattern_parts = os.path.normpath(pattern).replace("[^", "[!").split("/")
+    return len(names) == len(pattern_parts) and all(map(fnmatchcase, names, pattern_parts))
 
 
 def address(url: str) -> str:
     """Normalize a repository URL to host/owner/name."""
     scheme, _, rest = url.rpartition("://")
     rest = re.sub(r"^[^@/]*@", "", rest)
+    # Drop the port of `ssh://host:22/owner/name`, or replace the colon of `host:owner/name`.
     rest = re.sub(r"^([^/:]+):\d+/", r"\1/", rest) if scheme else rest.replace(":", "/")
     return rest.removesuffix("/").removesuffix(".git").lower()

@@ -1,4 +1,7 @@
-"""What Argo CD, Flux and Helm do with an object that they no longer apply."""
+"""Predict what Argo CD, Flux and Helm do with an object that they no longer apply.
+
+An object's *applier* is the Application, Kustomization or HelmRelease that applies it.
+"""
 
 from enum import Enum, auto
 from typing import NamedTuple
@@ -51,24 +54,26 @@ def fate(item: Object, before: Object | None, after: Object | None) -> Fate:
     A commit that turns pruning off is not trusted: the applier may see the new manifests before its own new spec.
     """
     if before is None:
-        marked = "Prune=false" in _options(item) or _is_kept_by_flux(item) or _is_kept_by_helm(item)
-        return Fate.KEPT if marked else Fate.DELETED
+        is_protected = "Prune=false" in _sync_options(item) or _is_kept_by_flux(item) or _is_kept_by_helm(item)
+        return Fate.KEPT if is_protected else Fate.DELETED
     if before.kind == "Application":
-        return _by_argo_cd(item, before, after)
+        return _predict_argo_cd_pruning(item, before, after)
     if before.kind == "HelmRelease":
         return Fate.KEPT if _is_kept_by_helm(item) else Fate.DELETED
-    deletes = _prunes(before) or _prunes(after) if after else _deletes_its_objects(before)
+
+    deletes = (_has_pruning_enabled(before) or _has_pruning_enabled(after)) if after else _deletes_its_objects(before)
     return Fate.DELETED if deletes and not _is_kept_by_flux(item) else Fate.KEPT
 
 
 def _deletes_its_objects(kustomization: Object) -> bool:
     """Return whether a Flux Kustomization takes its objects along when it is deleted."""
     policy = kustomization.root.text("spec", "deletionPolicy") or "MirrorPrune"
-    deletes = _prunes(kustomization) if policy == "MirrorPrune" else policy != "Orphan"
+    deletes = _has_pruning_enabled(kustomization) if policy == "MirrorPrune" else policy != "Orphan"
     return deletes and kustomization.root.text("spec", "suspend") != "True"
 
 
-def _by_argo_cd(item: Object, before: Object, after: Object | None) -> Fate:
+def _predict_argo_cd_pruning(item: Object, before: Object, after: Object | None) -> Fate:
+    """Return what Argo CD does with an object that left its Application, or whose Application is deleted."""
     if after is None:
         cascades = any(node.text().startswith(CASCADES) for node in before.root.items("metadata", "finalizers"))
         if not cascades or _is_kept_by_helm(item) or item.kind == "CustomResourceDefinition":
@@ -77,20 +82,21 @@ def _by_argo_cd(item: Object, before: Object, after: Object | None) -> Fate:
     else:
         option = "Prune"
         automatic = _prunes_automatically(before) or _prunes_automatically(after)
-    if f"{option}=false" in _options(item):
+
+    if f"{option}=false" in _sync_options(item):
         return Fate.KEPT
-    return Fate.DELETED if automatic and f"{option}=confirm" not in _options(item) else Fate.ON_REQUEST
+    return Fate.DELETED if automatic and f"{option}=confirm" not in _sync_options(item) else Fate.ON_REQUEST
 
 
 def _prunes_automatically(application: Object) -> bool:
-    return _prunes(application) and application.root.text(*_AUTOMATED, "enabled") != "False"
+    return _has_pruning_enabled(application) and application.root.text(*_AUTOMATED, "enabled") != "False"
 
 
-def _prunes(by: Object) -> bool:
-    return by.root.text(*PRUNES[by.kind]) == "True"
+def _has_pruning_enabled(applier: Object) -> bool:
+    return applier.root.text(*PRUNES[applier.kind]) == "True"
 
 
-def _options(item: Object) -> list[str]:
+def _sync_options(item: Object) -> list[str]:
     return [option.strip() for option in item.root.text("metadata", "annotations", _SYNC_OPTIONS).split(",")]
 
 

@@ -38,21 +38,17 @@ class Root:
     """A top-level Application or Kustomization, which a user applies by hand."""
 
     item: Object
-    home: str
+    folder: str
     """The folder of this top-level Argo CD Application or Flux Kustomization."""
-    start: str
+    entry_point: str
     """The path that a user passes to `kubectl apply` to create this top-level Application or Kustomization.
 
     It is a file or a kustomization folder.
     """
     appliers: list[Applier]
-    """All Argo CD Applications or Flux Kustomizations in this tree: the top-level one, and those that it deploys
-    directly or indirectly.
-    """
+    """This Application or Kustomization, and all those that it deploys directly or indirectly."""
     brings: bool
-    """Whether this top-level Application or Kustomization deploys further Applications,
-    Kustomizations or HelmReleases.
-    """
+    """Whether it deploys further Applications, Kustomizations or HelmReleases."""
 
 
 def sites(roots: list[Root]) -> dict[Root, str]:
@@ -60,15 +56,16 @@ def sites(roots: list[Root]) -> dict[Root, str]:
 
     The identifier is "" if the clusters cannot be distinguished.
     """
-    several = _span_several_clusters(roots)
+    has_several_clusters = _span_several_clusters(roots)
     groups: dict[str, dict[str, list[Root]]] = {}
     for root in roots:
-        groups.setdefault(root.home if several else "", {}).setdefault(root.start, []).append(root)
-    site_of: dict[Root, str] = {}
-    for home, starts in groups.items():
-        for start, sign in _cluster_ids(home, starts).items():
-            site_of |= dict.fromkeys(starts[start], sign)
-    return site_of
+        groups.setdefault(root.home if has_several_clusters else "", {}).setdefault(root.start, []).append(root)
+
+    cluster_by_root: dict[Root, str] = {}
+    for folder, entry_points in groups.items():
+        for entry_point, cluster_id in _cluster_ids(folder, entry_points).items():
+            cluster_by_root |= dict.fromkeys(entry_points[entry_point], cluster_id)
+    return cluster_by_root
 
 
 def _span_several_clusters(roots: list[Root]) -> bool:
@@ -81,26 +78,29 @@ def _span_several_clusters(roots: list[Root]) -> bool:
     return len(keys) < len(roots) or len({root.home for root in roots if root.brings}) > 1
 
 
-def _cluster_ids(home: str, starts: dict[str, list[Root]]) -> dict[str, str]:
-    """Map each manually applied file or kustomization in the folder `home` to an ID of its guessed management cluster.
+def _cluster_ids(folder: str, entry_points: dict[str, list[Root]]) -> dict[str, str]:
+    """Map each manually applied file or kustomization in `folder` to an ID of its guessed management cluster.
 
-    The repository does not name these clusters. The first one's ID is the folder's name, so it stays the same when a
-    second cluster is added.
+    The repository does not name these clusters. The first cluster's ID is the folder's name, so it stays the same when
+    a second cluster is added.
     """
-    if len(starts) == 1:
-        return dict.fromkeys(starts, home)
-    brought = {start: dict(_definitions(roots)) for start, roots in sorted(starts.items())}
-    if not _contradict(list(brought.values())):
-        return dict.fromkeys(starts, home)
-    clusters: dict[str, set[tuple[str, Key]]] = {home: set()}
-    signs = {}
-    for start, objects in brought.items():
-        signs[start] = next((sign for sign, there in clusters.items() if there.isdisjoint(objects)), start)
-        clusters.setdefault(signs[start], set()).update(objects)
-    return signs
+    if len(entry_points) == 1:
+        return dict.fromkeys(entry_points, folder)
+    all_definitions = {entry_point: dict(_definitions(roots)) for entry_point, roots in sorted(entry_points.items())}
+    if not _have_conflicting_singletons(list(all_definitions.values())):
+        return dict.fromkeys(entry_points, folder)
+
+    clusters: dict[str, set[tuple[str, Key]]] = {folder: set()}
+    cluster_ids = {}
+    for entry_point, objects in all_definitions.items():
+        without_clash = (cluster_id for cluster_id, existing in clusters.items() if existing.isdisjoint(objects))
+        cluster_ids[entry_point] = next(without_clash, entry_point)
+        clusters.setdefault(cluster_ids[entry_point], set()).update(objects)
+    return cluster_ids
 
 
 def _definitions(roots: list[Root]) -> Iterator[tuple[tuple[str, Key], str]]:
+    """Yield ((destination, object key), defining path) for the roots and the relevant objects that they deploy."""
     for root in roots:
         yield ("", root.item.key), root.start
         for applier in root.appliers:
@@ -113,18 +113,18 @@ def _definitions(roots: list[Root]) -> Iterator[tuple[tuple[str, Key], str]]:
                         yield (applier.realm, applier.key(item)), source
 
 
-def _contradict(brought: list[Brought]) -> bool:
+def _have_conflicting_singletons(all_definitions: list[Brought]) -> bool:
     """Return whether these top-level Applications or Kustomizations must belong to different management clusters.
 
     They must if each has its own definition of an object that exists only once per cluster, such as the ConfigMap
     argocd-cm.
     """
     seen: Brought = {}
-    for definitions in brought:
-        once = {key: place for key, place in definitions.items() if _is_singleton(key[1])}
-        if any(seen.get(key, place) != place for key, place in once.items()):
+    for definitions in all_definitions:
+        singletons = {key: place for key, place in definitions.items() if _is_singleton(key[1])}
+        if any(seen.get(key, place) != place for key, place in singletons.items()):
             return True
-        seen |= once
+        seen |= singletons
     return False
 
 

@@ -17,7 +17,7 @@ _VARIABLE = re.compile(rf"\$\$|\$\{{(\w+)(?:(\^\^?|,,?)|(:[=?+-]|=)({_ARGUMENT}*
 """Matches `$$` or an innermost variable. Groups: name, case operator, default operator, default, function, argument."""
 NESTED = 5
 """The maximum depth to which variables may be nested in default values, as in `${A:=${B:=x}}`."""
-_DOLLAR, _OPEN = "\0", "\1"
+_LITERAL_DOLLAR, _UNRESOLVED_DOLLAR = "\0", "\1"
 """Placeholders during substitution for a literal `$` and for the `$` of an unresolved variable."""
 _OPT_OUT_KEY = "kustomize.toolkit.fluxcd.io/substitute"
 
@@ -26,17 +26,13 @@ Source = tuple[Node, Object | None]
 
 
 class Variables:
-    """The postBuild variables of a Flux Kustomization: known `values` by name, and `unknown` (unreadable) sources."""
+    """The postBuild variables of a Flux Kustomization, and the problems found while substituting them."""
 
     def __init__(self, kustomization: Node, sources: Iterable[Source] = ()) -> None:
         self.values: dict[str, str] = {}
         self.unknown: list[str] = []
         self.guessed: set[str] = set()
-        """The variables whose values are uncertain, because a `substituteFrom` source that `verify` cannot read may set
-        them.
-
-        Only variables used in the objects being verified are included.
-        """
+        """The variables of checked objects that an unreadable `substituteFrom` source, such as a Secret, may set."""
         self.broken: list[Node] = []
         """Strings with invalid variable syntax, on which Flux fails."""
         self.unset: dict[str, Node] = {}
@@ -44,6 +40,7 @@ class Variables:
         self.unresolved: set[Key] = set()
         """The objects in which a variable is left, because only an unreadable source can have its value."""
         self._has_unresolved = False
+
         for entry, source in sources:
             if source is None or source.kind != "ConfigMap":
                 self.unknown.append(f"{entry.text('kind')} {entry.text('name')}")
@@ -52,18 +49,19 @@ class Variables:
         self._add_values(kustomization.entries("spec", "postBuild", "substitute"))
 
     def _add_values(self, pairs: dict[str, Node]) -> None:
-        self.values |= {key: _text(node).replace("\n", "") for key, node in pairs.items()}
+        self.values |= {key: _format_scalar(node).replace("\n", "") for key, node in pairs.items()}
 
     def put_into(self, item: Object) -> Object:
         """Return the object with its variables substituted, and record those that are invalid, unset or unknown."""
-        marks = [item.root.text("metadata", which, _OPT_OUT_KEY) for which in ("labels", "annotations")]
-        if "disabled" in marks or not (self.values or self.unknown):  # Flux skips this without variables
+        opt_outs = [item.root.text("metadata", field, _OPT_OUT_KEY) for field in ("labels", "annotations")]
+        if "disabled" in opt_outs or not (self.values or self.unknown):  # Flux skips this without variables
             return item
-        before = set(self.guessed)
+
+        uncertain_before = set(self.guessed)
         self._has_unresolved = False
         filled = Object(item.root.scalars(self._substitute_scalar), item.names)
         if not item.judged:
-            self.guessed = before
+            self.guessed = uncertain_before
         if self._has_unresolved:
             self.unresolved.add(filled.key)
         return filled
@@ -75,25 +73,28 @@ class Variables:
         """
         if not isinstance(node.value, str) or "$" not in node.value:
             return node
+
         text = node.value
         for _ in range(NESTED):
-            text = _VARIABLE.sub(lambda match: self._value(match, node), text)
+            text = _VARIABLE.sub(lambda match: self._expand_variable(match, node), text)
         if "${" in text:
             self.broken.append(node)
-        text = text.replace(_DOLLAR, "$").replace(_OPEN, "$")
+        text = text.replace(_LITERAL_DOLLAR, "$").replace(_UNRESOLVED_DOLLAR, "$")
         return Node(plain_value(text), node.place, node.style)
 
-    def _value(self, match: re.Match[str], node: Node) -> str:
-        name, case, sign, default, function, argument = match.groups()
+    def _expand_variable(self, match: re.Match[str], node: Node) -> str:
+        name, case, default_operator, default, function, argument = match.groups()
         if name is None:
-            return _DOLLAR
+            return _LITERAL_DOLLAR
+
         if name not in self.values and self.unknown:
             self.guessed.add(name)
             if not default:
                 self._has_unresolved = True
-                return _OPEN + match[0][1:]
-        elif name not in self.values and not sign:
+                return _UNRESOLVED_DOLLAR + match[0][1:]
+        elif name not in self.values and not default_operator:
             self.unset.setdefault(name, node)
+
         value = self.values.get(name, "")
         if case:
             return _with_case(value, case)
@@ -101,6 +102,7 @@ class Variables:
 
 
 def _with_case(value: str, case: str) -> str:
+    """Apply a case operator: `^` and `,` raise and lower the first letter, `^^` and `,,` the whole value."""
     end = 1 if len(case) == 1 else len(value)
     return (value[:end].upper() if case[0] == "^" else value[:end].lower()) + value[end:]
 
@@ -113,6 +115,7 @@ def _apply_function(value: str, function: str, argument: str) -> str:
     if function[0] == "/":
         old, _, new = argument.partition("/")
         return value.replace(old, new) if function == "//" else value.replace(old, new, 1)
+
     ends = [end for end, _ in enumerate(value, 1)]
     if len(function) == 2:  # longest match instead of shortest
         ends.reverse()
@@ -128,7 +131,7 @@ def _substring(value: str, start: str, length: str) -> str:
     return rest[: int(length)] if length else rest
 
 
-def _text(node: Node) -> str:
+def _format_scalar(node: Node) -> str:
     if isinstance(node.value, bool):
         return str(node.value).lower()
     return "" if node.value is None else str(node.value)

@@ -1,6 +1,4 @@
-"""Collect the folders and kustomizations that no Argo CD or Flux object refers to, but that a user
-may apply manually.
-"""
+"""Collect the folders and kustomizations that no Argo CD or Flux object refers to, but that a user may apply."""
 
 import os
 from collections import Counter
@@ -12,19 +10,19 @@ from workflows.verify.kustomize.transforms import Identity, identity
 from workflows.verify.objects import Object, grouped
 
 
-def unnamed(context: Context, roots: list[str], loose: list[str], top: str) -> list[Applier]:
+def unnamed(context: Context, roots: list[str], plain_files: list[str], top: str) -> list[Applier]:
     """Build the kustomizations and manifest folders that nothing in the repository refers to.
 
     A user may apply any of them by hand, so each is returned as a separate source of deployed objects.
     """
     appliers = [Applier(f"kustomization {root}", Engine.UNKNOWN, [context.builder.build(root)]) for root in roots]
-    for folder, paths in _groups(context, loose, top).items():
-        build = Build(folder, _objects(context, paths), files=set(paths))
+    for folder, paths in _group_files(context, plain_files, top).items():
+        build = Build(folder, _read_objects(context, paths), files=set(paths))
         appliers.append(Applier(f"folder {folder}", Engine.UNKNOWN, [build]))
     return appliers
 
 
-def _groups(context: Context, paths: list[str], top: str) -> dict[str, list[str]]:
+def _group_files(context: Context, paths: list[str], top: str) -> dict[str, list[str]]:
     """Split the files into groups that a user may apply together, keyed by folder.
 
     Normally all files form one group. But two folders that define the same object are assumed to be separate
@@ -35,18 +33,19 @@ def _groups(context: Context, paths: list[str], top: str) -> dict[str, list[str]
     """
     by_folder = grouped((_first_folder(path, top), path) for path in paths)
     identities = {}
-    definitions = Counter[Identity]()
+    definition_counts = Counter[Identity]()
     for folder, files in by_folder.items():
-        identities[folder] = [identity(item) for item in _objects(context, files) if item.judged]
-        definitions.update(identities[folder])
-    together: list[str] = []
-    apart: dict[str, list[str]] = {}
+        identities[folder] = [identity(item) for item in _read_objects(context, files) if item.judged]
+        definition_counts.update(identities[folder])
+
+    common_files: list[str] = []
+    separate_groups: dict[str, list[str]] = {}
     for folder, files in by_folder.items():
-        if folder != top and any(definitions[key] > 1 for key in identities[folder]):
-            apart |= _groups(context, files, folder)
+        if folder != top and any(definition_counts[key] > 1 for key in identities[folder]):
+            separate_groups |= _group_files(context, files, folder)
         else:
-            together += files
-    return {top: together, **apart} if together else apart
+            common_files += files
+    return {top: common_files, **separate_groups} if common_files else separate_groups
 
 
 def _first_folder(path: str, top: str) -> str:
@@ -55,7 +54,7 @@ def _first_folder(path: str, top: str) -> str:
     return os.path.normpath(f"{top}/{first}") if slash else top
 
 
-def _objects(context: Context, paths: list[str]) -> list[Object]:
+def _read_objects(context: Context, paths: list[str]) -> list[Object]:
     objects = []
     for path in paths:
         objects += context.sources.objects(path)

@@ -23,10 +23,12 @@ from workflows.verify.objects import Object
 
 _TEMPLATE = ("spec", "template", "spec")
 RESTART = timedelta(days=1)
-"""A `rollout.after` that is this near the present asks for a rollout now, and is taken to be later than any machine."""
+"""A `rollout.after` within this distance of the present is taken to mean "replace all machines now"."""
 
 
 class Effect(Enum):
+    """What the edit of one field does to a pool's existing machines."""
+
     REPLACES = auto()
     MAY_REPLACE = auto()
     """It depends on the machines, which the manifests do not show."""
@@ -36,6 +38,8 @@ class Effect(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Consequence:
+    """An edited field of a pool, and its effect on the machines."""
+
     effect: Effect
     path: Path
     text: str
@@ -46,6 +50,7 @@ def consequences(item: Object, old: Object) -> list[Consequence]:
     """Return what the edit of a MachineDeployment or a supported control plane does to its machines."""
     if item.is_empty or old.is_empty:
         return []
+
     effects = [
         *_field_effects(item, old),
         *_rollout_after_effects(item, old),
@@ -76,38 +81,41 @@ def _version_path(pool: Object) -> tuple[str, ...]:
 def _field_effects(item: Object, old: Object) -> Iterator[Consequence]:
     for (path, value), (_, old_value) in zip(_compared_fields(item), _compared_fields(old), strict=True):
         if value != old_value:
-            yield Consequence(
-                Effect.REPLACES, path, f"{field_name(path)} {old_value or 'absent'} → {value or 'absent'}"
-            )
+            text = f"{field_name(path)} {old_value or 'absent'} → {value or 'absent'}"
+            yield Consequence(Effect.REPLACES, path, text)
 
 
 def _compared_fields(pool: Object) -> Iterator[tuple[Path, str]]:
     """Yield the fields outside the bootstrap configuration that a controller compares with its machines."""
     yield _version_path(pool), version_of(pool)
-    references = [(*_TEMPLATE, "bootstrap", "configRef"), (*_TEMPLATE, "infrastructureRef")]
-    for path in [pool.adapter.infrastructure_path] if pool.adapter else references:
-        if pool.root.at(*path, "apiVersion"):  # only its group counts
+
+    worker_references = [(*_TEMPLATE, "bootstrap", "configRef"), (*_TEMPLATE, "infrastructureRef")]
+    references = [pool.adapter.infrastructure_path] if pool.adapter else worker_references
+    for path in references:
+        if pool.root.at(*path, "apiVersion"):  # the controller compares only the group, not the version
             yield (*path, "apiVersion"), pool.root.text(*path, "apiVersion").rpartition("/")[0]
         else:
             yield (*path, "apiGroup"), pool.root.text(*path, "apiGroup")
         for key in ("kind", "name"):
             yield (*path, key), pool.root.text(*path, key)
+
     if not pool.adapter:
-        secret = (*_TEMPLATE, "bootstrap", "dataSecretName")
-        if pool.root.at(*secret):  # a pointer, unlike the others, so an empty name differs from none
-            yield secret, pool.root.text(*secret) or '""'
+        secret_path = (*_TEMPLATE, "bootstrap", "dataSecretName")
+        if pool.root.at(*secret_path):  # this field is a pointer in Go, so an empty name differs from an absent one
+            yield secret_path, pool.root.text(*secret_path) or '""'
         else:
-            yield secret, ""
-        domain = (*_TEMPLATE, "failureDomain")
-        yield domain, pool.root.text(*domain)
+            yield secret_path, ""
+        domain_path = (*_TEMPLATE, "failureDomain")
+        yield domain_path, pool.root.text(*domain_path)
 
 
 def _rollout_after_effects(item: Object, old: Object) -> Iterator[Consequence]:
-    path = _date_path(item)
+    path = _rollout_after_path(item)
     value = item.root.text(*path)
-    old_value = old.root.text(*_date_path(old))
+    old_value = old.root.text(*_rollout_after_path(old))
     if not path or not value or value == old_value:
         return
+
     date = instant(value)
     if date and date == instant(old_value):  # the same time, written differently
         return
@@ -118,14 +126,14 @@ def _rollout_after_effects(item: Object, old: Object) -> Iterator[Consequence]:
         yield Consequence(Effect.MAY_REPLACE, path, text)
 
 
-def _date_path(pool: Object) -> Path:
+def _rollout_after_path(pool: Object) -> Path:
     return pool.adapter.rollout_after_path if pool.adapter else rollout_after_path(pool.version)
 
 
 def of_a_release(item: Object, old: Object) -> Iterator[Consequence]:
     """Yield the end of a pause or of OnDelete, which starts a rollout if an earlier change is still pending."""
-    for hold in (pause_of, _on_delete):
-        if (path := hold(old)) and not hold(item):
+    for find_hold_field in (pause_of, _find_on_delete_field):
+        if (path := find_hold_field(old)) and not find_hold_field(item):
             text = f"{field_name(path)} no longer holds it back: machines that an earlier change outdated are replaced"
             yield Consequence(Effect.MAY_REPLACE, path, text)
 
@@ -137,8 +145,9 @@ def pause_of(item: Object) -> Path:
     return ("spec", "paused") if at(item.plain, "spec", "paused") is True else ()
 
 
-def _on_delete(pool: Object) -> Path:
-    path = (*(pool.adapter.strategy_path if pool.adapter else deployment_strategy_path(pool.version)), "type")
+def _find_on_delete_field(pool: Object) -> Path:
+    strategy_path = pool.adapter.strategy_path if pool.adapter else deployment_strategy_path(pool.version)
+    path = (*strategy_path, "type")
     return path if pool.root.text(*path) == "OnDelete" else ()
 
 
@@ -159,6 +168,7 @@ def _certificate_effects(item: Object, old: Object) -> Iterator[Consequence]:
 
 
 def expiry_days(pool: Object) -> tuple[Path, Any]:
+    """Return the path and the value of a kubeadm control plane's `certificatesExpiryDays`."""
     before = ("rolloutBefore",) if pool.version == "v1beta1" else ("rollout", "before")
     path = ("spec", *before, "certificatesExpiryDays")
     return path, at(pool.plain, *path)
@@ -175,20 +185,21 @@ def _kubeadm_effects(item: Object, old: Object, root: Path) -> Iterator[Conseque
     version = version_of(item)
 
     def differences(machine_config: Any, *, first: bool) -> list[Path]:
-        wanted = kubeadm.of_a_machine(config, version, first=first)
+        desired = kubeadm.of_a_machine(config, version, first=first)
         actual = kubeadm.of_a_machine(machine_config, version, first=first)
-        return list(differing(wanted, actual, root))
+        return list(differing(desired, actual, root))
 
     join_differences = differences(old_config, first=False)
     init_differences = differences(old_config, first=True)
     # The first machine also stays if its init settings equal the new join settings.
     replaces_first = bool(init_differences and differences(kubeadm.as_if_joined(old_config, config), first=False))
+
     if join_differences:
-        spared = "" if replaces_first else " (not the machine that ran kubeadm init, if it still exists)"
+        exception = "" if replaces_first else " (not the machine that ran kubeadm init, if it still exists)"
         for path in join_differences:
             fields = [(*root, *field) for field in kubeadm.by_name(config, old_config, path[len(root) :])]
             for field in fields:
-                yield Consequence(Effect.REPLACES, field, field_name(field) + spared)
+                yield Consequence(Effect.REPLACES, field, field_name(field) + exception)
             if not fields:
                 text = f"{kubeadm.about_the_order(path[1:], old.version)}, to keep the machines"
                 yield Consequence(Effect.REPLACES, kubeadm.arguments_at(path), text)
@@ -203,6 +214,7 @@ def _kubeadm_effects(item: Object, old: Object, root: Path) -> Iterator[Conseque
 
 
 def _talos_effects(item: Object, old: Object, adapter: Adapter) -> Iterator[Consequence]:
+    """Yield the effects of an edited Talos configuration. An edit of the `init` section replaces no machine."""
     for effect, root in (
         (Effect.REPLACES, adapter.config_path),
         (Effect.NOT_APPLIED, (*adapter.config_path[:-1], "init")),

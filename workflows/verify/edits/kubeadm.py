@@ -13,7 +13,9 @@ from typing import Any
 from guards.talos.versions import minor
 from workflows.verify.edits.values import Path, at, dotted, entries, items, put, seconds, with_defaults
 
-CLUSTER, INIT, JOIN = "clusterConfiguration", "initConfiguration", "joinConfiguration"
+CLUSTER = "clusterConfiguration"
+INIT = "initConfiguration"
+JOIN = "joinConfiguration"
 HEALTH_TIMEOUT = ("timeouts", "controlPlaneComponentHealthCheckSeconds")
 _NOT_COMPARED = (
     (CLUSTER, "controlPlaneEndpoint"),
@@ -21,8 +23,8 @@ _NOT_COMPARED = (
     (INIT, *HEALTH_TIMEOUT),
     (JOIN, *HEALTH_TIMEOUT),
 )
-_PULL = {"nodeRegistration": {"imagePullPolicy": "IfNotPresent"}}
-_EARLIER_DEFAULTS = {"format": "cloud-config", INIT: _PULL, JOIN: _PULL}
+_DEFAULT_PULL_POLICY = {"nodeRegistration": {"imagePullPolicy": "IfNotPresent"}}
+_EARLIER_DEFAULTS = {"format": "cloud-config", INIT: _DEFAULT_PULL_POLICY, JOIN: _DEFAULT_PULL_POLICY}
 """What webhooks wrote before Cluster API 1.11. Writing them out, or dropping them, is no change."""
 
 _HEALTH_IN_V1BETA1 = (CLUSTER, "apiServer", "timeoutForControlPlane")
@@ -40,18 +42,23 @@ ARGUMENTS = ("extraArgs", "kubeletExtraArgs")
 
 
 def from_v1beta1(config: Any, stored: Any) -> Any:
-    """Return the configuration in v1beta2. `stored` is what it replaces, whose timeouts the conversion restores."""
+    """Convert a v1beta1 configuration to v1beta2.
+
+    `stored` is the configuration that it replaces. v1beta1 has no `timeouts`, so the conversion keeps the stored ones.
+    """
     converted = _convert_fields(config)
     for part in (INIT, JOIN):
         converted = put(converted, (part, "timeouts"), at(stored, part, "timeouts"))
-    health = seconds(at(config, *_HEALTH_IN_V1BETA1))
-    discovery = seconds(at(config, *_DISCOVERY_IN_V1BETA1))
-    if health is not None:
-        converted = put(converted, (INIT, *HEALTH_TIMEOUT), health)
-    if discovery is not None:
-        converted = put(converted, (JOIN, "timeouts", "tlsBootstrapSeconds"), discovery)
-    if (health, discovery) != (None, None):
-        converted = put(converted, (JOIN, *HEALTH_TIMEOUT), health)
+
+    health_timeout = seconds(at(config, *_HEALTH_IN_V1BETA1))
+    discovery_timeout = seconds(at(config, *_DISCOVERY_IN_V1BETA1))
+    if health_timeout is not None:
+        converted = put(converted, (INIT, *HEALTH_TIMEOUT), health_timeout)
+    if discovery_timeout is not None:
+        converted = put(converted, (JOIN, "timeouts", "tlsBootstrapSeconds"), discovery_timeout)
+    if (health_timeout, discovery_timeout) != (None, None):
+        converted = put(converted, (JOIN, *HEALTH_TIMEOUT), health_timeout)
+
     for path in _NOT_IN_V1BETA2:
         converted = put(converted, path, None)
     return converted
@@ -64,6 +71,7 @@ def _convert_fields(value: Any, name: str = "") -> Any:
         return value
     if name in ARGUMENTS:
         return [{"name": key, "value": value[key]} for key in sorted(value) if value[key] is not None]
+
     fields = {}
     for key, child in value.items():
         if child or key not in _FALSE_IS_ABSENT:
@@ -79,6 +87,7 @@ def typed(config: Any) -> Any:
 
 
 def without_empty(value: Any, name: str = "") -> Any:
+    """Return the value without the empty fields that Go would omit. `name` is the value's key in its parent."""
     if isinstance(value, list):
         return [child if name in ARGUMENTS else without_empty(child) for child in value]
     if not isinstance(value, dict):
@@ -104,6 +113,7 @@ def of_a_machine(config: Any, version: str, *, first: bool) -> Any:
 
 def without_in_place(config: Any, version: str) -> Any:
     """Return the part of a control plane's configuration that only a new machine can get."""
+    # For these Kubernetes versions, Cluster API turns this feature gate on unless the configuration sets it.
     if (1, 31) <= (minor(version) or (0, 0)) < (1, 36):
         config = with_defaults(config, {CLUSTER: {"featureGates": {"ControlPlaneKubeletLocalMode": True}}})
     return typed(put(config, (CLUSTER, "dns"), None))
@@ -117,6 +127,7 @@ def by_name(new: Any, old: Any, path: Path) -> list[Path]:
     list_path = arguments_at(path)
     if not list_path:
         return [path]
+
     arguments = {str(at(argument, "name")): argument for argument in items(new, *list_path)}
     old_arguments = {str(at(argument, "name")): argument for argument in items(old, *list_path)}
     if not arguments and not old_arguments:
@@ -130,15 +141,15 @@ def arguments_at(path: Path) -> Path:
 
 
 def about_the_order(path: Path, old_version: str) -> str:
-    how = "sort them by name, as v1beta1 did" if old_version == "v1beta1" else "restore it"
-    return f"{dotted(arguments_at(path))} differ only in their order; {how}"
+    remedy = "sort them by name, as v1beta1 did" if old_version == "v1beta1" else "restore it"
+    return f"{dotted(arguments_at(path))} differ only in their order; {remedy}"
 
 
-def as_if_joined(config: Any, wanted: Any) -> Any:
+def as_if_joined(config: Any, desired: Any) -> Any:
     """Return the first machine's configuration with its init settings rewritten as join settings.
 
-    Cluster API keeps that machine if the result matches the desired configuration, `wanted`.
+    Cluster API keeps that machine if the result matches the desired configuration, `desired`.
     """
     join = {key: at(config, INIT, key) for key in ("timeouts", "patches", "skipPhases", "nodeRegistration")}
     join["controlPlane"] = {"localAPIEndpoint": at(config, INIT, "localAPIEndpoint")}
-    return put(config, (JOIN,), join | {"caCertPath": at(wanted, JOIN, "caCertPath")})
+    return put(config, (JOIN,), join | {"caCertPath": at(desired, JOIN, "caCertPath")})

@@ -21,9 +21,10 @@ _TYPES: dict[str, tuple[type, str]] = {
     "integer": (int, "a whole number"),
     "boolean": (bool, "true or false"),
 }
-_MISSPELT = 0.9
+_TYPO_SIMILARITY = 0.9
 """The similarity from which an unknown name counts as a typo of a known one."""
-_SIZES: dict[type, str] = {dict: "Properties", list: "Items", str: "Length"}
+_SIZE_KEYWORDS: dict[type, str] = {dict: "Properties", list: "Items", str: "Length"}
+"""The ending of the schema keywords that limit a value's size, as in `minItems`, by the value's type."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,24 +43,27 @@ class Objection:
 
 
 @cache
-def _schemas() -> dict[str, dict[str, Schema]]:
+def _load_schemas() -> dict[str, dict[str, Schema]]:
     """Return the schema of each kind's spec, by kind and API version."""
     stored = json.loads(files(__package__).joinpath("schemas.json").read_text())
-    named: dict[str, Schema] = stored["schemas"]
-    for schema in named.values():
-        schema |= {key: named[schema[key]] for key in ("items", "additionalProperties") if key in schema}
+
+    # The file stores each distinct schema once, and refers to it by name. Replace those names with the schemas.
+    by_name: dict[str, Schema] = stored["schemas"]
+    for schema in by_name.values():
+        schema |= {key: by_name[schema[key]] for key in ("items", "additionalProperties") if key in schema}
         if "properties" in schema:
-            schema["properties"] = {key: named[name] for key, name in schema["properties"].items()}
+            schema["properties"] = {key: by_name[name] for key, name in schema["properties"].items()}
+
     by_kind: dict[str, dict[str, Schema]] = {}
     for key, name in stored["kinds"].items():
         kind, version = key.split("/")
-        by_kind.setdefault(kind, {})[version] = named[name]
+        by_kind.setdefault(kind, {})[version] = by_name[name]
     return by_kind
 
 
 def schema_of(kind: str, version: str) -> Schema:
     """Return the schema of a spec. Empty, which admits anything, if it is unknown."""
-    return _schemas().get(kind, {}).get(version, {})
+    return _load_schemas().get(kind, {}).get(version, {})
 
 
 def is_field(schema: Schema, path: Path) -> bool:
@@ -83,6 +87,7 @@ def defaulted(schema: Schema, value: Any, *, filled: bool = False) -> Any:
     fields = schema.get("properties")
     if not isinstance(value, dict) or not fields:
         return value
+
     content = {key: field["default"] for key, field in fields.items() if "default" in field}
     if filled:
         for key in schema.get("required", ()):
@@ -93,39 +98,43 @@ def defaulted(schema: Schema, value: Any, *, filled: bool = False) -> Any:
 
 
 def objections(kind: str, version: str, spec: Any) -> Iterator[Objection]:
-    others = [schema for name, schema in _schemas().get(kind, {}).items() if name != version]
-    return _objections(schema_of(kind, version), others, spec, ("spec",))
+    """Return each way in which a spec violates the schema of its kind and API version."""
+    other_versions = [schema for name, schema in _load_schemas().get(kind, {}).items() if name != version]
+    return _validate_value(schema_of(kind, version), other_versions, spec, ("spec",))
 
 
-def _objections(schema: Schema, others: list[Schema], value: Any, path: Path) -> Iterator[Objection]:
+def _validate_value(schema: Schema, other_versions: list[Schema], value: Any, path: Path) -> Iterator[Objection]:
     """Yield each way in which the value at `path` violates its schema.
 
-    `others` are the schemas of the same path in the kind's other API versions.
+    `other_versions` are the schemas of the same path in the kind's other API versions.
     """
     if not schema or is_open(value):
         return
-    if problem := _wrong_type(schema, value) or _wrong_size(schema, value) or _wrong_value(schema, value):
+    if problem := _check_type(schema, value) or _check_size(schema, value) or _check_format(schema, value):
         yield Objection(path, problem)
     elif isinstance(value, list):
         for number, child in enumerate(value):
-            yield from _objections(schema.get("items", {}), _subschemas(others, "items"), child, (*path, number))
+            yield from _validate_value(
+                schema.get("items", {}), _subschemas(other_versions, "items"), child, (*path, number)
+            )
     elif isinstance(value, dict):
-        yield from _mapping_objections(schema, others, value, path)
+        yield from _validate_mapping(schema, other_versions, value, path)
 
 
-def _mapping_objections(
-    schema: Schema, others: list[Schema], mapping: dict[str, Any], path: Path
+def _validate_mapping(
+    schema: Schema, other_versions: list[Schema], mapping: dict[str, Any], path: Path
 ) -> Iterator[Objection]:
     for key in schema.get("required", ()):
         if key not in mapping:
             yield Objection((*path, key), "is required")
+
     fields = schema.get("properties", {})
     for key, value in mapping.items():
         if fields and key not in fields:  # a mapping without declared fields takes any key
-            yield _unknown_field(fields, others, (*path, key))
+            yield _report_unknown_field(fields, other_versions, (*path, key))
         elif value is not None:
             field = fields.get(key) or schema.get("additionalProperties", {})
-            yield from _objections(field, _subschemas(others, "properties", key), value, (*path, key))
+            yield from _validate_value(field, _subschemas(other_versions, "properties", key), value, (*path, key))
 
 
 def nulls(schema: Schema, value: Any, path: Path) -> Iterator[Objection]:
@@ -144,34 +153,35 @@ def _subschemas(schemas: list[Schema], *path: str) -> list[Schema]:
     return [child for child in children if child]
 
 
-def _unknown_field(fields: dict[str, Schema], others: list[Schema], path: Path) -> Objection:
+def _report_unknown_field(fields: dict[str, Schema], other_versions: list[Schema], path: Path) -> Objection:
     """Return the objection to a field that the schema lacks.
 
     It is certain if the field is misplaced, misspelt or from another API version. Any other field may have been added
     by a newer release of the provider.
     """
     name = str(path[-1])
-    if _subschemas(others, "properties", name):
+    if _subschemas(other_versions, "properties", name):
         return Objection(path, "belongs to another API version")
     for parent, field in fields.items():
         if name in field.get("properties", ()):
             return Objection(path, f"belongs below {parent}")
+
     spellings = {key.lower(): key for key in fields}
-    if meant := get_close_matches(name.lower()[:64], spellings, 1, _MISSPELT):
-        return Objection(path, f"is not a field, but {spellings[meant[0]]} is")
+    if similar := get_close_matches(name.lower()[:64], spellings, 1, _TYPO_SIMILARITY):
+        return Objection(path, f"is not a field, but {spellings[similar[0]]} is")
     return Objection(path, "is not a known field", is_certain=False)
 
 
-def _wrong_type(schema: Schema, value: Any) -> str:
+def _check_type(schema: Schema, value: Any) -> str:
     if "x-kubernetes-int-or-string" in schema:
         return "" if type(value) in (int, str) else "must be a whole number or a string"
-    wanted, name = _TYPES.get(schema.get("type", ""), (type(value), ""))
-    is_whole = wanted is int and isinstance(value, float) and value.is_integer()
-    return "" if type(value) is wanted or is_whole else f"must be {name}"
+    expected_type, name = _TYPES.get(schema.get("type", ""), (type(value), ""))
+    is_whole = expected_type is int and isinstance(value, float) and value.is_integer()
+    return "" if type(value) is expected_type or is_whole else f"must be {name}"
 
 
-def _wrong_size(schema: Schema, value: Any) -> str:
-    if unit := _SIZES.get(type(value)):
+def _check_size(schema: Schema, value: Any) -> str:
+    if unit := _SIZE_KEYWORDS.get(type(value)):
         if len(value) < schema.get(f"min{unit}", 0):
             return "is too short" if value else "must not be empty; leave it out"
         if len(value) > schema.get(f"max{unit}", len(value)):
@@ -184,7 +194,7 @@ def _wrong_size(schema: Schema, value: Any) -> str:
     return ""
 
 
-def _wrong_value(schema: Schema, value: Any) -> str:
+def _check_format(schema: Schema, value: Any) -> str:
     if "enum" in schema and value not in schema["enum"]:
         return f"must be one of {', '.join(schema['enum'])}"
     if schema.get("format") == "date-time" and instant(value) is None:
@@ -195,6 +205,7 @@ def _wrong_value(schema: Schema, value: Any) -> str:
 
 
 def instant(value: Any) -> datetime | None:
+    """Parse an ISO 8601 time. Return None if it is invalid or has no time zone."""
     try:
         moment = datetime.fromisoformat(str(value))
     except ValueError:

@@ -20,20 +20,20 @@ KUBEADM_CONFIG = {
     "KubeadmConfigTemplate": ("template", "spec"),
 }
 """Where in its spec each kind has a KubeadmConfigSpec."""
-_VERSION = {
+_VERSION_PATHS = {
     "KubeadmControlPlane": ("version",),
     "TalosControlPlane": ("version",),
     "MachineDeployment": ("template", "spec", "version"),
 }
-_TYPE = {"type": "RollingUpdate"}
-_ROLLOUT = {"rollout": {"strategy": _TYPE | {"rollingUpdate": {"maxSurge": 1}}}}
-_OF_TEMPLATE = ("template", "spec", "rollout")
+_ROLLING_UPDATE = {"type": "RollingUpdate"}
+_DEFAULT_ROLLOUT = {"rollout": {"strategy": _ROLLING_UPDATE | {"rollingUpdate": {"maxSurge": 1}}}}
+_TEMPLATE_ROLLOUT_PATH = ("template", "spec", "rollout")
 _LABELS = {CLUSTER_LABEL: "any"}
-_SELECTOR = {"selector": {"matchLabels": _LABELS}, "template": {"metadata": {"labels": _LABELS}}}
+_DEFAULT_SELECTOR = {"selector": {"matchLabels": _LABELS}, "template": {"metadata": {"labels": _LABELS}}}
 _ADDED_BY_WEBHOOK: dict[tuple[str, str], dict[str, Any]] = {
-    ("KubeadmControlPlane", "v1beta2"): _ROLLOUT,
-    ("MachineDeployment", "v1beta2"): _ROLLOUT | _SELECTOR,
-    ("MachineDeployment", "v1beta1"): {"strategy": _TYPE} | _SELECTOR,
+    ("KubeadmControlPlane", "v1beta2"): _DEFAULT_ROLLOUT,
+    ("MachineDeployment", "v1beta2"): _DEFAULT_ROLLOUT | _DEFAULT_SELECTOR,
+    ("MachineDeployment", "v1beta1"): {"strategy": _ROLLING_UPDATE} | _DEFAULT_SELECTOR,
 }
 """The fields that a webhook adds before the schema is checked."""
 
@@ -43,16 +43,21 @@ def is_of_cluster_api(item: Object) -> bool:
 
 
 def admitted(item: Object) -> dict[str, Any]:
-    """Return the spec as the schema is checked against it, in the manifest's API version."""
+    """Return the spec after the schema's defaults and the mutating webhook, in the manifest's own API version."""
     schema = schema_of(item.kind, item.version)
     spec = defaulted(schema, entries(item.plain, "spec"), filled=item.kind == "TalosControlPlane")
     spec = with_defaults(spec, _ADDED_BY_WEBHOOK.get((item.kind, item.version), {}))
-    if path := _VERSION.get(item.kind):
+
+    if path := _VERSION_PATHS.get(item.kind):
         version = at(spec, *path)
         if isinstance(version, str) and version[:1].isdecimal():
             spec = put(spec, path, f"v{version}")
-    if item.kind == "KubeadmControlPlane" and item.adapter and entries(spec, *item.adapter.strategy_path[1:]):
-        spec = put(spec, (*item.adapter.strategy_path[1:], "type"), "RollingUpdate")  # whatever was written
+
+    if item.kind == "KubeadmControlPlane" and item.adapter:
+        strategy_path = item.adapter.strategy_path[1:]
+        if entries(spec, *strategy_path):
+            # The webhook overwrites any other type.
+            spec = put(spec, (*strategy_path, "type"), "RollingUpdate")
     return entries(spec)
 
 
@@ -67,24 +72,31 @@ def comparable(item: Object, old: Object | None = None) -> dict[str, Any]:
     spec = admitted(item)
     if item.kind in KUBEADM_CONFIG:
         spec = put(spec, KUBEADM_CONFIG[item.kind], kubeadm.typed(kubeadm_config(item, old)))
-    if (item.kind, item.version) == ("KubeadmControlPlaneTemplate", "v1beta1"):  # the conversion adds it
-        spec = with_defaults(spec, {"template": {"spec": {"rolloutStrategy": _TYPE}}})
+    if (item.kind, item.version) == ("KubeadmControlPlaneTemplate", "v1beta1"):
+        # The conversion to v1beta2 adds the strategy type.
+        spec = with_defaults(spec, {"template": {"spec": {"rolloutStrategy": _ROLLING_UPDATE}}})
     if item.kind == "TalosConfigTemplate":
         spec = put(spec, ("template", "spec"), talos_config(at(spec, "template", "spec")))
-    had_default_rollout = old is not None and at(old.plain, "spec", *_OF_TEMPLATE) == _ROLLOUT["rollout"]
+
+    had_default_rollout = (
+        old is not None and at(old.plain, "spec", *_TEMPLATE_ROLLOUT_PATH) == _DEFAULT_ROLLOUT["rollout"]
+    )
     if item.kind == "KubeadmControlPlaneTemplate" and had_default_rollout:
-        spec = with_defaults(spec, put({}, _OF_TEMPLATE, _ROLLOUT["rollout"]))  # an earlier default may be dropped
+        # Removing a `rollout` that only repeated the default does not count as an edit.
+        spec = with_defaults(spec, put({}, _TEMPLATE_ROLLOUT_PATH, _DEFAULT_ROLLOUT["rollout"]))
     return spec
 
 
 def talos_config(config: Any, name: str = "") -> Any:
     """Return a TalosConfigSpec as its Go type keeps it. The providers tell an empty list from an absent one."""
-    if name == "value" and config is not None:  # raw JSON, in which null counts, and 1.0 is 1
-        return json.dumps(json.loads(json.dumps(config), parse_float=_number), sort_keys=True)
+    # The `value` of a patch is kept as raw JSON. There a null field differs from an absent one, and 1.0 equals 1.
+    if name == "value" and config is not None:
+        return json.dumps(json.loads(json.dumps(config), parse_float=_parse_number), sort_keys=True)
     if isinstance(config, list):
         return [talos_config(item) for item in config]
     if not isinstance(config, dict):
         return config
+
     fields = {}
     for key, child in config.items():
         value = talos_config(child, key)
@@ -94,6 +106,6 @@ def talos_config(config: Any, name: str = "") -> Any:
     return fields
 
 
-def _number(text: str) -> float:
+def _parse_number(text: str) -> float:
     number = float(text)
     return int(number) if number.is_integer() else number

@@ -7,8 +7,8 @@ from typing import Any
 from guards.shared.durations import go_seconds
 
 Path = tuple[str | int, ...]
-_OPEN = ("${", "ENC[", "<path:")
-"""Mark a variable of Flux or clusterctl, a value that SOPS encrypted, and one of Argo CD's Vault plugin."""
+_PLACEHOLDER_MARKERS = ("${", "ENC[", "<path:")
+"""The beginnings of a Flux or clusterctl variable, a SOPS-encrypted value, and an Argo CD Vault plugin reference."""
 
 
 def at(value: Any, *path: str | int) -> Any:
@@ -46,6 +46,7 @@ def put(value: Any, path: tuple[str, ...], content: Any) -> Any:
 
 
 def with_defaults(value: Any, defaults: Any) -> Any:
+    """Return the value with `defaults` filled in, recursively, wherever a field is absent or an empty string."""
     if isinstance(value, dict) and isinstance(defaults, dict):
         return value | {key: with_defaults(value.get(key), default) for key, default in defaults.items()}
     return defaults if value in (None, "") else value
@@ -60,7 +61,7 @@ def seconds(value: Any) -> Any:
 
 def is_open(value: Any) -> bool:
     """Return whether something replaces this value before it is applied."""
-    return isinstance(value, str) and any(mark in value for mark in _OPEN)
+    return isinstance(value, str) and any(mark in value for mark in _PLACEHOLDER_MARKERS)
 
 
 def differing(new: Any, old: Any, path: Path = ()) -> Iterator[Path]:
@@ -78,4 +79,5 @@ def differing(new: Any, old: Any, path: Path = ()) -> Iterator[Path]:
 
 
 def dotted(path: Path) -> str:
+    """Format a path like `spec.files[0].path`."""
     return "".join(f"[{key}]" if isinstance(key, int) else f".{key}" for key in path).removeprefix(".")

@@ -2,7 +2,7 @@
 
 A rejected manifest is never applied, so its commit blocks the sync instead of starting a rollout. Each `_check_`
 function repeats some of the webhooks' rules offline, and yields an `Objection` for each violation. A value that is
-filled in later, such as `${VERSION}`, is called open, and its form is not checked.
+filled in later, such as `${VERSION}`, is not checked.
 """
 
 import re
@@ -23,7 +23,7 @@ from workflows.verify.objects import Object
 
 DEPLOYMENT_LABEL = "cluster.x-k8s.io/deployment-name"
 _DURATION = r"[-+]?(0|((\d+\.?\d*|\.\d+)(ns|us|µs|ms|s|m|h))+)"
-_FORMS = {
+_STRING_FORMATS = {
     r"(\.node\w+Timeout|\.retryPeriod|\.minHealthyPeriod|\.timeoutForControlPlane|discovery\.timeout|\.\d+\.ttl)$": (
         _DURATION,
         "must be a duration such as 10m",
@@ -39,7 +39,7 @@ _FORMS = {
     r"\.(maxUnavailable|maxInFlight)$": (r"-?\d+%", "must be a whole number or a percentage"),
 }
 """Strings whose form the schema does not state: a pattern for the path, one for the value, and the problem."""
-_FIXED_IN_KUBEADM = ("controlPlaneEndpoint", "certificatesDir", "caCertificateValidityPeriodDays")
+_IMMUTABLE_CLUSTER_FIELDS = ("controlPlaneEndpoint", "certificatesDir", "caCertificateValidityPeriodDays")
 """The fields of clusterConfiguration that the webhook's list of editable paths leaves out."""
 _UNIQUE_KEYS = {
     (CLUSTER, "apiServer", "extraArgs"): "name",
@@ -51,24 +51,32 @@ _UNIQUE_KEYS = {
     (JOIN, "nodeRegistration", "kubeletExtraArgs"): "name",
 }
 """The lists of a kubeadm config, each with the key in which its items must differ."""
-_CA_DAYS = 3650
+_DEFAULT_CA_DAYS = 3650
 _NEWEST_COREDNS = [1, 14, 7]
 """The newest CoreDNS to which the provider can migrate a Corefile."""
-_NAME = r"[A-Za-z0-9]([-\w.]{0,61}[A-Za-z0-9])?"
-_KEY = rf"([a-z0-9]([-.a-z0-9]{{0,251}}[a-z0-9])?/)?{_NAME}"
-_SKIPPED = ("metadata", "annotations", SKIP_CHECKS)
-_CHECKS = {"All", "KubeadmVersionSkew", "KubernetesVersionSkew", "ControlPlaneIsStable", "ControlPlaneVersionSkew"}
-_LABELS = ("spec", "template", "metadata", "labels")
+_LABEL_NAME = r"[A-Za-z0-9]([-\w.]{0,61}[A-Za-z0-9])?"
+_LABEL_KEY = rf"([a-z0-9]([-.a-z0-9]{{0,251}}[a-z0-9])?/)?{_LABEL_NAME}"
+_SKIP_CHECKS_PATH = ("metadata", "annotations", SKIP_CHECKS)
+_PREFLIGHT_CHECKS = {
+    "All",
+    "KubeadmVersionSkew",
+    "KubernetesVersionSkew",
+    "ControlPlaneIsStable",
+    "ControlPlaneVersionSkew",
+}
+_LABELS_PATH = ("spec", "template", "metadata", "labels")
 
 
 def objections(item: Object, old: Object | None) -> list[Objection]:
     """Return why the API server rejects `item` when it is applied over `old`. Problems that `old` had are omitted."""
-    if not is_of_cluster_api(item) or not (schema.schema_of(item.kind, item.version) or item.is_machine_template):
+    has_rules = schema.schema_of(item.kind, item.version) or item.is_machine_template
+    if not is_of_cluster_api(item) or not has_rules:
         return []
     if old and old.plain == item.plain:
         return []
-    earlier = set(_check_object(old)) if old else set()
-    reasons = [objection for objection in _check_object(item, old) if objection not in earlier]
+
+    old_objections = set(_check_object(old)) if old else set()
+    reasons = [objection for objection in _check_object(item, old) if objection not in old_objections]
     if old and item.kind == "KubeadmControlPlane":
         reasons += _check_kubeadm_update(item, old)
     elif old and item.kind == "MachineDeployment":
@@ -82,11 +90,13 @@ def _check_object(item: Object, old: Object | None = None) -> Iterator[Objection
         if item.version == "v1beta2" and at(spec, "template", "metadata") == {}:
             yield Objection(("spec", "template", "metadata"), "must not be empty; leave it out", is_certain=False)
         return
+
     yield from schema.objections(item.kind, item.version, spec)
     yield from _check_strings(spec, ("spec",))
     yield from _check_labels(spec)
     if item.kind != "MachineDeployment":  # its webhook rewrites the object, which drops null fields
         yield from schema.nulls(schema.schema_of(item.kind, item.version), at(item.plain, "spec"), ("spec",))
+
     if item.kind in KUBEADM_CONFIG:
         yield from _check_kubeadm(item, kubeadm_config(item, old), ("spec", *KUBEADM_CONFIG[item.kind]))
     if item.kind == "KubeadmControlPlane":
@@ -102,9 +112,8 @@ def _check_taints(spec: Any) -> Iterator[Objection]:
     for parent in (("machineTemplate",), ("template", "spec"), ("template", "spec", "machineTemplate")):
         for path in ((*parent, "taints"), (*parent, "spec", "taints")):
             if at(spec, *path):
-                yield _needs_feature_gate(
-                    ("spec", *path), "MachineTaintPropagation, which is off by default before 1.15"
-                )
+                gate = "MachineTaintPropagation, which is off by default before 1.15"
+                yield _needs_feature_gate(("spec", *path), gate)
 
 
 def _needs_feature_gate(path: Path, gate: str) -> Objection:
@@ -113,9 +122,9 @@ def _needs_feature_gate(path: Path, gate: str) -> Objection:
 
 def _check_strings(value: Any, path: Path) -> Iterator[Objection]:
     if isinstance(value, str) and not is_open(value):
-        written = ".".join(map(str, path))
-        for field, (pattern, problem) in _FORMS.items():
-            if re.search(field, written) and not re.fullmatch(pattern, value):
+        path_text = ".".join(map(str, path))
+        for field, (pattern, problem) in _STRING_FORMATS.items():
+            if re.search(field, path_text) and not re.fullmatch(pattern, value):
                 yield Objection(path, problem)
     elif path[-1] not in (*kubeadm.ARGUMENTS, "metadata", "value"):  # their keys are the user's
         children: list[tuple[str | int, Any]] = [*entries(value).items(), *enumerate(items(value))]
@@ -126,27 +135,31 @@ def _check_strings(value: Any, path: Path) -> Iterator[Objection]:
 def _check_labels(spec: Any) -> Iterator[Objection]:
     for path in (("template", "metadata", "labels"), ("machineTemplate", "metadata", "labels")):
         for key, value in entries(spec, *path).items():
-            texts = ((key, _KEY), (value if isinstance(value, str) else "", f"({_NAME})?"))
+            texts = ((key, _LABEL_KEY), (value if isinstance(value, str) else "", f"({_LABEL_NAME})?"))
             if not all(is_open(text) or re.fullmatch(form, text, re.ASCII) for text, form in texts):
                 yield Objection(("spec", *path, key), "is not a valid label")
 
 
 def _check_kubeadm(item: Object, config: Any, root: Path) -> Iterator[Objection]:
+    """Yield the objections to a KubeadmConfigSpec, which is at the path `root` of the object."""
     yield from _check_alternatives(config, root)
     yield from _check_duplicates(config, root)
     yield from _check_partitions(item, config, root)
+
     if at(config, "format") == "ignition":
         yield _needs_feature_gate((*root, "format"), "KubeadmBootstrapFormatIgnition")
     elif at(kubeadm.typed(config), "ignition"):
         yield Objection((*root, "ignition"), "needs format: ignition")
+
     if item.kind == "KubeadmConfigTemplate":  # the remaining rules are those of a control plane
         return
     if at(config, INIT, *HEALTH_TIMEOUT) != at(config, JOIN, *HEALTH_TIMEOUT):
         yield Objection((*root, JOIN, *HEALTH_TIMEOUT), f"must equal that of {INIT}")
+
     days = at(config, CLUSTER, "certificateValidityPeriodDays")
     ca_days = at(config, CLUSTER, "caCertificateValidityPeriodDays")
     if type(ca_days) is not int:
-        ca_days = _CA_DAYS
+        ca_days = _DEFAULT_CA_DAYS
     if type(days) is int and days > ca_days:
         yield Objection((*root, CLUSTER, "certificateValidityPeriodDays"), "must not exceed that of the CA")
 
@@ -164,6 +177,7 @@ def _check_partitions(item: Object, config: Any, root: Path) -> Iterator[Objecti
         for number, partition in enumerate(partitions):
             if (at(partition, "layout") is None) == (at(partition, "diskLayout") is None):
                 yield Objection((*root, "diskSetup", "partitions", number), "must have either layout or diskLayout")
+
     for number, partition in enumerate(partitions):
         shares = [at(part, "percentage") for part in items(partition, "diskLayout")]
         if sum(share for share in shares if type(share) is int) > 100:
@@ -171,12 +185,14 @@ def _check_partitions(item: Object, config: Any, root: Path) -> Iterator[Objecti
 
 
 def _check_alternatives(config: Any, root: Path) -> Iterator[Objection]:
-    def each_of(*path: str) -> list[Path]:
+    """Object to each pair of mutually exclusive fields that are both set."""
+
+    def item_paths(*path: str) -> list[Path]:
         return [(*path, number) for number in range(len(items(config, *path)))]
 
     alternatives = (
-        (each_of("files"), "content", "contentFrom"),
-        (each_of("users"), "passwd", "passwdFrom"),
+        (item_paths("files"), "content", "contentFrom"),
+        (item_paths("users"), "passwd", "passwdFrom"),
         ([(CLUSTER, "etcd")], "local", "external"),
         ([(JOIN, "discovery", "file", "kubeConfig", "user")], "authProvider", "exec"),
     )
@@ -187,20 +203,25 @@ def _check_alternatives(config: Any, root: Path) -> Iterator[Objection]:
 
 
 def _check_kubeadm_control_plane(item: Object) -> Iterator[Objection]:
+    """Check a KubeadmControlPlane's replicas, maxSurge, certificate expiry and infrastructure reference."""
     assert item.adapter
     config = kubeadm_config(item)
+
     replicas = at(item.plain, "spec", "replicas")
     runs_etcd = not at(config, CLUSTER, "etcd", "external")
     if type(replicas) is int and (replicas < 1 or (runs_etcd and replicas % 2 == 0)):
         yield Objection(("spec", "replicas"), "must be positive, and odd unless etcd is external")
-    surge = (*item.adapter.strategy_path, "rollingUpdate", "maxSurge")
-    if item.root.text(*surge).isdecimal() and item.root.text(*surge) not in ("0", "1"):
-        yield Objection(surge, "must be 0 or 1")
-    path_of_days, days = expiry_days(item)
+
+    surge_path = (*item.adapter.strategy_path, "rollingUpdate", "maxSurge")
+    if item.root.text(*surge_path).isdecimal() and item.root.text(*surge_path) not in ("0", "1"):
+        yield Objection(surge_path, "must be 0 or 1")
+
+    expiry_path, days = expiry_days(item)
     valid_days = at(config, CLUSTER, "certificateValidityPeriodDays")
     if type(days) is int and type(valid_days) is int and days >= valid_days:
-        yield Objection(path_of_days, "must be less than certificateValidityPeriodDays")
-    if item.version == "v1beta1":  # the schema of v1beta2 requires them
+        yield Objection(expiry_path, "must be less than certificateValidityPeriodDays")
+
+    if item.version == "v1beta1":  # in v1beta2, the schema already requires these fields
         path = item.adapter.infrastructure_path
         reference = {key: item.root.text(*path, key) for key in ("apiVersion", "kind", "name")}
         reference["apiVersion"] = reference["apiVersion"].rpartition("/")[0]
@@ -210,20 +231,24 @@ def _check_kubeadm_control_plane(item: Object) -> Iterator[Objection]:
 
 
 def _check_kubeadm_update(item: Object, old: Object) -> Iterator[Objection]:
+    """Object to the edits that are forbidden once a KubeadmControlPlane exists."""
     root = ("spec", "kubeadmConfigSpec")
     config = kubeadm.without_empty(kubeadm_config(item, old))
     old_config = kubeadm.without_empty(kubeadm_config(old))
+
     for part in (CLUSTER, INIT, JOIN):
         if at(old_config, part) and not at(config, part):
             problem = "must keep at least one field in a control plane that exists"
             yield Objection((*root, part), problem, rule="immutable")
-    for field in _FIXED_IN_KUBEADM:
+
+    for field in _IMMUTABLE_CLUSTER_FIELDS:
         value = at(config, CLUSTER, field)
         old_value = at(old_config, CLUSTER, field)
         if value != old_value:
             is_certain = not is_open(value) and not is_open(old_value)  # a variable may stand for the same value
             problem = "must not change in a control plane that exists"
-            yield Objection((*root, CLUSTER, field), problem, is_certain, "immutable")
+            yield Objection((*root, CLUSTER, field), problem, is_certain=is_certain, rule="immutable")
+
     if bool(at(config, CLUSTER, "etcd", "external")) != bool(at(old_config, CLUSTER, "etcd", "external")):
         yield Objection((*root, CLUSTER, "etcd"), "must not change between local and external", rule="immutable")
     if not item.annotation("controlplane.cluster.x-k8s.io/skip-coredns"):
@@ -236,6 +261,7 @@ def _check_coredns_update(config: Any, old_config: Any, root: Path) -> Iterator[
     old_version = numbers(str(at(old_config, *path) or ""))
     if not version or not old_version or version == old_version:
         return
+
     if version < old_version:
         yield Objection((*root, *path), "must not go back to an older CoreDNS", rule="immutable")
     elif version[:3] > _NEWEST_COREDNS:
@@ -248,12 +274,14 @@ def _check_machine_deployment(item: Object) -> Iterator[Objection]:
         yield Objection((*template, "clusterName"), "must equal spec.clusterName")
     if not any(entries(item.plain, *template, "bootstrap").values()):
         yield Objection((*template, "bootstrap"), "must have configRef or dataSecretName")
-    skipped = item.root.text(*_SKIPPED).replace(" ", "").split(",")
-    if any(name and name not in _CHECKS and not is_open(name) for name in skipped):
-        yield Objection(_SKIPPED, f"must name only {', '.join(sorted(_CHECKS))}")
-    update = (*deployment_strategy_path(item.version), "rollingUpdate")
-    if at(item.plain, *update, "maxSurge") == 0 and not at(item.plain, *update, "maxUnavailable"):
-        yield Objection(update, "must not have both maxSurge and maxUnavailable at 0, the latter's default")
+
+    skipped = item.root.text(*_SKIP_CHECKS_PATH).replace(" ", "").split(",")
+    if any(name and name not in _PREFLIGHT_CHECKS and not is_open(name) for name in skipped):
+        yield Objection(_SKIP_CHECKS_PATH, f"must name only {', '.join(sorted(_PREFLIGHT_CHECKS))}")
+
+    update_path = (*deployment_strategy_path(item.version), "rollingUpdate")
+    if at(item.plain, *update_path, "maxSurge") == 0 and not at(item.plain, *update_path, "maxUnavailable"):
+        yield Objection(update_path, "must not have both maxSurge and maxUnavailable at 0, the latter's default")
     yield from _check_selector(item)
 
 
@@ -261,8 +289,11 @@ def _check_selector(item: Object) -> Iterator[Objection]:
     spec = admitted(item)
     # The webhook adds the labels that name the MachineDeployment and its cluster.
     labels = entries(spec, "template", "metadata", "labels") | {DEPLOYMENT_LABEL: item.name}
-    wanted = entries(spec, "selector", "matchLabels")
-    matches = [labels.get(key) == value or is_open(value) for key, value in wanted.items() if key != CLUSTER_LABEL]
+    match_labels = entries(spec, "selector", "matchLabels")
+    matches = [
+        labels.get(key) == value or is_open(value) for key, value in match_labels.items() if key != CLUSTER_LABEL
+    ]
+
     for number, expression in enumerate(items(spec, "selector", "matchExpressions")):
         key = str(at(expression, "key"))
         operator = at(expression, "operator")
@@ -273,8 +304,9 @@ def _check_selector(item: Object) -> Iterator[Objection]:
             yield Objection(path, "has an operator that does not fit its values")
         elif key != CLUSTER_LABEL:
             matches.append(meets_expression(labels.get(key), operator, values))
+
     if not all(matches):
-        yield Objection(_LABELS, "must match spec.selector")
+        yield Objection(_LABELS_PATH, "must match spec.selector")
 
 
 def _check_dropped_labels(item: Object, old: Object) -> Iterator[Objection]:
@@ -282,10 +314,10 @@ def _check_dropped_labels(item: Object, old: Object) -> Iterator[Objection]:
 
     A client-side apply removes the whole mapping, with the labels that the webhook added for the selector.
     """
-    are_dropped = old.root.at(*_LABELS) and not item.root.at(*_LABELS)
+    are_dropped = old.root.at(*_LABELS_PATH) and not item.root.at(*_LABELS_PATH)
     if are_dropped and not item.root.entries("spec", "selector", "matchLabels"):
         problem = "also holds the labels of the default selector, so write `labels: {}`"
-        yield Objection(_LABELS, problem, is_certain=False)
+        yield Objection(_LABELS_PATH, problem, is_certain=False)
 
 
 def _check_talos_control_plane(spec: Any) -> Iterator[Objection]:

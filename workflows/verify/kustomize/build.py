@@ -22,6 +22,7 @@ class Build:
     generators: list[Object] = field(default_factory=list)
     """The ksops (SOPS-encrypted Secret) generators of this kustomization and of its bases."""
     moves: list[Move] = field(default_factory=list)
+    """The objects whose explicit namespace a kustomization has overridden."""
     problems: list[Finding] = field(default_factory=list)
     """Findings for errors that would fail kustomize, and for features that verify cannot evaluate."""
     folders: set[str] = field(default_factory=set)
@@ -73,14 +74,14 @@ class Build:
             command = f"kustomize build {shell.path(self.folder)}"
         self.problems.append(finding("build", place.path, place, text, next=command))
 
-    def misfit(self, place: Place, error: NoFit, text: str = "") -> None:
+    def misfit(self, place: Place, error: NoFit, prefix: str = "") -> None:
         """Record `error` as a build error, unless it may be a false alarm.
 
         An error about a missing object is ignored if the build has sources that `verify` does not read, because the
         object may be defined there.
         """
         if not (isinstance(error, Absent) and self.partial):
-            self.stop(place, f"{text}{error}")
+            self.stop(place, f"{prefix}{error}")
 
     def unread(self, place: Place, text: str, level: Level = Level.ERROR) -> None:
         """Record a feature or source that `verify` cannot evaluate. A warning also marks the build as partial."""

@@ -29,36 +29,40 @@ class Builder:
 
     def __init__(self, sources: Sources, *, restricted: bool = True, real: Sequence[str] | None = None) -> None:
         self.sources = sources
-        self._restricted, self._real = restricted, real
+        self._restricted = restricted
+        self._kustomize_command = real
         self._reader = Reader(sources, restricted=restricted)
-        self._own_builds: dict[str, Build] = {}
+        self._builtin_builds: dict[str, Build] = {}
         self._final_builds: dict[str, Build] = {}
         self._in_progress: list[str] = []
 
     def build(
         self, folder: str, overlay: Overlay | None = None, content: Node | None = None, prints: str = ""
     ) -> Build:
-        """Build the kustomization in `folder`. If `content` is given, use it instead of the folder's kustomization
-        file.
+        """Build the kustomization in `folder`, and let the real kustomize take over if that gives errors.
 
-        `prints` is the shell command with which a user can reproduce the build.
+        `content`, if given, replaces the folder's kustomization file. `prints` is the shell command with which a user
+        can reproduce the build.
         """
         if overlay is None and folder in self._final_builds:
             return self._final_builds[folder]
+
         build = self.own(folder, overlay, content, prints)
         content = content or self.sources.kustomization(folder)
-        if self._real is not None and content is not None:
+        if self._kustomize_command is not None and content is not None:
             copy = PrivateCopy(self.sources, restricted=self._restricted)
-            build = fallback.rebuilt(build, _with_overlay(content, overlay or {}), copy, self._real)
+            build = fallback.rebuilt(build, _with_overlay(content, overlay or {}), copy, self._kustomize_command)
+
         if overlay is None:
             self._final_builds[folder] = build
         return build
 
     def own(self, folder: str, overlay: Overlay | None = None, content: Node | None = None, prints: str = "") -> Build:
-        """Build like `build`, but never with the real kustomize."""
-        alone = overlay is None
-        if alone and folder in self._own_builds:
-            return self._own_builds[folder]
+        """Build the kustomization with this reimplementation only, never with the real kustomize."""
+        is_cacheable = overlay is None
+        if is_cacheable and folder in self._builtin_builds:
+            return self._builtin_builds[folder]
+
         build = Build(folder, prints=prints)
         self._in_progress.append(folder)
         content = content or self._read_kustomization(folder, build, "Kustomization")
@@ -66,8 +70,9 @@ class Builder:
             self._accumulate(folder, _with_overlay(content, overlay or {}), build)
             self._try_transform(build, content, transforms.apart)  # JSON patches may have produced duplicate names
         self._in_progress.pop()
-        if alone:
-            self._own_builds[folder] = build
+
+        if is_cacheable:
+            self._builtin_builds[folder] = build
         return build
 
     def transformed(self, build: Build, content: Node) -> Build:
@@ -82,11 +87,13 @@ class Builder:
     def _accumulate(self, folder: str, content: Node, build: Build) -> None:
         """Add the objects of one kustomization or component to `build`, and apply its transformers."""
         by_identity = {transforms.identity(item): item for item in build.objects}
-        inherited = len(by_identity)
+        inherited_count = len(by_identity)
         for entry in (*content.items("resources"), *content.items("bases")):
-            if duplicates := generators.appended(by_identity, self._resource(folder, entry, build)):
-                build.stop(entry.place, f"{entry.value}: {duplicates[0][1]}")
-        build.objects += list(by_identity.values())[inherited:]
+            if duplicates := generators.appended(by_identity, self._load_resource(folder, entry, build)):
+                _, message = duplicates[0]
+                build.stop(entry.place, f"{entry.value}: {message}")
+        build.objects += list(by_identity.values())[inherited_count:]
+
         for key, kind in generators.KINDS.items():
             for entry in content.items(key):
                 self._generate(folder, kind, entry, content.at("generatorOptions"), build)
@@ -94,36 +101,40 @@ class Builder:
             self._add_generator_plugin(folder, entry, build)
         for entry in content.items("components"):
             self._apply_component(folder, entry, build)
+
         self._check_files(folder, content, build)
         limits.unfollowed(self.sources, folder, content, build)
         self._transform(folder, content, build)
 
     def _read_kustomization(self, folder: str, build: Build, kind: str) -> Node | None:
+        """Return the folder's kustomization, and record an error if it is invalid or not of the expected `kind`."""
         by_path = self.sources.kustomizations(folder)
         build.folders.add(folder)
         build.files |= by_path.keys()
         if not by_path:
             return None
+
         first, *others = by_path
         content = by_path[first]
         if others:
             build.stop(content.place, f"is beside {', '.join(others)}, must be the only one")
         for place, text in kustomization_form.problems(content):
             build.stop(place, text)
-        seen = content.text("kind") or "Kustomization"
-        if seen != kind and seen in kustomization_form.VERSIONS:
-            where = "components" if seen == "Component" else "resources"
-            build.stop(content.place, f"is a {seen}, used as a {kind}; it must be in `{where}`")
+
+        actual_kind = content.text("kind") or "Kustomization"
+        if actual_kind != kind and actual_kind in kustomization_form.VERSIONS:
+            expected_list = "components" if actual_kind == "Component" else "resources"
+            build.stop(content.place, f"is a {actual_kind}, used as a {kind}; it must be in `{expected_list}`")
         return content
 
-    def _resource(self, folder: str, entry: Node, build: Build) -> list[Object]:
+    def _load_resource(self, folder: str, entry: Node, build: Build) -> list[Object]:
         path = self._reader.path(folder, entry, build)
         if path is None:
             return []
         items = None if self.sources.kustomizations(path) else self._reader.resource(folder, path, entry, build)
-        return self._base(path, entry, build) if items is None else items
+        return self._build_base(path, entry, build) if items is None else items
 
-    def _base(self, path: str, entry: Node, build: Build) -> list[Object]:
+    def _build_base(self, path: str, entry: Node, build: Build) -> list[Object]:
         if not self._check_folder(path, entry, build):
             return []
         base = self.own(path)
@@ -159,6 +170,7 @@ class Builder:
         for literal in entry.items("literals"):
             if "=" not in str(literal.value):
                 build.stop(literal.place, "a literal has no `=`")
+
         try:
             item = generators.generated(kind, entry, options, partial(self._reader.text, folder))
             build.objects = generators.taken_in(build.objects, item, entry.text("behavior"))
@@ -166,17 +178,20 @@ class Builder:
             build.misfit(entry.place, error)
 
     def _add_generator_plugin(self, folder: str, entry: Node, build: Build) -> None:
+        """Record an entry of `generators`. ksops is understood, and any other plugin gets a warning."""
         path = entry.place.path if entry.block else self._reader.path(folder, entry, build)
         if path is None:
             return
+
         documents = self.sources.inline(entry) if entry.block else self.sources.documents(path)
         if documents is None:  # a folder, whose build yields the generators
-            configs = self._base(path, entry, build)
+            configs = self._build_base(path, entry, build)
         else:
             build.files.add(path)
             configs = []
             for document in documents:
                 configs += objects_in(document)
+
         for config in configs:
             if (config.kind, config.group) == generators.KSOPS:
                 build.generators.append(config)
@@ -192,16 +207,17 @@ class Builder:
 
     def _transform(self, folder: str, content: Node, build: Build) -> None:
         for entry in content.items("patchesStrategicMerge"):
-            self._patch(folder, entry, build, texts=True)
+            self._apply_patch(folder, entry, build, texts=True)
         for entry in content.items("patches"):
-            self._patch(folder, entry, build)
+            self._apply_patch(folder, entry, build)
         self._set_metadata(content, build)
         for entry in content.items("patchesJson6902"):
             if not entry.text("target", "name"):
                 build.stop(entry.place, "patchesJson6902 has a target without a name, must have one")
-            self._patch(folder, entry, build)
+            self._apply_patch(folder, entry, build)
+
         if "replicas" in limits.configured(self.sources, folder, content, build):
-            return  # it may then scale any kind, which `limits` reports
+            return  # a `configurations` file lets `replicas` scale any kind, which is reported as unsupported
         for replica in content.items("replicas"):
             self._try_transform(build, replica, partial(transforms.scaled, replica=replica))
 
@@ -209,10 +225,12 @@ class Builder:
         namespace = content.at("namespace")
         if namespace and namespace.value:
             self._try_transform(build, namespace, lambda items: self._set_namespace(build, items, namespace))
+
         prefix = content.text("namePrefix")
         suffix = content.text("nameSuffix")
         if prefix or suffix:
             build.objects = [transforms.renamed(item, prefix, suffix) for item in build.objects]
+
         build.objects = [transforms.labelled(item, content) for item in build.objects]
         annotations = content.entries("commonAnnotations")
         build.objects = [transforms.with_pairs(item, "annotations", annotations) for item in build.objects]
@@ -222,19 +240,20 @@ class Builder:
         build.moves += moves
         return objects
 
-    def _try_transform(self, build: Build, at: Node, change: Callable[[list[Object]], list[Object]]) -> None:
+    def _try_transform(self, build: Build, node: Node, change: Callable[[list[Object]], list[Object]]) -> None:
         try:
             build.objects = change(build.objects)
         except NoFit as error:
-            build.misfit(at.place, error)
+            build.misfit(node.place, error)
 
-    def _patch(self, folder: str, entry: Node, build: Build, *, texts: bool = False) -> None:
+    def _apply_patch(self, folder: str, entry: Node, build: Build, *, texts: bool = False) -> None:
         """Apply one patch entry. With `texts`, its labels and annotations become strings even if it has no target."""
         target = entry.at("target")
         options = entry.at("options")
         documents = self._reader.patch_documents(folder, entry, build)
         if target is not None and sum(isinstance(document.value, dict) for document in documents) > 1:
             build.stop(entry.place, "has a target and several merge patches, must have one")
+
         for patch in documents:
             try:
                 build.objects = transforms.patched(build.objects, target, patch, options, texts=texts)

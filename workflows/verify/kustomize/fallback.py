@@ -23,17 +23,19 @@ def rebuilt(build: Build, content: Node, copy: PrivateCopy, command: Sequence[st
     errors = [problem for problem in build.problems if problem.level is Level.ERROR]
     if not errors:
         return build
+
     try:
         folder = copy.add(build.folder, content)
         if not command:
             return replace(build, problems=[_with_hint(problem, INSTALL) for problem in build.problems])
-        printed = list(documents(program.run(command, copy.texts, folder), "the output of kustomize"))
+        output = list(documents(program.run(command, copy.texts, folder), "the output of kustomize"))
     except (NotCopied, program.Failed, NotYaml) as error:
-        why = f"kustomize cannot take over: {error}"
-        problems = [_with_hint(problem, why) if problem.rule == "unread" else problem for problem in build.problems]
+        hint = f"kustomize cannot take over: {error}"
+        problems = [_with_hint(problem, hint) if problem.rule == "unread" else problem for problem in build.problems]
         return replace(build, problems=problems)
+
     real = []
-    for document in printed:
+    for document in output:
         real += objects_in(document)
     objects = located(real, build.objects, errors[0].place)
     warnings = [problem for problem in build.problems if problem.level is not Level.ERROR]
@@ -44,36 +46,38 @@ def _with_hint(problem: Finding, text: str) -> Finding:
     return replace(problem, text=f"{problem.text}; {text}") if problem.level is Level.ERROR else problem
 
 
-def located(real: list[Object], built: list[Object], cause: Place) -> list[Object]:
-    """Return the `real` objects with the locations of the `built` ones. A value that differs is located at `cause`.
+def located(real: list[Object], built: list[Object], error_place: Place) -> list[Object]:
+    """Return kustomize's `real` objects with the files and lines of the objects that `Builder` has `built`.
 
-    Objects that kustomize names differently are paired by their order within their kind.
+    A value that differs is located at `error_place`. Objects that kustomize names differently are paired by their order
+    within their kind.
     """
-    named = {identity(item): item for item in built}
-    kept = set(map(identity, real))
-    renamed = grouped((item.kind, item) for item in reversed(built) if identity(item) not in kept)
+    by_identity = {identity(item): item for item in built}
+    real_identities = set(map(identity, real))
+    renamed = grouped((item.kind, item) for item in reversed(built) if identity(item) not in real_identities)
+
     objects = []
     for item in real:
-        twin = named.get(identity(item))
-        if twin is None and renamed.get(item.kind):
-            twin = renamed[item.kind].pop()
-        if twin is None:
-            objects.append(Object(_copy_locations(item.root, None, cause)))
+        counterpart = by_identity.get(identity(item))
+        if counterpart is None and renamed.get(item.kind):
+            counterpart = renamed[item.kind].pop()
+        if counterpart is None:
+            objects.append(Object(_copy_locations(item.root, None, error_place)))
         else:
-            objects.append(Object(_copy_locations(item.root, twin.root, cause), twin.names))
+            objects.append(Object(_copy_locations(item.root, counterpart.root, error_place), counterpart.names))
     return objects
 
 
-def _copy_locations(real: Node, twin: Node | None, cause: Place) -> Node:
-    """Return kustomize's value with the locations of `twin`, the same value in the built-in build."""
-    if twin is None or type(real.value) is not type(twin.value):
-        return written(real.plain(), cause)
+def _copy_locations(real: Node, counterpart: Node | None, error_place: Place) -> Node:
+    """Return kustomize's value with the locations of `counterpart`, the same value in the built-in build."""
+    if counterpart is None or type(real.value) is not type(counterpart.value):
+        return written(real.plain(), error_place)
     if isinstance(real.value, dict):
-        return Node(
-            {key: _copy_locations(node, twin.value.get(key), cause) for key, node in real.value.items()}, twin.place
-        )
+        fields = {
+            key: _copy_locations(node, counterpart.value.get(key), error_place) for key, node in real.value.items()
+        }
+        return Node(fields, counterpart.place)
     if isinstance(real.value, list):
-        return Node(
-            [_copy_locations(node, twin.at(number), cause) for number, node in enumerate(real.value)], twin.place
-        )
-    return twin if real.value == twin.value else Node(real.value, cause)
+        items = [_copy_locations(node, counterpart.at(index), error_place) for index, node in enumerate(real.value)]
+        return Node(items, counterpart.place)
+    return counterpart if real.value == counterpart.value else Node(real.value, error_place)

@@ -11,9 +11,10 @@ from workflows.yamls.located import Node
 from workflows.yamls.reading import TooMany
 
 KSOPS = ("ksops", "viaduct.ai")
+"""The kind and API group of a generator of ksops, the plugin that decrypts Secrets."""
 EXEC = "config.kubernetes.io/function"
 KINDS = {"configMapGenerator": "ConfigMap", "secretGenerator": "Secret"}
-_VARIABLE = re.compile(r"^[ \t]*([\w.-]+)=([^\r\n]*)", re.MULTILINE)
+_ENV_LINE = re.compile(r"^[ \t]*([\w.-]+)=([^\r\n]*)", re.MULTILINE)
 MOST = 50_000
 """The maximum number of objects in one kustomize build.
 
@@ -42,12 +43,14 @@ def generated(kind: str, entry: Node, options: Node | None, read: Callable[[str]
     them.
     """
     _require_unique_keys(kind, entry)
+
     name = entry.text("name")
     suffix = HASHED if _gets_hash(entry, options) else ""
     metadata = {"name": Node(name + suffix, entry.place)}
     if namespace := entry.at("namespace"):
         metadata["namespace"] = namespace
-    fields = {"apiVersion": "v1", "kind": kind, "metadata": metadata, "data": _data(kind, entry, read)}
+
+    fields = {"apiVersion": "v1", "kind": kind, "metadata": metadata, "data": _generate_data(kind, entry, read)}
     root = Node({key: Node(value, entry.place) for key, value in fields.items()}, entry.place)
     # Patches and later generators refer to it by the name without the hash.
     return Object(root, names=((entry.text("namespace"), name),))
@@ -67,17 +70,18 @@ def _gets_hash(entry: Node, common_options: Node | None) -> bool:
     return entry.text("behavior") != "merge"
 
 
-def _data(kind: str, entry: Node, read: Callable[[str], str]) -> dict[str, Node]:
+def _generate_data(kind: str, entry: Node, read: Callable[[str], str]) -> dict[str, Node]:
     data = {}
     for literal in entry.items("literals"):
         key, _, value = str(literal.value).partition("=")
         data[key] = Node(value, literal.place)
+
     for source, key, file in sources(entry):
         text = read(file) if kind == "ConfigMap" else ""
         if key:
             data[key] = Node(text, source.place)
         else:
-            for name, value in _VARIABLE.findall(text):
+            for name, value in _ENV_LINE.findall(text):
                 data[name] = Node(value, source.place)
     return data
 
@@ -88,12 +92,12 @@ def taken_in(items: list[Object], new: Object, behavior: str) -> list[Object]:
     The generator's `behavior` decides whether it is added, is merged into an existing object or replaces one. Raise
     NoFit if kustomize would fail.
     """
-    namesakes = [item for item in items if identities(item) & identities(new)]
+    existing = [item for item in items if identities(item) & identities(new)]
     if behavior in ("merge", "replace"):
-        if len(namesakes) != 1:
-            raise Absent(f"behavior {behavior} needs one {new}, and there are {len(namesakes)}")
-        return [_with_generated_data(item, new, behavior) if item is namesakes[0] else item for item in items]
-    if namesakes:
+        if len(existing) != 1:
+            raise Absent(f"behavior {behavior} needs one {new}, and there are {len(existing)}")
+        return [_with_generated_data(item, new, behavior) if item is existing[0] else item for item in items]
+    if existing:
         raise NoFit(f"{new.kind} {new.names[0][1]} exists already; behavior must be merge or replace")
     return [*items, new]
 
@@ -114,16 +118,17 @@ def encrypted_files(generator: Object) -> Iterator[tuple[Node, str]]:
             yield entry, os.path.normpath(f"{folder}/{file}")
 
 
-def appended(by_identity: dict[Identity, Object], more: list[Object]) -> list[tuple[Object, str]]:
-    """Add the objects in `more` to the dictionary `by_identity`, and return the duplicates that were already in it.
+def appended(by_identity: dict[Identity, Object], items: list[Object]) -> list[tuple[Object, str]]:
+    """Add the objects in `items` to the dictionary `by_identity`, and return the duplicates that were already in it.
 
     Each duplicate comes with a message that gives the file and line of its first definition. Raises TooMany if the
     build has too many objects.
     """
-    if len(by_identity) + len(more) > MOST:
+    if len(by_identity) + len(items) > MOST:
         raise TooMany(f"{MOST:,} objects in one build")
+
     duplicates = []
-    for item in more:
+    for item in items:
         key = identity(item)
         if first := by_identity.get(key):
             duplicates.append((item, f"{item} is there already, from {first.path}:{first.root.place.line}"))

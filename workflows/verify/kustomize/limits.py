@@ -32,40 +32,41 @@ If kustomize's `nameReference` is configured, references to those objects are re
 
 
 def unfollowed(sources: Sources, folder: str, content: Node, build: Build) -> None:
-    """Add a finding to `build` for each kustomize feature in use that `verify` cannot evaluate and that may change or
-    add objects.
-    """
-    judged = [item for item in build.objects if item.judged]
-    _report_copied_values(sources, folder, content, build, judged)
+    """Add a finding to `build` for each feature in use that `verify` cannot evaluate and that may affect objects."""
+    checked = [item for item in build.objects if item.judged]
+    _report_copied_values(sources, folder, content, build, checked)
     for key in ADD_UNSEEN:
         node = content.at(key)
         if node and node.value:  # only a warning, because a chart changes none of the other objects
             build.unread(node.place, f"{key}: what the charts hold is not verified", Level.WARNING)
-    if judged:
-        _report_custom_fields(sources, folder, content, build, judged)
+    if checked:
+        _report_custom_fields(sources, folder, content, build, checked)
 
 
-def _report_copied_values(sources: Sources, folder: str, content: Node, build: Build, judged: list[Object]) -> None:
+def _report_copied_values(sources: Sources, folder: str, content: Node, build: Build, checked: list[Object]) -> None:
+    """Report the `replacements`, `vars` and `transformers` that may change one of the checked objects."""
     targets = []
     for entry in content.items("replacements"):
-        targets += _targets(sources, folder, entry)
+        targets += _replacement_targets(sources, folder, entry)
+
     replaced = []
-    for item in judged:
+    for item in checked:
         if any(_is_target(target, item) for target in targets):
             replaced.append(str(item))
     if replaced:
         place = content.value["replacements"].place
         build.unread(place, f"replacements may change {few(replaced)}: their values are not known here")
+
     for key in CANNOT_FOLLOW:
         node = content.at(key)
-        if judged and node and node.value:
-            names = few(list(map(str, judged)))
+        if checked and node and node.value:
+            names = few(list(map(str, checked)))
             build.unread(node.place, f"{key} may change {names}: their values are not known here")
 
 
-def _report_custom_fields(sources: Sources, folder: str, content: Node, build: Build, judged: list[Object]) -> None:
+def _report_custom_fields(sources: Sources, folder: str, content: Node, build: Build, checked: list[Object]) -> None:
     """Report the settings that make a known feature write other fields than usual."""
-    names = few(list(map(str, judged)))
+    names = few(list(map(str, checked)))
     for key in configured(sources, folder, content, build):
         build.unread(content.value[key].place, f"with `configurations`, {key} may change any field of {names}")
     for entry in content.items("labels"):
@@ -87,12 +88,12 @@ def may_rewrite(sources: Sources, build: Build, item: Object) -> bool:
         if any(map(content.items, CANNOT_FOLLOW)):
             return True
         for entry in content.items("replacements"):
-            if any(_is_target(target, item) for target in _targets(sources, folder, entry)):
+            if any(_is_target(target, item) for target in _replacement_targets(sources, folder, entry)):
                 return True
     return False
 
 
-def _targets(sources: Sources, folder: str, entry: Node) -> list[Node]:
+def _replacement_targets(sources: Sources, folder: str, entry: Node) -> list[Node]:
     """Return the `targets` of a kustomize `replacements` entry, which may be inline or in a file.
 
     If it has none, return one target that matches every object.
@@ -122,6 +123,7 @@ def configured(sources: Sources, folder: str, content: Node, build: Build) -> li
     """
     kustomizations = {base: sources.kustomization(base) for base in build.folders}
     kustomizations[folder] = content
+
     keys: set[str] = set()
     for base, kustomization in kustomizations.items():
         if kustomization is None:
@@ -130,6 +132,7 @@ def configured(sources: Sources, folder: str, content: Node, build: Build) -> li
         keys.update(CONFIGURED[section] for section in sections if section in CONFIGURED)
         if "nameReference" in sections or kustomization.items("crds"):  # `crds` can declare references too
             keys.update(RENAMES)
+
     if "labels" in keys:
         keys.add("commonLabels")
     return [key for key in sorted(keys) if content.at(key)]

@@ -25,20 +25,24 @@ def _apply(target: Node, operation: Node) -> Node:
     verb = operation.text("op")
     if verb not in VERBS or "path" not in operation.entries():
         raise NoFit(f"operation {verb!r} on {operation.text('path')!r}, expected {', '.join(VERBS)} and a path")
-    path = _pointer(operation.text("path"))
+
+    path = _parse_pointer(operation.text("path"))
     value = operation.entries().get("value", Node(None, operation.place))
+
     if verb in ("move", "copy"):
-        origin = _pointer(operation.text("from"))
+        origin = _parse_pointer(operation.text("from"))
         value = _get(target, origin)
         if _size(value) > COPIED:
             raise TooMany(f"{COPIED:,} values that one operation copies")
         if verb == "move":
             target = _set(target, origin, None)
         verb = "add"
+
     if verb == "test":
-        if not path or not _same(_get(target, path), value):
+        if not path or not _is_json_equal(_get(target, path), value):
             raise NoFit(f"test of {operation.text('path')!r} fails")
         return target
+
     if not path:
         raise NoFit(f"operation {verb!r} on the whole object is not one that verify can follow")
     return _set(target, path, None if verb == "remove" else value, add=verb == "add")
@@ -48,7 +52,7 @@ def _size(node: Node) -> int:
     return 1 + sum(map(_size, node.items() or node.entries().values()))
 
 
-def _pointer(path: str) -> list[str]:
+def _parse_pointer(path: str) -> list[str]:
     return [part.replace("~1", "/").replace("~0", "~") for part in path.split("/")[1:]]
 
 
@@ -56,7 +60,7 @@ def _get(node: Node, path: list[str]) -> Node:
     """Return the node at the path. A missing last key gives null, as in evanphx/json-patch."""
     for i, key in enumerate(path):
         if isinstance(node.value, list):
-            node = node.value[_index(node, key)]
+            node = node.value[_parse_index(node, key)]
         elif isinstance(node.value, dict) and (key in node.value or i == len(path) - 1):
             node = node.value.get(key, Node(None, node.place))
         else:
@@ -64,9 +68,9 @@ def _get(node: Node, path: list[str]) -> Node:
     return node
 
 
-def _index(node: Node, key: str, more: int = 0) -> int:
-    """Parse a list index; negative ones count from the end. `more=1` also allows the position after the last item."""
-    size = len(node.value) + more
+def _parse_index(node: Node, key: str, *, allow_end: bool = False) -> int:
+    """Parse a list index; negative ones count from the end. `allow_end` admits the position after the last item."""
+    size = len(node.value) + 1 if allow_end else len(node.value)
     try:
         index = int(key)
     except ValueError as error:
@@ -84,8 +88,11 @@ def _set(node: Node, path: list[str], value: Node | None, *, add: bool = False) 
     key, *rest = path
     if isinstance(node.value, list):
         return _set_item(node, key, rest, value, add)
-    if not isinstance(node.value, dict) or (key not in node.value and (rest or value is None)):
+
+    key_must_exist = bool(rest) or value is None
+    if not isinstance(node.value, dict) or (key_must_exist and key not in node.value):
         raise NoFit(f"there is nothing at {key!r}")
+
     content = dict(node.value)
     if rest:
         content[key] = _set(content[key], rest, value, add=add)
@@ -99,23 +106,24 @@ def _set(node: Node, path: list[str], value: Node | None, *, add: bool = False) 
 def _set_item(node: Node, key: str, rest: list[str], value: Node | None, add: bool) -> Node:
     content = list(node.value)
     if rest:
-        index = _index(node, key)
+        index = _parse_index(node, key)
         content[index] = _set(content[index], rest, value, add=add)
     elif value is None:
-        del content[_index(node, key)]
+        del content[_parse_index(node, key)]
     elif add:
-        content.insert(len(content) if key == "-" else _index(node, key, 1), value)
+        index = len(content) if key == "-" else _parse_index(node, key, allow_end=True)
+        content.insert(index, value)
     else:
-        content[_index(node, key)] = value
+        content[_parse_index(node, key)] = value
     return Node(content, node.place)
 
 
-def _same(node: Node, other: Node) -> bool:
+def _is_json_equal(node: Node, other: Node) -> bool:
     """Return whether two nodes are equal as JSON, where 1 differs from true."""
-    return bool(_typed(node.plain()) == _typed(other.plain()))
+    return bool(_tag_booleans(node.plain()) == _tag_booleans(other.plain()))
 
 
-def _typed(value: Any) -> Any:
+def _tag_booleans(value: Any) -> Any:
     if isinstance(value, dict):
-        return {key: _typed(child) for key, child in value.items()}
-    return [_typed(child) for child in value] if isinstance(value, list) else (isinstance(value, bool), value)
+        return {key: _tag_booleans(child) for key, child in value.items()}
+    return [_tag_booleans(child) for child in value] if isinstance(value, list) else (isinstance(value, bool), value)

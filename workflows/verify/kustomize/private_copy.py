@@ -28,7 +28,7 @@ TRANSFORMERS = frozenset(
         *("Patch", "PatchJson6902", "PatchStrategicMerge", "Replacement"),
     )
 )
-"""The transformers that are part of kustomize, and whose keys `_transformer` knows."""
+"""The transformers that are part of kustomize, and whose keys `_rewrite_transformer` knows."""
 
 Rewrite = Callable[[Node], Any]
 
@@ -44,7 +44,8 @@ class PrivateCopy:
     """
 
     def __init__(self, sources: Sources, *, restricted: bool) -> None:
-        self.sources, self.restricted = sources, restricted
+        self.sources = sources
+        self.restricted = restricted
         self.texts: dict[str, str] = {}
         """The content of the copy, by relative path."""
         self.read: set[str] = set()
@@ -57,17 +58,23 @@ class PrivateCopy:
         """Copy a kustomization, or `content` in its place, and return its folder in the copy. Raises NotCopied."""
         if any(contains(folder, including) for including in self._in_progress):
             raise NotCopied(f"{folder} contains itself")
-        if folder not in self._names:
-            originals = list(self.sources.kustomizations(folder).values())
-            if len(originals) > 1 or any(any(kustomization_form.problems(original)) for original in originals):
-                raise NotCopied(f"the kustomization in {folder} is invalid")
-            name = self._names[folder] = f"k{len(self._names)}"
-            self._in_progress.append(folder)
-            rewritten = _Folder(self, folder, name).kustomization(content or originals[0])
-            self._in_progress.pop()
-            order = {} if self._in_progress else {"sortOptions": {"order": "fifo"}}
-            self.keep(f"{name}/kustomization.yaml", _json({"resources": []} | rewritten | order))
-        return self._names[folder]
+        if folder in self._names:
+            return self._names[folder]
+
+        originals = list(self.sources.kustomizations(folder).values())
+        if len(originals) > 1 or any(any(kustomization_form.problems(original)) for original in originals):
+            raise NotCopied(f"the kustomization in {folder} is invalid")
+
+        name = f"k{len(self._names)}"
+        self._names[folder] = name
+        self._in_progress.append(folder)
+        rewritten = _Folder(self, folder, name).kustomization(content or originals[0])
+        self._in_progress.pop()
+
+        # The outermost kustomization keeps the objects in input order, so that they can be paired with `Builder`'s.
+        order = {} if self._in_progress else {"sortOptions": {"order": "fifo"}}
+        self.keep(f"{name}/kustomization.yaml", _to_json({"resources": []} | rewritten | order))
+        return name
 
     def keep(self, path: str, text: str) -> None:
         self._size += len(text)
@@ -80,94 +87,101 @@ class _Folder:
     """The rewriting of one kustomization, which is in `folder` of the tree and in `name` of the copy."""
 
     def __init__(self, copy: PrivateCopy, folder: str, name: str) -> None:
-        self._copy, self._sources, self._folder, self._name = copy, copy.sources, folder, name
+        self._copy = copy
+        self._sources = copy.sources
+        self._folder = folder
+        self._name = name
 
     def kustomization(self, content: Node) -> dict[str, Any]:
-        for entry in content.items("generators"):  # all are plugins, and `Builder` reports what they may make
+        """Copy the files that the kustomization names, and return it with their new paths."""
+        # Generators are plugins, so they are left out of the copy. Their files must still exist.
+        for entry in content.items("generators"):
             if not is_inline(entry):
-                self._text(self._path(entry))
-        generator = _mapping(
+                self._read_text(self._resolve_path(entry))
+
+        generator = _mapping_rewriter(
             "name namespace behavior type literals options",
-            files=_list_of(self._keyed_file),
-            envs=self._files,
-            env=self._file,
+            files=_list_rewriter(self._copy_keyed_file),
+            envs=self._copy_files,
+            env=self._copy_file,
         )
-        patch = _mapping("target options", path=self._file, patch=_patch_text)
-        rewrite = _mapping(
+        patch = _mapping_rewriter("target options", path=self._copy_file, patch=_patch_text)
+        rewrite = _mapping_rewriter(
             "apiVersion kind namePrefix nameSuffix namespace commonLabels commonAnnotations labels images imageTags "
             "replicas vars generatorOptions",
-            **dict.fromkeys(("resources", "bases", "components"), self._resources),
-            **dict.fromkeys(("crds", "configurations"), self._files),
-            **dict.fromkeys(("patches", "patchesJson6902"), _list_of(patch)),
-            **dict.fromkeys(("configMapGenerator", "secretGenerator"), _list_of(generator)),
-            patchesStrategicMerge=_list_of(self._patch),
-            replacements=self._replacements,
-            transformers=_list_of(self._transformers),
-            openapi=_mapping("version", path=self._file),
+            **dict.fromkeys(("resources", "bases", "components"), self._copy_resources),
+            **dict.fromkeys(("crds", "configurations"), self._copy_files),
+            **dict.fromkeys(("patches", "patchesJson6902"), _list_rewriter(patch)),
+            **dict.fromkeys(("configMapGenerator", "secretGenerator"), _list_rewriter(generator)),
+            patchesStrategicMerge=_list_rewriter(self._copy_patch),
+            replacements=self._copy_replacements,
+            transformers=_list_rewriter(self._copy_transformers),
+            openapi=_mapping_rewriter("version", path=self._copy_file),
         )
         return rewrite(_without(content, *LEFT_OUT, "generators"))
 
-    def _resources(self, entries: Node) -> list[str]:
+    def _copy_resources(self, entries: Node) -> list[str]:
         """Copy the local resources and return their new paths. Remote ones are left out, and `Builder` reports them."""
-        return [self._resource(entry) for entry in entries.items() if not is_remote(entry.text())]
+        return [self._copy_resource(entry) for entry in entries.items() if not is_remote(entry.text())]
 
-    def _resource(self, entry: Node) -> str:
-        path = self._path(entry)
-        return f"../{self._copy.add(path)}" if self._sources.kustomizations(path) else self._file(entry)
+    def _copy_resource(self, entry: Node) -> str:
+        path = self._resolve_path(entry)
+        return f"../{self._copy.add(path)}" if self._sources.kustomizations(path) else self._copy_file(entry)
 
-    def _replacements(self, entries: Node) -> list[Any]:
-        return _list_of(_mapping("source sourceValue targets", path=self._file))(entries)
+    def _copy_replacements(self, entries: Node) -> list[Any]:
+        return _list_rewriter(_mapping_rewriter("source sourceValue targets", path=self._copy_file))(entries)
 
-    def _patch(self, entry: Node) -> str:
-        return self._store(entry.text()) if is_inline(entry) else self._file(entry)
+    def _copy_patch(self, entry: Node) -> str:
+        return self._store(entry.text()) if is_inline(entry) else self._copy_file(entry)
 
-    def _transformers(self, entry: Node) -> str:
-        text = entry.text() if is_inline(entry) else self._read_if_allowed(self._path(entry))
+    def _copy_transformers(self, entry: Node) -> str:
+        text = entry.text() if is_inline(entry) else self._read_if_allowed(self._resolve_path(entry))
         documents, broken = self._sources.try_inline(Node(text, entry.place))
         per_document = [objects_in(document) for document in documents if document.value]
         if broken or not all(per_document):
-            raise NotCopied(f"the transformer at {_where(entry)} is invalid")
+            raise NotCopied(f"the transformer at {_format_location(entry)} is invalid")
+
         texts = []
         for transformers in per_document:
-            texts += [_json(self._transformer(item.root)) for item in transformers]
+            texts += [_to_json(self._rewrite_transformer(item.root)) for item in transformers]
         return self._store("\n---\n".join(texts))
 
-    def _transformer(self, config: Node) -> dict[str, Any]:
+    def _rewrite_transformer(self, config: Node) -> dict[str, Any]:
         if config.text("apiVersion") != "builtin" or config.text("kind") not in TRANSFORMERS:
             raise NotCopied(f"the transformer {config.text('kind')} is not run")
-        rewrite = _mapping(
+        rewrite = _mapping_rewriter(
             "apiVersion kind annotations labels imageTag prefix suffix replica fieldSpecs unsetOnly "
             "setRoleBindingSubjects target options patch patches jsonOp",
             metadata=lambda node: {key: node.text(key) for key in ("name", "namespace") if node.text(key)},
-            path=self._file,
-            paths=_list_of(self._patch),
-            replacements=self._replacements,
+            path=self._copy_file,
+            paths=_list_rewriter(self._copy_patch),
+            replacements=self._copy_replacements,
         )
         return rewrite(config)
 
-    def _keyed_file(self, entry: Node) -> str:
+    def _copy_keyed_file(self, entry: Node) -> str:
         """Rewrite a generator's `KEY=FILE` or `FILE`."""
         key, _, file = entry.text().rpartition("=")
-        return f"{key or os.path.basename(file)}={self._file(Node(file, entry.place))}"
+        return f"{key or os.path.basename(file)}={self._copy_file(Node(file, entry.place))}"
 
-    def _files(self, entries: Node) -> list[Any]:
-        return _list_of(self._file)(entries)
+    def _copy_files(self, entries: Node) -> list[Any]:
+        return _list_rewriter(self._copy_file)(entries)
 
-    def _file(self, entry: Node) -> str:
-        return self._store(self._read_if_allowed(self._path(entry)))
+    def _copy_file(self, entry: Node) -> str:
+        return self._store(self._read_if_allowed(self._resolve_path(entry)))
 
-    def _path(self, entry: Node) -> str:
+    def _resolve_path(self, entry: Node) -> str:
         text = entry.text()
         if not text or text.startswith("/") or is_remote(text):
-            raise NotCopied(f"{_where(entry)} names no file of this tree")
+            raise NotCopied(f"{_format_location(entry)} names no file of this tree")
         return os.path.normpath(f"{self._folder}/{text}")
 
     def _read_if_allowed(self, path: str) -> str:
         if self._copy.restricted and not contains(os.path.realpath(self._folder), os.path.realpath(path)):
             raise NotCopied(f"{path} is not in or below {self._folder}")
-        return self._text(path)
+        return self._read_text(path)
 
-    def _text(self, path: str) -> str:
+    def _read_text(self, path: str) -> str:
         try:
             text = self._sources.files.text(path)
         except Unreadable as error:
@@ -184,22 +198,25 @@ class _Folder:
         return name
 
 
-def _mapping(plain: str, **rewritten: Rewrite) -> Callable[[Node], dict[str, Any]]:
-    """Return a function that copies the keys named in `plain`, rewrites the others, and refuses an unknown key."""
+def _mapping_rewriter(plain: str, **rewritten: Rewrite) -> Callable[[Node], dict[str, Any]]:
+    """Return a function that rewrites a YAML mapping, and refuses an unknown key.
+
+    The space-separated keys in `plain` are copied unchanged. Each keyword argument gives the function for its key.
+    """
     known: Mapping[str, Rewrite] = dict.fromkeys(plain.split(), Node.plain) | rewritten
 
     def rewrite(node: Node) -> dict[str, Any]:
         if not isinstance(node.value, dict) or node.value.keys() - known.keys():
-            raise NotCopied(f"{_where(node)} has an unknown key")
+            raise NotCopied(f"{_format_location(node)} has an unknown key")
         return {key: known[key](child) for key, child in node.value.items() if child.value not in (None, "")}
 
     return rewrite
 
 
-def _list_of(rewrite: Rewrite) -> Callable[[Node], list[Any]]:
+def _list_rewriter(rewrite: Rewrite) -> Callable[[Node], list[Any]]:
     def rewrite_list(node: Node) -> list[Any]:
         if not isinstance(node.value, list):
-            raise NotCopied(f"{_where(node)} is not a list")
+            raise NotCopied(f"{_format_location(node)} is not a list")
         return [rewrite(item) for item in node.value]
 
     return rewrite_list
@@ -211,12 +228,12 @@ def _without(node: Node, *keys: str) -> Node:
 
 def _patch_text(node: Node) -> str:
     """Return a patch as text, which kustomize requires. Older Flux Kustomizations have it as an object."""
-    return node.text() or _json(node.plain())
+    return node.text() or _to_json(node.plain())
 
 
-def _json(content: Any) -> str:
+def _to_json(content: Any) -> str:
     return json.dumps(content, ensure_ascii=False, default=str)
 
 
-def _where(node: Node) -> str:
+def _format_location(node: Node) -> str:
     return f"{node.place.path}:{node.place.line}"

@@ -35,11 +35,11 @@ def installed(top: str) -> Sequence[str] | None:
         return os.path.isabs(path) and not within(os.path.realpath(path), tree)
 
     folders = [folder for folder in os.get_exec_path() if is_outside(folder)]
-    for name, verb in PROGRAMS.items():
+    for name, subcommand in PROGRAMS.items():
         for folder in folders:
             executable = shutil.which(name, path=folder)
             if executable and is_outside(executable):  # it may be a symlink into the tree
-                return executable, verb
+                return executable, subcommand
     return ()
 
 
@@ -54,12 +54,13 @@ def run(command: Sequence[str], texts: Mapping[str, str], folder: str) -> str:
         for path, text in {**texts, "kubeconfig": "["}.items():
             Path(scratch, path).parent.mkdir(exist_ok=True)
             Path(scratch, path).write_bytes(text.encode(errors="replace"))
+
         environment = {"PATH": f"{scratch}/none", "HOME": scratch, "KUBECONFIG": f"{scratch}/kubeconfig"}
         try:
-            code = subprocess.call(  # noqa: S603
+            exit_code = subprocess.call(  # noqa: S603
                 (*command, f"./{folder}"),
                 cwd=scratch,
-                env=environment | _for_kuberlr(),
+                env=environment | _kuberlr_environment(),
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=subprocess.DEVNULL,
@@ -69,19 +70,22 @@ def run(command: Sequence[str], texts: Mapping[str, str], folder: str) -> str:
             raise Failed(f"{name} takes longer than {SECONDS} s") from error
         except OSError as error:
             raise Failed(f"{command[0]} cannot be started ({error.strerror})") from error
-        if code:
-            raise Failed(f"{name} fails on it too, with exit code {code}")
+        if exit_code:
+            raise Failed(f"{name} fails on it too, with exit code {exit_code}")
+
         output.seek(0)
-        printed = output.read(MOST + 1)
-    if len(printed) > MOST:
+        manifests = output.read(MOST + 1)
+
+    if len(manifests) > MOST:
         raise Failed(f"{name} prints more than {MOST:,} bytes")
-    return printed.decode(errors="replace")
+    return manifests.decode(errors="replace")
 
 
-def _for_kuberlr() -> dict[str, str]:
-    """Rancher Desktop's kubectl is kuberlr. With an empty HOME, it would download a kubectl for every build.
+def _kuberlr_environment() -> dict[str, str]:
+    """Return the variables that stop kuberlr, which is Rancher Desktop's kubectl, from downloading anything.
 
-    These settings name the programs that it has already downloaded, and a mirror to which no request can be sent.
+    With an empty HOME, it would download a kubectl for every build. These settings name the programs that it has
+    already downloaded, and a mirror to which no request can be sent.
     """
     settings = {"KUBERLR_KUBEMIRRORURL": "none:"}
     if downloaded := sorted(Path(os.path.expanduser("~/.kuberlr")).glob("*/kubectl*")):

@@ -13,7 +13,7 @@ from workflows.yamls.located import Node, Place
 
 REMOTE = ("github.com", "git@", "gitlab.com", "bitbucket.org", "ssh.")
 FILES = (".yaml", ".yml", ".json")
-_SEPARATOR = re.compile(r"^---[ \t]+[^#\s]", re.MULTILINE)
+_SEPARATOR_WITH_CONTENT = re.compile(r"^---[ \t]+[^#\s]", re.MULTILINE)
 
 
 class Reader:
@@ -45,13 +45,15 @@ class Reader:
         documents = self.sources.documents(path)
         if documents is None:
             return None
-        self._use(path, entry, build)
+
+        self._record_input(path, entry, build)
         _check_resources(documents, entry, build)
+
         text = self.sources.text(path) or ""
         if text.startswith("%"):
             build.stop(Place(path, 1), "begins with a directive of YAML, which kustomize does not take")
-        if crowded := _SEPARATOR.search(text):
-            line = text[: crowded.start()].count("\n") + 1
+        if separator := _SEPARATOR_WITH_CONTENT.search(text):
+            line = text[: separator.start()].count("\n") + 1
             build.stop(Place(path, line), "`---` is not alone on its line")
         return [Object(as_text(item.root, "annotations")) for item in self.sources.objects(path)]
 
@@ -68,7 +70,7 @@ class Reader:
     def there(self, folder: str, file: str, entry: Node, build: Build) -> None:
         """Record a file as an input of the build, or record why it cannot be loaded."""
         path = os.path.normpath(f"{folder}/{file}")
-        if _is_url(file, entry, build, Level.WARNING) or not self.contained(folder, path, entry, build):
+        if _report_if_url(file, entry, build, Level.WARNING) or not self.contained(folder, path, entry, build):
             return
         if self.sources.text(path) is None:
             build.stop(entry.place, f"{file} does not exist")
@@ -78,45 +80,50 @@ class Reader:
     def text(self, folder: str, file: str) -> str:
         return self.sources.text(os.path.normpath(f"{folder}/{file}")) or ""
 
-    def _use(self, path: str, entry: Node, build: Build) -> None:
+    def _record_input(self, path: str, entry: Node, build: Build) -> None:
         build.files.add(path)
         for problem in self.sources.problems.get(path, []):
-            if problem.level is Level.WARNING:  # only a warning in other files, which may be templates
+            # A parse error at a placeholder is only a warning, since the file may be a template. kustomize fails on it.
+            if problem.level is Level.WARNING:
                 build.stop(entry.place, f"{entry.value} {problem.text}")
 
     def patch_documents(self, folder: str, entry: Node, build: Build) -> list[Node]:
+        """Return the documents of a patch entry, inline or from its file. Record an error if the entry is invalid."""
         if not entry.entries():  # `patchesStrategicMerge` has the text or the path itself
             if is_inline(entry):
-                return self._inline_patch(entry, build)
-            return self._patch_file(folder, entry, entry, build)
+                return self._read_inline_patch(entry, build)
+            return self._read_patch_file(folder, entry, entry, build)
+
         inline = entry.at("patch")
         path = entry.at("path")
         if inline and path:
             build.stop(entry.place, "a patch has `patch` and `path`, must have one of both")
             return []
         if inline:
-            return self._inline_patch(inline, build)
+            return self._read_inline_patch(inline, build)
         if path:
-            return self._patch_file(folder, entry, path, build)
+            return self._read_patch_file(folder, entry, path, build)
         build.stop(entry.place, "a patch has neither `patch` nor `path`")
         return []
 
-    def _inline_patch(self, patch: Node, build: Build) -> list[Node]:
+    def _read_inline_patch(self, patch: Node, build: Build) -> list[Node]:
         if isinstance(patch.value, dict | list):
             return [patch]  # the format of older Flux Kustomizations
         _check_json_patch(str(patch.value).lstrip(), patch.place, build)
         return self.sources.inline(patch)
 
-    def _patch_file(self, folder: str, entry: Node, path: Node, build: Build) -> list[Node]:
+    def _read_patch_file(self, folder: str, entry: Node, path: Node, build: Build) -> list[Node]:
         file = os.path.normpath(f"{folder}/{path.value}")
         level = Level.ERROR if any(item.judged for item in build.objects) else Level.WARNING
-        if _is_url(str(path.value), path, build, level) or not self.contained(folder, file, path, build):
+        if _report_if_url(str(path.value), path, build, level) or not self.contained(folder, file, path, build):
             return []
+
         documents = self.sources.documents(file)
         if documents is None:
             build.stop(entry.place, f"patch {path.value} does not exist")
             return []
-        self._use(file, path, build)
+
+        self._record_input(file, path, build)
         _check_json_patch(self.sources.text(file) or "", Place(file, 1), build)
         if not documents and not entry.entries():
             build.stop(entry.place, f"patch {path.value} is empty")
@@ -127,10 +134,8 @@ def is_remote(entry: str) -> bool:
     return "://" in entry or "?ref=" in entry or entry.startswith(REMOTE)
 
 
-def _is_url(file: str, entry: Node, build: Build, level: Level) -> bool:
-    """Return whether the file is a URL, and if so record a finding that `verify` does not read it. kustomize would
-    download it.
-    """
+def _report_if_url(file: str, entry: Node, build: Build, level: Level) -> bool:
+    """Return whether the file is a URL, and if so record that it was not read. kustomize would download it."""
     if remote := file.startswith(("http://", "https://")):
         build.unread(entry.place, f"{file} is not on this disk, and is not read", level)
     return remote
@@ -164,13 +169,13 @@ def contains(folder: str, path: str) -> bool:
 def _check_resources(documents: list[Node], entry: Node, build: Build) -> None:
     """Record a build error for each resource document that is not an object with a kind and a name."""
     for document in documents:
-        for item in _items(document):
-            lacks = _why_invalid(item)
-            if lacks and item.value:
-                build.stop(item.place, f"{lacks}, and is in `resources` at {entry.place.path}:{entry.place.line}")
+        for item in _unpack_list(document):
+            reason = _why_invalid(item)
+            if reason and item.value:
+                build.stop(item.place, f"{reason}, and is in `resources` at {entry.place.path}:{entry.place.line}")
 
 
-def _items(document: Node) -> list[Node]:
+def _unpack_list(document: Node) -> list[Node]:
     """Return the items of a List, or else the document itself."""
     is_list = document.text("kind").endswith("List") and isinstance(document.nearest("items")[0].value, list)
     return document.items("items") if is_list else [document]

@@ -24,13 +24,15 @@ CLUSTER_SCOPED = frozenset(
     }
 )
 """The (group, kind) pairs that kustomize treats as cluster-scoped. It treats all custom resources as namespaced."""
-_TERM = re.compile(
+_SELECTOR_TERM = re.compile(
     r"\s*(?:(?P<no>!)\s*(?P<absent>[\w./-]+)|(?P<key>[\w./-]+)\s*"
     r"(?:(?P<sign>==|=|!=)\s*(?P<value>[\w.-]*)|(?P<set>in|notin)\s*\((?P<values>[^()]*)\))?)\s*"
 )
+"""Matches one term of a label selector: `!key`, `key`, `key=value`, `key!=value` or `key in (a,b)`."""
 
-_SLOW = re.compile(r"\)[*+?{]|\\[1-9]")
-_REPEATED = re.compile(r"[*+{]")
+_BACKTRACKING_SYNTAX = re.compile(r"\)[*+?{]|\\[1-9]")
+"""Matches a repeated group or a backreference, on which Python's regex engine could hang."""
+_REPETITION = re.compile(r"[*+{]")
 """Matches the repetition operators in a patch target's regular expression.
 
 A pattern with too many is rejected, because Python's regex engine could hang on it, unlike Go's.
@@ -58,7 +60,9 @@ def selects(target: Node, item: Object) -> bool:
         "name": [original_name, item.name],
         "namespace": [effective(item, original_namespace), effective(item, item.namespace)],
     }
-    matches = [_matches(target.text(field), values) for field, values in fields.items()]  # validates every pattern
+    matches = [
+        _matches_pattern(target.text(field), values) for field, values in fields.items()
+    ]  # validates every pattern
     return (
         all(matches)
         and _matches_selector(target.text("labelSelector"), item.root.entries("metadata", "labels"))
@@ -66,10 +70,10 @@ def selects(target: Node, item: Object) -> bool:
     )
 
 
-def _matches(pattern: str, values: list[str]) -> bool:
+def _matches_pattern(pattern: str, values: list[str]) -> bool:
     if not pattern:
         return True
-    if _SLOW.search(pattern) or len(_REPEATED.findall(pattern)) > 3:
+    if _BACKTRACKING_SYNTAX.search(pattern) or len(_REPETITION.findall(pattern)) > 3:
         raise NoFit(f"target {pattern[:60]!r} is not one that verify can follow")
     try:
         return any(re.fullmatch(pattern, value) is not None for value in values)
@@ -85,9 +89,10 @@ def _matches_selector(selector: str, labels: dict[str, Node]) -> bool:
 
 
 def _matches_term(selector: str, term: str, labels: dict[str, Node]) -> bool:
-    match = _TERM.fullmatch(term)
+    match = _SELECTOR_TERM.fullmatch(term)
     if match is None:
         raise NoFit(f"selector {selector!r} is not valid")
+
     key = match["absent"] or match["key"]
     label = str(labels[key].value) if key in labels else None
     if match["sign"]:

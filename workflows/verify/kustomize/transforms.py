@@ -54,15 +54,16 @@ def patched(
         raise NoFit("it is neither an object nor a list of operations")
     if not patch.text("kind") or not patch.text("metadata", "name"):
         raise NoFit("it has no kind or no metadata.name; a merge patch has both")
+
     if texts or target is not None:
         patch = as_text(patch, "labels", "annotations")
-    selected = (
-        _find_patch_target(items, Object(patch))
-        if target is None
-        else [item for item in items if selects(target, item)]
-    )
-    chosen = {id(item) for item in selected}
-    changed = [_apply_merge_patch(item, patch, options) if id(item) in chosen else item for item in items]
+
+    if target is None:
+        selected = _find_patch_target(items, Object(patch))
+    else:
+        selected = [item for item in items if selects(target, item)]
+    selected_ids = {id(item) for item in selected}
+    changed = [_apply_merge_patch(item, patch, options) if id(item) in selected_ids else item for item in items]
     return apart([item for item in changed if item is not None])
 
 
@@ -81,14 +82,14 @@ def as_text(root: Node, *fields: str) -> Node:
     metadata = dict(root.entries("metadata"))
     for field in fields:
         if pairs := root.entries("metadata", field):
-            content = {key: Node(_text(node.value), node.place) for key, node in pairs.items()}
+            content = {key: Node(_format_scalar(node.value), node.place) for key, node in pairs.items()}
             metadata[field] = Node(content, metadata[field].place)
     if not metadata:
         return root
     return Node({**root.value, "metadata": Node(metadata, root.value["metadata"].place)}, root.place)
 
 
-def _text(value: Any) -> str:
+def _format_scalar(value: Any) -> str:
     if value is None or isinstance(value, bool):
         return "null" if value is None else str(value).lower()
     return str(value)
@@ -103,15 +104,17 @@ def _apply_json_patch(items: list[Object], target: Node | None, patch: Node) -> 
     ]
 
 
-def _find_patch_target(items: list[Object], wanted: Object) -> list[Object]:
-    matches = [item for item in items if identity(wanted) in identities(item)]
+def _find_patch_target(items: list[Object], patch: Object) -> list[Object]:
+    """Return the one object that a patch without a `target` names by its own kind and name. Raises NoFit."""
+    matches = [item for item in items if identity(patch) in identities(item)]
     if len(matches) == 1:
         return matches
     if matches:
-        raise NoFit(f"{len(matches)} objects are meant by {wanted}")
-    near = [item for item in items if (item.kind, item.name) == (wanted.kind, wanted.name)]
-    seen = f"; there is {near[0].root.text('apiVersion')} {near[0]}" if near else ""
-    raise Absent(f"there is no {wanted.root.text('apiVersion')} {wanted} to patch{seen}")
+        raise NoFit(f"{len(matches)} objects are meant by {patch}")
+
+    similar = [item for item in items if (item.kind, item.name) == (patch.kind, patch.name)]
+    hint = f"; there is {similar[0].root.text('apiVersion')} {similar[0]}" if similar else ""
+    raise Absent(f"there is no {patch.root.text('apiVersion')} {patch} to patch{hint}")
 
 
 def _apply_merge_patch(item: Object, patch: Node, options: Node | None) -> Object | None:
@@ -128,8 +131,8 @@ def _without_identity(patch: Node, allowed: tuple[str, ...]) -> Node:
 
     The kind stays if `allowed` contains `allowKindChange`, and the name if it contains `allowNameChange`.
     """
-    fixed = {"apiVersion"} | (set() if "allowKindChange" in allowed else {"kind"})
-    content = {key: node for key, node in patch.value.items() if key not in fixed}
+    identity_keys = {"apiVersion"} | (set() if "allowKindChange" in allowed else {"kind"})
+    content = {key: node for key, node in patch.value.items() if key not in identity_keys}
     if metadata := patch.entries("metadata"):
         names = {"namespace"} | (set() if "allowNameChange" in allowed else {"name"})
         rest = {key: node for key, node in metadata.items() if key not in names}
@@ -168,11 +171,11 @@ def scaled(items: list[Object], replica: Node) -> list[Object]:
 
     Raises NoFit if no object that kustomize can scale has the entry's name. kustomize cannot scale MachineDeployments.
     """
-    wanted = replica.text("name")
+    name = replica.text("name")
     count = replica.entries().get("count", Node(0, replica.place))
-    selected = [item for item in items if item.kind in SCALED and _has_had_name(item, wanted)]
+    selected = [item for item in items if item.kind in SCALED and _has_had_name(item, name)]
     if not selected:
-        raise Absent(f"`replicas` of {wanted!r} fits none of {', '.join(sorted(SCALED))}; patch other kinds")
+        raise Absent(f"`replicas` of {name!r} fits none of {', '.join(sorted(SCALED))}; patch other kinds")
     return [_with_replicas(item, count) if item in selected else item for item in items]
 
 
@@ -193,6 +196,7 @@ def labelled(item: Object, content: Node) -> Object:
 
 
 def with_pairs(item: Object, field: str, pairs: dict[str, Node]) -> Object:
+    """Return the object with `pairs` added to a metadata field, which is "labels" or "annotations"."""
     if not pairs:
         return item
     old = item.root.entries("metadata", field)

@@ -21,7 +21,9 @@ from workflows.yamls.located import Node, Place
 
 OTHERS = frozenset(
     {
-        *(("helm.cattle.io", "HelmChart"), ("fleet.cattle.io", "GitRepo"), ("fleet.cattle.io", "Bundle")),
+        ("helm.cattle.io", "HelmChart"),
+        ("fleet.cattle.io", "GitRepo"),
+        ("fleet.cattle.io", "Bundle"),
         ("fluxcd.controlplane.io", "ResourceSet"),
     }
 )
@@ -39,6 +41,7 @@ def namespaces(tree: Tree) -> Iterator[Finding]:
     for applier in tree.subjects:
         for build in applier.builds:
             relevant += [move for move in build.moves if move.item.judged or OURS in move.item.name]
+
     for moves in grouped((move.to.place, move) for move in relevant).values():
         yield _namespace_finding(moves[0].to, list(dict.fromkeys(str(move.item) for move in moves)))
 
@@ -55,8 +58,8 @@ def unread(tree: Tree) -> Iterator[Finding]:
     """Warn about each Cluster whose pools cannot be fully derived from its ClusterClass."""
     for applier, item in tree.judged:
         if item.is_a(CLUSTER) and (node := item.root.at("spec", "topology")):
-            for why in topology.unseen(tree, applier, item):
-                text = f"its control plane and MachineDeployments are made from a ClusterClass, and {why}"
+            for reason in topology.unseen(tree, applier, item):
+                text = f"its control plane and MachineDeployments are made from a ClusterClass, and {reason}"
                 command = cli_hint("plan", shell.name(item.name, "CLUSTER"))
                 yield warning("unread", item, node.place, text, next=command)
 
@@ -66,11 +69,13 @@ def elsewhere(tree: Tree) -> Iterator[Finding]:
 
     To avoid hundreds of warnings, they are grouped by kind: for example, one warning covers all HelmReleases.
     """
-    others = [Elsewhere(item, "what it makes", item.root) for item in tree.written if (item.group, item.kind) in OTHERS]
-    for kind, sources in grouped((source.by.kind, source) for source in (*tree.elsewhere, *others)).items():
+    unsupported = [
+        Elsewhere(item, "what it makes", item.root) for item in tree.written if (item.group, item.kind) in OTHERS
+    ]
+    for kind, sources in grouped((source.by.kind, source) for source in (*tree.elsewhere, *unsupported)).items():
         first = sources[0]
-        named = few([f"{source.by.name}: {source.what}" for source in sources])
-        text = f"{kind} applies what is not in this tree ({named}), and verify does not read it"
+        examples = few([f"{source.by.name}: {source.what}" for source in sources])
+        text = f"{kind} applies what is not in this tree ({examples}), and verify does not read it"
         yield warning("unread", first.by, first.at.place, text, next=first.next)
 
 
@@ -80,15 +85,18 @@ def unlisted(tree: Tree) -> Iterator[Finding]:
     for applier, item in tree.applied:
         if item.is_pool and not applier.by:
             orphans |= {f"/{item.path}/", f"/{applier.folder}/"}
+
     for document in tree.documents:
         path = document.place.path
         if path in tree.used or not tree.governed(path) or os.path.realpath(path) in tree.used_behind_links:
             continue
+
         nearest = next(folder for folder in folders_above(path, tree.folder) if folder in tree.kustomized)
         for item in objects_in(document):
-            applies = (item.root.text("spec", "path") or item.root.text("spec", "source", "path")).strip("./")
-            matters = item.judged or (is_applier(item) and any(f"/{applies}/" in orphan for orphan in orphans))
-            if matters and not is_component(tree.sources, nearest):
+            source_path = (item.root.text("spec", "path") or item.root.text("spec", "source", "path")).strip("./")
+            would_apply_pool = is_applier(item) and any(f"/{source_path}/" in orphan for orphan in orphans)
+            is_relevant = item.judged or would_apply_pool
+            if is_relevant and not is_component(tree.sources, nearest):
                 text = f"is in no kustomization, expected in `resources` of {nearest}: it is never applied"
                 yield warning("unlisted", item, item.root.place, text)
 
@@ -101,15 +109,18 @@ def ignored(tree: Tree) -> Iterator[Finding]:
     """
     if not tree.in_git(tree.folder):
         return
+
     for applier in tree.subjects:
         for build in applier.builds:
             needed = build.files if applier.by else {item.path for item in build.objects}
-            lacking = sorted(path for path in needed if not tree.in_git(path) and not tree.charts.of(path))
-            if lacking:
+            ignored_paths = sorted(path for path in needed if not tree.in_git(path) and not tree.charts.of(path))
+            if ignored_paths:
                 kustomization = tree.sources.kustomization(build.folder)
-                place = kustomization.place if kustomization else Place(lacking[0], 1)
-                text = f"needs {few(lacking)}, which git ignores, must be in git: no other clone can build it"
-                yield finding("build", applier.label, place, text, next=f"git check-ignore -v {shell.path(lacking[0])}")
+                place = kustomization.place if kustomization else Place(ignored_paths[0], 1)
+                text = f"needs {few(ignored_paths)}, which git ignores, must be in git: no other clone can build it"
+                yield finding(
+                    "build", applier.label, place, text, next=f"git check-ignore -v {shell.path(ignored_paths[0])}"
+                )
 
 
 def twice(tree: Tree) -> Iterator[Finding]:
@@ -118,18 +129,20 @@ def twice(tree: Tree) -> Iterator[Finding]:
     Two Applications or Kustomizations would overwrite each other forever.
     """
     seen: dict[tuple[str, Key], tuple[Applier, Object]] = {}
-    shared: dict[tuple[str, str], list[tuple[Applier, Applier, Object]]] = {}
+    clashes_by_pair: dict[tuple[str, str], list[tuple[Applier, Applier, Object]]] = {}
     for applier, item in tree.judged:
         if not item.judged or applier.suspended:
             continue
+
         first, earlier = seen.setdefault((_destination(applier), applier.key(item)), (applier, item))
         if first is not applier:
-            shared.setdefault((first.identity, applier.identity), []).append((first, applier, item))
+            clashes_by_pair.setdefault((first.identity, applier.identity), []).append((first, applier, item))
         elif earlier is not item and applier.label.startswith("folder "):  # in a kustomization, this is a build error
             place = earlier.root.place
             text = f"is also in {place.path}:{place.line}, must be defined once: the last one applied wins"
             yield finding("twice", item, item.root.place, text)
-    for clashes in shared.values():
+
+    for clashes in clashes_by_pair.values():
         yield _clash_finding(clashes)
 
 

@@ -27,13 +27,15 @@ class Pool(NamedTuple):
     template: Object | None
 
     def selects(self, host: Object) -> bool:
-        """Return whether the template's `hostSelector` admits the host. What is not known admits it."""
+        """Return whether the template's `hostSelector` matches the host. An unknown template or operator matches."""
         selector = self.template.root.at(*TEMPLATE, "hostSelector") if self.template else None
         if selector is None:
             return True
+
         requirements = [(key, "in", [node]) for key, node in selector.entries("matchLabels").items()]
         for entry in selector.items("matchExpressions"):
             requirements.append((entry.text("key"), entry.text("operator").lower(), entry.items("values")))
+
         labels = host.root.entries("metadata", "labels")
         for key, operator, nodes in requirements:
             label = labels[key].text() if key in labels else None
@@ -60,17 +62,18 @@ class Demand(NamedTuple):
 
 
 def around(tree: Tree, applied: Applied) -> tuple[list[Pool], list[Object]]:
-    """Return the pools that can claim hosts of this one's kind and namespace, and those hosts."""
+    """Return the pools that compete for the given host, and all hosts of the same kind and namespace."""
     applier, host = applied
-    is_anywhere = host.kind == "Server"  # it is cluster-scoped
+    is_cluster_scoped = host.kind == "Server"
     namespace = host.namespace or applier.namespace
+
     pools = []
     hosts = []
     for owner, item in tree.applied:
         if not owner.reached or not is_same_cluster(applier, owner):
             continue
-        if is_anywhere or same_namespace(item.namespace or owner.namespace, namespace):
-            pools += [pool for pool in _pools(tree, (owner, item), HOSTS[host.group, host.kind]) if pool.size]
+        if is_cluster_scoped or same_namespace(item.namespace or owner.namespace, namespace):
+            pools += [pool for pool in _find_pools(tree, (owner, item), HOSTS[host.group, host.kind]) if pool.size]
             if (item.group, item.kind) == (host.group, host.kind):
                 hosts.append(item)
     return pools, hosts
@@ -81,6 +84,7 @@ def demands(pools: Sequence[Pool], hosts: Sequence[Object]) -> Iterator[Demand]:
     selections = []
     for pool in pools:
         selections.append({host.name for host in hosts if pool.selects(host)})
+
     for names in selections:
         confined = []
         for pool, selection in zip(pools, selections, strict=True):
@@ -91,18 +95,21 @@ def demands(pools: Sequence[Pool], hosts: Sequence[Object]) -> Iterator[Demand]:
     yield Demand(list(pools), {host.name for host in hosts})
 
 
-def _pools(tree: Tree, applied: Applied, machine_kind: str) -> Iterator[Pool]:
+def _find_pools(tree: Tree, applied: Applied, machine_kind: str) -> Iterator[Pool]:
     """Yield each pool that the object defines on hosts for `machine_kind`."""
     applier, item = applied
-    if item.is_a(CLUSTER) and (of_class := topology.class_of(tree, applier, item)):
+    if item.is_a(CLUSTER) and (cluster_class := topology.class_of(tree, applier, item)):
         sizes = [(("", "machineInfrastructure"), item.root.text(*topology.TOPOLOGY, "controlPlane", "replicas"))]
         sizes += [((pool.text("class"), "infrastructure"), pool.text("replicas")) for pool in topology.pools_of(item)]
-        templates = templates_of(of_class)
+        templates = templates_of(cluster_class)
         references = [(templates[role], size) for role, size in sizes if role in templates]
     elif item.is_a(CLUSTER) or item.is_pool or item.is_machine_kind:
         references = [(reference, item.root.text("spec", "replicas")) for reference in references_of(item)]
     else:
         return
+
     for reference, size in references:
         if reference.kind.removesuffix("Template") == machine_kind:
-            yield Pool(item.name, int(size[:9]) if size.isdecimal() else 1, topology.there(tree, applier, reference))
+            # Nine digits are enough, and `int` rejects a very long number.
+            replicas = int(size[:9]) if size.isdecimal() else 1
+            yield Pool(item.name, replicas, template=topology.there(tree, applier, reference))

@@ -48,9 +48,11 @@ def immutable(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     """
     for (_, item), (_, old) in both(tree, before):
         paths = refused(item, old)
-        if certain := [path for path in paths if _is_certain(item, old, path)]:
-            place = item.place(*certain[0])
-            yield finding("immutable", item, place, _why_refused(item, old, certain[0], since), next=diff(since, place))
+        certain_paths = [path for path in paths if _is_real_difference(item, old, path)]
+        if certain_paths:
+            place = item.place(*certain_paths[0])
+            text = _explain_rejection(item, old, certain_paths[0], since)
+            yield finding("immutable", item, place, text, next=diff(since, place))
         elif paths:
             place = item.place(*paths[0])
             text = (
@@ -61,7 +63,7 @@ def immutable(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
             yield warning("immutable", item, place, text, next=diff(since, place))
 
 
-def _why_refused(item: Object, old: Object, path: Path, since: str) -> str:
+def _explain_rejection(item: Object, old: Object, path: Path, since: str) -> str:
     if item.kind in KUBEADM_CONFIG and not by_name(comparable(item, old), comparable(old), path[1:]):
         return f"{about_the_order(path, old.version)}, or the API server rejects the template"
     return (
@@ -76,8 +78,10 @@ def is_immutable(item: Object) -> bool:
 
 def refused(item: Object, old: Object) -> list[Path]:
     """Return the changed fields of a template that must not change."""
+    if not is_immutable(item):
+        return []
     allowed = (METADATA, *IN_PLACE.get(item.kind, ()))
-    return [path for path in edited(item, old) if not dotted(path).startswith(allowed)] if is_immutable(item) else []
+    return [path for path in edited(item, old) if not dotted(path).startswith(allowed)]
 
 
 def edited(template: Object, old: Object) -> list[Path]:
@@ -85,16 +89,21 @@ def edited(template: Object, old: Object) -> list[Path]:
     return list(differing(comparable(template, old), comparable(old), ("spec",)))
 
 
-def _is_certain(item: Object, old: Object, path: Path) -> bool:
-    """Return whether a difference outlasts the conversion between API versions and the provider's Go types."""
+def _is_real_difference(item: Object, old: Object, path: Path) -> bool:
+    """Return whether two differently written values certainly differ for the provider's webhook too.
+
+    The webhook compares Go values in one API version. To it, `60s` may equal `1m`, and `false` an absent field.
+    """
     if item.kind in KUBEADM_CONFIG and dotted(path).startswith(dotted(("spec", *KUBEADM_CONFIG[item.kind]))):
         return True
+
     value = at(item.plain, *path)
     old_value = at(old.plain, *path)
     if isinstance(value, str) and isinstance(old_value, str):
         same_group = path[-1] == "apiVersion" and value.rpartition("/")[0] == old_value.rpartition("/")[0]
         if same_group or seconds(value) == seconds(old_value):
             return False
+
     if item.version != old.version:  # a field may have moved, or changed its shape
         return isinstance(value, str | int) and type(value) is type(old_value)
     return item.kind == TALOS_CONFIG_TEMPLATE.name or not (_is_zero(value) and _is_zero(old_value))
@@ -106,8 +115,8 @@ def _is_zero(value: object) -> bool:
 
 def diff(since: str, place: Place) -> str:
     """Return the git command that shows how a file has changed since the commit."""
-    from_there = "" if since == "HEAD" else "--merge-base "  # ignore later commits on the base branch
-    return f"git diff {from_there}{shell.word(since)} -- {shell.path(place.path)}"
+    merge_base_flag = "" if since == "HEAD" else "--merge-base "  # ignore later commits on the base branch
+    return f"git diff {merge_base_flag}{shell.word(since)} -- {shell.path(place.path)}"
 
 
 def both(tree: Tree, before: Tree) -> list[Pair]:
@@ -131,22 +140,26 @@ def _pair_objects(tree: Tree, before: Tree) -> Iterator[Pair]:
     earlier = dict(_with_unique_keys(before))
     current = dict(_with_unique_keys(tree))
     subjects = set(tree.subjects)
-    departed: dict[tuple[str, str, str], list[Applied]] = {}
+
+    removed: dict[tuple[str, str, str], list[Applied]] = {}
     for location, (applier, item) in earlier.items():
         if location not in current:
-            departed.setdefault((item.group, item.kind, item.name), []).append((applier, item))
+            removed.setdefault((item.group, item.kind, item.name), []).append((applier, item))
+
     for location, (applier, item) in current.items():
         if applier not in subjects:
             continue
-        namesakes = departed.get((item.group, item.kind, item.name), [])
-        if old := earlier.get(location) or _origin(applier, item, namesakes):
+        same_name = removed.get((item.group, item.kind, item.name), [])
+        if old := earlier.get(location) or _find_moved_object(applier, item, same_name):
             yield Pair((applier, item), old)
 
 
-def _origin(applier: Applier, item: Object, namesakes: list[Applied]) -> Applied | None:
-    """Return what a moved object was before: a namesake in its namespace, preferably from the same file."""
+def _find_moved_object(applier: Applier, item: Object, same_name: list[Applied]) -> Applied | None:
+    """Return the earlier version of a moved object: one with its name and namespace, preferably from the same file."""
     namespace = item.namespace or applier.namespace
-    candidates = [(by, old) for by, old in namesakes if same_namespace(old.namespace or by.namespace, namespace)]
+    candidates = [
+        (owner, old) for owner, old in same_name if same_namespace(old.namespace or owner.namespace, namespace)
+    ]
     for old_applier, old in candidates:
         if old.path == item.path:
             return old_applier, old
@@ -157,6 +170,6 @@ def _with_unique_keys(tree: Tree) -> Iterator[tuple[object, Applied]]:
     """Yield each object with a key that is unique. One applier's manifest may be used for several clusters."""
     seen = Counter[object]()
     for applier, item in tree.applied:
-        where = applier.identity, item.path, applier.key(item)
-        seen[where] += 1
-        yield (where, seen[where]), (applier, item)
+        location_key = applier.identity, item.path, applier.key(item)
+        seen[location_key] += 1
+        yield (location_key, seen[location_key]), (applier, item)

@@ -34,16 +34,16 @@ class Seen:
         return self.cluster.root.nearest(*topology.TOPOLOGY, "version")[0]
 
     def failure_domain(self, pool: Node) -> Node:
-        of_class = topology.pool_class(topology.class_of(self.tree, self.applier, self.cluster), pool)
-        return pool.at("failureDomain") or (of_class and of_class.at("failureDomain")) or Node(None, pool.place)
+        pool_class = topology.pool_class(topology.class_of(self.tree, self.applier, self.cluster), pool)
+        return pool.at("failureDomain") or (pool_class and pool_class.at("failureDomain")) or Node(None, pool.place)
 
-    def template(self, pool: Node, part: str) -> tuple[Reference | None, Object | None]:
+    def template(self, pool: Node, role: str) -> tuple[Reference | None, Object | None]:
         """Return the ClusterClass's reference to a pool's template, and the template itself.
 
         Either is None if it is not found in the repository.
         """
         cluster_class = topology.class_of(self.tree, self.applier, self.cluster)
-        reference = templates_of(cluster_class).get((pool.text("class"), part)) if cluster_class else None
+        reference = templates_of(cluster_class).get((pool.text("class"), role)) if cluster_class else None
         return reference, topology.there(self.tree, self.applier, reference) if reference else None
 
 
@@ -52,23 +52,33 @@ def rolling(after: Seen, before: Seen) -> Iterator[tuple[Object, Place]]:
     earlier = {pool.text("name"): pool for pool in topology.pools_of(before.cluster) if pool.text("replicas") != "0"}
     for pool in topology.pools_of(after.cluster):
         old = earlier.get(pool.text("name"))
-        if old and pool.text("replicas") != "0" and (place := next(_reasons(after, pool, before, old), None)):
+        if not old or pool.text("replicas") == "0":
+            continue
+        if place := next(_find_rollout_causes(after, pool, before, old), None):
             yield topology.deployment(after.cluster, pool, Node(None, pool.place)), place
 
 
-def _reasons(after: Seen, pool: Node, before: Seen, old: Node) -> Iterator[Place]:
+def _find_rollout_causes(after: Seen, pool: Node, before: Seen, old: Node) -> Iterator[Place]:
+    """Yield the file and line of each change that starts a rollout of the pool."""
     if pool.text("rollout", "after") not in ("", old.text("rollout", "after")):
         yield pool.nearest("rollout", "after")[0].place
-    if (domain := after.failure_domain(pool)).value != before.failure_domain(old).value:
+
+    domain = after.failure_domain(pool)
+    if domain.value != before.failure_domain(old).value:
         yield domain.place
-    at_once = after.cluster.annotation(CONCURRENCY)
-    if at_once and at_once.value != "1" and after.version.value != before.version.value:
+
+    concurrency = after.cluster.annotation(CONCURRENCY)
+    upgrades_in_parallel = concurrency is not None and concurrency.value != "1"
+    if upgrades_in_parallel and after.version.value != before.version.value:
         yield after.version.place
-    for part in ("bootstrap", "infrastructure"):
-        yield from _other_template(*after.template(pool, part), *before.template(old, part))
+
+    for role in ("bootstrap", "infrastructure"):
+        reference, template = after.template(pool, role)
+        old_reference, old_template = before.template(old, role)
+        yield from _find_template_change(reference, template, old_reference, old_template)
 
 
-def _other_template(
+def _find_template_change(
     reference: Reference | None, template: Object | None, old_reference: Reference | None, old: Object | None
 ) -> Iterator[Place]:
     """Yield the file and line of a change to a ClusterClass template, if that change rolls out the pool.
@@ -78,6 +88,7 @@ def _other_template(
     """
     if reference is None or old_reference is None:
         return
+
     renamed = (reference.kind, reference.name) != (old_reference.kind, old_reference.name)
     if template is None or old is None:
         if renamed:

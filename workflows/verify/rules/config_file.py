@@ -25,8 +25,9 @@ def unloadable(tree: Tree) -> Iterator[Finding]:
         if not _is_config(tree, path):
             continue
         try:
-            # The loader would follow a path out of the tree, and quote what it finds there.
-            if problems := list(_unreadable_patches(tree, read_document(Path(path)))):
+            # Check the patch files first. Given a path such as ../../secret, the loader would read a file outside
+            # the repository and quote it in its error.
+            if problems := list(_check_patch_files(tree, read_document(Path(path)))):
                 yield from problems
             else:
                 exportable(load(path, for_export=True))
@@ -47,9 +48,10 @@ def _is_config(tree: Tree, path: str) -> bool:
     return bool(_CONFIG_KEY.search(text)) and not _MANIFEST_KEY.search(text)
 
 
-def _unreadable_patches(tree: Tree, config: Node) -> Iterator[Finding]:
+def _check_patch_files(tree: Tree, config: Node) -> Iterator[Finding]:
+    """Yield a finding for each patch file that is missing, unreadable or outside the repository."""
     folder = Path(config.place.path).parent
-    for entry in _patches(config):
+    for entry in _find_patch_entries(config):
         if not entry.at("file"):
             continue
         path = str(folder / entry.text("file"))
@@ -60,7 +62,7 @@ def _unreadable_patches(tree: Tree, config: Node) -> Iterator[Finding]:
             yield warning("unread", "config file", entry.place, f"is not verified: {path} cannot be read ({error})")
 
 
-def _patches(node: Node) -> Iterator[Node]:
+def _find_patch_entries(node: Node) -> Iterator[Node]:
     yield from node.items(PATCHES)
     for child in (*node.entries().values(), *node.items()):
-        yield from _patches(child)
+        yield from _find_patch_entries(child)

@@ -26,8 +26,10 @@ def run_values(tree: Tree, applier: Applier, namespace: str, cluster: str) -> Ma
     """
 
     def find(kind: Kind, name: str) -> dict[str, object] | None:
-        named = tree.around(applier, name_of).get(name, [])
-        return next((item.plain for owner, item in named if owner.realm == applier.realm and item.is_a(kind)), None)
+        candidates = tree.around(applier, name_of).get(name, [])
+        return next(
+            (item.plain for owner, item in candidates if owner.realm == applier.realm and item.is_a(kind)), None
+        )
 
     with suppress(BadInput, Malformed):
         if template := find(WORKFLOW_TEMPLATE_KIND, WORKFLOW_TEMPLATE):
@@ -41,7 +43,10 @@ def is_exempt(tree: Tree, applier: Applier, item: Object, pool: Object) -> bool:
     `item` is the manifest that defines the pool: the pool's own, or a Cluster with a `spec.topology`.
     """
     cluster = item.name if item.is_a(CLUSTER) else cluster_of_control_plane(tree, applier, item)
-    keys = run_values(tree, applier, item.namespace or applier.namespace, cluster).get("exempt", "").split(",")
+    parameters = run_values(tree, applier, item.namespace or applier.namespace, cluster)
+    exempt_keys = parameters.get("exempt", "").split(",")
     if item.is_a(CLUSTER):  # the topology controller appends a random suffix to the name
-        keys += [key.rpartition("-")[0] for key in keys]
-    return pool_key(Scope.WORKERS if pool.is_a(MACHINE_DEPLOYMENT) else Scope.CONTROL_PLANE, pool.name) in keys
+        exempt_keys += [key.rpartition("-")[0] for key in exempt_keys]
+
+    scope = Scope.WORKERS if pool.is_a(MACHINE_DEPLOYMENT) else Scope.CONTROL_PLANE
+    return pool_key(scope, pool.name) in exempt_keys

@@ -49,6 +49,7 @@ LABELS = ("spec", "template", "metadata", "labels")
 
 
 def fixed(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
+    """Yield an error for each immutable field that has changed since the commit `since`."""
     for (_, item), (_, old) in both(tree, before):
         for place, text in (
             *_rejected_edits(item, old, since),
@@ -59,12 +60,14 @@ def fixed(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
 
 
 def _rejected_edits(item: Object, old: Object, since: str) -> Iterator[tuple[Place, str]]:
+    """Yield a location and message for each edit of an immutable field, and for a topology added to a Cluster."""
     for rule in FIXED:
         if not item.is_a(rule.kind) or rule.version not in ("", item.version):
             continue
         old_node = old.root.at(*rule.field)
         if old_node is None:
             continue
+
         node = item.root.at(*rule.field)
         name = ".".join(rule.field)
         place = item.place(*rule.field)
@@ -72,8 +75,10 @@ def _rejected_edits(item: Object, old: Object, since: str) -> Iterator[tuple[Pla
             yield place, f"{name} has been removed since {since}, must stay: the API server refuses that"
         elif not rule.may_change and node and node.value != old_node.value:
             yield place, f"{name} differs from {since}, must not: the API server refuses that; give it a new name"
+
     topology = item.root.at("spec", "topology")
-    if item.is_a(CLUSTER) and topology and not old.root.at("spec", "topology") and not item.annotation(REBASE):
+    is_new_topology = item.is_a(CLUSTER) and not old.root.at("spec", "topology")
+    if topology and is_new_topology and not item.annotation(REBASE):
         text = f"spec.topology is new since {since}, must not be: the API server refuses it for a Cluster that exists"
         yield topology.place, text
 
@@ -85,6 +90,7 @@ def _changed_template_kinds(item: Object, old: Object, since: str) -> Iterator[t
     """
     if not item.is_a(CLUSTER_CLASS):
         return
+
     old_references = templates_of(old)
     for (pool_class, role), reference in templates_of(item).items():
         earlier = old_references.get((pool_class, role), reference)
@@ -100,9 +106,11 @@ def _orphaning_selectors(item: Object, old: Object) -> Iterator[tuple[Place, str
     """
     if not item.is_a(MACHINE_DEPLOYMENT):
         return
+
     machine_labels = {CLUSTER_LABEL: old.root.text("spec", "clusterName"), DEPLOYMENT_LABEL: old.name}
     for source in (old.root.entries(*LABELS), old.root.entries(*SELECTOR)):
         machine_labels |= {key: str(node.value) for key, node in source.items()}
+
     for key, node in item.root.entries(*SELECTOR).items():
         if machine_labels.get(key) != str(node.value):
             text = (

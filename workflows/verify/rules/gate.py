@@ -1,8 +1,8 @@
-"""Collect what a tree shows of each cluster's gate, and report the pools that it is meant to hold and cannot.
+"""Report the pools that a cluster's gate is meant to hold but cannot, judging by the repository's manifests.
 
-A gate can be installed and still miss a pool, for example if it was exported for another control-plane provider. Such a
-pool is a `Gap`. This module gathers the `Evidence` from the manifests: the config file, the policy and its binding, and
-the provider's controllers. `workflows.holding` then decides for each pool (a `Subject`).
+A gate can be installed and still miss a pool, for example if it was exported for another control-plane provider. This
+module gathers the evidence: the config file, the policy and its binding, and the provider's controllers.
+`workflows.holding` then decides for each pool whether the gate has such a *gap*.
 """
 
 from collections.abc import Iterator
@@ -34,7 +34,7 @@ def ungated(tree: Tree) -> Iterator[Finding]:
     for applier, item in tree.judged:
         for gap in gaps_in(tree, applier, item):
             if gap.is_fault:
-                entry = _config_entry(tree, applier, item)
+                entry = _find_config_entry(tree, applier, item)
                 command = f"{edit(entry.node.place)} && {export_of(entry.node.place.path)}" if entry else ""
                 subject = gap.pool if item.is_a(CLUSTER) else "it"
                 text = f"the gate does not hold {subject}: {gap.cause}; {gap.fix}"
@@ -43,25 +43,31 @@ def ungated(tree: Tree) -> Iterator[Finding]:
 
 def gated(tree: Tree, applier: Applier, item: Object) -> bool:
     """Return whether the tree applies a gate for a Cluster or a pool, and nothing in it defeats that gate."""
-    return bool(_binding(tree, applier, item)) and not any(gap.is_fault for gap in gaps_in(tree, applier, item))
+    return bool(_find_binding(tree, applier, item)) and not any(gap.is_fault for gap in gaps_in(tree, applier, item))
 
 
 def gaps_in(tree: Tree, applier: Applier, item: Object) -> Iterator[Gap]:
     """Yield the gaps of the pools that a manifest defines. A cluster in watch mode has none."""
-    pools = list(_subjects(tree, applier, item))
-    if not pools or (evidence := _evidence(tree, applier, item)) is None:
+    pools = list(_find_pools(tree, applier, item))
+    if not pools:
         return
+    evidence = _collect_evidence(tree, applier, item)
+    if evidence is None:
+        return
+
     if item.is_a(CLUSTER) and evidence.exempt:  # the topology controller appends a random suffix to a pool's name
-        evidence = replace(evidence, exempt=(*evidence.exempt, *(key.rpartition("-")[0] for key in evidence.exempt)))
+        without_suffix = [key.rpartition("-")[0] for key in evidence.exempt]
+        evidence = replace(evidence, exempt=(*evidence.exempt, *without_suffix))
+
     for pool in pools:
-        running = tuple(_controllers(tree, applier, item, pool))
-        if gap := gap_of(pool, replace(evidence, controllers=running)):
+        controllers = tuple(_find_controllers(tree, applier, item, pool))
+        if gap := gap_of(pool, replace(evidence, controllers=controllers)):
             yield gap
 
 
-def _subjects(tree: Tree, applier: Applier, item: Object) -> Iterator[Subject]:
+def _find_pools(tree: Tree, applier: Applier, item: Object) -> Iterator[Subject]:
     if item.is_control_plane:
-        yield _control_plane(item.kind, item.name, item.version)
+        yield _describe_control_plane(item.kind, item.name, item.version)
     elif item.is_machine_kind:
         yield Subject(item.kind, item.name, Scope.WORKERS)
     elif item.is_a(CLUSTER):
@@ -72,20 +78,22 @@ def _subjects(tree: Tree, applier: Applier, item: Object) -> Iterator[Subject]:
 
 
 def _control_plane_without_manifest(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Subject]:
+    """Yield a Cluster's control plane if it has no manifest of its own, as when a ClusterClass creates it."""
     cluster_class = topology.class_of(tree, applier, cluster)
     if cluster_class and (reference := templates_of(cluster_class).get(("", "controlPlane"))):
         template = topology.there(tree, applier, reference)
         kind = reference.kind.removesuffix("Template")
         version = template.version if template else ""
-        yield _control_plane(kind, f"{cluster.name}-control-plane", version)
+        yield _describe_control_plane(kind, f"{cluster.name}-control-plane", version)
         return
+
     kind, name, version = (cluster.root.text("spec", "controlPlaneRef", key) for key in ("kind", "name", "apiVersion"))
     has_manifest = any(other.is_control_plane for _, other in referred(tree, applier, cluster))
     if kind and PLACEHOLDER not in kind and not has_manifest:
-        yield _control_plane(kind, name, version.rpartition("/")[2])
+        yield _describe_control_plane(kind, name, version.rpartition("/")[2])
 
 
-def _control_plane(kind: str, name: str, version: str) -> Subject:
+def _describe_control_plane(kind: str, name: str, version: str) -> Subject:
     """Describe a control plane, with the providers that may be running it.
 
     A provider also serves the older versions of its kind, so only a newer version rules one out.
@@ -98,21 +106,25 @@ def _control_plane(kind: str, name: str, version: str) -> Subject:
     return Subject(kind, name, Scope.CONTROL_PLANE, tuple(dict.fromkeys(providers)))
 
 
-def _evidence(tree: Tree, applier: Applier, item: Object) -> Evidence | None:
+def _collect_evidence(tree: Tree, applier: Applier, item: Object) -> Evidence | None:
     """Return what the tree shows of the gate of the object's cluster, or None if there is no gate to check."""
-    binding = _binding(tree, applier, item)
-    entry = _config_entry(tree, applier, item)
+    binding = _find_binding(tree, applier, item)
+    entry = _find_config_entry(tree, applier, item)
+
     evidence = Evidence()
     if entry:
         provider = entry.setting("controlPlaneProvider")
         evidence = Evidence(configured=(provider.text() if provider else registry.DEFAULT,))
     if binding is None:  # the gate may be applied from elsewhere
         return evidence if entry and not entry.enables("exempt", "controlPlane") else None
+
     cluster = cluster_name(tree, (applier, item))
     namespace = binding.root.text("spec", "paramRef", "namespace")
     if values := run_values(tree, applier, namespace, cluster):
         configured = (*evidence.configured, values.get("controlPlaneProvider", registry.DEFAULT))
-        evidence = Evidence(configured=configured, exempt=tuple(filter(None, values.get("exempt", "").split(","))))
+        exempt = tuple(filter(None, values.get("exempt", "").split(",")))
+        evidence = Evidence(configured=configured, exempt=exempt)
+
     for policy in _find_objects(tree, applier, POLICY.name, binding.root.text("spec", "policyName")):
         with suppress(Malformed):
             evidence = replace(evidence, policy=read_policy(policy.plain, cluster))
@@ -138,47 +150,52 @@ def permit_of(item: Object) -> str:
     return item.root.text("spec", "paramRef", "name") if is_gate else ""
 
 
-def _binding(tree: Tree, applier: Applier, item: Object) -> Object | None:
-    for owner, binding in tree.around(applier, permit_of).get(permit_name(cluster_name(tree, (applier, item))), []):
+def _find_binding(tree: Tree, applier: Applier, item: Object) -> Object | None:
+    """Return the ValidatingAdmissionPolicyBinding of the gate of the object's cluster, or None."""
+    permit = permit_name(cluster_name(tree, (applier, item)))
+    for owner, binding in tree.around(applier, permit_of).get(permit, []):
         namespace = binding.root.text("spec", "paramRef", "namespace")
         if owner.realm == applier.realm and same_namespace(namespace, item.namespace or applier.namespace):
             return binding
     return None
 
 
-def _config_entry(tree: Tree, applier: Applier, item: Object) -> Entry | None:
+def _find_config_entry(tree: Tree, applier: Applier, item: Object) -> Entry | None:
     """Return the cluster's entry in the config file, if it sets `enforce`.
 
     Return None if several entries match, because any of them may belong to another management cluster.
     """
-    named = tree.entries.get(cluster_name(tree, (applier, item)), [])
-    entries = [entry for entry in named if same_namespace(entry.namespace, item.namespace or applier.namespace)]
+    candidates = tree.entries.get(cluster_name(tree, (applier, item)), [])
+    entries = [entry for entry in candidates if same_namespace(entry.namespace, item.namespace or applier.namespace)]
     return entries[0] if len(entries) == 1 and entries[0].enables("enforce") else None
 
 
 def _find_objects(tree: Tree, applier: Applier, kind: str, name: str) -> list[Object]:
-    named = tree.around(applier, name_of).get(name, [])
-    return [item for owner, item in named if owner.realm == applier.realm and item.kind == kind]
+    candidates = tree.around(applier, name_of).get(name, [])
+    return [item for owner, item in candidates if owner.realm == applier.realm and item.kind == kind]
 
 
-def _controllers(tree: Tree, applier: Applier, item: Object, pool: Subject) -> Iterator[Controller]:
+def _find_controllers(tree: Tree, applier: Applier, item: Object, pool: Subject) -> Iterator[Controller]:
     """Yield the provider's controllers, if the tree installs them itself or through the Cluster API Operator."""
     adapter = registry.of_provider(pool.providers[0]) if pool.providers else None
     if adapter is None:
         return
+
     for provider in _find_objects(tree, applier, "ControlPlaneProvider", adapter.provider):
         yield Controller(str(provider), version_in(f":{provider.root.text('spec', 'version')}"), "")
+
     for owner, deployment in tree.around(applier, _provider_image).get(adapter.image, []):
         if owner.realm != applier.realm:
             continue
         metadata = {"name": deployment.name, "namespace": deployment.namespace or owner.namespace}
-        placed = deployment.plain | {"metadata": metadata}
+        manifest = deployment.plain | {"metadata": metadata}
         with suppress(Malformed):
-            if provider_deployments(adapter, [placed], item.namespace or applier.namespace):
-                yield controller_of(placed, adapter)
+            if provider_deployments(adapter, [manifest], item.namespace or applier.namespace):
+                yield controller_of(manifest, adapter)
 
 
 def _provider_image(item: Object) -> str:
+    """Return the name of the control-plane provider image that a Deployment runs. Empty for any other object."""
     containers = item.root.items("spec", "template", "spec", "containers") if item.kind == "Deployment" else []
     images = " ".join(container.text("image") for container in containers)
     return next((adapter.image for adapter in registry.ADAPTERS if adapter.image in images), "")

@@ -35,14 +35,16 @@ MOVED = tuple(_moved_fields())
 
 
 def misspelt(tree: Tree) -> Iterator[Finding]:
+    """Yield an error for each object with a mistyped apiVersion or kind, or with a field of another API version."""
     for _, item in tree.judged:
         kind = KINDS.get(item.kind)
-        written = item.root.text("apiVersion")
-        if kind and not item.judged and written != KUBERMATIC and _is_mistyped_version(item, kind):
-            text = f"apiVersion is {written!r}, expected {kind.group}/VERSION; nothing else of it is verified"
+        api_version = item.root.text("apiVersion")
+        is_unrecognized = not item.judged and api_version != KUBERMATIC
+        if kind and is_unrecognized and _is_mistyped_version(item, kind):
+            text = f"apiVersion is {api_version!r}, expected {kind.group}/VERSION; nothing else of it is verified"
             yield finding("malformed", item, item.place("apiVersion"), text)
-        elif not item.judged and (meant := _nearest_kind(item.group, item.kind.lower()[:64])):
-            text = f"kind is {item.kind!r}, expected {meant}; nothing else of it is verified"
+        elif not item.judged and (intended_kind := _nearest_kind(item.group, item.kind.lower()[:64])):
+            text = f"kind is {item.kind!r}, expected {intended_kind}; nothing else of it is verified"
             yield finding("malformed", item, item.place("kind"), text)
         yield from old_shapes(item)
 
@@ -59,15 +61,15 @@ def old_shapes(item: Object) -> Iterator[Finding]:
 
 
 @lru_cache(1024)
-def _nearest_kind(group: str, written: str) -> str | None:
-    """Return the known Kubernetes kind of which `written` is probably a misspelling, or None.
+def _nearest_kind(group: str, name: str) -> str | None:
+    """Return the known Kubernetes kind of which `name` is probably a misspelling, or None.
 
     A name counts as a misspelling if at most two letters are added or dropped. Two different real kinds are never that
     similar.
     """
     for kind in JUDGED:
         if kind.group == group:
-            edits = sum(line[0] in "+-" for line in ndiff(written, kind.name.lower()))
+            edits = sum(line[0] in "+-" for line in ndiff(name, kind.name.lower()))
             if edits <= 2:
                 return kind.name
     return None
@@ -79,5 +81,6 @@ def _is_mistyped_version(item: Object, kind: Kind) -> bool:
     It may be incomplete, name another Cluster API group, or contain a typo.
     """
     group = (item.group or item.version).lower()
-    sibling = f".{group}".endswith(f".{CLUSTER.group}")
-    return group in kind.versions or sibling or bool(get_close_matches(group, [kind.group], cutoff=ALIKE))
+    is_cluster_api_group = f".{group}".endswith(f".{CLUSTER.group}")
+    is_similar = bool(get_close_matches(group, [kind.group], cutoff=ALIKE))
+    return group in kind.versions or is_cluster_api_group or is_similar

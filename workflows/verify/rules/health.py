@@ -21,8 +21,8 @@ from workflows.verify.rules.pairs import depends, pairs, wave
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
 
-_OURS = argocd.health_patch()
-HEALTH_KEY: str = next(key for key in _OURS["data"] if key.endswith(f"_{MACHINE_DEPLOYMENT.name}"))
+_HEALTH_PATCH = argocd.health_patch()
+HEALTH_KEY: str = next(key for key in _HEALTH_PATCH["data"] if key.endswith(f"_{MACHINE_DEPLOYMENT.name}"))
 DEADLOCK = "on a Kubernetes minor upgrade they wait for the control plane, so the sync deadlocks"
 PATCH = f"kubectl -n argocd patch configmap {SETTINGS} --patch-file overlay/management/argo-cd/argocd-cm-health.yaml"
 WAITING = ("Progressing", "Suspended", "Degraded")
@@ -30,32 +30,38 @@ OLD_ENTRY = f"{MACHINE_DEPLOYMENT.group}/{MACHINE_DEPLOYMENT.name}"
 
 
 def health(tree: Tree) -> Iterator[Finding]:
+    """Yield a finding wherever the control plane is applied only after its MachineDeployments are healthy."""
     checks: dict[ArgoCd | None, Node | None] = {}
-    for (first, workers), (then, control_plane) in pairs(tree):
+    for (workers_applier, workers), (control_plane_applier, control_plane) in pairs(tree):
         if not workers.is_a(MACHINE_DEPLOYMENT):
             continue
-        if first.by_flux and then.by_flux:
-            yield from _flux_waits(tree, first, then)
-        elif first is then and (wave(workers) or 0) < (wave(control_plane) or 0):
-            yield from _argo_cd_waits(tree, first, workers, checks)
+        if workers_applier.by_flux and control_plane_applier.by_flux:
+            yield from _check_flux_wait(tree, workers_applier, control_plane_applier)
+        elif workers_applier is control_plane_applier and (wave(workers) or 0) < (wave(control_plane) or 0):
+            yield from _check_argo_cd_wait(tree, workers_applier, workers, checks)
 
 
-def _flux_waits(tree: Tree, of_workers: Applier, of_control_plane: Applier) -> Iterator[Finding]:
-    by = of_workers.by
-    assert by is not None
-    if of_workers is of_control_plane or not depends(tree, of_control_plane, of_workers):
+def _check_flux_wait(tree: Tree, workers_applier: Applier, control_plane_applier: Applier) -> Iterator[Finding]:
+    """Yield an error if the control plane depends on a Kustomization that waits for its MachineDeployments."""
+    kustomization = workers_applier.by
+    assert kustomization is not None
+    if workers_applier is control_plane_applier or not depends(tree, control_plane_applier, workers_applier):
         return
-    for expression in by.root.items("spec", "healthCheckExprs"):
+
+    for expression in kustomization.root.items("spec", "healthCheckExprs"):
         if expression.text("kind") == MACHINE_DEPLOYMENT.name and expression.text("current").lower() == "true":
             return  # the expression always reports healthy
-    checked = any(check.text("kind") == MACHINE_DEPLOYMENT.name for check in by.root.items("spec", "healthChecks"))
-    if checked or by.root.text("spec", "wait") == "True":
-        place = by.place("spec", "healthChecks" if checked else "wait")
+
+    has_health_check = any(
+        check.text("kind") == MACHINE_DEPLOYMENT.name for check in kustomization.root.items("spec", "healthChecks")
+    )
+    if has_health_check or kustomization.root.text("spec", "wait") == "True":
+        place = kustomization.place("spec", "healthChecks" if has_health_check else "wait")
         text = f"waits until its MachineDeployments are ready, must not: {DEADLOCK}"
-        yield finding("health-override", by, place, text)
+        yield finding("health-override", kustomization, place, text)
 
 
-def _argo_cd_waits(
+def _check_argo_cd_wait(
     tree: Tree, applier: Applier, workers: Object, checks: dict[ArgoCd | None, Node | None]
 ) -> Iterator[Finding]:
     """Yield findings if Argo CD would wait for a MachineDeployment to be healthy before it applies the control plane.
@@ -64,9 +70,11 @@ def _argo_cd_waits(
     """
     for argo_cd in tree.argo_cds.of(applier, workers):
         if argo_cd not in checks:
-            checks[argo_cd] = _health_check(tree, argo_cd)
-        # A sync can undo a patch of a ConfigMap that comes from git, so the default advice applies: edit the file.
-        command = "" if argo_cd and argo_cd.by.by else PATCH
+            checks[argo_cd] = _find_health_check(tree, argo_cd)
+
+        # If argocd-cm comes from git, a sync would undo `kubectl patch`. An empty command suggests editing the file.
+        is_config_synced = argo_cd is not None and argo_cd.by.by is not None
+        command = "" if is_config_synced else PATCH
         if check := checks[argo_cd]:
             if any(state in str(check.value) for state in WAITING):
                 states = ", ".join(WAITING)
@@ -78,11 +86,11 @@ def _argo_cd_waits(
         else:
             place = workers.place("metadata", "annotations", SYNC_WAVE)
             text = f"no {SETTINGS} is in this tree, Argo CD must have {HEALTH_KEY} in it: {DEADLOCK}"
-            inspect = f"kubectl -n argocd get configmap {SETTINGS} -o yaml | grep -A6 {HEALTH_KEY}"
-            yield warning("health-override", workers, place, text, next=inspect)
+            inspect_command = f"kubectl -n argocd get configmap {SETTINGS} -o yaml | grep -A6 {HEALTH_KEY}"
+            yield warning("health-override", workers, place, text, next=inspect_command)
 
 
-def _health_check(tree: Tree, argo_cd: ArgoCd | None) -> Node | None:
+def _find_health_check(tree: Tree, argo_cd: ArgoCd | None) -> Node | None:
     checks = tree.argo_cds.settings(argo_cd, HEALTH_KEY)
     return next(iter(checks or _legacy_checks(tree, argo_cd) or _operator_checks(tree, argo_cd)), None)
 

@@ -23,27 +23,29 @@ FIELDS = {
 
 
 def health_checks(tree: Tree) -> Iterator[Finding]:
+    """Check every MachineHealthCheck, including those that Cluster API creates from a Cluster's topology."""
     for applier, item in tree.judged:
         candidates = topology.health_checks(tree, applier, item) if item.is_a(CLUSTER) else (item,)
         for check in candidates:
             if check.is_a(MACHINE_HEALTH_CHECK) and check.version in FIELDS:
-                yield from _startup_timeout(check)
+                yield from _check_timeout(check)
 
 
-def _startup_timeout(item: Object) -> Iterator[Finding]:
+def _check_timeout(item: Object) -> Iterator[Finding]:
     field = FIELDS[item.version]
     try:
         timeout = health_check_row(item.plain, item.version).startup_timeout
     except Malformed as error:
         yield finding("malformed", item, item.place(*error.path), error.problem)
         return
+
     if timeout is not None and timeout < BOOT:
-        seen = "is" if item.root.at(*field) else "is absent, which means"
-        wanted = f"should be {_minutes(BOOT)} or more, or 0"
-        why = "a machine that is still booting is deleted, and so is its replacement"
-        text = f"{field[-1]} {seen} {_minutes(timeout)} min, {wanted}: {why}"
+        verb = "is" if item.root.at(*field) else "is absent, which means"
+        expectation = f"should be {_format_minutes(BOOT)} or more, or 0"
+        consequence = "a machine that is still booting is deleted, and so is its replacement"
+        text = f"{field[-1]} {verb} {_format_minutes(timeout)} min, {expectation}: {consequence}"
         yield warning("health-check", item, item.place(*field), text)
 
 
-def _minutes(time: timedelta) -> str:
-    return f"{time.total_seconds() / 60:g}"
+def _format_minutes(duration: timedelta) -> str:
+    return f"{duration.total_seconds() / 60:g}"

@@ -1,9 +1,10 @@
-"""Detect a commit that takes a host from under its machine, or that ends the reservation of a pool's hosts.
+"""Detect a commit that removes or powers off a host that is in use, or ends the reservation of a pool's hosts.
 
-No drain precedes the removal of a host, and no policy holds it.
+A host is the object for a physical server, such as a BareMetalHost. If it is removed, its Node is not drained first,
+and the gate cannot stop it.
 
-A host is the object for a physical server, such as a BareMetalHost. Git rarely shows which hosts have a machine, so
-that is also inferred by counting: if the other hosts are too few for the pools, a removed one must be in use.
+Git rarely shows which hosts have a machine, so that is also inferred by counting: if the other hosts are too few for
+the pools, a removed host must be in use.
 """
 
 from collections.abc import Iterator
@@ -33,12 +34,12 @@ class Loss:
     """Hosts of one kind and namespace that a commit removes, or powers off, in the same way."""
 
     hosts: tuple[Object, ...]
-    """As they were before the commit."""
-    how: str
-    """Completes a sentence that begins with the hosts."""
+    """The manifests of the hosts before the commit."""
+    cause: str
+    """What happens to the hosts, such as "powered off" or "pruned by Application metal"."""
     fate: Fate
-    use: str
-    """How the tree shows that one of them is in use. Empty if it does not."""
+    evidence: str
+    """A sentence that shows that one of the hosts has a machine. Empty if the repository does not show it."""
 
 
 class _LostHost(NamedTuple):
@@ -46,11 +47,12 @@ class _LostHost(NamedTuple):
 
     applier: Applier
     host: Object
-    how: str
+    cause: str
     fate: Fate
 
 
 def hosts(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
+    """Yield findings for the hosts that the change removes, powers off or relabels."""
     for loss in losses(tree, before):
         yield reported(loss, since)
     yield from _relabelling_warnings(tree, before, since)
@@ -64,6 +66,7 @@ def reported(loss: Loss, since: str) -> Finding:
     if loss.fate is not Fate.KEPT:
         text += f". {loss.use or 'This tree does not show which hosts are in use'}, and no drain or permit comes first."
         text += " Scale the pool down in an earlier commit, and take only a host that has become free"
+
     report = finding if loss.fate is Fate.DELETED and loss.use else warning
     return report(RULE, subject, first.place(), text, next=diff(since, first.place()))
 
@@ -71,31 +74,33 @@ def reported(loss: Loss, since: str) -> Finding:
 def losses(tree: Tree, before: Tree) -> list[Loss]:
     """Return the hosts that the change removes or powers off, grouped by kind, namespace and cause."""
     inventories: dict[tuple[str, ...], list[_LostHost]] = {}
-    for taken in (*_removed_hosts(tree, before), *_powered_off_hosts(tree, before)):
-        group, kind, namespace, _ = taken.applier.key(taken.host)
-        inventories.setdefault((taken.applier.realm, group, kind, namespace), []).append(taken)
+    for lost in (*_removed_hosts(tree, before), *_powered_off_hosts(tree, before)):
+        group, kind, namespace, _ = lost.applier.key(lost.host)
+        inventories.setdefault((lost.applier.realm, group, kind, namespace), []).append(lost)
+
     result = []
     for inventory in inventories.values():
-        # However they go, these hosts are all missing from the same pools.
-        use = _why_in_use(before, [(taken.applier, taken.host) for taken in inventory if taken.fate is not Fate.KEPT])
-        by_cause = grouped(((taken.how, taken.fate), taken.host) for taken in inventory)
-        for (how, outcome), lost_hosts in by_cause.items():
-            result.append(Loss(tuple(lost_hosts), how, outcome, use))
+        # Removed and powered-off hosts are counted together, because the same pools lose both.
+        unavailable = [(lost.applier, lost.host) for lost in inventory if lost.fate is not Fate.KEPT]
+        evidence = _find_evidence_of_use(before, unavailable)
+        by_cause = grouped(((lost.how, lost.fate), lost.host) for lost in inventory)
+        for (cause, outcome), lost_hosts in by_cause.items():
+            result.append(Loss(tuple(lost_hosts), cause, outcome, evidence))
     return result
 
 
 def _removed_hosts(tree: Tree, before: Tree) -> Iterator[_LostHost]:
-    for applier, host, by in released(tree, before, lambda item: item.is_host):
-        outcome = fate(host, applier.by, by)
+    for applier, host, new_manifest in released(tree, before, lambda item: item.is_host):
+        outcome = fate(host, applier.by, new_manifest)
         if outcome is Fate.KEPT:
-            how = "no longer applied, but not pruned either"
+            cause = "no longer applied, but not pruned either"
         elif outcome is Fate.ON_REQUEST:
-            how = f"deleted by the next sync of {applier.label} with pruning"
+            cause = f"deleted by the next sync of {applier.label} with pruning"
         elif applier.by:
-            how = f"pruned by {applier.label}"
+            cause = f"pruned by {applier.label}"
         else:
-            how = f"no longer applied, and deleted if it is pruned, {UNKNOWN}"
-        yield _LostHost(applier, host, how, outcome)
+            cause = f"no longer applied, and deleted if it is pruned, {UNKNOWN}"
+        yield _LostHost(applier, host, cause, outcome)
 
 
 def _powered_off_hosts(tree: Tree, before: Tree) -> Iterator[_LostHost]:
@@ -105,19 +110,21 @@ def _powered_off_hosts(tree: Tree, before: Tree) -> Iterator[_LostHost]:
             yield _LostHost(applier, old, "powered off", Fate.DELETED)
 
 
-def _why_in_use(before: Tree, taken: list[Applied]) -> str:
+def _find_evidence_of_use(before: Tree, lost: list[Applied]) -> str:
     """Return how the earlier commit shows that one of these hosts, which are of one kind, has a machine."""
-    if not taken:
+    if not lost:
         return ""
-    pools, existing = around(before, taken[0])
+
+    pools, existing = around(before, lost[0])
     pinned = {pool.template.root.text(*TEMPLATE, "serverRef", "name") for pool in pools if pool.template}
-    for _, host in taken:
+    for _, host in lost:
         if host.name in pinned or _is_marked_in_use(host):
             return f"{host.name} is in use"
+
     for demand in demands(pools, existing):
-        others = demand.hosts - {host.name for _, host in taken}
-        if others != demand.hosts and len(others) < demand.machines:
-            return f"The other existing hosts can hold {len(others)} of {demand}"
+        remaining = demand.hosts - {host.name for _, host in lost}
+        if remaining != demand.hosts and len(remaining) < demand.machines:
+            return f"The other existing hosts can hold {len(remaining)} of {demand}"
     return ""
 
 
@@ -126,14 +133,18 @@ def _is_marked_in_use(host: Object) -> bool:
 
 
 def _relabelling_warnings(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
-    """Yield a warning for each host whose new labels leave a pool too few. A machine keeps the host that it has."""
-    for now, (_, old) in both(tree, before):
-        host = now[1]
+    """Warn about each host whose new labels leave a pool with too few hosts.
+
+    This is no error, because a running machine keeps its host. Only its successor may find none.
+    """
+    for current, (_, old) in both(tree, before):
+        host = current[1]
         if not host.is_host or _labels(host) == _labels(old):
             continue
-        for demand in demands(*around(tree, now)):
-            is_left = host.name not in demand.hosts and any(pool.selects(old) for pool in demand.pools)
-            if is_left and len(demand.hosts) < demand.machines:
+
+        for demand in demands(*around(tree, current)):
+            has_left_pool = host.name not in demand.hosts and any(pool.selects(old) for pool in demand.pools)
+            if has_left_pool and len(demand.hosts) < demand.machines:
                 text = (
                     f"its new labels leave {plural(len(demand.hosts), 'host')} for {demand}. No machine is removed, "
                     "but a successor may find no host. Keep the labels, or give them to another host"
@@ -151,22 +162,25 @@ def node_reuse(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
 
     Metal3 reads that field from a machine's own template when it releases the host.
     """
-    users: dict[int, list[str]] = {}
+    pools_by_template: dict[int, list[str]] = {}
     for pair in both(tree, before):
         if pair.paths(Effect.REPLACES, Effect.MAY_REPLACE):
             _, pool = pair.now
             for _, template in referred(before, *pair.was):
                 if _reuses_nodes(template):
-                    users.setdefault(id(template), []).append(pool.name)
-    if not users:
+                    pools_by_template.setdefault(id(template), []).append(pool.name)
+    if not pools_by_template:
         return
-    for applier, template, by in released(tree, before, _reuses_nodes):
-        if id(template) in users and fate(template, applier.by, by) is not Fate.KEPT:
+
+    for applier, template, new_manifest in released(tree, before, _reuses_nodes):
+        if id(template) in pools_by_template and fate(template, applier.by, new_manifest) is not Fate.KEPT:
             kinds = [applier.by.kind] if applier.by else ["Application", "Kustomization"]
+            annotations = " or ".join(f"`{MARKS[kind]}`" for kind in kinds)
+            pool_names = few(pools_by_template[id(template)])
             text = (
-                f"is no longer applied, but nodeReuse needs it until the rollout of {few(users[id(template)])} has "
+                f"is no longer applied, but nodeReuse needs it until the rollout of {pool_names} has "
                 "ended: once it is pruned, no host is reserved for its pool. Keep it, or give it the annotation "
-                f"{' or '.join(f'`{MARKS[kind]}`' for kind in kinds)} in an earlier commit"
+                f"{annotations} in an earlier commit"
             )
             yield warning("reference", template, template.place(), text, next=diff(since, template.place()))
 
@@ -176,9 +190,10 @@ def _reuses_nodes(item: Object) -> bool:
 
 
 def server_reference(tree: Tree) -> Iterator[Finding]:
-    """Yield a warning for each template of Sidero that names its Server.
+    """Warn about each Sidero template that names its Server in `serverRef`.
 
-    The tree does not show whether that Server is clean. If it is the one that a rollout frees, it is not.
+    Sidero binds such a Server without wiping it. If a rollout has just freed that Server, it still holds the old
+    machine's data, and the repository cannot show whether this is the case.
     """
     for _, template in tree.judged:
         server = template.root.text(*TEMPLATE, "serverRef", "name")

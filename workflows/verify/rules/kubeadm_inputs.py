@@ -9,18 +9,20 @@ from workflows.verify.rules.talos_inputs import deployed_images, of_kind
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
 
-_OPERATOR = "operator.cluster.x-k8s.io"
+_OPERATOR_GROUP = "operator.cluster.x-k8s.io"
 
 
 def configuration(template: Object) -> Node | None:
     """Return the KubeadmConfig spec in a bootstrap template, or in the control-plane template of a ClusterClass."""
     if template.is_a(KUBEADM.bootstrap_template):
         return template.root.at(*TEMPLATE)
-    return template.root.at("spec", "template", *KUBEADM.config_path) if template.is_a(KUBEADM.template) else None
+    if template.is_a(KUBEADM.template):
+        return template.root.at("spec", "template", *KUBEADM.config_path)
+    return None
 
 
 def provider(tree: Tree, applier: Applier) -> str:
     """Return the control-plane provider's release, if the repository has its Deployment or pins it for the operator."""
-    providers = of_kind(tree, applier, _OPERATOR, "ControlPlaneProvider")
-    pins = [item.root.text("spec", "version") for item in providers if item.name == "kubeadm"]
-    return provider_release(deployed_images(tree, applier), pins)
+    providers = of_kind(tree, applier, _OPERATOR_GROUP, "ControlPlaneProvider")
+    pinned_versions = [item.root.text("spec", "version") for item in providers if item.name == "kubeadm"]
+    return provider_release(deployed_images(tree, applier), pinned_versions)

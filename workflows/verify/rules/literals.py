@@ -17,35 +17,38 @@ A statement such as `if` or `end` is ignored because it prints nothing. A line t
 its indentation is known only after rendering.
 """
 CONSTANT = re.compile(r'\{\{-? *("[^"\n]*")( *\| *(b64enc|quote))* *-?\}\}')
+"""Matches an action that only prints a string, such as `{{ "hunter2" | b64enc }}`."""
 ENTRY = re.compile(r"^( *)[^\s#].*\n(?:\1 .*\n| *\n| *#.*\n)*", re.MULTILINE)
 """Matches a line together with all lines indented below it."""
 
 
 def secrets_in(template: str, path: str) -> Iterator[Object]:
     """Yield each Secret in the text of a Helm template, with only the values that are written literally."""
+    # A comment is replaced by its line breaks, so that the line numbers stay correct.
     text = COMMENT.sub(lambda comment: "\n" * comment[0].count("\n"), template.replace("\r\n", "\n"))
     text = CONSTANT.sub(r"\1", CONTROL.sub("", text))
-    before = 0
+
+    line_offset = 0
     for part in re.split(r"^---.*", text, flags=re.MULTILINE):
         if SECRET.search(part):
-            yield from objects_in(_literal_fields(f"{part}\n", path, before))
-        before += part.count("\n")
+            yield from objects_in(_literal_fields(f"{part}\n", path, line_offset))
+        line_offset += part.count("\n")
 
 
-def _literal_fields(text: str, path: str, before: int) -> Node:
+def _literal_fields(text: str, path: str, line_offset: int) -> Node:
     """Parse a YAML mapping from a Helm template, omitting values that contain `{{ }}`.
 
     Entries are parsed one by one, because the whole template is rarely valid YAML.
     """
     fields: dict[str, Node] = {}
     for entry in ENTRY.finditer(text):
-        line = before + text.count("\n", 0, entry.start())
-        first, _, rest = entry[0].partition("\n")
-        key = first.partition(" #")[0].strip()
+        line = line_offset + text.count("\n", 0, entry.start())
+        first_line, _, nested_lines = entry[0].partition("\n")
+        key = first_line.partition(" #")[0].strip()
         if key in ("metadata:", "labels:", "data:", "stringData:"):
-            fields[key[:-1]] = _literal_fields(rest, path, line + 1)
+            fields[key[:-1]] = _literal_fields(nested_lines, path, line + 1)
         elif "{{" not in entry[0]:
             with suppress(NotYaml):
                 for document in documents(entry[0], path, line):
                     fields |= document.entries()
-    return Node(fields, Place(path, before + 1))
+    return Node(fields, Place(path, line_offset + 1))

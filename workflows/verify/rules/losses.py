@@ -32,7 +32,8 @@ from workflows.verify.rules.pruned import broken_appliers, has_machines
 from workflows.verify.rules.references import references_of
 from workflows.verify.tree import Applied, Tree, name_of
 
-NAMESPACE, CRD = ("", "Namespace"), ("apiextensions.k8s.io", "CustomResourceDefinition")
+NAMESPACE = ("", "Namespace")
+CRD = ("apiextensions.k8s.io", "CustomResourceDefinition")
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +48,7 @@ class Teardown:
     """That Application, Kustomization or HelmRelease after the change. None if it is gone, or was never known."""
     fate: Fate
     losses: tuple[Applied, ...]
-    """The Clusters and pools that it takes along. A RolloutPermit that stays shows a cluster too."""
+    """The Clusters and pools that are deleted with it. A RolloutPermit that is still applied stands for its cluster."""
 
 
 def teardowns(tree: Tree, before: Tree) -> Iterator[Teardown]:
@@ -58,66 +59,75 @@ def teardowns(tree: Tree, before: Tree) -> Iterator[Teardown]:
         for applier, item in before.applied
         if applier.reached and (has_machines(item) or (applier.identity, item.key) in permits)
     ]
-    for applier, item, by in released(tree, before, _can_tear_down):
-        losses = _losses(tree, before, (applier, item), residents)
-        if losses and (outcome := _fate(applier, item, by)) is not Fate.KEPT:
-            yield Teardown(item, applier, by, outcome, tuple(losses))
+
+    for applier, item, new_manifest in released(tree, before, _can_tear_down):
+        losses = _find_lost_objects(tree, before, (applier, item), residents)
+        if losses and (outcome := _predict_deletion(applier, item, new_manifest)) is not Fate.KEPT:
+            yield Teardown(item, applier, by=new_manifest, fate=outcome, losses=tuple(losses))
 
 
-def _losses(tree: Tree, before: Tree, removed: Applied, residents: list[Applied]) -> list[Applied]:
+def _find_lost_objects(tree: Tree, before: Tree, removed: Applied, residents: list[Applied]) -> list[Applied]:
     """Return the Clusters and pools that the deletion of one object would take along."""
     applier, item = removed
-    near = ((owner, resident) for owner, resident in residents if is_same_cluster(applier, owner))
+    in_same_cluster = ((owner, resident) for owner, resident in residents if is_same_cluster(applier, owner))
     if (item.group, item.kind) == NAMESPACE:
         if item.name in namespaces.PERMANENT:  # the API server refuses to delete it
             return []
-        return [resident for resident in near if _is_in_namespace(applier, item, resident)]
+        return [resident for resident in in_same_cluster if _is_in_namespace(applier, item, resident)]
     if (item.group, item.kind) == CRD:
-        return [resident for resident in near if item.name in _required_crds(before, resident)]
+        return [resident for resident in in_same_cluster if item.name in _required_crds(before, resident)]
+
     cluster = cluster_name(before, removed)
-    lost_protection = _protection(before, applier, item, cluster) - _protection(tree, applier, item, cluster)
+    lost_protection = _find_protection(before, applier, item, cluster) - _find_protection(tree, applier, item, cluster)
     return [removed] if lost_protection else []
 
 
-def _fate(applier: Applier, item: Object, by: Object | None) -> Fate:
-    is_owned = item.is_control_plane and by is not None and by.kind == "Application"  # which Argo CD does not prune
-    return Fate.KEPT if is_owned else fate(item, applier.by, by)
+def _predict_deletion(applier: Applier, item: Object, new_manifest: Object | None) -> Fate:
+    # A control plane is owned by its Cluster, and Argo CD prunes no object that has an owner.
+    is_owned = item.is_control_plane and new_manifest is not None and new_manifest.kind == "Application"
+    return Fate.KEPT if is_owned else fate(item, applier.by, new_manifest)
 
 
 def released(
-    tree: Tree, before: Tree, matters: Callable[[Object], bool]
+    tree: Tree, before: Tree, is_relevant: Callable[[Object], bool]
 ) -> Iterator[tuple[Applier, Object, Object | None]]:
-    """Yield each object that `matters` and that its applier no longer applies, with that applier before and after.
+    """Yield (old applier, object, the applier's new manifest) for each object that its applier no longer applies.
 
-    An object that moves to another applier counts: the old one prunes it unless the new one happens to be faster.
+    An object that moves to another applier counts too, because the old applier prunes it unless the new one happens to
+    sync first.
     """
-    alike = grouped(((applier.label, applier.sign), applier) for applier in tree.appliers)
-    counts = Counter((applier.label, applier.sign) for applier in before.appliers)
+    appliers_by_name = grouped(((applier.label, applier.sign), applier) for applier in tree.appliers)
+    old_counts = Counter((applier.label, applier.sign) for applier in before.appliers)
     broken = broken_appliers(tree)
-    owners = grouped((_identity(applier, item), applier) for applier, item in tree.applied if matters(item))
+    owners = grouped((_identity(applier, item), applier) for applier, item in tree.applied if is_relevant(item))
+
     for applier, item in before.applied:
-        if not matters(item) or applier.reached is not tree.reached or applier.identity in broken:
+        if not is_relevant(item) or applier.reached is not tree.reached or applier.identity in broken:
             continue
-        namesakes = alike.get((applier.label, applier.sign), [])
-        heirs = [namesake for namesake in namesakes if namesake.identity == applier.identity]
-        if not heirs and len(namesakes) >= counts[applier.label, applier.sign]:
-            heirs = namesakes  # none of that name is gone, so this one has only moved
+
+        same_name = appliers_by_name.get((applier.label, applier.sign), [])
+        new_appliers = [candidate for candidate in same_name if candidate.identity == applier.identity]
+        if not new_appliers and len(same_name) >= old_counts[applier.label, applier.sign]:
+            new_appliers = same_name  # no applier of this name was removed, so its manifest has only moved
+
         new_owners = owners.get(_identity(applier, item), [])
         if applier.by:
-            stays = any(owner in heirs for owner in new_owners)
+            is_still_applied = any(owner in new_appliers for owner in new_owners)
         else:
-            stays = any(is_same_cluster(applier, owner) for owner in new_owners)
-        if not stays and item.path not in tree.sources.problems:
-            yield applier, item, heirs[0].by if heirs else None
+            is_still_applied = any(is_same_cluster(applier, owner) for owner in new_owners)
+        if not is_still_applied and item.path not in tree.sources.problems:
+            yield applier, item, new_appliers[0].by if new_appliers else None
 
 
 def _can_tear_down(item: Object) -> bool:
-    is_definition = item.key[:2] == CRD and item.name.endswith(f".{CAPI}")
-    return is_definition or item.key[:2] == NAMESPACE or item.is_a(CLUSTER) or item.is_control_plane
+    group_kind = item.group, item.kind
+    is_capi_crd = group_kind == CRD and item.name.endswith(f".{CAPI}")
+    return is_capi_crd or group_kind == NAMESPACE or item.is_a(CLUSTER) or item.is_control_plane
 
 
 def _identity(applier: Applier, item: Object) -> tuple[str, ...]:
-    return (item.kind, item.name) if item.key[:2] in (NAMESPACE, CRD, (SIDERO, "Server")) else applier.key(item)
+    is_cluster_scoped = (item.group, item.kind) in (NAMESPACE, CRD, (SIDERO, "Server"))
+    return (item.kind, item.name) if is_cluster_scoped else applier.key(item)
 
 
 def is_same_cluster(applier: Applier, other: Applier) -> bool:
@@ -142,33 +152,40 @@ def _is_in_namespace(applier: Applier, namespace: Object, resident: Applied) -> 
 def _required_crds(tree: Tree, resident: Applied) -> set[str]:
     """Return the names of the Cluster API CRDs without which the machines of a Cluster or a pool cannot exist."""
     applier, item = resident
-    kinds = {(CAPI, CLUSTER.name), (CAPI, MACHINE.name), item.key[:2]}
+    kinds = {(CAPI, CLUSTER.name), (CAPI, MACHINE.name), (item.group, item.kind)}
     if item.is_a(MACHINE_DEPLOYMENT) or topology.pools_of(item):
         kinds |= {(CAPI, MACHINE_DEPLOYMENT.name), (CAPI, MACHINE_SET.name)}
+
     cluster_class = topology.class_of(tree, applier, item) if item.root.at(*topology.TOPOLOGY) else None
     references = (*references_of(item), *(references_of(cluster_class) if cluster_class else ()))
     kinds |= {(reference.group, reference.kind.removesuffix("Template")) for reference in references}
     return {f"{pluralized(kind)}.{group}" for group, kind in kinds if not group.startswith("bootstrap.")}
 
 
-def _protection(tree: Tree, applier: Applier, item: Object, cluster: str) -> set[tuple[str, str, str]]:
-    """Return the parts of a cluster's `protect`, each as its applier, its kind, and its name or its label."""
+def _find_protection(tree: Tree, applier: Applier, item: Object, cluster: str) -> set[tuple[str, str, str]]:
+    """Return the policies, bindings and RolloutPermit labels that implement a cluster's `protect` setting.
+
+    Each is returned as (its applier's identity, its kind, its name or label), so that two commits can be compared.
+    """
     namespace = item.namespace or applier.namespace or "default"
 
-    def named(*names: str) -> list[Applied]:
+    def find_objects(*names: str) -> list[Applied]:
         objects = []
         for name in names:
             objects += tree.around(applier, name_of).get(name, [])
         return [(owner, other) for owner, other in objects if is_same_cluster(applier, owner)]
 
-    if any(part.key[:2] == NAMESPACE and part.label(GATE_LABEL) == GATE_DISABLED for _, part in named(namespace)):
-        return set()
+    for _, part in find_objects(namespace):
+        if (part.group, part.kind) == NAMESPACE and part.label(GATE_LABEL) == GATE_DISABLED:
+            return set()
+
     settings = set()
-    for owner, permit in named(permit_name(cluster)):
+    for owner, permit in find_objects(permit_name(cluster)):
         for key in (protection.BUDGET_LABEL, STEP_LABEL):
             if permit.label(key) and same_namespace(permit.namespace, namespace):
                 settings.add((owner.identity, permit.kind, key))
-    parts = named(protection.binding_name(namespace, cluster))
+
+    parts = find_objects(protection.binding_name(namespace, cluster))
     if settings or parts:  # the policies serve the whole namespace, so alone they show nothing about this cluster
-        parts += named(protection.policy_name(namespace), deletion.name(namespace))
-    return settings | {(by.identity, part.kind, part.name) for by, part in parts}
+        parts += find_objects(protection.policy_name(namespace), deletion.name(namespace))
+    return settings | {(part_owner.identity, part.kind, part.name) for part_owner, part in parts}

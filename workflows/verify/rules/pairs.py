@@ -25,7 +25,7 @@ def pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:
     The required order is: bootstrap templates, then the MachineDeployments that use them, then the cluster's control
     plane.
     """
-    for (first_applier, first), (second_applier, second) in _pairs(tree):
+    for (first_applier, first), (second_applier, second) in _find_all_pairs(tree):
         if first_applier.by_unseen_flux or second_applier.by_unseen_flux:
             continue  # the tree does not show their order
         # A name with an unfilled clusterctl variable links objects only within one template.
@@ -33,22 +33,23 @@ def pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:
             yield (first_applier, first), (second_applier, second)
 
 
-def _pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:
+def _find_all_pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:
     for applier, item in tree.judged:
         if item.is_a(MACHINE_DEPLOYMENT):
             for owner, template in referred(tree, applier, item):
                 if any(map(template.is_a, BOOTSTRAP_TEMPLATES)):
                     yield (owner, template), (applier, item)
         elif item.adapter:
-            for workers in _workers_of(tree, applier, item):
+            for workers in _find_workers(tree, applier, item):
                 yield workers, (applier, item)
 
 
-def _workers_of(tree: Tree, applier: Applier, item: Object) -> list[Applied]:
+def _find_workers(tree: Tree, applier: Applier, item: Object) -> list[Applied]:
     """Return the MachineDeployments of a control plane's cluster, including any whose cluster is unknown."""
     cluster = cluster_of_control_plane(tree, applier, item)
-    pools = tree.around(applier, _pool_of)
+    pools = tree.around(applier, _worker_cluster_key)
     names = (cluster, "") if cluster else pools.keys() - {NO_POOL}
+
     workers = []
     for name in names:
         for owner, pool in pools.get(name, []):
@@ -57,7 +58,7 @@ def _workers_of(tree: Tree, applier: Applier, item: Object) -> list[Applied]:
     return closest(applier, workers)
 
 
-def _pool_of(item: Object) -> str:
+def _worker_cluster_key(item: Object) -> str:
     return cluster_of(item) if item.is_a(MACHINE_DEPLOYMENT) else NO_POOL
 
 
@@ -65,7 +66,7 @@ def cluster_of_control_plane(tree: Tree, applier: Applier, item: Object) -> str:
     """Return a control plane's cluster name, from its label or from the Cluster that refers to it. Empty if unknown."""
     if name := cluster_of(item):
         return name
-    for _, cluster in tree.around(applier, _control_plane_of).get(item.name, []):
+    for _, cluster in tree.around(applier, _control_plane_key).get(item.name, []):
         if any(reference.means(item) for reference in references_of(cluster)):
             return cluster.name
     return ""
@@ -79,23 +80,23 @@ def cluster_name(tree: Tree, applied: Applied) -> str:
     return item.name if item.is_a(CLUSTER) else cluster_of_control_plane(tree, applier, item)
 
 
-def _control_plane_of(item: Object) -> str:
+def _control_plane_key(item: Object) -> str:
     return item.root.text("spec", "controlPlaneRef", "name") if item.is_a(CLUSTER) else NO_POOL
 
 
 def wave(item: Object) -> int | None:
     """Return the object's Argo CD sync wave: 0 if absent, None if it is not a number."""
-    written = item.annotation(SYNC_WAVE)
-    return number(written) if written else 0
+    annotation = item.annotation(SYNC_WAVE)
+    return number(annotation) if annotation else 0
 
 
-def number(written: Node) -> int | None:
+def number(annotation: Node) -> int | None:
     """Parse an annotation as an integer.
 
     Return None if it is invalid or unquoted, since annotations must be strings.
     """
     try:
-        return int(written.value) if isinstance(written.value, str) else None
+        return int(annotation.value) if isinstance(annotation.value, str) else None
     except ValueError:
         return None
 
@@ -105,10 +106,10 @@ def depends(tree: Tree, applier: Applier, other: Applier) -> bool:
     seen: set[str] = set()
     pending = [applier]
     while pending:
-        by = pending.pop().by
-        if by is None:
+        manifest = pending.pop().by
+        if manifest is None:
             continue
-        names = {entry.text("name") for entry in by.root.items("spec", "dependsOn")} - seen
+        names = {entry.text("name") for entry in manifest.root.items("spec", "dependsOn")} - seen
         seen |= names
         pending += [peer for peer in tree.appliers if peer.realm == applier.realm and _is_named(peer, names)]
     return other.by is not None and other.by.name in seen

@@ -20,42 +20,55 @@ from workflows.verify.rules.references import cluster_of
 from workflows.verify.tree import Pair, Tree
 from workflows.yamls.located import Place
 
-_OWN_CLASS = "give each pool a class of its own in the ClusterClass first"
-_OWN_LINE = "give each pool a patch or a value of its own first, or use enforce mode, which takes them in turn"
+_SEPARATE_CLASSES_HINT = "give each pool a class of its own in the ClusterClass first"
+_SEPARATE_PATCHES_HINT = (
+    "give each pool a patch or a value of its own first, or use enforce mode, which takes them in turn"
+)
 
 
 def parallel(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     """Yield an error for each MachineDeployment that rolls out together with another, unless a gate orders them."""
-    changed: dict[tuple[str, str, str], list[tuple[Object, Place]]] = {}
-    with_class: set[tuple[str, str, str]] = set()
+    # A cluster is identified by (management cluster, namespace, name).
+    rolling_pools: dict[tuple[str, str, str], list[tuple[Object, Place]]] = {}
+    topology_clusters: set[tuple[str, str, str]] = set()
+
     for pair in both(tree, before):
         (applier, item), (old_applier, old) = pair
         if not (item.is_a(MACHINE_DEPLOYMENT) or item.is_a(CLUSTER)):
             continue
+        # Behind a gate, a run takes the pools in turn. The gate must exist before the change too, because one that
+        # arrives in the same commit may be applied after the pools.
         if gated(tree, applier, item) and gated(before, old_applier, old):
-            continue  # a run sequences them; a gate that comes with the same commit may be applied too late
-        of_cluster = applier.realm, item.namespace or applier.namespace
-        if item.is_a(MACHINE_DEPLOYMENT) and (fields := rolls(pair)) and not is_exempt(tree, applier, item, item):
-            changed.setdefault((*of_cluster, cluster_of(item)), []).append((item, item.place(*fields[0])))
-        elif item.is_a(CLUSTER):
-            of_class = rolling(Seen(tree, applier, item), Seen(before, old_applier, old))
-            cluster = (*of_cluster, item.name)
-            pools = [(pool, place) for pool, place in of_class if not is_exempt(tree, applier, item, pool)]
-            changed.setdefault(cluster, []).extend(pools)
+            continue
+
+        namespace = item.namespace or applier.namespace
+        if item.is_a(MACHINE_DEPLOYMENT):
+            fields = rolls(pair)
+            if fields and not is_exempt(tree, applier, item, item):
+                cluster = applier.realm, namespace, cluster_of(item)
+                rolling_pools.setdefault(cluster, []).append((item, item.place(*fields[0])))
+        else:
+            cluster = applier.realm, namespace, item.name
+            changes = rolling(Seen(tree, applier, item), Seen(before, old_applier, old))
+            pools = [(pool, place) for pool, place in changes if not is_exempt(tree, applier, item, pool)]
+            rolling_pools.setdefault(cluster, []).extend(pools)
             if item.root.at("spec", "topology"):
-                with_class.add(cluster)
-    for cluster, pools in changed.items():
-        yield from _cluster_findings(pools, since, has_class=cluster in with_class)
+                topology_clusters.add(cluster)
+
+    for cluster, pools in rolling_pools.items():
+        yield from _cluster_findings(pools, since, has_class=cluster in topology_clusters)
 
 
 def _cluster_findings(pools: list[tuple[Object, Place]], since: str, *, has_class: bool) -> Iterator[Finding]:
     names = list(dict.fromkeys(pool.name for pool, _ in pools))
     if len(names) < 2:
         return
-    together = in_parallel(names, f"change since {since}", 1)
-    text = sentences.with_fix(together.text, together.remedies)
+
+    violation = in_parallel(names, f"change since {since}", 1)
+    text = sentences.with_fix(violation.text, violation.remedies)
     if len({place for _, place in pools}) < len(names):  # one line changes several, so the commit cannot be split
-        text = f"{text}; to do so, {_OWN_CLASS if has_class else _OWN_LINE}"
+        text = f"{text}; to do so, {_SEPARATE_CLASSES_HINT if has_class else _SEPARATE_PATCHES_HINT}"
+
     for pool, place in pools:
         yield finding("parallel-deployments", pool, place, text, next=diff(since, place))
 

@@ -21,9 +21,7 @@ ELSEWHERE = re.compile(
     r"\$\{\w+(:?[=-][^}]*)?\}|\$\(\w+\)|<[^>]*>|\{\{.*\}\}|(vault:|ref\+|op://)\S+",
     re.DOTALL,
 )
-"""Matches placeholders filled at apply time by Flux, Argo CD's vault plugin, templates, vals,
-bank-vaults or 1Password.
-"""
+"""Matches placeholders that Flux, Argo CD's vault plugin, a template, vals, bank-vaults or 1Password fills in."""
 ENCRYPTED = re.compile(r"ENC\[|-----BEGIN (AGE ENCRYPTED FILE|PGP MESSAGE)-----|\$ANSIBLE_VAULT;")
 PUBLIC = re.compile(
     r"\s*(-----BEGIN (CERTIFICATE|PUBLIC KEY)-----[\w+/=\s]+-----END (CERTIFICATE|PUBLIC KEY)-----\s*)+"
@@ -56,21 +54,25 @@ MUST = "unencrypted in git, must be encrypted and rotated"
 
 
 def plaintext(tree: Tree) -> Iterator[Finding]:
+    """Yield an error for each plaintext secret in a generator, a manifest, a patch or a Helm template."""
     seen: set[Place] = set()
-    secrets = {item.path for item in tree.written if item.kind == "Secret"}
+    secret_files = {item.path for item in tree.written if item.kind == "Secret"}
     for document in (*tree.documents, *_outside_kustomizations(tree)):
         for entry in normal(document).items("secretGenerator"):
-            yield from _check_generator(tree, entry, f"secretGenerator {entry.text('name')}", seen, secrets)
+            yield from _check_generator(tree, entry, f"secretGenerator {entry.text('name')}", seen, secret_files)
+
     for item in tree.written:
         if (item.kind, item.group) == KSOPS or (item.kind, item.version) == ("SecretGenerator", "builtin"):
-            yield from _check_generator(tree, item.root, str(item), seen, secrets)
-        yield from _check_secret(tree, item, seen, written=True)
+            yield from _check_generator(tree, item.root, str(item), seen, secret_files)
+        yield from _check_secret(tree, item, seen, is_raw=True)
+
     for _, item in tree.applied:  # catches values added by patches
         if not tree.charts.is_template(item.path):
-            yield from _check_secret(tree, item, seen, written=False)
+            yield from _check_secret(tree, item, seen, is_raw=False)
+
     for path in sorted(tree.templates):
         for item in secrets_in(tree.sources.text(path) or "", path):
-            yield from _check_secret(tree, item, seen, written=False)
+            yield from _check_secret(tree, item, seen, is_raw=False)
 
 
 def _outside_kustomizations(tree: Tree) -> Iterator[Node]:
@@ -83,19 +85,22 @@ def _outside_kustomizations(tree: Tree) -> Iterator[Node]:
             yield kustomization
 
 
-def _check_secret(tree: Tree, item: Object, seen: set[Place], *, written: bool) -> Iterator[Finding]:
+def _check_secret(tree: Tree, item: Object, seen: set[Place], *, is_raw: bool) -> Iterator[Finding]:
     """Yield an error if a Secret has plaintext values. `seen` holds the locations that are already reported.
 
-    `written` is true if the Secret is taken straight from its file, so that encrypting that file can be suggested.
+    `is_raw` is true if the Secret is taken straight from its file, so that encrypting that file can be suggested.
     """
     if item.kind != "Secret" or item.group:
         return
-    new = [(key, place) for key, place in _plaintext_keys(item) if place not in seen and tree.is_open(place.path)]
-    seen |= {place for _, place in new}
-    if new:
-        _, place = new[0]
-        text = f"{', '.join(key for key, _ in new)} {MUST}"
-        yield finding("plaintext-secret", item, place, text, next=_encrypt_command(item, place) if written else "")
+
+    unreported = [
+        (key, place) for key, place in _plaintext_keys(item) if place not in seen and tree.is_open(place.path)
+    ]
+    seen |= {place for _, place in unreported}
+    if unreported:
+        _, place = unreported[0]
+        text = f"{', '.join(key for key, _ in unreported)} {MUST}"
+        yield finding("plaintext-secret", item, place, text, next=_encrypt_command(item, place) if is_raw else "")
 
 
 def _encrypt_command(item: Object, place: Place) -> str:
@@ -115,12 +120,12 @@ def _plaintext_keys(item: Object) -> Iterator[tuple[str, Place]]:
         for key, node in item.root.entries(part).items():
             text = "" if node.value is None else str(node.value)
             if part == "data":
-                text = _decoded(text)
-            if _is_secret(key, text, item.label(ARGO_CD)) and not _only_manifests(item.root, text):
+                text = _decode_base64(text)
+            if _is_secret(key, text, item.label(ARGO_CD)) and not _holds_only_manifests(item.root, text):
                 yield key, node.place
 
 
-def _only_manifests(secret: Node, text: str) -> bool:
+def _holds_only_manifests(secret: Node, text: str) -> bool:
     """Return whether this is a ClusterResourceSet Secret that holds only manifests without plaintext secrets."""
     if secret.text("type") != RESOURCE_SET:
         return False
@@ -128,6 +133,7 @@ def _only_manifests(secret: Node, text: str) -> bool:
         manifests = list(documents(text, secret.place.path))
     except NotYaml:
         return False
+
     for manifest in manifests:
         objects = objects_in(manifest)
         if not objects or any(item.kind == "Secret" and list(_plaintext_keys(item)) for item in objects):
@@ -135,11 +141,11 @@ def _only_manifests(secret: Node, text: str) -> bool:
     return bool(manifests)
 
 
-def _is_secret(key: str, text: str, for_argo_cd: str) -> bool:
-    """Return whether a value is a plaintext secret. `for_argo_cd` is the Secret's Argo CD secret-type label, if any."""
+def _is_secret(key: str, text: str, argo_cd_type: str) -> bool:
+    """Return whether a value is a plaintext secret. `argo_cd_type` is the Secret's Argo CD secret-type label, if any."""
     if is_closed(text) or is_provider_setting(key, text):
         return False
-    if not for_argo_cd:
+    if not argo_cd_type:
         return True
     if key == "config":
         return not NO_LOGIN.fullmatch(text)
@@ -148,11 +154,11 @@ def _is_secret(key: str, text: str, for_argo_cd: str) -> bool:
 
 def is_closed(text: str) -> bool:
     """Return whether a value is safe to commit: empty, a placeholder, encrypted, or a certificate or public key."""
-    known = ELSEWHERE.fullmatch(text.strip()) or ENCRYPTED.match(text) or PUBLIC.fullmatch(text)
-    return not text.strip() or known is not None
+    match = ELSEWHERE.fullmatch(text.strip()) or ENCRYPTED.match(text) or PUBLIC.fullmatch(text)
+    return not text.strip() or match is not None
 
 
-def _decoded(text: str) -> str:
+def _decode_base64(text: str) -> str:
     """Decode a base64 value from `data`. Return it unchanged if it does not decode to text."""
     try:
         return base64.b64decode(text, validate=True).decode()
@@ -160,25 +166,32 @@ def _decoded(text: str) -> str:
         return text
 
 
-def _check_generator(tree: Tree, entry: Node, subject: str, seen: set[Place], reported: set[str]) -> Iterator[Finding]:
-    """Yield an error for each plaintext literal or file of a generator. `reported` are the files of Secrets."""
+def _check_generator(
+    tree: Tree, entry: Node, subject: str, seen: set[Place], secret_files: set[str]
+) -> Iterator[Finding]:
+    """Yield an error for each plaintext literal or file of a generator.
+
+    `secret_files` are the files that contain a Secret manifest.
+    """
     for literal in entry.items("literals"):
         key, _, value = str(literal.value).partition("=")
         seen.add(literal.place)
         is_secret = _is_secret(key, value.strip("'\""), entry.text("options", "labels", ARGO_CD))
         if is_secret and tree.is_open(literal.place.path):
             yield finding("plaintext-secret", subject, literal.place, f"literal {key} {MUST}")
-    environments = []
+
+    env_files = []
     for generator in (entry, *entry.items("secretFrom")):
-        environments += [node for node, key, _ in sources(generator) if not key]
-    of_ksops = entry.text("kind") == KSOPS[0]
-    files = encrypted_files(Object(entry)) if of_ksops else files_of(entry)
+        env_files += [node for node, key, _ in sources(generator) if not key]
+
+    is_ksops = entry.text("kind") == KSOPS[0]
+    files = encrypted_files(Object(entry)) if is_ksops else files_of(entry)
     for node, file in files:
-        if of_ksops and file in reported:  # a Secret's manifest gets a finding of its own
+        if is_ksops and file in secret_files:  # a Secret's manifest gets a finding of its own
             continue
-        if _only_manifests(entry, tree.sources.text(file) or ""):
+        if _holds_only_manifests(entry, tree.sources.text(file) or ""):
             continue
-        if _has_plaintext(tree, file, environment=node in environments):
+        if _has_plaintext(tree, file, environment=node in env_files):
             command = f"sops --encrypt --in-place {shell.path(file)}"
             name = str(node.value).rpartition("=")[2]
             yield finding("plaintext-secret", subject, node.place, f"{name} {MUST}", next=command)
@@ -187,7 +200,7 @@ def _check_generator(tree: Tree, entry: Node, subject: str, seen: set[Place], re
 def files_of(entry: Node) -> list[tuple[Node, str]]:
     """Return (node, path) for each file that a secretGenerator entry reads."""
     folder = os.path.dirname(entry.place.path) or "."
-    return [(at, os.path.normpath(f"{folder}/{name}")) for at, _, name in sources(entry)]
+    return [(node, os.path.normpath(f"{folder}/{name}")) for node, _, name in sources(entry)]
 
 
 def _has_plaintext(tree: Tree, file: str, *, environment: bool) -> bool:
@@ -201,17 +214,19 @@ def _has_plaintext(tree: Tree, file: str, *, environment: bool) -> bool:
         return tree.is_open(file)  # binary, so not encrypted by sops, which writes text
     if text is None or is_encrypted(text):
         return False
-    variables = _variables(text) if environment else [("", text)]
-    return any(_is_secret(key, value, for_argo_cd="") for key, value in variables) and tree.is_open(file)
+    variables = _parse_env_file(text) if environment else [("", text)]
+    return any(_is_secret(key, value, argo_cd_type="") for key, value in variables) and tree.is_open(file)
 
 
 def is_encrypted(text: str) -> bool:
     """Return whether sops encrypted the text: as a whole file, or every value of an environment file."""
-    whole = re.search(r"(?:^|[{,])\s*\"?sops\"?\s*:", text, re.MULTILINE) is not None
-    return "ENC[" in text and (whole or all(not value or value.startswith("ENC[") for _, value in _variables(text)))
+    has_sops_metadata = re.search(r"(?:^|[{,])\s*\"?sops\"?\s*:", text, re.MULTILINE) is not None
+    return "ENC[" in text and (
+        has_sops_metadata or all(not value or value.startswith("ENC[") for _, value in _parse_env_file(text))
+    )
 
 
-def _variables(environment: str) -> Iterator[tuple[str, str]]:
+def _parse_env_file(environment: str) -> Iterator[tuple[str, str]]:
     """Yield the keys and values in an environment file. A line that is not KEY=value is a value without a key."""
     for line in map(str.strip, environment.splitlines()):
         if not line.startswith(("#", "sops_")):

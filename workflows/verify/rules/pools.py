@@ -26,6 +26,7 @@ ON_DELETE = "rollout strategy is OnDelete: runs skip it, and its machines stay o
 
 
 def pools(tree: Tree) -> Iterator[Finding]:
+    """Check the strategy and size of each pool, and warn about machines and control planes that no run can manage."""
     for applier, item in tree.judged:
         if item.is_pool:
             yield from _pool_findings(tree, applier, item, item)
@@ -47,10 +48,14 @@ def _pool_findings(tree: Tree, applier: Applier, item: Object, pool: Object) -> 
     is a warning in enforce mode, and an error otherwise.
     """
     for problem in _check_manifest(pool):
-        if problem.rule == "malformed" or not is_exempt(tree, applier, item, pool):
-            accepted = problem.rule == "strategy" and pool.is_a(MACHINE_DEPLOYMENT) and gated(tree, applier, item)
-            on_delete = accepted and written(pool).strategy.type == "OnDelete"
-            yield replace(problem, level=Level.WARNING, text=ON_DELETE) if on_delete else problem
+        if problem.rule != "malformed" and is_exempt(tree, applier, item, pool):
+            continue
+
+        is_worker_strategy = problem.rule == "strategy" and pool.is_a(MACHINE_DEPLOYMENT)
+        if is_worker_strategy and gated(tree, applier, item) and written(pool).strategy.type == "OnDelete":
+            yield replace(problem, level=Level.WARNING, text=ON_DELETE)
+        else:
+            yield problem
 
 
 def _check_manifest(item: Object) -> Iterator[Finding]:
@@ -59,17 +64,19 @@ def _check_manifest(item: Object) -> Iterator[Finding]:
         expected = " or ".join(versions)
         yield finding("malformed", item, item.place("apiVersion"), f"version is {item.version!r}, expected {expected}")
         return
-    root = _strategy_path(item)
+
+    strategy_path = _strategy_path(item)
     try:
         pool = written(item)
     except Malformed as error:
         yield finding("malformed", item, item.place(*error.path), error.problem)
         return
+
     problems = list(strategy_of(pool))
     if not item.is_a(MACHINE_DEPLOYMENT):
         problems += size_of(pool, allow_two=False)
     for problem in problems:
-        path = (*root, *problem.field) if problem.field else _replicas_path(item)
+        path = (*strategy_path, *problem.field) if problem.field else _replicas_path(item)
         text = sentences.with_fix(problem.text, problem.remedies)
         if item.is_empty:
             yield warning(problem.rule, item, item.place(*path), f"{text} before you scale it up from 0")
@@ -82,7 +89,7 @@ def written(item: Object) -> Pool:
     return replace(
         BLANK_POOL,
         scope=Scope.WORKERS if item.is_a(MACHINE_DEPLOYMENT) else Scope.CONTROL_PLANE,
-        replicas=_size(item),
+        replicas=_effective_replicas(item),
         strategy=strategy(item.plain, *_strategy_path(item)),
     )
 
@@ -91,15 +98,20 @@ def _strategy_path(item: Object) -> tuple[str, ...]:
     return item.adapter.strategy_path if item.adapter else deployment_strategy_path(item.version)
 
 
-def _size(item: Object) -> int:
+def _effective_replicas(item: Object) -> int:
     """Return the replica count with which to validate a pool: at least 1 for a MachineDeployment.
 
     If an autoscaled MachineDeployment sets no replicas, use the autoscaler's minimum, as Cluster API does.
     """
-    least, most = (item.root.text("metadata", "annotations", f"{AUTOSCALER}-{which}-size") for which in ("min", "max"))
-    if item.is_a(MACHINE_DEPLOYMENT) and most and least.isdecimal() and not item.root.text("spec", "replicas"):
-        return max(int(least), 1)
-    return replicas(item.plain, *_replicas_path(item)) or int(item.is_a(MACHINE_DEPLOYMENT))
+    if not item.is_a(MACHINE_DEPLOYMENT):
+        return replicas(item.plain, *_replicas_path(item)) or 0
+
+    min_size = item.root.text("metadata", "annotations", f"{AUTOSCALER}-min-size")
+    max_size = item.root.text("metadata", "annotations", f"{AUTOSCALER}-max-size")
+    is_autoscaled = bool(max_size) and min_size.isdecimal()
+    if is_autoscaled and not item.root.text("spec", "replicas"):
+        return max(int(min_size), 1)
+    return replicas(item.plain, *_replicas_path(item)) or 1
 
 
 def _replicas_path(item: Object) -> tuple[str, ...]:

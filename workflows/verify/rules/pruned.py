@@ -20,13 +20,16 @@ UNKNOWN = "which this tree does not show"
 
 def pruned(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     """Warn about each Cluster or pool that the change drops from an applier that prunes automatically."""
-    for applier, item, by in dropped(tree, before):
-        if applier.reached is not tree.reached or fate(item, applier.by, by) is not Fate.DELETED:
+    for applier, item, new_manifest in dropped(tree, before):
+        if applier.reached is not tree.reached or fate(item, applier.by, new_manifest) is not Fate.DELETED:
             continue
+
         command = diff(since, item.place())
-        if by:
-            text = f"no longer applies {item}, {DELETED if deletes(applier, item, by) else OWNED}"
-            yield warning("parallel-deployments", by, by.place(*PRUNES[by.kind]), text, next=command)
+        if new_manifest:
+            consequence = DELETED if deletes(applier, item, new_manifest) else OWNED
+            text = f"no longer applies {item}, {consequence}"
+            place = new_manifest.place(*PRUNES[new_manifest.kind])
+            yield warning("parallel-deployments", new_manifest, place, text, next=command)
         else:
             yield warning("parallel-deployments", item, item.place(), without_applier(applier, item), next=command)
 
@@ -51,8 +54,10 @@ def dropped(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, Object 
             continue
         if applier.identity in broken or item.path in tree.sources.problems:
             continue  # a failed build prunes nothing
-        realms = _realms(tree, applier, item)
-        if applier.realm not in realms and len(realms) < len(_realms(before, applier, item)):
+
+        # A cluster's identifier can change between commits, so the object must also reach fewer clusters than before.
+        destinations = _find_destinations(tree, applier, item)
+        if applier.realm not in destinations and len(destinations) < len(_find_destinations(before, applier, item)):
             yield applier, item, manifests.get(applier.identity)
 
 
@@ -65,29 +70,30 @@ def broken_appliers(tree: Tree) -> set[str]:
     return identities
 
 
-def _realms(tree: Tree, applier: Applier, item: Object) -> list[str]:
+def _find_destinations(tree: Tree, applier: Applier, item: Object) -> list[str]:
     """Return identifiers of the clusters to which the GitOps repository deploys this object.
 
     A leftover copy of its manifest that no Application or Kustomization refers to is not counted.
     """
-    realms = []
+    destinations = []
     for owner, other in tree.around(applier, name_of).get(item.name, []):
         is_leftover = applier.by and not owner.by
         if is_leftover or (other.group, other.kind) != (item.group, item.kind):
             continue
         if same_namespace(other.namespace or owner.namespace, item.namespace or applier.namespace):
-            realms.append(owner.realm)
-    return realms
+            destinations.append(owner.realm)
+    return destinations
 
 
 def has_machines(item: Object) -> bool:
     return item.is_a(CLUSTER) or item.is_machine_kind or item.is_control_plane
 
 
-def deletes(applier: Applier, item: Object, by: Object | None) -> bool:
-    """Return whether an item of `dropped` is deleted without a person's request. An unknown applier counts as pruning.
+def deletes(applier: Applier, item: Object, new_manifest: Object | None) -> bool:
+    """Return whether a Cluster or pool that is no longer applied is deleted without a person's request.
 
-    Argo CD prunes only Clusters. It does not prune a pool, because the pool is owned by its Cluster.
+    An unknown applier counts as pruning. Argo CD prunes only Clusters. It does not prune a pool, because the pool is
+    owned by its Cluster.
     """
-    is_owned = by is not None and by.kind == "Application" and not item.is_a(CLUSTER)
-    return not is_owned and fate(item, applier.by, by) is Fate.DELETED
+    is_owned = new_manifest is not None and new_manifest.kind == "Application" and not item.is_a(CLUSTER)
+    return not is_owned and fate(item, applier.by, new_manifest) is Fate.DELETED

@@ -20,7 +20,7 @@ INFRASTRUCTURE = (*TEMPLATE, "infrastructureRef")
 
 @dataclass(frozen=True, slots=True)
 class Reference:
-    """A reference from the object `of`, at the location `place`, to an object that must exist."""
+    """A reference from one object to another that must exist. `place` is where the reference is written."""
 
     of: Object
     place: Place
@@ -41,17 +41,18 @@ class Reference:
 
 
 def references_of(item: Object) -> Iterator[Reference]:
+    """Yield the references of a pool, a Machine, a Cluster or a ClusterClass. Other kinds have none."""
     if item.is_machine_kind:
         spec = ("spec",) if item.kind == "Machine" else TEMPLATE
-        yield from _reference(item, *spec, "bootstrap", "configRef")
-        yield from _reference(item, *spec, "infrastructureRef")
+        yield from _read_reference(item, *spec, "bootstrap", "configRef")
+        yield from _read_reference(item, *spec, "infrastructureRef")
         yield from _cluster_references(item)
     elif item.adapter:
-        yield from _reference(item, *item.adapter.infrastructure_path)
+        yield from _read_reference(item, *item.adapter.infrastructure_path)
         yield from _cluster_references(item)
     elif item.is_a(CLUSTER):
-        yield from _reference(item, "spec", "controlPlaneRef")
-        yield from _reference(item, "spec", "infrastructureRef")
+        yield from _read_reference(item, "spec", "controlPlaneRef")
+        yield from _read_reference(item, "spec", "infrastructureRef")
     elif item.is_a(CLUSTER_CLASS):
         yield from templates_of(item).values()
 
@@ -73,7 +74,7 @@ def templates_of(cluster_class: Object) -> dict[tuple[str, str], Reference]:
     templates = {}
     for role, path in _template_paths(cluster_class).items():
         for field in ("ref", "templateRef"):
-            for reference in _reference(cluster_class, *path, field):
+            for reference in _read_reference(cluster_class, *path, field):
                 templates[role] = reference
     return templates
 
@@ -96,9 +97,9 @@ def _template_paths(cluster_class: Object) -> dict[tuple[str, str], tuple[str | 
         ("", "machineInfrastructure"): ("spec", "controlPlane", "machineInfrastructure"),
     }
     for number, pool in enumerate(cluster_class.root.items("spec", "workers", "machineDeployments")):
-        inside = ("template",) if pool.at("template") else ()
+        nesting = ("template",) if pool.at("template") else ()
         for role in ("bootstrap", "infrastructure"):
-            paths[pool.text("class"), role] = ("spec", "workers", "machineDeployments", number, *inside, role)
+            paths[pool.text("class"), role] = ("spec", "workers", "machineDeployments", number, *nesting, role)
     return paths
 
 
@@ -122,18 +123,32 @@ def _cluster_references(item: Object) -> Iterator[Reference]:
     for path in (("spec", "clusterName"), (*TEMPLATE, "clusterName"), ("metadata", "labels", CLUSTER_LABEL)):
         if (name := item.root.text(*path)) not in seen:
             seen.add(name)
-            yield Reference(item, item.place(*path), CLUSTER.group, CLUSTER.name, item.namespace, name)
+            yield Reference(
+                item, item.place(*path), group=CLUSTER.group, kind=CLUSTER.name, namespace=item.namespace, name=name
+            )
 
 
-def _reference(item: Object, *path: str | int) -> Iterator[Reference]:
+def _read_reference(item: Object, *path: str | int) -> Iterator[Reference]:
     """Yield the reference at the path: an ObjectReference (v1beta1) or a ContractVersionedObjectReference (v1beta2)."""
     node = item.root.at(*path)
-    if node is not None:
-        group = node.text("apiGroup") or node.text("apiVersion").rpartition("/")[0]
-        # Cluster API stores its pools in v1beta2, whose references have no namespace.
-        is_dropped = item.version == "v1beta1" and (item.is_machine_kind or item.kind == "KubeadmControlPlane")
-        namespace = ("" if is_dropped and item.namespace else node.text("namespace")) or item.namespace
-        yield Reference(item, item.place(*path, "name"), group, node.text("kind"), namespace, node.text("name"))
+    if node is None:
+        return
+
+    # Cluster API converts its own pools to v1beta2, whose references have no namespace. A namespace that is written
+    # in a v1beta1 reference is lost, and the pool's own applies.
+    loses_namespace = item.version == "v1beta1" and (item.is_machine_kind or item.kind == "KubeadmControlPlane")
+    namespace = node.text("namespace") or item.namespace
+    if loses_namespace and item.namespace:
+        namespace = item.namespace
+
+    yield Reference(
+        item,
+        item.place(*path, "name"),
+        group=node.text("apiGroup") or node.text("apiVersion").rpartition("/")[0],
+        kind=node.text("kind"),
+        namespace=namespace,
+        name=node.text("name"),
+    )
 
 
 def references(tree: Tree) -> Iterator[Finding]:
@@ -152,14 +167,16 @@ def references(tree: Tree) -> Iterator[Finding]:
 
 
 def _dangling_finding(tree: Tree, reference: Reference) -> Finding:
+    """Return an error if the missing target belongs in this repository, and a warning if it may come from elsewhere."""
     if unapplied := next((item for _, item in tree.applied if reference.means(item)), None):
         where = f"{unapplied.root.place.path}:{unapplied.root.place.line}"
         text = f"refers to {reference}, which is in {where}, but nothing in this tree applies it"
         return warning("reference", reference.of, reference.place, text)
+
     same_kind = sorted({str(item) for _, item in tree.applied if reference.is_kind_of(item)})
     if same_kind or reference.group in (BOOTSTRAP, CONTROL_PLANE):
-        seen = f"the tree has {few(same_kind, 4)}" if same_kind else "the tree has none"
-        return finding("reference", reference.of, reference.place, f"refers to {reference}, which must exist; {seen}")
+        hint = f"the tree has {few(same_kind, 4)}" if same_kind else "the tree has none"
+        return finding("reference", reference.of, reference.place, f"refers to {reference}, which must exist; {hint}")
     return not_checked(reference, f"no {reference.kind} is in this tree")
 
 

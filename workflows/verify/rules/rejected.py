@@ -13,11 +13,13 @@ from workflows.verify.tree import Tree
 
 
 def rejected(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
+    """Yield a finding for each reason why a CRD's schema or a webhook would reject a new or edited object."""
     earlier = {(id(applier), id(item)): old for (applier, item), (_, old) in both(tree, before)}
     for applier, item in tree.judged:
-        if not item.judged or any(old_shapes(item)):  # `misspelt` reports a field of another API version
+        if not item.judged or any(old_shapes(item)):  # a separate rule reports a field of another API version
             continue
-        for objection in objections(item, earlier.get((id(applier), id(item)))):
+        old = earlier.get((id(applier), id(item)))
+        for objection in objections(item, old):
             yield reported(item, objection)
 
 
@@ -30,9 +32,10 @@ def endless(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     for (_, item), (_, old) in both(tree, before):
         if not item.adapter or not item.adapter.uses_talos:
             continue
-        root = item.adapter.config_path
-        for key, node in item.root.entries(*root).items():
-            if node.value == [] and at(old.plain, *root, key) != []:
+
+        config_path = item.adapter.config_path
+        for key, node in item.root.entries(*config_path).items():
+            if node.value == [] and at(old.plain, *config_path, key) != []:
                 text = f"{key} is an empty list: the provider would replace every machine again and again; leave it out"
                 yield finding("talos-patch", item, node.place, text)
 

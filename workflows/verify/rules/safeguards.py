@@ -1,4 +1,7 @@
-"""Report the safeguards that are off only because the config file lacks their key. An explicit `false` is a choice."""
+"""Report the safeguards, such as `protect`, that are off only because the config file lacks their key.
+
+A key that is explicitly `false` is the user's choice, and is not reported.
+"""
 
 from collections.abc import Iterator
 
@@ -7,7 +10,7 @@ from workflows.verify.configs import Entry, entries_in
 from workflows.verify.findings import Finding, warning
 from workflows.verify.tree import Tree
 
-_EXPECTED = ("protect", "preconditions.allVolumes")
+_ESSENTIAL_KEYS = ("protect", "preconditions.allVolumes")
 """The keys without which enforce mode can lose data."""
 _PRECONDITIONS = (
     "references",
@@ -19,7 +22,14 @@ _PRECONDITIONS = (
     "disruptionBudgets",
     "workloads",
 )
-_KEYS = ("enforce", "protect", "tryHooks", "storage", "checks", *(f"preconditions.{key}" for key in _PRECONDITIONS))
+_SAFEGUARD_KEYS = (
+    "enforce",
+    "protect",
+    "tryHooks",
+    "storage",
+    "checks",
+    *(f"preconditions.{key}" for key in _PRECONDITIONS),
+)
 
 
 def dropped(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
@@ -29,7 +39,8 @@ def dropped(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
         old = earlier.get((entry.file.place.path, str(entry)))
         if old is None or _chooses_watch_mode(entry):
             continue
-        if keys := [key for key in _KEYS if old.enables(*key.split(".")) and _is_unset(entry, key)]:
+
+        if keys := [key for key in _SAFEGUARD_KEYS if old.enables(*key.split(".")) and _is_unset(entry, key)]:
             text = f"has lost {', '.join(keys)} since {since}; restore what you did not mean to turn off"
             yield warning("safeguard", f"Cluster {entry}", entry.node.place, text)
 
@@ -41,9 +52,10 @@ def unset(tree: Tree) -> Iterator[str]:
     """
     clusters: dict[str, list[str]] = {}
     for entry in entries_in(tree.documents):
-        expected = _EXPECTED if entry.enables("enforce") else ("enforce",)
+        expected = _ESSENTIAL_KEYS if entry.enables("enforce") else ("enforce",)
         if keys := [key for key in expected if _is_unset(entry, key)]:
             clusters.setdefault(", ".join(keys), []).append(str(entry))
+
     for missing, names in clusters.items():
         yield f"not set, and so off for {few(names)}: {missing} (docs/configuration.md)"
 
@@ -54,5 +66,5 @@ def _chooses_watch_mode(entry: Entry) -> bool:
 
 def _is_unset(entry: Entry, key: str) -> bool:
     if key == "preconditions.localVolumes" and entry.enables("preconditions", "allVolumes"):
-        return False  # implied
+        return False  # allVolumes includes the local volumes
     return entry.setting(*key.split(".")) is None

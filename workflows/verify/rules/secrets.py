@@ -23,19 +23,21 @@ KSOPS_FROM = "kustomize decrypts nothing, it must be in `secretFrom` of a ksops 
 
 def build(tree: Tree) -> Iterator[Finding]:
     """Yield a finding for each encrypted Secret that would not reach the cluster decrypted."""
-    yield from _outside_generators(tree)
-    named_folders = set()
+    yield from _check_unlisted(tree)
+
+    gitops_folders = set()
     for applier in tree.appliers:
         if applier.by:
-            named_folders |= applier.kustomized
+            gitops_folders |= applier.kustomized
+
     for applier in tree.subjects:
         for generator in applier.generators:
             yield from _check_ksops_generator(tree, applier, generator)
         # A folder that Argo CD or Flux applies is judged by their settings, whatever else includes it.
-        yield from _check_secret_generators(tree, applier, set() if applier.by else named_folders)
+        yield from _check_secret_generators(tree, applier, set() if applier.by else gitops_folders)
 
 
-def _outside_generators(tree: Tree) -> Iterator[Finding]:
+def _check_unlisted(tree: Tree) -> Iterator[Finding]:
     """Check the encrypted Secrets that no ksops generator lists, and the generators that no kustomization lists."""
     by_file: dict[str, list[Applier]] = {}
     used_generators = set()
@@ -46,10 +48,11 @@ def _outside_generators(tree: Tree) -> Iterator[Finding]:
         for generator in applier.generators:
             used_generators.add(generator.root.place)
             decrypted_files.update(path for _, path in encrypted_files(generator))
+
     subjects = set(tree.subjects)
     for item in tree.written:
         if item.kind == "Secret" and item.root.at("sops") and item.path not in decrypted_files:
-            yield from _not_decrypted(subjects, item, by_file.get(item.path, []))
+            yield from _check_encrypted_secret(subjects, item, by_file.get(item.path, []))
         if (item.kind, item.group) == KSOPS and item.root.place not in used_generators:
             text = "is in `generators` of no kustomization, must be: its Secrets are not made at all"
             yield finding("secret-build", item, item.root.place, text)
@@ -60,47 +63,52 @@ def _check_secret_generators(tree: Tree, applier: Applier, skipped: set[str]) ->
 
     Only Flux can decrypt such files.
     """
-    if applier.by_unseen_flux or (applier.by_flux is not None and _decrypts(applier.by_flux)):
+    if applier.by_unseen_flux or (applier.by_flux is not None and _has_sops_decryption(applier.by_flux)):
         return
+
     entries = []
     for folder in sorted(applier.kustomized - skipped):
         if kustomization := tree.sources.kustomization(folder):
             entries += kustomization.items("secretGenerator")
+
     for entry in entries:
-        for at, file in files_of(entry):
+        for node, file in files_of(entry):
             if (text := tree.sources.text(file)) and is_encrypted(text):
-                how = "its Kustomization must have decryption.provider: sops" if applier.by_flux else KSOPS_FROM
-                message = f"{at.value} is included without being decrypted: {how}"
+                remedy = "its Kustomization must have decryption.provider: sops" if applier.by_flux else KSOPS_FROM
+                message = f"{node.value} is included without being decrypted: {remedy}"
                 report = finding if applier.by else warning  # an external Flux may apply it
-                yield report("secret-build", f"secretGenerator {entry.text('name')}", at.place, message)
+                yield report("secret-build", f"secretGenerator {entry.text('name')}", node.place, message)
 
 
-def _decrypts(by: Object) -> bool:
-    return by.root.text("spec", "decryption", "provider") == "sops"
+def _has_sops_decryption(flux_object: Object) -> bool:
+    return flux_object.root.text("spec", "decryption", "provider") == "sops"
 
 
-def _not_decrypted(judged: set[Applier], item: Object, appliers: list[Applier]) -> Iterator[Finding]:
-    """Yield errors for an encrypted Secret that is in no build, or that Argo CD or Flux would apply without decrypting
-    it.
-    """
-    named = [applier for applier in appliers if applier.by]  # a folder that merely lists the file too applies nothing
-    subjects = [applier for applier in named or appliers if applier in judged]
-    if not appliers and judged:
+def _check_encrypted_secret(checked: set[Applier], item: Object, appliers: list[Applier]) -> Iterator[Finding]:
+    """Yield errors for an encrypted Secret that is in no build, or that would be applied without being decrypted."""
+    # If Argo CD or Flux applies the file, a plain folder that also contains it is irrelevant.
+    gitops_appliers = [applier for applier in appliers if applier.by]
+    subjects = [applier for applier in gitops_appliers or appliers if applier in checked]
+
+    if not appliers and checked:
         text = "is encrypted and in no build, must be in `files` of a ksops generator (with Flux: in `resources`)"
         yield finding("secret-build", item, item.place("sops"), text)
     elif any(applier.by_flux is None and not applier.by_unseen_flux for applier in subjects):
         text = "is applied still encrypted, must be in `files` of a ksops generator instead: Argo CD decrypts nothing"
         yield finding("secret-build", item, item.place("sops"), text)
-    for by in (applier.by_flux for applier in subjects):
-        if by is not None and not _decrypts(by):
+
+    for flux_object in (applier.by_flux for applier in subjects):
+        if flux_object is not None and not _has_sops_decryption(flux_object):
             text = f"applies {item} still encrypted, must have decryption.provider: sops"
-            yield finding("secret-build", by, by.place("spec", "decryption"), text)
+            yield finding("secret-build", flux_object, flux_object.place("spec", "decryption"), text)
 
 
 def _check_ksops_generator(tree: Tree, applier: Applier, generator: Object) -> Iterator[Finding]:
+    """Check that a ksops generator's files exist, and that the tool that builds it can run the plugin."""
     for entry, path in encrypted_files(generator):
         if tree.sources.text(path) is None:
             yield finding("secret-build", generator, entry.place, f"lists {entry.value}, which does not exist")
+
     if applier.by_flux:
         text = "Flux runs no exec generators, expected the encrypted files in `resources` and spec.decryption"
         yield finding("secret-build", generator, generator.root.place, text)
@@ -110,6 +118,7 @@ def _check_ksops_generator(tree: Tree, applier: Applier, generator: Object) -> I
 
 
 def _check_build_options(tree: Tree, applier: Applier, generator: Object, folder: str) -> Iterator[Finding]:
+    """Check that each Argo CD instance that may build the generator runs kustomize with plugins enabled."""
     flags = " ".join(FLAGS)
     command = f"kustomize build {flags} {shell.path(folder)} | grep -A3 'kind: Secret'"
     for argo_cd in tree.argo_cds.of(applier, generator):

@@ -38,18 +38,18 @@ TALOSCTL_SECONDS = 120
 
 def rules(tree: Tree) -> Iterator[Finding]:
     """Return the findings about each pool's next machine, and about the Talos patches that no pool uses."""
-    chosen = [rule for rule in RULES if rule not in STEPS]
+    selected_rules = [rule for rule in RULES if rule not in STEPS]
     results: list[Finding] = []
-    with _means(tree) as means:
+    with _open_tools(tree) as means:
         reader = _Reader(tree, means)
         pools = [(applier, item, list(reader.successors(applier, item))) for applier, item in tree.judged]
         # A finding about a Server depends on whether any other pool can use it.
         for _, _, successors in pools:
             reader.find_servers_that_fit(successors)
         for applier, item, successors in pools:
-            results += reader.findings(applier, item, successors, chosen)
+            results += reader.findings(applier, item, successors, selected_rules)
         for applier, item in tree.judged:
-            results += reader.findings(applier, item, reader.unused(item), chosen)
+            results += reader.findings(applier, item, reader.unused(item), selected_rules)
     return iter(dict.fromkeys(results))  # pools share templates
 
 
@@ -60,9 +60,8 @@ def steps(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     for pair in both(tree, before):
         (applier, item), (old_applier, old) = pair
         if item.is_a(MACHINE_DEPLOYMENT):
-            changed = [
-                replace(machine, rolls=True) for machine in reader.successors(applier, item) if parallel.rolls(pair)
-            ]
+            machines = reader.successors(applier, item)
+            changed = [replace(machine, rolls=True) for machine in machines if parallel.rolls(pair)]
         elif item.is_a(CLUSTER) and _chains_upgrades(topology.class_of(tree, applier, item)):
             changed = []
         else:
@@ -71,13 +70,18 @@ def steps(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
         yield from reader.findings(applier, item, changed, OF_A_CHANGE)
 
 
-def _chains_upgrades(of_class: Object | None) -> bool:
+def _chains_upgrades(cluster_class: Object | None) -> bool:
     """Return whether the ClusterClass lets Cluster API upgrade through several minor versions in turn."""
-    return bool(of_class and (of_class.root.at("spec", "kubernetesVersions") or of_class.root.at("spec", "upgrade")))
+    return bool(
+        cluster_class
+        and (cluster_class.root.at("spec", "kubernetesVersions") or cluster_class.root.at("spec", "upgrade"))
+    )
 
 
 @contextmanager
-def _means(tree: Tree) -> Iterator[Means]:
+def _open_tools(tree: Tree) -> Iterator[Means]:
+    """Provide the rules with a YAML parser and, if it is installed, with talosctl."""
+
     def documents(text: Node) -> list[Node]:
         parsed, broken = tree.sources.try_inline(text)
         if broken:
@@ -110,11 +114,12 @@ class _Reader:
     means: Means
     _owners: dict[int, tuple[Part, Object]] = field(default_factory=dict)
     """The object of each Part, by the Part's identity."""
-    _used: set[int] = field(default_factory=set)
+    _used_objects: set[int] = field(default_factory=set)
     _usable_servers: set[int] = field(default_factory=set)
     """The Servers whose patches work for some pool that may be given them."""
 
     def find_servers_that_fit(self, successors: Iterable[Successor]) -> None:
+        """Record the Servers whose patches cause no error for one of these successors."""
         for successor in successors:
             if not successor.servers:
                 continue
@@ -128,17 +133,20 @@ class _Reader:
         return self._owners[id(part)][1]
 
     def findings(
-        self, applier: Applier, item: Object, successors: Iterable[Successor], chosen: Iterable[findings.Rule]
+        self, applier: Applier, item: Object, successors: Iterable[Successor], selected_rules: Iterable[findings.Rule]
     ) -> Iterator[Finding]:
+        """Evaluate the rules for each successor, and attribute each finding to the object with the faulty part."""
         for successor in successors:
-            for rule, problem in judge(successor, chosen):
+            for rule, problem in judge(successor, selected_rules):
                 waivers = self._waivers(applier, item) if problem.level is findings.Level.ERROR else []
                 level, text = findings.offline(rule, problem, waivers)
+
                 # A Server that suits another pool may never be given to this one.
-                may_be_spared = not problem.of.certain and id(self._owner(problem.of)) in self._usable_servers
-                if level is findings.Level.ERROR and may_be_spared:
+                suits_other_pool = not problem.of.certain and id(self._owner(problem.of)) in self._usable_servers
+                if level is findings.Level.ERROR and suits_other_pool:
                     level = findings.Level.WARNING
                     text = f"if {item.kind} {item.name} is given it: {problem.text}"
+
                 if level is not findings.Level.NOT_CHECKED:
                     report = finding if level is findings.Level.ERROR else warning
                     yield report(rule.in_verify or rule.precondition, self._owner(problem.of), problem.at.place, text)
@@ -150,141 +158,158 @@ class _Reader:
         if item.is_a(CLUSTER):
             yield from self._topology_successors(applier, item)
         elif item.is_a(MACHINE_DEPLOYMENT):
-            machine = self._successor(
+            machine = self._make_successor(
                 applier, item, (*TEMPLATE, "version"), references_of(item), is_control_plane=False
             )
             skipped = skipped_checks(item.plain) if item.root.text("metadata", "annotations", SKIP_CHECKS) else ()
-            above = None if item.is_empty else self._control_plane_of(applier, item)
-            yield replace(machine, skipped_checks=skipped, control_plane=above)
+            control_plane = None if item.is_empty else self._find_control_plane(applier, item)
+            yield replace(machine, skipped_checks=skipped, control_plane=control_plane)
         elif item.is_control_plane:
             path = item.adapter.version_path if item.adapter else ("spec", "version")
-            machine = self._successor(applier, item, path, references_of(item), is_control_plane=True)
+            machine = self._make_successor(applier, item, path, references_of(item), is_control_plane=True)
             if item.adapter is None:
                 yield machine
                 return
-            for spec in configurations(item) or [_at(item, *item.adapter.config_path)]:
-                bootstrap = self._part(item, spec)
+            for spec in configurations(item) or [_node_at(item, *item.adapter.config_path)]:
+                bootstrap = self._make_part(item, spec)
                 kind = item.adapter.bootstrap.name
                 yield replace(machine, bootstrap=bootstrap, bootstrap_kind=kind, provider=item.adapter.provider)
 
     def unused(self, item: Object) -> Iterator[Successor]:
         """Yield a machine without a version for a template, ServerClass or Server that no pool was seen to use."""
-        if id(item) in self._used:
+        if id(item) in self._used_objects:
             return
-        none = Node("", item.root.place)
-        for part in (self._part(item, spec) for spec in configurations(item)):
-            yield Successor(part, item.group != BOOTSTRAP, none, "TalosConfig", part, means=self.means)
+
+        no_version = Node("", item.root.place)
+        for part in (self._make_part(item, spec) for spec in configurations(item)):
+            yield Successor(part, item.group != BOOTSTRAP, no_version, "TalosConfig", part, means=self.means)
         if item.group == SIDERO and item.kind in ("ServerClass", "Server"):
-            part = self._part(item, _at(item, "spec"))
-            machine = Successor(part, False, none, "TalosConfig", means=self.means)
+            part = self._make_part(item, _node_at(item, "spec"))
+            machine = Successor(part, False, no_version, "TalosConfig", means=self.means)
             yield replace(machine, servers=(part,)) if item.kind == "Server" else replace(machine, server_class=part)
 
     def _topology_successors(self, applier: Applier, cluster: Object) -> Iterator[Successor]:
+        """Yield a successor for the control plane and for each worker class of a ClusterClass-based Cluster."""
         if cluster.root.at(*topology.TOPOLOGY) is None:
             return
-        of_class = topology.class_of(self.tree, applier, cluster)
-        templates = templates_of(of_class) if of_class else {}
+
+        cluster_class = topology.class_of(self.tree, applier, cluster)
+        templates = templates_of(cluster_class) if cluster_class else {}
         certain = not any(topology.unseen(self.tree, applier, cluster))
+
         roles = [("", "controlPlane", "machineInfrastructure")]
         roles += [(pool.text("class"), "bootstrap", "infrastructure") for pool in topology.pools_of(cluster)]
-        for name, *pool_roles in dict.fromkeys(roles):
-            named = [templates[name, role] for role in pool_roles if (name, role) in templates]
-            version = (*topology.TOPOLOGY, "version")
-            machine = self._successor(applier, cluster, version, named, is_control_plane=not name, certain=certain)
+        for pool_class, *pool_roles in dict.fromkeys(roles):
+            references = [templates[pool_class, role] for role in pool_roles if (pool_class, role) in templates]
+            version_path = (*topology.TOPOLOGY, "version")
+            machine = self._make_successor(
+                applier, cluster, version_path, references, is_control_plane=not pool_class, certain=certain
+            )
             yield machine if certain else replace(machine, infrastructure=None)
 
-    def _successor(  # noqa: PLR0913
+    def _make_successor(  # noqa: PLR0913
         self,
         applier: Applier,
         item: Object,
-        version: tuple[str, ...],
+        version_path: tuple[str, ...],
         references: Iterable[Reference],
         *,
         is_control_plane: bool,
         certain: bool = True,
     ) -> Successor:
-        pool = self._part(item, _at(item, "spec"))
-        machine = Successor(pool, is_control_plane, _at(item, *version), means=self.means)
+        """Assemble a pool's next machine from the templates that it refers to.
+
+        `certain` is false if the templates may differ in the cluster, as when a ClusterClass patches them.
+        """
+        pool = self._make_part(item, _node_at(item, "spec"))
+        machine = Successor(pool, is_control_plane, _node_at(item, *version_path), means=self.means)
+
         for reference in references:
             if reference.kind == CLUSTER.name:
                 continue
             template = topology.there(self.tree, applier, reference)
             if reference.kind.endswith("MachineTemplate"):
-                part = self._part(template, _at(template, *TEMPLATE), certain=certain) if template else None
+                part = self._make_part(template, _node_at(template, *TEMPLATE), certain=certain) if template else None
                 machine = replace(machine, infrastructure_kind=reference.kind, infrastructure=part)
             else:
-                kind, spec = _bootstrap(template) or (reference.kind.removesuffix("Template"), None)
-                part = self._part(template, spec, certain=certain) if template and spec else None
+                kind, spec = _find_bootstrap_config(template) or (reference.kind.removesuffix("Template"), None)
+                part = self._make_part(template, spec, certain=certain) if template and spec else None
                 machine = replace(machine, bootstrap_kind=kind, bootstrap=part)
-        cluster = self._cluster(applier, item)
+
+        cluster = self._find_cluster(applier, item)
         return replace(
             self._with_servers(applier, machine),
             provider_talos=talos_inputs.provider_talos(self.tree, applier),
             kubeadm_provider=kubeadm_inputs.provider(self.tree, applier) if is_control_plane else "",
-            network=_at(cluster, "spec", "clusterNetwork") if cluster else None,
+            network=_node_at(cluster, "spec", "clusterNetwork") if cluster else None,
         )
 
     def _with_servers(self, applier: Applier, machine: Successor) -> Successor:
         """Add Sidero's ServerClass, the Servers that the machine may be given, and the Environments that they boot."""
-        server_class = self._server_class(applier, machine.infrastructure)
+        server_class = self._find_server_class(applier, machine.infrastructure)
         servers = []
         if machine.infrastructure and machine.infrastructure_kind == "MetalMachineTemplate":
             for server, certain in talos_inputs.servers(self.tree, applier, machine.infrastructure, server_class):
-                servers.append(self._part(server, _at(server, "spec"), certain=certain))
+                servers.append(self._make_part(server, _node_at(server, "spec"), certain=certain))
+
         environments = {}
         if server_class or servers:
             for environment in talos_inputs.environments(self.tree, applier):
-                environments[environment.name] = self._part(environment, _at(environment, "spec"))
+                environments[environment.name] = self._make_part(environment, _node_at(environment, "spec"))
         return replace(machine, server_class=server_class, servers=tuple(servers) or None, environments=environments)
 
-    def _server_class(self, applier: Applier, template: Part | None) -> Part | None:
+    def _find_server_class(self, applier: Applier, template: Part | None) -> Part | None:
         name = template.spec.text("serverClassRef", "name") if template and not template.spec.at("serverRef") else ""
         candidates = self.tree.meant(applier, name, lambda item: (item.group, item.kind) == (SIDERO, "ServerClass"))
         if not candidates:
             return None
         _, server_class = candidates[0]
-        return self._part(server_class, _at(server_class, "spec"))
+        return self._make_part(server_class, _node_at(server_class, "spec"))
 
-    def _cluster(self, applier: Applier, item: Object) -> Object | None:
-        def means(other: Object) -> bool:
+    def _find_cluster(self, applier: Applier, item: Object) -> Object | None:
+        def is_match(other: Object) -> bool:
             return other.is_a(CLUSTER) and same_namespace(other.namespace, item.namespace)
 
-        candidates = self.tree.meant(applier, self._cluster_name(applier, item), means)
+        candidates = self.tree.meant(applier, self._cluster_name(applier, item), is_match)
         return next((cluster for _, cluster in candidates), None)
 
     def _cluster_name(self, applier: Applier, item: Object) -> str:
         return item.name if item.is_a(CLUSTER) else cluster_of_control_plane(self.tree, applier, item)
 
-    def _control_plane_of(self, applier: Applier, workers: Object) -> Successor | None:
-        """Return the control plane of a MachineDeployment's cluster, unless several objects may be meant."""
-        cluster = self._cluster(applier, workers)
-        named = cluster.root.text("spec", "controlPlaneRef", "name") if cluster else ""
-        candidates = self.tree.meant(applier, named, lambda item: item.adapter is not None) if named else []
+    def _find_control_plane(self, applier: Applier, workers: Object) -> Successor | None:
+        """Return the control plane of a MachineDeployment's cluster, or None if it is missing or ambiguous."""
+        cluster = self._find_cluster(applier, workers)
+        name = cluster.root.text("spec", "controlPlaneRef", "name") if cluster else ""
+        candidates = self.tree.meant(applier, name, lambda item: item.adapter is not None) if name else []
+        # Fall back on the cluster label. "\0" matches nothing, whereas "" would match every unlabelled object.
         candidates = candidates or self.tree.around(applier, _cluster_label).get(cluster_of(workers) or "\0", [])
-        candidates = [(by, item) for by, item in candidates if same_namespace(item.namespace, workers.namespace)]
+        candidates = [(owner, item) for owner, item in candidates if same_namespace(item.namespace, workers.namespace)]
         candidates = closest(applier, candidates)
         if len(candidates) != 1:
             return None
+
         _, item = candidates[0]
         if item.adapter is None:
             return None
-        return Successor(Part(item.kind, item.name, _at(item, "spec")), True, _at(item, *item.adapter.version_path))
+        return Successor(
+            Part(item.kind, item.name, _node_at(item, "spec")), True, _node_at(item, *item.adapter.version_path)
+        )
 
     def _waivers(self, applier: Applier, item: Object) -> list[str]:
         namespace = item.namespace or applier.namespace
         return run_values(self.tree, applier, namespace, self._cluster_name(applier, item)).get("waive", "").split(",")
 
-    def _part(self, item: Object, spec: Node, *, certain: bool = True) -> Part:
+    def _make_part(self, item: Object, spec: Node, *, certain: bool = True) -> Part:
         configs = item.root.at("spec", "controlPlaneConfig")
         # With a YAML alias, both keys have the same spec.
-        only_founds = configs is not None and spec is configs.at("init") and spec is not configs.at("controlplane")
-        part = Part(item.kind, item.name, spec, certain, self.tree.is_substituted(item), only_founds)
+        is_init_only = configs is not None and spec is configs.at("init") and spec is not configs.at("controlplane")
+        part = Part(item.kind, item.name, spec, certain, self.tree.is_substituted(item), is_init_only)
         self._owners[id(part)] = part, item
-        self._used.add(id(item))
+        self._used_objects.add(id(item))
         return part
 
 
-def _bootstrap(template: Object | None) -> tuple[str, Node] | None:
+def _find_bootstrap_config(template: Object | None) -> tuple[str, Node] | None:
     """Return the kind and the spec of the bootstrap configuration in a template."""
     if template and (specs := configurations(template)):
         return "TalosConfig", specs[0]
@@ -296,6 +321,6 @@ def _cluster_label(item: Object) -> str:
     return cluster_of(item) if item.adapter else ""
 
 
-def _at(item: Object, *path: str) -> Node:
+def _node_at(item: Object, *path: str) -> Node:
     """Return the value at the path, or an empty one where it would be."""
     return item.root.at(*path) or Node(None, item.place(*path))

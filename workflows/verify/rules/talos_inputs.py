@@ -11,22 +11,25 @@ from workflows.verify.objects import Object
 from workflows.verify.tree import Tree
 
 
-def servers(tree: Tree, applier: Applier, template: Part, of_class: Part | None) -> Iterator[tuple[Object, bool]]:
+def servers(tree: Tree, applier: Applier, template: Part, server_class: Part | None) -> Iterator[tuple[Object, bool]]:
     """Yield the Servers that a pool may be given, each with whether the pool certainly selects it.
 
-    `of_class` is the template's ServerClass. A Server that lacks a selected label is still a candidate, because the
-    label may be set outside git.
+    A Server that lacks a selected label is still a candidate, because the label may be set outside git.
     """
-    pinned = template.spec.text("serverRef", "name")
-    wanted = of_class.spec.entries("selector", "matchLabels") if of_class else {}
-    has_more = of_class and (of_class.spec.at("selector", "matchExpressions") or of_class.spec.entries("qualifiers"))
-    for server in of_kind(tree, applier, SIDERO, "Server"):
-        if pinned:
-            if server.name == pinned:
-                yield server, True
-        elif _is_allocatable(server) and all(server.label(key) in ("", value.text()) for key, value in wanted.items()):
-            has_all_labels = bool(wanted) and all(map(server.label, wanted))
-            yield server, has_all_labels and not has_more
+    all_servers = of_kind(tree, applier, SIDERO, "Server")
+    if pinned_name := template.spec.text("serverRef", "name"):
+        yield from ((server, True) for server in all_servers if server.name == pinned_name)
+        return
+
+    labels = server_class.spec.entries("selector", "matchLabels") if server_class else {}
+    has_other_criteria = server_class and (
+        server_class.spec.at("selector", "matchExpressions") or server_class.spec.entries("qualifiers")
+    )
+    for server in filter(_is_allocatable, all_servers):
+        may_match = all(server.label(key) in ("", value.text()) for key, value in labels.items())
+        if may_match:
+            has_all_labels = bool(labels) and all(map(server.label, labels))
+            yield server, has_all_labels and not has_other_criteria
 
 
 def _is_allocatable(server: Object) -> bool:
@@ -50,6 +53,7 @@ def deployed_images(tree: Tree, applier: Applier) -> Iterator[str]:
 
 
 def of_kind(tree: Tree, applier: Applier, group: str, kind: str) -> list[Object]:
+    """Return the objects of a kind that are deployed to the same cluster as the applier's objects."""
     candidates = tree.around(applier, _kind).get(kind, [])
     return [item for owner, item in candidates if item.group == group and owner.realm == applier.realm]
 

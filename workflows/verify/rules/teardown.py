@@ -1,6 +1,7 @@
-"""The `verify` rule against a commit that removes machines through their Namespace, a CRD or a lost protection.
+"""The `verify` rule against a commit that deletes all the machines of a cluster at once.
 
-Such a removal is called a teardown. The module `losses` finds them, and this module words the findings.
+Such a *teardown* removes the cluster's Namespace, a CRD, or the Cluster together with its protection. The sibling
+module losses.py finds the teardowns, and this module words the findings.
 """
 
 from collections.abc import Iterator
@@ -27,8 +28,9 @@ def teardown(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
             if cluster in reported:
                 continue
             reported.add(cluster)
+
         place = removal.by.place(*PRUNES.get(removal.by.kind, ())) if removal.by else removal.item.place()
-        text = f"{_cause(removal)} would delete the machines of Cluster {few(names)} at once. {_remedy(removal)}"
+        text = f"{_describe_cause(removal)} would delete the machines of Cluster {few(names)} at once. {_describe_remedy(removal)}"
         report = finding if removal.fate is Fate.DELETED else warning
         yield report(RULE, removal.item, place, text, next=diff(since, removal.item.place()))
 
@@ -41,21 +43,22 @@ def _precedence(removal: Teardown) -> tuple[bool, bool]:
     return removal.fate is not Fate.DELETED, removal.item.is_control_plane
 
 
-def _cause(removal: Teardown) -> str:
-    along = " together with its protection" if has_machines(removal.item) else ""
+def _describe_cause(removal: Teardown) -> str:
+    """Return the start of the message, which continues with "would delete the machines"."""
+    with_protection = " together with its protection" if has_machines(removal.item) else ""
     if removal.applier.by is None:
-        return f"leaves git{along}, and pruning it"
+        return f"leaves git{with_protection}, and pruning it"
     if removal.by is None:
-        return f"loses {removal.applier.label}{along}, and deleting that"
-    how = "pruning it" if removal.fate is Fate.DELETED else "a sync with pruning"
-    return f"leaves {removal.applier.label}{along}, and {how}"
+        return f"loses {removal.applier.label}{with_protection}, and deleting that"
+    action = "pruning it" if removal.fate is Fate.DELETED else "a sync with pruning"
+    return f"leaves {removal.applier.label}{with_protection}, and {action}"
 
 
-def _remedy(removal: Teardown) -> str:
+def _describe_remedy(removal: Teardown) -> str:
     kinds = [removal.applier.by.kind] if removal.applier.by else ["Application", "Kustomization"]
-    marks = " or ".join(f"`{MARKS[kind]}`" for kind in kinds)
-    later = "its protection" if has_machines(removal.item) else f"the {removal.item.kind}"
+    annotations = " or ".join(f"`{MARKS[kind]}`" for kind in kinds)
+    remove_last = "its protection" if has_machines(removal.item) else f"the {removal.item.kind}"
     return (
-        f"To keep them, restore it, or give it the annotation {marks} in an earlier commit. "
-        f"To tear down, delete the Cluster first, and remove {later} in a later commit"
+        f"To keep them, restore it, or give it the annotation {annotations} in an earlier commit. "
+        f"To tear down, delete the Cluster first, and remove {remove_last} in a later commit"
     )

@@ -19,9 +19,7 @@ from workflows.yamls.located import Node, written
 TOPOLOGY = ("spec", "topology")
 POOLS = ("workers", "machineDeployments")
 NO_SURGE = {"rollingUpdate": {"maxSurge": 0}}
-"""A valid rollout strategy to assume if the manifests do not determine one, so that the pool's size can still be
-checked.
-"""
+"""A valid strategy to assume if the manifests do not determine one, so that the pool's size can still be checked."""
 HEALTH = ("healthCheck", "machineHealthCheck")
 ON = ("enabled", "enable")
 """The key that enables a MachineHealthCheck in a Cluster's topology: `enabled` in v1beta2, `enable` in v1beta1."""
@@ -37,7 +35,8 @@ def class_of(tree: Tree, applier: Applier, cluster: Object) -> Object | None:
     topology = cluster.root.at(*TOPOLOGY) or cluster.root
     name = topology.text("classRef", "name") or topology.text("class")
     namespace = topology.text("classRef", "namespace") or topology.text("classNamespace") or cluster.namespace
-    return there(tree, applier, Reference(cluster, topology.place, CLUSTER.group, CLUSTER_CLASS.name, namespace, name))
+    reference = Reference(cluster, topology.place, CLUSTER.group, CLUSTER_CLASS.name, namespace, name)
+    return there(tree, applier, reference)
 
 
 def pool_class(cluster_class: Object | None, pool: Node) -> Node | None:
@@ -60,11 +59,13 @@ def unseen(tree: Tree, applier: Applier, cluster: Object) -> Iterator[str]:
     if cluster_class is None:
         yield "that is not in this tree"
         return
+
     missing = [pool.text("class") for pool in pools_of(cluster) if pool_class(cluster_class, pool) is None]
     for name in dict.fromkeys(missing):
         yield f"{cluster_class} has no class {name} of MachineDeployments"
     if inline_templates_of(cluster_class):
         yield f"the inline templates of {cluster_class} are not read"
+
     patches = [patch.text("name") for patch in cluster_class.root.items("spec", "patches") if _touches_machines(patch)]
     if patches:
         yield f"patches of {cluster_class} may change templates and strategies ({few(patches)})"
@@ -83,13 +84,13 @@ def deployments(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Objec
     """
     cluster_class = class_of(tree, applier, cluster)
     for pool in pools_of(cluster):
-        of_class = pool_class(cluster_class, pool)
+        class_settings = pool_class(cluster_class, pool)
         strategy = _strategy(pool, cluster.version)
         if strategy is None and pool.entries("rollout"):
             strategy = Node(None, pool.value["rollout"].place)
-        if strategy is None and cluster_class and of_class:
-            strategy = _strategy(of_class, cluster_class.version) or Node(None, pool.place)
-        if strategy is not None:  # else the class is missing, which the `unread` rule reports
+        if strategy is None and cluster_class and class_settings:
+            strategy = _strategy(class_settings, cluster_class.version) or Node(None, pool.place)
+        if strategy is not None:  # else the class is missing, which a separate rule reports
             yield deployment(cluster, pool, strategy)
 
 
@@ -101,6 +102,7 @@ def control_plane(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Obj
     kind = CONTROL_PLANE_TEMPLATES.get(reference.kind) if reference else None
     if not replicas or not reference or not kind:
         return
+
     template = there(tree, applier, reference)
     adapter = (template and registry.of_version(kind, template.version)) or registry.of_kind(kind)[0]
     strategy = template.root.at("spec", "template", *adapter.strategy_path) if template else None
@@ -109,12 +111,16 @@ def control_plane(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Obj
             strategy = Node(None, template.place("spec"))  # the provider's default
         else:  # the template is missing, or a patch may set it
             strategy = written(NO_SURGE, replicas.place)
-    content = _nested(adapter.replicas_path[1:], replicas).value | _nested(adapter.strategy_path[1:], strategy).value
+
+    # The adapter's paths start with "spec", and only the content of the spec is built here.
+    replicas_field = _nest_under(adapter.replicas_path[1:], replicas)
+    strategy_field = _nest_under(adapter.strategy_path[1:], strategy)
+    content = replicas_field.value | strategy_field.value
     version = f"{adapter.kind.group}/{adapter.version}"
-    yield _stand_in(cluster, adapter.kind, "control-plane", version, Node(content, replicas.place))
+    yield _make_derived_object(cluster, adapter.kind, "control-plane", version, Node(content, replicas.place))
 
 
-def _nested(path: tuple[str, ...], content: Node) -> Node:
+def _nest_under(path: tuple[str, ...], content: Node) -> Node:
     for key in reversed(path):
         content = Node({key: content}, content.place)
     return content
@@ -126,26 +132,32 @@ def health_checks(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Obj
     The control plane gets one only if the ClusterClass sets `machineInfrastructure`.
     """
     cluster_class = class_of(tree, applier, cluster)
+    # Each pool's name, its settings in the Cluster, and its settings in the ClusterClass.
     parts: list[tuple[str, Node | None, Node | None]] = [
         (pool.text("name"), pool, pool_class(cluster_class, pool)) for pool in pools_of(cluster)
     ]
-    of_class = cluster_class.root.at("spec", "controlPlane") if cluster_class else None
-    if of_class is None or of_class.at("machineInfrastructure"):
-        parts.append(("control-plane", cluster.root.at(*TOPOLOGY, "controlPlane"), of_class))
+    class_settings = cluster_class.root.at("spec", "controlPlane") if cluster_class else None
+    if class_settings is None or class_settings.at("machineInfrastructure"):
+        parts.append(("control-plane", cluster.root.at(*TOPOLOGY, "controlPlane"), class_settings))
+
     for name, pool, inherited in parts:
         override = _health_check(pool)
         if override and any(override.text(key) == "False" for key in ON):
             continue
+
         content = {key: node for key, node in override.entries().items() if key not in ON} if override else {}
         if content:  # any setting in the Cluster replaces the whole check of the class
-            by: Object | None = cluster
+            source: Object | None = cluster
             check = override
         else:
-            by = cluster_class
+            source = cluster_class
             check = _health_check(inherited)
-        if by and check:
-            version = by.root.text("apiVersion")
-            yield _stand_in(cluster, MACHINE_HEALTH_CHECK, name, version, Node(content or check.entries(), check.place))
+
+        if source and check:
+            version = source.root.text("apiVersion")
+            yield _make_derived_object(
+                cluster, MACHINE_HEALTH_CHECK, name, version, Node(content or check.entries(), check.place)
+            )
 
 
 def _health_check(part: Node | None) -> Node | None:
@@ -161,15 +173,14 @@ def _strategy(pool: Node, version: str) -> Node | None:
 
 def deployment(cluster: Object, pool: Node, strategy: Node) -> Object:
     """Return the MachineDeployment that Cluster API creates for a topology pool."""
-    content = _nested(deployment_strategy_path(cluster.version)[1:], strategy)
+    content = _nest_under(deployment_strategy_path(cluster.version)[1:], strategy)
     replicas = pool.at("replicas") or Node(None, pool.place)
     spec = Node({"replicas": replicas, **content.value}, replicas.place)
-    return _stand_in(cluster, MACHINE_DEPLOYMENT, pool.text("name"), cluster.root.text("apiVersion"), spec)
+    return _make_derived_object(cluster, MACHINE_DEPLOYMENT, pool.text("name"), cluster.root.text("apiVersion"), spec)
 
 
-def _stand_in(cluster: Object, kind: Kind, name: str, version: str, spec: Node) -> Object:
-    """Return a stand-in for an object that Cluster API creates from the Cluster's topology, such as a
-    MachineDeployment.
+def _make_derived_object(cluster: Object, kind: Kind, name: str, version: str, spec: Node) -> Object:
+    """Return a stand-in for an object that Cluster API creates from the Cluster's topology.
 
     The values in `spec` keep their files and lines.
     """

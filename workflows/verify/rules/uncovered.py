@@ -39,52 +39,66 @@ def misnamed(tree: Tree) -> Iterator[Finding]:
     entries = {Named(entry.namespace, entry.name): entry.node for entry in entries_in(tree.documents)}
     if not entries:
         return
-    clusters = dict(sorted(_clusters(tree)))  # an applied one sorts last
+
+    # If a cluster occurs both applied and unapplied, True sorts last and so stays in the dict.
+    clusters = dict(sorted(_find_clusters(tree)))
     uncovered = [cluster for cluster, applied in clusters.items() if applied and not any(map(cluster.may_be, entries))]
     if not uncovered:
         return
-    for wanted, entry in entries.items():
-        if any(map(wanted.may_be, clusters)):
+
+    for configured, entry in entries.items():
+        if any(map(configured.may_be, clusters)):
             continue
-        key = "namespace" if any(cluster.name == wanted.name for cluster in uncovered) else "name"
+
+        key = "namespace" if any(cluster.name == configured.name for cluster in uncovered) else "name"
         place = entry.nearest(key)[0].place
         text = (
             f"is not in this tree, and no entry names {few(list(map(str, uncovered)))}, which therefore has no gate; "
             f"correct the {key}, or add an entry"
         )
+
         has_variable = any(PLACEHOLDER in name or "{{" in name for name in map(str, uncovered))
-        is_unsure = has_variable or _may_be_in_unread_source(tree, wanted.name)
+        is_unsure = has_variable or _may_be_in_unread_source(tree, configured.name)
         if is_unsure:
             text += ", unless it comes from a source that is not read"
-        export = f"{edit(place)} && {export_of(place.path)}"
-        yield (warning if is_unsure else finding)("cluster-name", f"Cluster {wanted}", place, text, next=export)
+
+        command = f"{edit(place)} && {export_of(place.path)}"
+        report = warning if is_unsure else finding
+        yield report("cluster-name", f"Cluster {configured}", place, text, next=command)
 
 
-def _clusters(tree: Tree) -> Iterator[tuple[Named, bool]]:
+def _find_clusters(tree: Tree) -> Iterator[tuple[Named, bool]]:
     """Yield each cluster that has a Cluster or a pool here, and whether it is applied.
 
     An exported pool does not count, because it has its cluster's name from the config file.
     """
     for applier, item in tree.applied:
-        counts = item.is_a(CLUSTER) or (item.is_pool and not is_generated(tree.sources, item.path))
-        if counts and (name := cluster_name(tree, (applier, item))):
+        shows_cluster = item.is_a(CLUSTER) or (item.is_pool and not is_generated(tree.sources, item.path))
+        if shows_cluster and (name := cluster_name(tree, (applier, item))):
             yield Named(item.namespace or applier.namespace, name), applier.reached
 
 
 def _may_be_in_unread_source(tree: Tree, name: str) -> bool:
-    """Return whether the cluster may come from something that was not read.
+    """Return whether the cluster may be defined in something that `verify` did not read.
 
-    A chart is taken to make it only if its files, values or release have that name. Any other source may.
+    A chart counts only if its files, values or release mention the cluster's name.
     """
     files = tree.sources.files
-    others = (item for _, item in tree.applied if (item.group, item.kind) in OTHERS)
-    return (
-        (isinstance(files, Without) and bool(files.left_out))
-        or any(not source.is_chart for source in tree.elsewhere)
-        or any(name in (tree.sources.text(path) or name) for path in tree.sources.problems)
-        or any(item.kind == "GitRepo" or name in repr((item.name, inputs_of(tree, item))) for item in others)
-        or any(_may_create_cluster(tree, applier, name) for applier in tree.appliers)
-    )
+    has_excluded_files = isinstance(files, Without) and bool(files.left_out)
+    if has_excluded_files or any(not source.is_chart for source in tree.elsewhere):
+        return True
+
+    for broken_file in tree.sources.problems:
+        text = tree.sources.text(broken_file)
+        if not text or name in text:
+            return True
+
+    unsupported_appliers = (item for _, item in tree.applied if (item.group, item.kind) in OTHERS)
+    for item in unsupported_appliers:
+        if item.kind == "GitRepo" or name in repr((item.name, inputs_of(tree, item))):
+            return True
+
+    return any(_may_create_cluster(tree, applier, name) for applier in tree.appliers)
 
 
 def _may_create_cluster(tree: Tree, applier: Applier, name: str) -> bool:

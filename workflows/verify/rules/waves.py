@@ -17,70 +17,95 @@ from workflows.verify.rules.pairs import depends, number, pairs, wave
 from workflows.verify.tree import Applied, Tree
 
 
-def _reason(then: Object) -> str:
-    if then.adapter:
-        return "its change starts the run, which must find the workers' objects applied"
-    return "its machines are made from that template"
-
-
 def waves(tree: Tree) -> Iterator[Finding]:
+    """Yield a finding for each invalid sync wave, and for each pair of objects that may be applied out of order."""
+    yield from _check_wave_syntax(tree)
+
+    for first, second in pairs(tree):
+        first_applier, earlier = first
+        second_applier, later = second
+        if first_applier.by_flux and second_applier.by_flux:
+            yield from _check_flux_order(tree, first, second)
+        elif first_applier is second_applier:
+            yield from _check_wave_order(earlier, later)
+        else:
+            yield _report_separate_appliers(first, second)
+
+
+def _check_wave_syntax(tree: Tree) -> Iterator[Finding]:
     for applier, item in tree.judged:
-        written = item.annotation(SYNC_WAVE)
-        if written is not None and item.judged and number(written) is None and not applier.by_flux:
-            text = f"sync wave is {written.value!r}, must be a whole number in quotes"
-            yield finding("waves", item, written.place, text)
-    for first, then in pairs(tree):
-        yield from _check_order(tree, first, then)
+        if not item.judged or applier.by_flux:  # Flux ignores sync waves
+            continue
+        annotation = item.annotation(SYNC_WAVE)
+        if annotation is not None and number(annotation) is None:
+            text = f"sync wave is {annotation.value!r}, must be a whole number in quotes"
+            yield finding("waves", item, annotation.place, text)
 
 
-def _check_order(tree: Tree, first: Applied, then: Applied) -> Iterator[Finding]:
-    (first_applier, earlier), (then_applier, later) = first, then
-    if first_applier.by_flux and then_applier.by_flux:
-        yield from _flux_order(tree, first, then)
-    elif first_applier is not then_applier:
-        yield _separate_appliers_warning(first, then)
-    else:
-        yield from _wave_order(earlier, later)
-
-
-def _wave_order(first: Object, then: Object) -> Iterator[Finding]:
-    early = wave(first)
-    late = wave(then)
-    if early is None or late is None or early < late:  # these kinds are unordered within one wave
+def _check_wave_order(earlier: Object, later: Object) -> Iterator[Finding]:
+    """Yield an error unless `earlier` has a lower sync wave than `later`. Equal waves guarantee no order."""
+    earlier_wave = wave(earlier)
+    later_wave = wave(later)
+    if earlier_wave is None or later_wave is None:
+        return  # already reported as invalid
+    if earlier_wave < later_wave:
         return
-    if first.annotation(SYNC_WAVE) is None:
-        text = f"has no sync wave, which means 0, must be earlier than {late}, the wave of {then}: {_reason(then)}"
-        moves_too = not then.adapter and then.annotation(SYNC_WAVE) is None  # it must precede the control plane
-        text += f'; for Argo CD, add the annotation {SYNC_WAVE}: "{late - (2 if moves_too else 1)}" or lower'
-        yield finding("waves", first, first.place("metadata", "annotations"), text)
-    else:
-        text = f"sync wave is {late}, must be later than {early}, the wave of {first}: {_reason(then)}"
-        yield finding("waves", then, then.place("metadata", "annotations", SYNC_WAVE), text)
 
+    reason = _explain_order(later)
+    if earlier.annotation(SYNC_WAVE) is not None:
+        text = f"sync wave is {later_wave}, must be later than {earlier_wave}, the wave of {earlier}: {reason}"
+        yield finding("waves", later, later.place("metadata", "annotations", SYNC_WAVE), text)
+        return
 
-def _separate_appliers_warning(first: Applied, then: Applied) -> Finding:
-    (first_applier, earlier), (then_applier, later) = first, then
+    # A MachineDeployment without a wave has to move from 0 to -1 to precede the control plane. Its template needs -2.
+    later_must_move = not later.is_control_plane and later.annotation(SYNC_WAVE) is None
+    suggested_wave = later_wave - 2 if later_must_move else later_wave - 1
     text = (
-        f"is applied by {_label(then_applier)}, and {earlier} by {_label(first_applier)}, should be the same: "
-        f"sync waves order nothing between two, and {_reason(later)}"
+        f"has no sync wave, which means 0, must be earlier than {later_wave}, the wave of {later}: {reason}; "
+        f'for Argo CD, add the annotation {SYNC_WAVE}: "{suggested_wave}" or lower'
+    )
+    yield finding("waves", earlier, earlier.place("metadata", "annotations"), text)
+
+
+def _check_flux_order(tree: Tree, first: Applied, second: Applied) -> Iterator[Finding]:
+    """Check that the Kustomization of `second` depends on that of `first`, and not the other way round."""
+    first_applier, earlier = first
+    second_applier, later = second
+    if first_applier is second_applier:
+        return
+
+    first_manifest = first_applier.by
+    second_manifest = second_applier.by
+    assert first_manifest is not None
+    assert second_manifest is not None
+    reason = _explain_order(later)
+
+    if depends(tree, first_applier, second_applier):
+        text = f"waits for {second_manifest.name}, must not: that applies {later}, and {reason}"
+        yield finding("waves", first_manifest, first_manifest.place("spec", "dependsOn"), text)
+    if not depends(tree, second_applier, first_applier):
+        text = f"applies {later}, must have {first_manifest.name} in dependsOn, which applies {earlier}: {reason}"
+        yield finding("waves", second_manifest, second_manifest.place("spec", "dependsOn"), text)
+
+
+def _report_separate_appliers(first: Applied, second: Applied) -> Finding:
+    """Return the warning for two objects in different Applications or folders, which sync waves cannot order."""
+    first_applier, earlier = first
+    second_applier, later = second
+    text = (
+        f"is applied by {_describe_applier(second_applier)}, and {earlier} by {_describe_applier(first_applier)}, "
+        f"should be the same: sync waves order nothing between two, and {_explain_order(later)}"
     )
     return warning("waves", later, later.place("metadata", "annotations", SYNC_WAVE), text)
 
 
-def _label(applier: Applier) -> str:
+def _describe_applier(applier: Applier) -> str:
+    """Return a phrase such as "Application homelab" or "the folder clusters"."""
     return applier.label if applier.by else f"the {applier.label}"
 
 
-def _flux_order(tree: Tree, first: Applied, then: Applied) -> Iterator[Finding]:
-    (first_applier, earlier), (then_applier, later) = first, then
-    if first_applier is then_applier:
-        return
-    assert first_applier.by is not None
-    assert then_applier.by is not None
-    if depends(tree, first_applier, then_applier):
-        text = f"waits for {then_applier.by.name}, must not: that applies {later}, and {_reason(later)}"
-        yield finding("waves", first_applier.by, first_applier.by.place("spec", "dependsOn"), text)
-    if depends(tree, then_applier, first_applier):
-        return
-    text = f"applies {later}, must have {first_applier.by.name} in dependsOn, which applies {earlier}: {_reason(later)}"
-    yield finding("waves", then_applier.by, then_applier.by.place("spec", "dependsOn"), text)
+def _explain_order(later: Object) -> str:
+    """Return why a control plane must follow its workers, or a MachineDeployment its bootstrap template."""
+    if later.is_control_plane:
+        return "its change starts the run, which must find the workers' objects applied"
+    return "its machines are made from that template"
