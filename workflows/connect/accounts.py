@@ -117,9 +117,9 @@ def _reader_grants(site: Site, cluster: Cluster) -> Iterator[Grant]:
 def _grants_for_check(check: ObjectCheck) -> Iterator[Grant]:
     group = check.api_version.rpartition("/")[0]
     if check.name:
-        yield Grant(group, (check.resource,), ("get",), check.namespace, (check.name,))
+        yield Grant(group, (check.resource,), verbs=("get",), namespace=check.namespace, names=(check.name,))
     else:
-        yield Grant(group, (check.resource,), ("list",), check.namespace)
+        yield Grant(group, (check.resource,), verbs=("list",), namespace=check.namespace)
     # A misspelled namespace also gives an empty list, so the check verifies that it exists.
     if check.allow_empty and check.namespace:
-        yield Grant("", ("namespaces",), ("get",), check.namespace, (check.namespace,))
+        yield Grant("", ("namespaces",), verbs=("get",), namespace=check.namespace, names=(check.namespace,))

@@ -1,7 +1,7 @@
 """The objects that make up the accounts in a workload cluster, and the writes that bring them about. No I/O.
 
 An account consists of a ServiceAccount, a token Secret, and a role with its binding for each namespace. The functions
-compare the `desired` objects, which the config file needs, with the `live` ones in the cluster.
+compare the desired objects, which the config file needs, with the `live` ones in the cluster.
 """
 
 from collections.abc import Iterable, Iterator, Mapping

@@ -59,7 +59,7 @@ class Request:
         if entry is None and not undo:
             cause = target.warning or f"{namespace}/{name} is not in the config file"
             raise Problem(Exit.USAGE, f"{cause.rstrip('?')}. Next: add it to `clusters`, or name another cluster")
-        return Request(site, home=target.namespace, namespace=namespace, name=name, cluster=None if undo else entry)
+        return cls(site, home=target.namespace, namespace=namespace, name=name, cluster=None if undo else entry)
 
     @property
     def accounts(self) -> tuple[Account, ...]:

@@ -12,9 +12,10 @@ from workflows.plan.accounting.model import Range
 from workflows.verify.commits import Commit
 from workflows.verify.files import Files, Without, Worktree, below, is_listed, is_read
 from workflows.verify.git import Repository
+from workflows.verify.loading import load
 from workflows.verify.settings import BadSettings, Settings, settings
 from workflows.verify.sources import Sources
-from workflows.verify.tree import Tree, load
+from workflows.verify.tree import Tree
 
 
 @contextmanager

@@ -38,10 +38,8 @@ def is_incomplete(applier: Applier) -> bool:
 def content_of(tree: Tree, applier: Applier) -> tuple[Any, dict[str, str | None]]:
     """Return the inputs of an applier's object, and the text of each file that it may read."""
     manifest = applier.by
-    if manifest is None:
-        charts = tree.charts.folders - tree.charts.used
-    else:
-        charts = {build.folder for build in applier.builds}
+    unused_charts = tree.charts.folders - tree.charts.used
+    charts = unused_charts if manifest is None else {build.folder for build in applier.builds}
 
     chart_inputs: set[str] = set()
     for build in applier.builds:

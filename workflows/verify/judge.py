@@ -12,6 +12,7 @@ from workflows.verify.files import Without, Worktree
 from workflows.verify.findings import Finding, Level
 from workflows.verify.generated import at_the_source
 from workflows.verify.git import NoCommit, Repository
+from workflows.verify.loading import load
 from workflows.verify.rules import (
     appliers,
     argo,
@@ -38,7 +39,7 @@ from workflows.verify.rules import (
 )
 from workflows.verify.settings import settings
 from workflows.verify.sources import Sources
-from workflows.verify.tree import Tree, load
+from workflows.verify.tree import Tree
 
 Rule = Callable[[Tree], Iterator[Finding]]
 

@@ -13,27 +13,17 @@ from itertools import chain
 from operator import attrgetter
 
 from guards.judge.findings import Finding as Unchecked
-from guards.kube.access import ARGO, CLUSTER
-from workflows.manifests.kustomize import FILE_NAMES
-from workflows.manifests.metadata import SYNC_WAVE
-from workflows.verify.appliers import arrivals
-from workflows.verify.appliers.argo_cds import ArgoCds, settings_of
-from workflows.verify.appliers.context import Context
-from workflows.verify.appliers.model import Applier, Elsewhere, Engine
-from workflows.verify.appliers.places import Places
-from workflows.verify.appliers.unnamed import unnamed
+from workflows.verify.appliers.argo_cds import ArgoCds
+from workflows.verify.appliers.model import Applier, Elsewhere
 from workflows.verify.charts import Charts
 from workflows.verify.configs import Entry, entries_in
 from workflows.verify.edits.effect import Consequence, Effect, consequences
 from workflows.verify.edits.values import Path
-from workflows.verify.kustomize import program
-from workflows.verify.kustomize.builder import Builder
 from workflows.verify.objects import Object, grouped, objects_in
 from workflows.verify.sources import Sources
 from workflows.yamls.located import Node
 
 OPTIONS = "kustomize.buildOptions"
-UNRESTRICTED = "LoadRestrictionsNone"
 PLACEHOLDER = "${"
 """The text that marks an object's name as part of a `clusterctl generate` template, which is never applied as it is."""
 
@@ -196,42 +186,6 @@ def closest(applier: Applier, candidates: list[Applied]) -> list[Applied]:
     return of_same_applier or [(owner, item) for owner, item in candidates if owner.realm == applier.realm]
 
 
-def load(sources: Sources, folder: str, top: str | None, remotes: set[str], helm: str | None) -> Tree:
-    """Load the GitOps repository in `folder`, including the files outside that folder that its kustomizations use.
-
-    Raises TooMany if the repository exceeds a size limit.
-    """
-    files = list(sources.files.under(folder))
-    charts = Charts(files, helm, top or folder, sources.files)
-    templates = {path for path in files if charts.is_template(path)}
-    files = [path for path in files if path not in templates]
-
-    paths = sources.manifests(files)
-    documents = []
-    for path in paths:
-        documents += sources.documents(path) or []
-    kustomized = _kustomization_folders(sources, paths)
-    tree = Tree(folder, paths, documents, sources, kustomized, charts, templates)
-
-    restricted = not any(UNRESTRICTED in str(node.value) for node in settings_of(documents, OPTIONS))
-    kustomize = program.installed(top or folder)
-    context = Context(
-        sources=sources,
-        paths=[path for path in paths if charts.of(path) is None],
-        files=files,
-        places=Places(folder, paths, top, remotes),
-        builder=Builder(sources, restricted=restricted, real=kustomize),
-        flux_builder=Builder(sources, restricted=False, real=kustomize),
-        charts=charts,
-        known=tree.written,
-        folder=folder,
-    )
-    tree.appliers = list(_find_appliers(tree, context))
-    tree.elsewhere = context.elsewhere
-    tree.subjects = tree.appliers
-    return tree
-
-
 def brings_appliers(tree: Tree) -> bool:
     """Return whether `verify` may be missing some Applications, Kustomizations or HelmReleases.
 
@@ -242,93 +196,11 @@ def brings_appliers(tree: Tree) -> bool:
     return not tree.charts.renders and any(BRINGS.search(tree.sources.text(path) or "") for path in tree.templates)
 
 
-def _find_appliers(tree: Tree, context: Context) -> Iterator[Applier]:
-    """Yield everything that applies objects: Applications, Kustomizations, HelmReleases and plain folders.
-
-    A folder that no Argo CD or Flux object refers to is normally assumed to be applied too. It is marked as unused only
-    if Argo CD or Flux deploys the Clusters or pools, and `verify` could read every Argo CD and Flux object.
-    """
-    roots = _find_root_kustomizations(tree, context)
-    plain_files = [path for path in context.paths if not tree.governed(path)]
-    entry_points = unnamed(context, roots, plain_files, tree.folder)
-    context.known = [*_objects_of(entry_points), *tree.written]
-    gitops_appliers = arrivals.named(entry_points, context)
-    yield from gitops_appliers
-
-    # Appliers of only templates or workflows do not show what applies the clusters.
-    applies_machines = any(item.is_pool or item.is_a(CLUSTER) for item in _objects_of(gitops_appliers))
-    are_all_known = applies_machines and not context.anywhere and not brings_appliers(tree)
-    engine = Engine.FLUX if _has_only_flux(tree) else Engine.UNKNOWN
-    for applier in _find_unreferenced(tree, context, gitops_appliers, roots, plain_files):
-        yield from _classify_unreferenced(replace(applier, engine=engine), are_all_known)
-
-    unused_charts = sorted(
-        chart for chart in context.charts.folders - context.charts.used if _makes_objects(tree, chart)
-    )
-    if builds := context.charts.alone(unused_charts):
-        yield Applier("charts", engine, builds, reached=not are_all_known)
-
-
 def _applied_by(appliers: list[Applier]) -> list[Applied]:
     applied = []
     for applier in appliers:
         applied += [(applier, item) for item in applier.objects]
     return applied
-
-
-def _objects_of(appliers: list[Applier]) -> Iterator[Object]:
-    for applier in appliers:
-        yield from applier.objects
-
-
-def _find_unreferenced(
-    tree: Tree, context: Context, gitops_appliers: list[Applier], roots: list[str], plain_files: list[str]
-) -> list[Applier]:
-    """Return the kustomizations among `roots`, and the folders of `plain_files`, that Argo CD and Flux do not read."""
-    used_files = set()
-    used_folders = set()
-    for applier in gitops_appliers:
-        used_files |= applier.files
-        used_folders |= applier.kustomized
-    unused_roots = [folder for folder in roots if folder not in used_folders]
-    unused_files = [path for path in plain_files if path not in used_files]
-    return unnamed(context, unused_roots, unused_files, tree.folder)
-
-
-def _has_only_flux(tree: Tree) -> bool:
-    of_argo_cd = (item.kind.startswith("Application") and item.group == ARGO for item in tree.written)
-    has_flux = any(".fluxcd." in f".{item.group}" for item in tree.written)
-    return has_flux and not any(of_argo_cd) and not any(item.annotation(SYNC_WAVE) for item in tree.written)
-
-
-def _makes_objects(tree: Tree, chart: str) -> bool:
-    metadata = tree.sources.documents(os.path.normpath(f"{chart}/Chart.yaml")) or []
-    return all(document.text("type") != "library" for document in metadata)
-
-
-def _classify_unreferenced(applier: Applier, are_all_known: bool) -> Iterator[Applier]:
-    """Yield a folder or kustomization that nothing refers to, marked as deployed or not.
-
-    `are_all_known` is true if Argo CD or Flux objects in the repository deploy the machine pools. An unreferenced
-    folder then normally counts as not deployed.
-
-    Each clusterctl template in the folder is yielded separately, and never counts as deployed.
-    """
-    build = applier.builds[0]
-    unfilled = [item for item in build.objects if PLACEHOLDER in item.name]
-    templates = {item.path for item in unfilled if applier.label.startswith("folder")}
-    if not templates:
-        bootstraps = bool(build.folders) and any(map(arrivals.is_applier, build.objects))  # applied by hand, once
-        yield replace(applier, reached=bootstraps or not are_all_known)
-        return
-
-    manifests = [item for item in build.objects if item.path not in templates]
-    yield replace(
-        applier, builds=[replace(build, objects=manifests, files=build.files - templates)], reached=not are_all_known
-    )
-
-    for path, items in grouped((item.path, item) for item in build.objects if item.path in templates).items():
-        yield Applier(f"template {path}", applier.engine, [replace(build, objects=items, files={path})], reached=False)
 
 
 def folders_above(path: str, top: str) -> Iterator[str]:
@@ -341,20 +213,6 @@ def folders_above(path: str, top: str) -> Iterator[str]:
         folder = os.path.dirname(folder) or "."
 
 
-def _kustomization_folders(sources: Sources, paths: list[str]) -> set[str]:
-    named = {os.path.dirname(path) or "." for path in paths if os.path.basename(path) in FILE_NAMES}
-    return {folder for folder in named if sources.kustomization(folder) is not None}
-
-
 def is_component(sources: Sources, folder: str) -> bool:
     content = sources.kustomization(folder)
     return content is not None and content.text("kind") == "Component"
-
-
-def _find_root_kustomizations(tree: Tree, context: Context) -> list[str]:
-    """Return the folders of the kustomizations that no other kustomization includes."""
-    candidates = sorted(folder for folder in tree.kustomized if not is_component(tree.sources, folder))
-    included = set()
-    for folder in candidates:
-        included |= context.builder.own(folder).folders - {folder}
-    return [folder for folder in candidates if folder not in included]  # a cycle yields its first folder

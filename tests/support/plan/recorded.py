@@ -9,8 +9,8 @@ from ci.cluster.edits.generate import Edit
 from workflows.live.insight import Level
 from workflows.plan.accounting.model import Range
 from workflows.plan.files import compared
+from workflows.verify.loading import load
 from workflows.verify.sources import Sources
-from workflows.verify.tree import load
 
 FOLDER = Path(__file__).parents[2] / "workflows" / "plan" / "recorded"
 FILES = sorted(str(each.relative_to(FOLDER)) for each in FOLDER.glob("*/*.jsonl"))

@@ -12,8 +12,9 @@ from workflows.verify.findings import RULES, Finding
 from workflows.verify.judge import OF_A_CHANGE, Options, Report, Rule, judge
 from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.builder import Builder
+from workflows.verify.loading import load
 from workflows.verify.sources import Sources
-from workflows.verify.tree import Tree, load
+from workflows.verify.tree import Tree
 from workflows.yamls.located import Place
 
 Said = set[tuple[str, str]]

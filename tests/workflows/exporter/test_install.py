@@ -9,8 +9,9 @@ import pytest
 from tests.support.export.examples import EXAMPLES
 from tests.support.verify.trees import report
 from workflows.verify.files import Worktree
+from workflows.verify.loading import load
 from workflows.verify.sources import Sources
-from workflows.verify.tree import Tree, load
+from workflows.verify.tree import Tree
 
 pytestmark = pytest.mark.thorough
 

@@ -123,7 +123,7 @@ def test_application_overrides_are_merged_into_the_kustomization(tmp_path: Path)
     builder = Builder(Sources(Worktree()))
     alone = pool(namespace="own", labels={"a": "patch"}, annotations={"a": "own", "b": "own"})
     assert [item.plain for item in builder.build(str(tmp_path)).objects] == [alone]
-    build = builder.build(str(tmp_path), more.value, prints="argocd app manifests lab")
+    build = builder.build(str(tmp_path), more.value, command="argocd app manifests lab")
     metadata = {"labels": {"a": "patch", "b": "more"}, "annotations": {"a": "more", "b": "own"}}
     assert [item.plain for item in build.objects] == [pool("x-more", namespace="more", **metadata)]
     assert build.prints == "argocd app manifests lab"

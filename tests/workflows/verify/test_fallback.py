@@ -162,7 +162,7 @@ def test_time_and_output_are_limited_and_errors_are_not_quoted(
 
 def build(folder: Path, text: str, real: list[str], **more: str) -> Build:
     written(folder, {"kustomization.yaml": text, "w.yaml": POOL, **more})
-    return Builder(Sources(Worktree(str(folder))), real=real).build(str(folder))
+    return Builder(Sources(Worktree(str(folder))), kustomize=real).build(str(folder))
 
 
 def test_without_a_program_the_error_stays_and_names_what_to_install(tmp_path: Path) -> None:

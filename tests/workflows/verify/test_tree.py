@@ -12,9 +12,10 @@ from workflows.verify.appliers.model import Applier, Engine
 from workflows.verify.charts import Charts
 from workflows.verify.files import Worktree
 from workflows.verify.kustomize.build import Build
+from workflows.verify.loading import load
 from workflows.verify.objects import Object
 from workflows.verify.sources import Sources
-from workflows.verify.tree import Tree, folders_above, load
+from workflows.verify.tree import Tree, folders_above
 from workflows.yamls.located import Place
 from workflows.yamls.located import written as node
 from workflows.yamls.reading import documents

@@ -142,7 +142,7 @@ def _render_source(app: Object, source: Node, spec: Node, folder: str, context: 
         return context.charts.build(folder, _helm_release(app, source, spec, folder, context))
     if kind == "kustomize" and context.kustomized(folder):
         return context.builder.build(
-            folder, _kustomize_overrides(source, folder, context), prints=_manifests_command(app)
+            folder, _kustomize_overrides(source, folder, context), command=_manifests_command(app)
         )
 
     build = _build_directory(app, source, folder, context)

@@ -116,8 +116,8 @@ class Context:
     def gone(self, item: Object, path_node: Node, url: str) -> Build | None:
         """Return a failed Build if an Argo CD or Flux object refers to a path that is missing from this repository.
 
-        `path_node` is the YAML node that holds the path. `url` is the object's source repository. Return None if the path
-        exists, or if the source is another repository.
+        `path_node` is the YAML node that holds the path. `url` is the object's source repository. Return None if
+        the path exists, or if the source is another repository.
         """
         path = str(path_node.value)
         if address(url) not in self.remotes or "{{" in path or not self.places.lacks(path, self.sources.files.has):

@@ -42,6 +42,11 @@ class Objection:
         return f"{dotted(self.path)} {self.problem}"
 
 
+def needs_feature_gate(path: Path, gate: str) -> Objection:
+    """Return the objection to a field that is rejected unless a feature gate is on, which git does not show."""
+    return Objection(path, f"needs Cluster API's feature gate {gate}", is_certain=False)
+
+
 @cache
 def _load_schemas() -> dict[str, dict[str, Schema]]:
     """Return the schema of each kind's spec, by kind and API version."""
@@ -77,24 +82,24 @@ def is_field(schema: Schema, path: Path) -> bool:
     return True
 
 
-def defaulted(schema: Schema, value: Any, *, filled: bool = False) -> Any:
+def defaulted(schema: Schema, value: Any, *, add_required: bool = False) -> Any:
     """Return the value without its null fields, and with the schema's defaults.
 
-    `filled` also adds the required fields, empty, as a webhook does whose Go types never omit them.
+    `add_required` also adds the required fields, empty, as a webhook does whose Go types never omit them.
     """
     if isinstance(value, list) and "items" in schema:
-        return [defaulted(schema["items"], item, filled=filled) for item in value]
+        return [defaulted(schema["items"], item, add_required=add_required) for item in value]
     fields = schema.get("properties")
     if not isinstance(value, dict) or not fields:
         return value
 
     content = {key: field["default"] for key, field in fields.items() if "default" in field}
-    if filled:
+    if add_required:
         for key in schema.get("required", ()):
             python_type, _ = _TYPES[fields[key]["type"]]
             content[key] = python_type()
     content |= {key: child for key, child in value.items() if child is not None}
-    return {key: defaulted(fields.get(key, {}), child, filled=filled) for key, child in content.items()}
+    return {key: defaulted(fields.get(key, {}), child, add_required=add_required) for key, child in content.items()}
 
 
 def objections(kind: str, version: str, spec: Any) -> Iterator[Objection]:

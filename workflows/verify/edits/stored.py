@@ -45,7 +45,7 @@ def is_of_cluster_api(item: Object) -> bool:
 def admitted(item: Object) -> dict[str, Any]:
     """Return the spec after the schema's defaults and the mutating webhook, in the manifest's own API version."""
     schema = schema_of(item.kind, item.version)
-    spec = defaulted(schema, entries(item.plain, "spec"), filled=item.kind == "TalosControlPlane")
+    spec = defaulted(schema, entries(item.plain, "spec"), add_required=item.kind == "TalosControlPlane")
     spec = with_defaults(spec, _ADDED_BY_WEBHOOK.get((item.kind, item.version), {}))
 
     if path := _VERSION_PATHS.get(item.kind):

@@ -9,14 +9,16 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from guards.core.gate.machines.versions import numbers
 from guards.kube.capi.rows import deployment_strategy_path
 from guards.shared.labels import meets_expression
 from guards.shared.naming import CLUSTER_LABEL, SKIP_CHECKS
 from workflows.verify.edits import kubeadm, schema
-from workflows.verify.edits.effect import expiry_days
-from workflows.verify.edits.kubeadm import CLUSTER, HEALTH_TIMEOUT, INIT, JOIN
-from workflows.verify.edits.schema import Objection
+from workflows.verify.edits.kubeadm_webhooks import (
+    check_kubeadm_config,
+    check_kubeadm_control_plane,
+    check_kubeadm_update,
+)
+from workflows.verify.edits.schema import Objection, needs_feature_gate
 from workflows.verify.edits.stored import KUBEADM_CONFIG, admitted, is_of_cluster_api, kubeadm_config
 from workflows.verify.edits.values import Path, at, entries, is_open, items
 from workflows.verify.objects import Object
@@ -39,21 +41,6 @@ _STRING_FORMATS = {
     r"\.(maxUnavailable|maxInFlight)$": (r"-?\d+%", "must be a whole number or a percentage"),
 }
 """Strings whose form the schema does not state: a pattern for the path, one for the value, and the problem."""
-_IMMUTABLE_CLUSTER_FIELDS = ("controlPlaneEndpoint", "certificatesDir", "caCertificateValidityPeriodDays")
-"""The fields of clusterConfiguration that the webhook's list of editable paths leaves out."""
-_UNIQUE_KEYS = {
-    (CLUSTER, "apiServer", "extraArgs"): "name",
-    (CLUSTER, "controllerManager", "extraArgs"): "name",
-    (CLUSTER, "scheduler", "extraArgs"): "name",
-    (CLUSTER, "etcd", "local", "extraArgs"): "name",
-    ("files",): "path",
-    (INIT, "nodeRegistration", "kubeletExtraArgs"): "name",
-    (JOIN, "nodeRegistration", "kubeletExtraArgs"): "name",
-}
-"""The lists of a kubeadm config, each with the key in which its items must differ."""
-_DEFAULT_CA_DAYS = 3650
-_NEWEST_COREDNS = [1, 14, 7]
-"""The newest CoreDNS to which the provider can migrate a Corefile."""
 _LABEL_NAME = r"[A-Za-z0-9]([-\w.]{0,61}[A-Za-z0-9])?"
 _LABEL_KEY = rf"([a-z0-9]([-.a-z0-9]{{0,251}}[a-z0-9])?/)?{_LABEL_NAME}"
 _SKIP_CHECKS_PATH = ("metadata", "annotations", SKIP_CHECKS)
@@ -78,7 +65,7 @@ def objections(item: Object, old: Object | None) -> list[Objection]:
     old_objections = set(_check_object(old)) if old else set()
     reasons = [objection for objection in _check_object(item, old) if objection not in old_objections]
     if old and item.kind == "KubeadmControlPlane":
-        reasons += _check_kubeadm_update(item, old)
+        reasons += check_kubeadm_update(item, old)
     elif old and item.kind == "MachineDeployment":
         reasons += _check_dropped_labels(item, old)
     return reasons
@@ -98,9 +85,9 @@ def _check_object(item: Object, old: Object | None = None) -> Iterator[Objection
         yield from schema.nulls(schema.schema_of(item.kind, item.version), at(item.plain, "spec"), ("spec",))
 
     if item.kind in KUBEADM_CONFIG:
-        yield from _check_kubeadm(item, kubeadm_config(item, old), ("spec", *KUBEADM_CONFIG[item.kind]))
+        yield from check_kubeadm_config(item, kubeadm_config(item, old), ("spec", *KUBEADM_CONFIG[item.kind]))
     if item.kind == "KubeadmControlPlane":
-        yield from _check_kubeadm_control_plane(item)
+        yield from check_kubeadm_control_plane(item)
     elif item.kind == "MachineDeployment":
         yield from _check_machine_deployment(item)
     elif item.kind == "TalosControlPlane":
@@ -113,11 +100,7 @@ def _check_taints(spec: Any) -> Iterator[Objection]:
         for path in ((*parent, "taints"), (*parent, "spec", "taints")):
             if at(spec, *path):
                 gate = "MachineTaintPropagation, which is off by default before 1.15"
-                yield _needs_feature_gate(("spec", *path), gate)
-
-
-def _needs_feature_gate(path: Path, gate: str) -> Objection:
-    return Objection(path, f"needs Cluster API's feature gate {gate}", is_certain=False)
+                yield needs_feature_gate(("spec", *path), gate)
 
 
 def _check_strings(value: Any, path: Path) -> Iterator[Objection]:
@@ -138,134 +121,6 @@ def _check_labels(spec: Any) -> Iterator[Objection]:
             texts = ((key, _LABEL_KEY), (value if isinstance(value, str) else "", f"({_LABEL_NAME})?"))
             if not all(is_open(text) or re.fullmatch(form, text, re.ASCII) for text, form in texts):
                 yield Objection(("spec", *path, key), "is not a valid label")
-
-
-def _check_kubeadm(item: Object, config: Any, root: Path) -> Iterator[Objection]:
-    """Yield the objections to a KubeadmConfigSpec, which is at the path `root` of the object."""
-    yield from _check_alternatives(config, root)
-    yield from _check_duplicates(config, root)
-    yield from _check_partitions(item, config, root)
-
-    if at(config, "format") == "ignition":
-        yield _needs_feature_gate((*root, "format"), "KubeadmBootstrapFormatIgnition")
-    elif at(kubeadm.typed(config), "ignition"):
-        yield Objection((*root, "ignition"), "needs format: ignition")
-
-    if item.kind == "KubeadmConfigTemplate":  # the remaining rules are those of a control plane
-        return
-    if at(config, INIT, *HEALTH_TIMEOUT) != at(config, JOIN, *HEALTH_TIMEOUT):
-        yield Objection((*root, JOIN, *HEALTH_TIMEOUT), f"must equal that of {INIT}")
-
-    days = at(config, CLUSTER, "certificateValidityPeriodDays")
-    ca_days = at(config, CLUSTER, "caCertificateValidityPeriodDays")
-    if type(ca_days) is not int:
-        ca_days = _DEFAULT_CA_DAYS
-    if type(days) is int and days > ca_days:
-        yield Objection((*root, CLUSTER, "certificateValidityPeriodDays"), "must not exceed that of the CA")
-
-
-def _check_duplicates(config: Any, root: Path) -> Iterator[Objection]:
-    for path, key in _UNIQUE_KEYS.items():
-        values = [str(at(entry, key)) for entry in items(config, *path)]
-        if len(set(values)) < len(values):
-            yield Objection((*root, *path), f"has two items with the same {key}")
-
-
-def _check_partitions(item: Object, config: Any, root: Path) -> Iterator[Objection]:
-    partitions = items(config, "diskSetup", "partitions")
-    if item.version == "v1beta2":
-        for number, partition in enumerate(partitions):
-            if (at(partition, "layout") is None) == (at(partition, "diskLayout") is None):
-                yield Objection((*root, "diskSetup", "partitions", number), "must have either layout or diskLayout")
-
-    for number, partition in enumerate(partitions):
-        shares = [at(part, "percentage") for part in items(partition, "diskLayout")]
-        if sum(share for share in shares if type(share) is int) > 100:
-            yield Objection((*root, "diskSetup", "partitions", number, "diskLayout"), "must not exceed 100% in sum")
-
-
-def _check_alternatives(config: Any, root: Path) -> Iterator[Objection]:
-    """Object to each pair of mutually exclusive fields that are both set."""
-
-    def item_paths(*path: str) -> list[Path]:
-        return [(*path, number) for number in range(len(items(config, *path)))]
-
-    alternatives = (
-        (item_paths("files"), "content", "contentFrom"),
-        (item_paths("users"), "passwd", "passwdFrom"),
-        ([(CLUSTER, "etcd")], "local", "external"),
-        ([(JOIN, "discovery", "file", "kubeConfig", "user")], "authProvider", "exec"),
-    )
-    for paths, field, alternative in alternatives:
-        for path in paths:
-            if at(config, *path, field) and at(config, *path, alternative):
-                yield Objection((*root, *path), f"must not have both {field} and {alternative}")
-
-
-def _check_kubeadm_control_plane(item: Object) -> Iterator[Objection]:
-    """Check a KubeadmControlPlane's replicas, maxSurge, certificate expiry and infrastructure reference."""
-    assert item.adapter
-    config = kubeadm_config(item)
-
-    replicas = at(item.plain, "spec", "replicas")
-    runs_etcd = not at(config, CLUSTER, "etcd", "external")
-    if type(replicas) is int and (replicas < 1 or (runs_etcd and replicas % 2 == 0)):
-        yield Objection(("spec", "replicas"), "must be positive, and odd unless etcd is external")
-
-    surge_path = (*item.adapter.strategy_path, "rollingUpdate", "maxSurge")
-    if item.root.text(*surge_path).isdecimal() and item.root.text(*surge_path) not in ("0", "1"):
-        yield Objection(surge_path, "must be 0 or 1")
-
-    expiry_path, days = expiry_days(item)
-    valid_days = at(config, CLUSTER, "certificateValidityPeriodDays")
-    if type(days) is int and type(valid_days) is int and days >= valid_days:
-        yield Objection(expiry_path, "must be less than certificateValidityPeriodDays")
-
-    if item.version == "v1beta1":  # in v1beta2, the schema already requires these fields
-        path = item.adapter.infrastructure_path
-        reference = {key: item.root.text(*path, key) for key in ("apiVersion", "kind", "name")}
-        reference["apiVersion"] = reference["apiVersion"].rpartition("/")[0]
-        for key, text in reference.items():
-            if not text:
-                yield Objection((*path, key), "is missing or incomplete")
-
-
-def _check_kubeadm_update(item: Object, old: Object) -> Iterator[Objection]:
-    """Object to the edits that are forbidden once a KubeadmControlPlane exists."""
-    root = ("spec", "kubeadmConfigSpec")
-    config = kubeadm.without_empty(kubeadm_config(item, old))
-    old_config = kubeadm.without_empty(kubeadm_config(old))
-
-    for part in (CLUSTER, INIT, JOIN):
-        if at(old_config, part) and not at(config, part):
-            problem = "must keep at least one field in a control plane that exists"
-            yield Objection((*root, part), problem, rule="immutable")
-
-    for field in _IMMUTABLE_CLUSTER_FIELDS:
-        value = at(config, CLUSTER, field)
-        old_value = at(old_config, CLUSTER, field)
-        if value != old_value:
-            is_certain = not is_open(value) and not is_open(old_value)  # a variable may stand for the same value
-            problem = "must not change in a control plane that exists"
-            yield Objection((*root, CLUSTER, field), problem, is_certain=is_certain, rule="immutable")
-
-    if bool(at(config, CLUSTER, "etcd", "external")) != bool(at(old_config, CLUSTER, "etcd", "external")):
-        yield Objection((*root, CLUSTER, "etcd"), "must not change between local and external", rule="immutable")
-    if not item.annotation("controlplane.cluster.x-k8s.io/skip-coredns"):
-        yield from _check_coredns_update(config, old_config, root)
-
-
-def _check_coredns_update(config: Any, old_config: Any, root: Path) -> Iterator[Objection]:
-    path = (CLUSTER, "dns", "imageTag")
-    version = numbers(str(at(config, *path) or ""))
-    old_version = numbers(str(at(old_config, *path) or ""))
-    if not version or not old_version or version == old_version:
-        return
-
-    if version < old_version:
-        yield Objection((*root, *path), "must not go back to an older CoreDNS", rule="immutable")
-    elif version[:3] > _NEWEST_COREDNS:
-        yield Objection((*root, *path), "may be too new for the provider to migrate", is_certain=False)
 
 
 def _check_machine_deployment(item: Object) -> Iterator[Objection]:

@@ -24,30 +24,30 @@ class Builder:
     """A reimplementation of `kustomize build`.
 
     If `restricted`, files must be in or below their kustomization's folder, which is kustomize's default.
-    `real` is the command that takes over a build with errors: empty if none is installed, None if none is wanted.
+    `kustomize` is the command that takes over a build with errors: empty if none is installed, None to disable.
     """
 
-    def __init__(self, sources: Sources, *, restricted: bool = True, real: Sequence[str] | None = None) -> None:
+    def __init__(self, sources: Sources, *, restricted: bool = True, kustomize: Sequence[str] | None = None) -> None:
         self.sources = sources
         self._restricted = restricted
-        self._kustomize_command = real
+        self._kustomize_command = kustomize
         self._reader = Reader(sources, restricted=restricted)
         self._builtin_builds: dict[str, Build] = {}
         self._final_builds: dict[str, Build] = {}
         self._in_progress: list[str] = []
 
     def build(
-        self, folder: str, overlay: Overlay | None = None, content: Node | None = None, prints: str = ""
+        self, folder: str, overlay: Overlay | None = None, content: Node | None = None, command: str = ""
     ) -> Build:
         """Build the kustomization in `folder`, and let the real kustomize take over if that gives errors.
 
-        `content`, if given, replaces the folder's kustomization file. `prints` is the shell command with which a user
+        `content`, if given, replaces the folder's kustomization file. `command` is the shell command with which a user
         can reproduce the build.
         """
         if overlay is None and folder in self._final_builds:
             return self._final_builds[folder]
 
-        build = self.own(folder, overlay, content, prints)
+        build = self.own(folder, overlay, content, command)
         content = content or self.sources.kustomization(folder)
         if self._kustomize_command is not None and content is not None:
             copy = PrivateCopy(self.sources, restricted=self._restricted)
@@ -57,13 +57,13 @@ class Builder:
             self._final_builds[folder] = build
         return build
 
-    def own(self, folder: str, overlay: Overlay | None = None, content: Node | None = None, prints: str = "") -> Build:
+    def own(self, folder: str, overlay: Overlay | None = None, content: Node | None = None, command: str = "") -> Build:
         """Build the kustomization with this reimplementation only, never with the real kustomize."""
         is_cacheable = overlay is None
         if is_cacheable and folder in self._builtin_builds:
             return self._builtin_builds[folder]
 
-        build = Build(folder, prints=prints)
+        build = Build(folder, prints=command)
         self._in_progress.append(folder)
         content = content or self._read_kustomization(folder, build, "Kustomization")
         if content is not None:
@@ -207,7 +207,7 @@ class Builder:
 
     def _transform(self, folder: str, content: Node, build: Build) -> None:
         for entry in content.items("patchesStrategicMerge"):
-            self._apply_patch(folder, entry, build, texts=True)
+            self._apply_patch(folder, entry, build, stringify=True)
         for entry in content.items("patches"):
             self._apply_patch(folder, entry, build)
         self._set_metadata(content, build)
@@ -246,8 +246,8 @@ class Builder:
         except NoFit as error:
             build.misfit(node.place, error)
 
-    def _apply_patch(self, folder: str, entry: Node, build: Build, *, texts: bool = False) -> None:
-        """Apply one patch entry. With `texts`, its labels and annotations become strings even if it has no target."""
+    def _apply_patch(self, folder: str, entry: Node, build: Build, *, stringify: bool = False) -> None:
+        """Apply one patch entry. With `stringify`, its labels and annotations become strings even without a target."""
         target = entry.at("target")
         options = entry.at("options")
         documents = self._reader.patch_documents(folder, entry, build)
@@ -256,7 +256,7 @@ class Builder:
 
         for patch in documents:
             try:
-                build.objects = transforms.patched(build.objects, target, patch, options, texts=texts)
+                build.objects = transforms.patched(build.objects, target, patch, options, stringify=stringify)
             except NoFit as error:
                 build.misfit(patch.place, error, "the patch does not fit: ")
 

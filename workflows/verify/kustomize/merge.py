@@ -14,9 +14,9 @@ class Absent(NoFit):
 def merged(base: Node, patch: Node) -> Node | None:
     """Apply a strategic merge patch to a value. Return None if the patch deletes it. Raises NoFit."""
     if not isinstance(patch.value, dict):
-        if patch.value is not None and base.value is not None and _describe_type(patch) != _describe_type(base):
+        if patch.value is not None and base.value is not None and _type_name(patch) != _type_name(base):
             raise NoFit(
-                f"the patch has {_describe_type(patch)} at line {patch.place.line}, the object has {_describe_type(base)}"
+                f"the patch has {_type_name(patch)} at line {patch.place.line}, the object has {_type_name(base)}"
             )
         return _to_quoted_string(patch) if base.quoted else patch
 
@@ -28,7 +28,7 @@ def merged(base: Node, patch: Node) -> Node | None:
 
     content = {key: node for key, node in patch.value.items() if key != "$patch"}
     if base.value is not None and not isinstance(base.value, dict):
-        raise NoFit(f"the patch has a mapping at line {patch.place.line}, the object has {_describe_type(base)}")
+        raise NoFit(f"the patch has a mapping at line {patch.place.line}, the object has {_type_name(base)}")
     if directive == "replace":
         return Node(content, patch.place)
     return _merge_fields(base, content)
@@ -54,7 +54,7 @@ def _to_quoted_string(patch: Node) -> Node:
     return Node(str(patch.value).lower(), patch.place, '"')
 
 
-def _describe_type(node: Node) -> str:
+def _type_name(node: Node) -> str:
     if isinstance(node.value, dict | list):
         return "a mapping" if isinstance(node.value, dict) else "a list"
     return "a single value"

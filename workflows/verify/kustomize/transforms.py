@@ -41,12 +41,12 @@ def _identity(item: Object, namespace: str, name: str) -> Identity:
 
 
 def patched(
-    items: list[Object], target: Node | None, patch: Node, options: Node | None = None, *, texts: bool = False
+    items: list[Object], target: Node | None, patch: Node, options: Node | None = None, *, stringify: bool = False
 ) -> list[Object]:
     """Apply a kustomize patch, and return all objects except those that `$patch: delete` removes. Raises NoFit.
 
     Like kustomize, this first converts the patch's label and annotation values (including null) to strings if the patch
-    has a target. With `texts=True`, they are converted even without a target.
+    has a target. With `stringify=True`, they are converted even without a target.
     """
     if isinstance(patch.value, list):
         return _apply_json_patch(items, target, patch)
@@ -55,7 +55,7 @@ def patched(
     if not patch.text("kind") or not patch.text("metadata", "name"):
         raise NoFit("it has no kind or no metadata.name; a merge patch has both")
 
-    if texts or target is not None:
+    if stringify or target is not None:
         patch = as_text(patch, "labels", "annotations")
 
     if target is None:

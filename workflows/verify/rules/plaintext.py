@@ -142,7 +142,7 @@ def _holds_only_manifests(secret: Node, text: str) -> bool:
 
 
 def _is_secret(key: str, text: str, argo_cd_type: str) -> bool:
-    """Return whether a value is a plaintext secret. `argo_cd_type` is the Secret's Argo CD secret-type label, if any."""
+    """Return whether a value is a plaintext secret. `argo_cd_type` is the Secret's Argo CD type label, if any."""
     if is_closed(text) or is_provider_setting(key, text):
         return False
     if not argo_cd_type:

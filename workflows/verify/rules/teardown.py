@@ -30,7 +30,8 @@ def teardown(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
             reported.add(cluster)
 
         place = removal.by.place(*PRUNES.get(removal.by.kind, ())) if removal.by else removal.item.place()
-        text = f"{_describe_cause(removal)} would delete the machines of Cluster {few(names)} at once. {_describe_remedy(removal)}"
+        cause = _describe_cause(removal)
+        text = f"{cause} would delete the machines of Cluster {few(names)} at once. {_describe_remedy(removal)}"
         report = finding if removal.fate is Fate.DELETED else warning
         yield report(RULE, removal.item, place, text, next=diff(since, removal.item.place()))
 

@@ -1,0 +1,220 @@
+"""Describe the next machine of each pool from a repository's manifests, as input for the rules of `guards.judge`.
+
+Such a description is a `Successor`. It consists of `Part`s: the specs of the pool, of its templates, and of the Sidero
+Servers that the machine may be given.
+"""
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field, replace
+
+from guards.judge.successor import Means, Part, Successor
+from guards.kube.access import BOOTSTRAP, CLUSTER, MACHINE_DEPLOYMENT, SIDERO
+from guards.kube.capi.rows import skipped_checks
+from guards.shared.naming import SKIP_CHECKS
+from workflows.verify.appliers.model import Applier
+from workflows.verify.objects import Object, same_namespace
+from workflows.verify.rules import kubeadm_inputs, talos_inputs, topology
+from workflows.verify.rules.pairs import cluster_of_control_plane
+from workflows.verify.rules.references import TEMPLATE, Reference, cluster_of, references_of, templates_of
+from workflows.verify.rules.talos import configurations
+from workflows.verify.tree import Tree, closest
+from workflows.yamls.located import Node
+
+
+@dataclass
+class SuccessorReader:
+    """Builds the successors of a tree's pools, and remembers which object each of their parts came from."""
+
+    tree: Tree
+    means: Means
+    """The tools that the rules may use, such as talosctl."""
+    _owners: dict[int, tuple[Part, Object]] = field(default_factory=dict)
+    """The object of each Part, by the Part's identity."""
+    _used_objects: set[int] = field(default_factory=set)
+
+    def owner_of(self, part: Part) -> Object:
+        """Return the manifest from which this reader took the part."""
+        return self._owners[id(part)][1]
+
+    def successors(self, applier: Applier, item: Object) -> Iterator[Successor]:
+        """Yield the next machine of each pool that the object defines."""
+        if item.is_a(CLUSTER):
+            yield from self._topology_successors(applier, item)
+        elif item.is_a(MACHINE_DEPLOYMENT):
+            machine = self._make_successor(
+                applier, item, (*TEMPLATE, "version"), references_of(item), is_control_plane=False
+            )
+            skipped = skipped_checks(item.plain) if item.root.text("metadata", "annotations", SKIP_CHECKS) else ()
+            control_plane = None if item.is_empty else self._find_control_plane(applier, item)
+            yield replace(machine, skipped_checks=skipped, control_plane=control_plane)
+        elif item.is_control_plane:
+            path = item.adapter.version_path if item.adapter else ("spec", "version")
+            machine = self._make_successor(applier, item, path, references_of(item), is_control_plane=True)
+            if item.adapter is None:
+                yield machine
+                return
+            for spec in configurations(item) or [_node_at(item, *item.adapter.config_path)]:
+                bootstrap = self._make_part(item, spec)
+                kind = item.adapter.bootstrap.name
+                yield replace(machine, bootstrap=bootstrap, bootstrap_kind=kind, provider=item.adapter.provider)
+
+    def unused_successors(self, item: Object) -> Iterator[Successor]:
+        """Yield a machine without a version for a template, ServerClass or Server that no pool was seen to use."""
+        if id(item) in self._used_objects:
+            return
+
+        no_version = Node("", item.root.place)
+        for part in (self._make_part(item, spec) for spec in configurations(item)):
+            yield Successor(
+                part,
+                is_control_plane=item.group != BOOTSTRAP,
+                version=no_version,
+                bootstrap_kind="TalosConfig",
+                bootstrap=part,
+                means=self.means,
+            )
+        if item.group == SIDERO and item.kind in ("ServerClass", "Server"):
+            part = self._make_part(item, _node_at(item, "spec"))
+            machine = Successor(
+                part, is_control_plane=False, version=no_version, bootstrap_kind="TalosConfig", means=self.means
+            )
+            yield replace(machine, servers=(part,)) if item.kind == "Server" else replace(machine, server_class=part)
+
+    def _topology_successors(self, applier: Applier, cluster: Object) -> Iterator[Successor]:
+        """Yield a successor for the control plane and for each worker class of a ClusterClass-based Cluster."""
+        if cluster.root.at(*topology.TOPOLOGY) is None:
+            return
+
+        cluster_class = topology.class_of(self.tree, applier, cluster)
+        templates = templates_of(cluster_class) if cluster_class else {}
+        certain = not any(topology.unseen(self.tree, applier, cluster))
+
+        roles = [("", "controlPlane", "machineInfrastructure")]
+        roles += [(pool.text("class"), "bootstrap", "infrastructure") for pool in topology.pools_of(cluster)]
+        for pool_class, *pool_roles in dict.fromkeys(roles):
+            references = [templates[pool_class, role] for role in pool_roles if (pool_class, role) in templates]
+            version_path = (*topology.TOPOLOGY, "version")
+            machine = self._make_successor(
+                applier, cluster, version_path, references, is_control_plane=not pool_class, certain=certain
+            )
+            yield machine if certain else replace(machine, infrastructure=None)
+
+    def _make_successor(  # noqa: PLR0913
+        self,
+        applier: Applier,
+        item: Object,
+        version_path: tuple[str, ...],
+        references: Iterable[Reference],
+        *,
+        is_control_plane: bool,
+        certain: bool = True,
+    ) -> Successor:
+        """Assemble a pool's next machine from the templates that it refers to.
+
+        `certain` is false if the templates may differ in the cluster, as when a ClusterClass patches them.
+        """
+        pool = self._make_part(item, _node_at(item, "spec"))
+        machine = Successor(pool, is_control_plane, _node_at(item, *version_path), means=self.means)
+
+        for reference in references:
+            if reference.kind == CLUSTER.name:
+                continue
+            template = topology.there(self.tree, applier, reference)
+            if reference.kind.endswith("MachineTemplate"):
+                part = self._make_part(template, _node_at(template, *TEMPLATE), certain=certain) if template else None
+                machine = replace(machine, infrastructure_kind=reference.kind, infrastructure=part)
+            else:
+                kind, spec = _find_bootstrap_config(template) or (reference.kind.removesuffix("Template"), None)
+                part = self._make_part(template, spec, certain=certain) if template and spec else None
+                machine = replace(machine, bootstrap_kind=kind, bootstrap=part)
+
+        cluster = self._find_cluster(applier, item)
+        return replace(
+            self._with_servers(applier, machine),
+            provider_talos=talos_inputs.provider_talos(self.tree, applier),
+            kubeadm_provider=kubeadm_inputs.provider(self.tree, applier) if is_control_plane else "",
+            network=_node_at(cluster, "spec", "clusterNetwork") if cluster else None,
+        )
+
+    def _with_servers(self, applier: Applier, machine: Successor) -> Successor:
+        """Add Sidero's ServerClass, the Servers that the machine may be given, and the Environments that they boot."""
+        server_class = self._find_server_class(applier, machine.infrastructure)
+        servers = []
+        if machine.infrastructure and machine.infrastructure_kind == "MetalMachineTemplate":
+            for server, certain in talos_inputs.servers(self.tree, applier, machine.infrastructure, server_class):
+                servers.append(self._make_part(server, _node_at(server, "spec"), certain=certain))
+
+        environments = {}
+        if server_class or servers:
+            for environment in talos_inputs.environments(self.tree, applier):
+                environments[environment.name] = self._make_part(environment, _node_at(environment, "spec"))
+        return replace(machine, server_class=server_class, servers=tuple(servers) or None, environments=environments)
+
+    def _find_server_class(self, applier: Applier, template: Part | None) -> Part | None:
+        name = template.spec.text("serverClassRef", "name") if template and not template.spec.at("serverRef") else ""
+        candidates = self.tree.meant(applier, name, lambda item: (item.group, item.kind) == (SIDERO, "ServerClass"))
+        if not candidates:
+            return None
+        _, server_class = candidates[0]
+        return self._make_part(server_class, _node_at(server_class, "spec"))
+
+    def _find_cluster(self, applier: Applier, item: Object) -> Object | None:
+        def is_match(other: Object) -> bool:
+            return other.is_a(CLUSTER) and same_namespace(other.namespace, item.namespace)
+
+        candidates = self.tree.meant(applier, self.cluster_name(applier, item), is_match)
+        return next((cluster for _, cluster in candidates), None)
+
+    def cluster_name(self, applier: Applier, item: Object) -> str:
+        return item.name if item.is_a(CLUSTER) else cluster_of_control_plane(self.tree, applier, item)
+
+    def _find_control_plane(self, applier: Applier, workers: Object) -> Successor | None:
+        """Return the control plane of a MachineDeployment's cluster, or None if it is missing or ambiguous."""
+        cluster = self._find_cluster(applier, workers)
+        name = cluster.root.text("spec", "controlPlaneRef", "name") if cluster else ""
+        candidates = self.tree.meant(applier, name, lambda item: item.adapter is not None) if name else []
+        # Fall back on the cluster label. "\0" matches nothing, whereas "" would match every unlabelled object.
+        candidates = candidates or self.tree.around(applier, _cluster_label).get(cluster_of(workers) or "\0", [])
+        candidates = [(owner, item) for owner, item in candidates if same_namespace(item.namespace, workers.namespace)]
+        candidates = closest(applier, candidates)
+        if len(candidates) != 1:
+            return None
+
+        _, item = candidates[0]
+        if item.adapter is None:
+            return None
+        pool = Part(item.kind, item.name, _node_at(item, "spec"))
+        return Successor(pool, is_control_plane=True, version=_node_at(item, *item.adapter.version_path))
+
+    def _make_part(self, item: Object, spec: Node, *, certain: bool = True) -> Part:
+        configs = item.root.at("spec", "controlPlaneConfig")
+        # `init` configures only the first machine, unless a YAML alias gives `controlplane` the same spec.
+        is_init_only = configs is not None and spec is configs.at("init") and spec is not configs.at("controlplane")
+        part = Part(
+            item.kind,
+            item.name,
+            spec,
+            certain=certain,
+            is_substituted=self.tree.is_substituted(item),
+            only_founds=is_init_only,
+        )
+        self._owners[id(part)] = part, item
+        self._used_objects.add(id(item))
+        return part
+
+
+def _find_bootstrap_config(template: Object | None) -> tuple[str, Node] | None:
+    """Return the kind and the spec of the bootstrap configuration in a template."""
+    if template and (specs := configurations(template)):
+        return "TalosConfig", specs[0]
+    spec = kubeadm_inputs.configuration(template) if template else None
+    return ("KubeadmConfig", spec) if spec else None
+
+
+def _cluster_label(item: Object) -> str:
+    return cluster_of(item) if item.adapter else ""
+
+
+def _node_at(item: Object, *path: str) -> Node:
+    """Return the value at the path, or an empty one where it would be."""
+    return item.root.at(*path) or Node(None, item.place(*path))
