@@ -30,7 +30,7 @@ class Preview:
     """What `connect` has read before its first write."""
 
     store: Store
-    desired: list[Object]
+    wanted: list[Object]
     live: dict[Place, Object] = field(repr=False)
     warnings: list[str]
     """What the operator must agree to."""

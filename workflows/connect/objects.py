@@ -46,7 +46,7 @@ class Place(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """One request to an API server, planned before any is sent."""
+    """A request to create, update or delete one object."""
 
     verb: Literal["create", "update", "delete"]
     body: Object = field(repr=False)

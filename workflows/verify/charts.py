@@ -81,18 +81,20 @@ class Charts:
         return self._find_outermost_chart(self.folders, path)
 
     def _find_outermost_chart(self, charts: set[str], path: str) -> str | None:
-        return next(
-            (folder for folder in (".", *trail_of(path)) if folder in charts and self._owns(folder, path)), None
-        )
+        for folder in (".", *trail_of(path)):
+            if folder in charts and self._owns(folder, path):
+                return folder
+        return None
 
     def _owns(self, chart: str, path: str) -> bool:
         """Return whether the path belongs to the chart.
 
         A chart at the repository root owns only the usual chart files.
         """
-        return chart not in self._root_charts or bool(
-            _CHART_ENTRY.fullmatch(os.path.relpath(path, chart).partition("/")[0])
-        )
+        if chart not in self._root_charts:
+            return True
+        top_level_name = os.path.relpath(path, chart).partition("/")[0]
+        return bool(_CHART_ENTRY.fullmatch(top_level_name))
 
     def is_template(self, path: str) -> bool:
         return self.of(path) is not None and "templates" in path.split("/")[:-1]

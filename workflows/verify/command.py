@@ -97,22 +97,20 @@ def _folder_and_files(paths: list[Path]) -> tuple[str, frozenset[str]]:
     return ".", files
 
 
-def _require_files(report: "Report", quoted_folder: str, options: "Options") -> None:
+def _require_files(report: "Report", folder_arg: str, options: "Options") -> None:
     """Fail if no file was verified, because a report without findings would read as a pass."""
     from guards.core.wording import few
     from workflows.verify.settings import NAME
 
     if not report.files and report.left_out:
-        text = (
-            f"{quoted_folder}: all {report.left_out} YAML files are excluded (--exclude, {NAME}), nothing was verified"
-        )
-        next_command = f"capi-rollout verify {quoted_folder}" if options.exclude else f"cat {quoted_folder}/{NAME}"
+        text = f"{folder_arg}: all {report.left_out} YAML files are excluded (--exclude, {NAME}), nothing was verified"
+        next_command = f"capi-rollout verify {folder_arg}" if options.exclude else f"cat {folder_arg}/{NAME}"
         raise _usage_error(f"{text}. Next: {next_command}")
 
     if not report.files:
-        find_command = f"find {quoted_folder} -name '*.y*ml' -not -path '*/.*'"
+        find_command = f"find {folder_arg} -name '*.y*ml' -not -path '*/.*'"
         raise _usage_error(
-            f"{quoted_folder}: no YAML files outside of hidden folders, nothing was verified. Next: {find_command}"
+            f"{folder_arg}: no YAML files outside of hidden folders, nothing was verified. Next: {find_command}"
         )
 
     if report.missed:
@@ -131,8 +129,8 @@ def _print_and_exit(report: "Report", output: Form, folder: str, options: "Optio
     from workflows.verify.findings import Level
     from workflows.verify.render import rendered, summary
 
-    quoted_folder = shell.path(folder)
-    _require_files(report, quoted_folder, options)
+    folder_arg = shell.path(folder)
+    _require_files(report, folder_arg, options)
 
     comparison_error = report.unseen if has_since else ""
     if text := rendered(report, output, comparison_error):
@@ -154,6 +152,6 @@ def _print_and_exit(report: "Report", output: Form, folder: str, options: "Optio
         raise _usage_error(f"{message}. Next: {report.fetch or 'git log'}")
     if not report.objects and not report.unreached:
         raise _usage_error(
-            f"{quoted_folder}: {report.files} YAML files and no relevant objects (MachineDeployment, "
+            f"{folder_arg}: {report.files} YAML files and no relevant objects (MachineDeployment, "
             "control plane, …), nothing was verified. Next: grep -rl 'kind: MachineDeployment' .",
         )

@@ -150,9 +150,9 @@ def _walk(top: str, *, include_hidden: bool = False) -> Iterator[str]:
         subfolders = {entry.name for entry in entries if entry.is_dir(follow_symlinks=False)}
         to_visit = (name for name in subfolders - {".git"} if include_hidden or not name.startswith("."))
         pending += [f"{folder}/{name}" for name in sorted(to_visit, reverse=True)]
-        yield from (
-            f"{folder}/{entry.name}" for entry in entries if is_read(entry.name) and entry.name not in subfolders
-        )
+        for entry in entries:
+            if is_read(entry.name) and entry.name not in subfolders:
+                yield f"{folder}/{entry.name}"
 
 
 class Without:

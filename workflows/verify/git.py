@@ -42,7 +42,7 @@ class Entry:
     """The git file mode and object id of one file in a commit."""
 
     mode: str
-    blob_id: str
+    id: str
 
 
 class Repository:

@@ -3,6 +3,8 @@
 The objects that such a source creates are unknown, but what goes into it can be read: the spec of its Application or
 HelmRelease, the objects that the spec names, and the files of the chart and its values. Callers search these inputs,
 for example for the name of a cluster.
+
+An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
 """
 
 import os
@@ -83,11 +85,8 @@ def inputs_of(tree: Tree, manifest: Object) -> tuple[Any, set[str], dict[str, st
     for item in named_by(tree, manifest):
         contents.add(repr([item.plain.get(key) for key in ("spec", "data", "stringData")]))
 
-    names = {
-        node.text()
-        for node in _walk_nodes(manifest.root.at("spec") or manifest.root)
-        if node.text().endswith(_VALUES_SUFFIXES)
-    }
+    spec = manifest.root.at("spec") or manifest.root
+    names = {node.text() for node in _walk_nodes(spec) if node.text().endswith(_VALUES_SUFFIXES)}
     texts = {}
     for name in names:
         # The folder that a name is relative to is not known here, so any file that ends like it counts.

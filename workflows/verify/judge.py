@@ -216,9 +216,8 @@ def _load_repository(sources: Sources, folder: str, repository: Repository | Non
 
 def _change_findings(tree: Tree, commit: Commit, patterns: tuple[str, ...], options: Options) -> Iterator[Finding]:
     files = Without(commit, tree.folder, patterns)
-    before = _load_repository(
-        Sources(files, tree.sources, commit.is_same), tree.folder, commit.repository, options.helm
-    )
+    sources = Sources(files, known=tree.sources, is_same=commit.is_same)
+    before = _load_repository(sources, tree.folder, commit.repository, options.helm)
     rules: tuple[Rule, ...] = tuple(partial(rule, before=before, since=options.since) for rule in OF_A_CHANGE)
     return _run_rules(tree, rules)
 

@@ -76,16 +76,15 @@ def _find_appliers(tree: Tree, context: Context) -> Iterator[Applier]:
     gitops_appliers = arrivals.named(entry_points, context)
     yield from gitops_appliers
 
-    # Appliers of only templates or workflows do not show what applies the clusters.
+    # If Argo CD or Flux deploys only other things, such as workflows, the clusters may still be applied by hand.
     applies_machines = any(item.is_pool or item.is_a(CLUSTER) for item in _objects_of(gitops_appliers))
     are_all_known = applies_machines and not context.anywhere and not brings_appliers(tree)
     engine = Engine.FLUX if _has_only_flux(tree) else Engine.UNKNOWN
     for applier in _find_unreferenced(tree, context, gitops_appliers, roots, plain_files):
         yield from _classify_unreferenced(replace(applier, engine=engine), are_all_known)
 
-    unused_charts = sorted(
-        chart for chart in context.charts.folders - context.charts.used if _makes_objects(tree, chart)
-    )
+    unreferenced_charts = context.charts.folders - context.charts.used
+    unused_charts = sorted(chart for chart in unreferenced_charts if _makes_objects(tree, chart))
     if builds := context.charts.alone(unused_charts):
         yield Applier("charts", engine, builds, reached=not are_all_known)
 
@@ -110,9 +109,9 @@ def _find_unreferenced(
 
 
 def _has_only_flux(tree: Tree) -> bool:
-    of_argo_cd = (item.kind.startswith("Application") and item.group == ARGO for item in tree.written)
+    has_argo_cd = any(item.kind.startswith("Application") and item.group == ARGO for item in tree.written)
     has_flux = any(".fluxcd." in f".{item.group}" for item in tree.written)
-    return has_flux and not any(of_argo_cd) and not any(item.annotation(SYNC_WAVE) for item in tree.written)
+    return has_flux and not has_argo_cd and not any(item.annotation(SYNC_WAVE) for item in tree.written)
 
 
 def _makes_objects(tree: Tree, chart: str) -> bool:
@@ -132,17 +131,19 @@ def _classify_unreferenced(applier: Applier, are_all_known: bool) -> Iterator[Ap
     unfilled = [item for item in build.objects if PLACEHOLDER in item.name]
     templates = {item.path for item in unfilled if applier.label.startswith("folder")}
     if not templates:
-        bootstraps = bool(build.folders) and any(map(arrivals.is_applier, build.objects))  # applied by hand, once
+        # A kustomization with an Application or a Flux Kustomization in it is applied by hand, to bootstrap GitOps.
+        bootstraps = bool(build.folders) and any(map(arrivals.is_applier, build.objects))
         yield replace(applier, reached=bootstraps or not are_all_known)
         return
 
     manifests = [item for item in build.objects if item.path not in templates]
-    yield replace(
-        applier, builds=[replace(build, objects=manifests, files=build.files - templates)], reached=not are_all_known
-    )
+    without_templates = replace(build, objects=manifests, files=build.files - templates)
+    yield replace(applier, builds=[without_templates], reached=not are_all_known)
 
-    for path, items in grouped((item.path, item) for item in build.objects if item.path in templates).items():
-        yield Applier(f"template {path}", applier.engine, [replace(build, objects=items, files={path})], reached=False)
+    objects_by_template = grouped((item.path, item) for item in build.objects if item.path in templates)
+    for path, items in objects_by_template.items():
+        template_build = replace(build, objects=items, files={path})
+        yield Applier(f"template {path}", applier.engine, [template_build], reached=False)
 
 
 def _kustomization_folders(sources: Sources, paths: list[str]) -> set[str]:

@@ -48,7 +48,9 @@ class Pair:
     @cached_property
     def consequences(self) -> list[Consequence]:
         """Return what the change does to the machines, if the object is a pool."""
-        return consequences(self.now[1], self.was[1]) if self.now[1].is_pool else []
+        _, item = self.now
+        _, old = self.was
+        return consequences(item, old) if item.is_pool else []
 
     def paths(self, *effects: Effect) -> list[Path]:
         return [consequence.path for consequence in self.consequences if consequence.effect in effects]

@@ -154,7 +154,7 @@ def _effective_template(template: Node, generator: Node) -> Node:
 
 
 def _merge(base: Node, override: Node) -> Node:
-    """Merge two YAML trees. Values in `override` override those in `base`, unless they are empty.
+    """Merge two YAML trees. Values in `override` replace those in `base`, unless they are empty.
 
     Empty values are ignored because Argo CD's own commands write them into templates.
     """

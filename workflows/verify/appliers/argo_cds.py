@@ -172,6 +172,7 @@ def settings_of(documents: list[Node], key: str) -> list[Node]:
 def _find_values(node: Node, key: str) -> Iterator[Node]:
     if isinstance(node.value, dict) and key in node.value:
         yield node.value[key]
-    for child in node.value.values() if isinstance(node.value, dict) else node.items():
+    children = node.value.values() if isinstance(node.value, dict) else node.items()
+    for child in children:
         if isinstance(child.value, dict | list):
             yield from _find_values(child, key)

@@ -108,9 +108,8 @@ def _build_source(app: Object, source: Node, spec: Node, context: Context) -> Bu
         return failed_build
     folder = context.places.find(path) if context.is_ours(url) else None
     if folder is None:
-        context.elsewhere.append(
-            Elsewhere(app, f"{path} of {url or 'another repository'}", path_node, _verify_command(app))
-        )
+        description = f"{path} of {url or 'another repository'}"
+        context.elsewhere.append(Elsewhere(app, description, path_node, _verify_command(app)))
         return None
 
     for name in (".argocd-source.yaml", f".argocd-source-{app.name}.yaml"):
@@ -141,9 +140,8 @@ def _render_source(app: Object, source: Node, spec: Node, folder: str, context: 
         context.charts.used.add(folder)
         return context.charts.build(folder, _helm_release(app, source, spec, folder, context))
     if kind == "kustomize" and context.kustomized(folder):
-        return context.builder.build(
-            folder, _kustomize_overrides(source, folder, context), command=_manifests_command(app)
-        )
+        overrides = _kustomize_overrides(source, folder, context)
+        return context.builder.build(folder, overrides, command=_manifests_command(app))
 
     build = _build_directory(app, source, folder, context)
     if kind == "kustomize" and any(built.judged for built in build.objects):
@@ -183,9 +181,8 @@ def _build_directory(app: Object, source: Node, folder: str, context: Context) -
 
     if jsonnet := source.at("directory", "jsonnet"):
         build.partial = True
-        build.problems += _unread_findings(
-            build, app, jsonnet, f"what the Jsonnet files of {folder} make is not known here"
-        )
+        text = f"what the Jsonnet files of {folder} make is not known here"
+        build.problems += _unread_findings(build, app, jsonnet, text)
     for path in _selected_files(selection, context.jsonnet):
         context.elsewhere.append(Elsewhere(app, f"what {path} makes", source, _verify_command(app)))
 

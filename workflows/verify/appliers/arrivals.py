@@ -4,6 +4,8 @@ The walk starts at the top-level ones, which nothing else applies, and continues
 
 One file may be applied to several clusters, with different patches and ConfigMaps. It is then read once for each use,
 and each use is an `Arrival` object.
+
+An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
 """
 
 import json
@@ -104,9 +106,9 @@ def _qualify_clusters(roots: list[Root]) -> Iterator[Applier]:
     for root, cluster_id in sites(roots).items():
         home = cluster_id or root.home
         for applier in root.appliers:
-            yield replace(
-                applier, realm=f"{cluster_id} {applier.realm}", seat=f"{cluster_id} {applier.seat}", home=home
-            )
+            destination = f"{cluster_id} {applier.realm}"
+            controller_cluster = f"{cluster_id} {applier.seat}"
+            yield replace(applier, realm=destination, seat=controller_cluster, home=home)
 
 
 def _locate_root(parent: Applier, item: Object) -> tuple[str, str]:

@@ -81,7 +81,8 @@ def _uses_this_repository(manifest: Object, path: str, context: Context) -> bool
     The source's URL is compared with the git remotes and with the repository's own Flux source. If that is
     inconclusive, the answer is inferred from the Kustomization's path.
     """
-    kind, name = source = _source_ref(manifest)
+    source = _source_ref(manifest)
+    kind, name = source
     url = context.repositories.get(source)
     if url and context.remotes and kind == "GitRepository":
         return address(url) in context.remotes
@@ -205,9 +206,9 @@ def release(manifest: Object, siblings: list[Object], context: Context) -> Appli
 
     context.charts.used.add(folder)
     build = context.charts.build(folder, _helm_release(manifest, namespace, chart, siblings, context))
-    build.supplied = [
-        (entry, context.referred(entry, manifest, siblings)) for entry in manifest.root.items("spec", "valuesFrom")
-    ]
+    values_from = manifest.root.items("spec", "valuesFrom")
+    build.supplied = [(entry, context.referred(entry, manifest, siblings)) for entry in values_from]
+
     for entry in manifest.root.items("spec", "postRenderers"):
         if kustomize := entry.at("kustomize"):
             build = context.flux_builder.transformed(build, kustomize)
@@ -233,7 +234,8 @@ def _helm_release(manifest: Object, namespace: str, chart: Node, siblings: list[
 
     target = manifest.root.text("spec", "targetNamespace")
     name = manifest.root.text("spec", "releaseName") or (f"{target}-{manifest.name}" if target else manifest.name)
-    return Release(name, namespace, tuple(filter(None, texts)), chart, files=tuple(path for _, path in files if path))
+    paths = tuple(path for _, path in files if path)
+    return Release(name, namespace, values=tuple(filter(None, texts)), at=chart, files=paths)
 
 
 def _inspect_command(manifest: Object, kind: str, url: str) -> str:

@@ -126,9 +126,9 @@ class Applier:
         """Return whether a variable that is left in one of the objects may still be replaced before it is applied."""
         if self.by is None:  # nothing shows how it is applied
             return True
-        return self._has_variables_in_inputs or any(
-            build.by_plugin or item.key in build.unresolved for build in self.builds
-        )
+        if self._has_variables_in_inputs:
+            return True
+        return any(build.by_plugin or item.key in build.unresolved for build in self.builds)
 
     @cached_property
     def _has_variables_in_inputs(self) -> bool:

@@ -34,9 +34,10 @@ def values_of(generator: Node, inherited: Values, context: Context) -> list[Valu
     """
     selector = generator.at("selector")
     parameter_sets = _unfiltered_values(generator, inherited, context)
-    return [
-        values for values in parameter_sets if selector is None or not values or _matches_selector(selector, values)
-    ]
+    if selector is None:
+        return parameter_sets
+    # An empty set stands for unknown parameters, which may match.
+    return [values for values in parameter_sets if not values or _matches_selector(selector, values)]
 
 
 def _matches_selector(selector: Node, values: Values) -> bool:

@@ -38,9 +38,9 @@ class Root:
     """A top-level Application or Kustomization, which a user applies by hand."""
 
     item: Object
-    folder: str
+    home: str
     """The folder of this top-level Argo CD Application or Flux Kustomization."""
-    entry_point: str
+    start: str
     """The path that a user passes to `kubectl apply` to create this top-level Application or Kustomization.
 
     It is a file or a kustomization folder.
@@ -59,7 +59,8 @@ def sites(roots: list[Root]) -> dict[Root, str]:
     has_several_clusters = _span_several_clusters(roots)
     groups: dict[str, dict[str, list[Root]]] = {}
     for root in roots:
-        groups.setdefault(root.home if has_several_clusters else "", {}).setdefault(root.start, []).append(root)
+        folder = root.home if has_several_clusters else ""
+        groups.setdefault(folder, {}).setdefault(root.start, []).append(root)
 
     cluster_by_root: dict[Root, str] = {}
     for folder, entry_points in groups.items():

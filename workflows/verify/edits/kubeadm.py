@@ -148,7 +148,7 @@ def about_the_order(path: Path, old_version: str) -> str:
 def as_if_joined(config: Any, desired: Any) -> Any:
     """Return the first machine's configuration with its init settings rewritten as join settings.
 
-    Cluster API keeps that machine if the result matches the desired configuration, `desired`.
+    Cluster API keeps that machine if the result matches the `desired` configuration.
     """
     join = {key: at(config, INIT, key) for key in ("timeouts", "patches", "skipPhases", "nodeRegistration")}
     join["controlPlane"] = {"localAPIEndpoint": at(config, INIT, "localAPIEndpoint")}

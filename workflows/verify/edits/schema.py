@@ -119,9 +119,8 @@ def _validate_value(schema: Schema, other_versions: list[Schema], value: Any, pa
         yield Objection(path, problem)
     elif isinstance(value, list):
         for number, child in enumerate(value):
-            yield from _validate_value(
-                schema.get("items", {}), _subschemas(other_versions, "items"), child, (*path, number)
-            )
+            other_items = _subschemas(other_versions, "items")
+            yield from _validate_value(schema.get("items", {}), other_items, child, (*path, number))
     elif isinstance(value, dict):
         yield from _validate_mapping(schema, other_versions, value, path)
 
@@ -178,6 +177,7 @@ def _report_unknown_field(fields: dict[str, Schema], other_versions: list[Schema
 
 
 def _check_type(schema: Schema, value: Any) -> str:
+    """Return the problem if the value has the wrong type, or else an empty string."""
     if "x-kubernetes-int-or-string" in schema:
         return "" if type(value) in (int, str) else "must be a whole number or a string"
     expected_type, name = _TYPES.get(schema.get("type", ""), (type(value), ""))
@@ -186,6 +186,7 @@ def _check_type(schema: Schema, value: Any) -> str:
 
 
 def _check_size(schema: Schema, value: Any) -> str:
+    """Return the problem if the value is too small or too large, or else an empty string."""
     if unit := _SIZE_KEYWORDS.get(type(value)):
         if len(value) < schema.get(f"min{unit}", 0):
             return "is too short" if value else "must not be empty; leave it out"
@@ -200,6 +201,7 @@ def _check_size(schema: Schema, value: Any) -> str:
 
 
 def _check_format(schema: Schema, value: Any) -> str:
+    """Return the problem if the value violates `enum`, `format` or `pattern`, or else an empty string."""
     if "enum" in schema and value not in schema["enum"]:
         return f"must be one of {', '.join(schema['enum'])}"
     if schema.get("format") == "date-time" and instant(value) is None:

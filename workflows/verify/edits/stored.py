@@ -78,9 +78,8 @@ def comparable(item: Object, old: Object | None = None) -> dict[str, Any]:
     if item.kind == "TalosConfigTemplate":
         spec = put(spec, ("template", "spec"), talos_config(at(spec, "template", "spec")))
 
-    had_default_rollout = (
-        old is not None and at(old.plain, "spec", *_TEMPLATE_ROLLOUT_PATH) == _DEFAULT_ROLLOUT["rollout"]
-    )
+    old_rollout = at(old.plain, "spec", *_TEMPLATE_ROLLOUT_PATH) if old else None
+    had_default_rollout = old_rollout == _DEFAULT_ROLLOUT["rollout"]
     if item.kind == "KubeadmControlPlaneTemplate" and had_default_rollout:
         # Removing a `rollout` that only repeated the default does not count as an edit.
         spec = with_defaults(spec, put({}, _TEMPLATE_ROLLOUT_PATH, _DEFAULT_ROLLOUT["rollout"]))

@@ -60,9 +60,8 @@ def selects(target: Node, item: Object) -> bool:
         "name": [original_name, item.name],
         "namespace": [effective(item, original_namespace), effective(item, item.namespace)],
     }
-    matches = [
-        _matches_pattern(target.text(field), values) for field, values in fields.items()
-    ]  # validates every pattern
+    # Every pattern is tried, so that an invalid one raises even if another has already failed to match.
+    matches = [_matches_pattern(target.text(field), values) for field, values in fields.items()]
     return (
         all(matches)
         and _matches_selector(target.text("labelSelector"), item.root.entries("metadata", "labels"))

@@ -2,6 +2,8 @@
 
 They report content that `verify` cannot read, and objects that are applied never or twice. They also report a
 kustomization whose `namespace:` overrides an object that deliberately names another namespace.
+
+An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
 """
 
 import os
@@ -118,9 +120,8 @@ def ignored(tree: Tree) -> Iterator[Finding]:
                 kustomization = tree.sources.kustomization(build.folder)
                 place = kustomization.place if kustomization else Place(ignored_paths[0], 1)
                 text = f"needs {few(ignored_paths)}, which git ignores, must be in git: no other clone can build it"
-                yield finding(
-                    "build", applier.label, place, text, next=f"git check-ignore -v {shell.path(ignored_paths[0])}"
-                )
+                command = f"git check-ignore -v {shell.path(ignored_paths[0])}"
+                yield finding("build", applier.label, place, text, next=command)
 
 
 def twice(tree: Tree) -> Iterator[Finding]:

@@ -99,6 +99,7 @@ def _find_pools(tree: Tree, applied: Applied, machine_kind: str) -> Iterator[Poo
     """Yield each pool that the object defines on hosts for `machine_kind`."""
     applier, item = applied
     if item.is_a(CLUSTER) and (cluster_class := topology.class_of(tree, applier, item)):
+        # A ClusterClass keys its templates by (worker class, role). For the control plane, the class is empty.
         sizes = [(("", "machineInfrastructure"), item.root.text(*topology.TOPOLOGY, "controlPlane", "replicas"))]
         sizes += [((pool.text("class"), "infrastructure"), pool.text("replicas")) for pool in topology.pools_of(item)]
         templates = templates_of(cluster_class)

@@ -1,6 +1,8 @@
 """Detect edits to immutable Cluster API templates, by comparing the repository's manifests with an earlier commit.
 
 `both` pairs each object with its earlier version. The other rules about changes use those pairs too.
+
+An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
 """
 
 from collections import Counter

@@ -1,6 +1,8 @@
 """Find the pools that the repository's WorkflowTemplate lists as `exempt`.
 
 An exempt pool may have any rollout strategy and any size.
+
+An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
 """
 
 from collections.abc import Mapping
@@ -27,9 +29,11 @@ def run_values(tree: Tree, applier: Applier, namespace: str, cluster: str) -> Ma
 
     def find(kind: Kind, name: str) -> dict[str, object] | None:
         candidates = tree.around(applier, name_of).get(name, [])
-        return next(
-            (item.plain for owner, item in candidates if owner.realm == applier.realm and item.is_a(kind)), None
-        )
+        for owner, item in candidates:
+            if owner.realm == applier.realm and item.is_a(kind):
+                manifest: dict[str, object] = item.plain
+                return manifest
+        return None
 
     with suppress(BadInput, Malformed):
         if template := find(WORKFLOW_TEMPLATE_KIND, WORKFLOW_TEMPLATE):

@@ -3,6 +3,8 @@
 A gate can be installed and still miss a pool, for example if it was exported for another control-plane provider. This
 module gathers the evidence: the config file, the policy and its binding, and the provider's controllers.
 `workflows.holding` then decides for each pool whether the gate has such a *gap*.
+
+An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
 """
 
 from collections.abc import Iterator
@@ -87,7 +89,9 @@ def _control_plane_without_manifest(tree: Tree, applier: Applier, cluster: Objec
         yield _describe_control_plane(kind, f"{cluster.name}-control-plane", version)
         return
 
-    kind, name, version = (cluster.root.text("spec", "controlPlaneRef", key) for key in ("kind", "name", "apiVersion"))
+    kind = cluster.root.text("spec", "controlPlaneRef", "kind")
+    name = cluster.root.text("spec", "controlPlaneRef", "name")
+    version = cluster.root.text("spec", "controlPlaneRef", "apiVersion")
     has_manifest = any(other.is_control_plane for _, other in referred(tree, applier, cluster))
     if kind and PLACEHOLDER not in kind and not has_manifest:
         yield _describe_control_plane(kind, name, version.rpartition("/")[2])
@@ -182,7 +186,8 @@ def _find_controllers(tree: Tree, applier: Applier, item: Object, pool: Subject)
         return
 
     for provider in _find_objects(tree, applier, "ControlPlaneProvider", adapter.provider):
-        yield Controller(str(provider), version_in(f":{provider.root.text('spec', 'version')}"), "")
+        version = provider.root.text("spec", "version")
+        yield Controller(str(provider), version_in(f":{version}"), account="")
 
     for owner, deployment in tree.around(applier, _provider_image).get(adapter.image, []):
         if owner.realm != applier.realm:

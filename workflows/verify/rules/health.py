@@ -5,6 +5,8 @@ cannot become healthy until the control plane is upgraded.
 
 Argo CD applies the next sync wave only when the current one is healthy, and its built-in check requires a
 MachineDeployment to be Running. Flux waits if `wait` or `healthChecks` is set.
+
+An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
 """
 
 from collections.abc import Iterator
@@ -52,9 +54,8 @@ def _check_flux_wait(tree: Tree, workers_applier: Applier, control_plane_applier
         if expression.text("kind") == MACHINE_DEPLOYMENT.name and expression.text("current").lower() == "true":
             return  # the expression always reports healthy
 
-    has_health_check = any(
-        check.text("kind") == MACHINE_DEPLOYMENT.name for check in kustomization.root.items("spec", "healthChecks")
-    )
+    health_checks = kustomization.root.items("spec", "healthChecks")
+    has_health_check = any(check.text("kind") == MACHINE_DEPLOYMENT.name for check in health_checks)
     if has_health_check or kustomization.root.text("spec", "wait") == "True":
         place = kustomization.place("spec", "healthChecks" if has_health_check else "wait")
         text = f"waits until its MachineDeployments are ready, must not: {DEADLOCK}"

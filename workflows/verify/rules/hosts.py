@@ -35,10 +35,10 @@ class Loss:
 
     hosts: tuple[Object, ...]
     """The manifests of the hosts before the commit."""
-    cause: str
+    how: str
     """What happens to the hosts, such as "powered off" or "pruned by Application metal"."""
     fate: Fate
-    evidence: str
+    use: str
     """A sentence that shows that one of the hosts has a machine. Empty if the repository does not show it."""
 
 
@@ -47,7 +47,7 @@ class _LostHost(NamedTuple):
 
     applier: Applier
     host: Object
-    cause: str
+    how: str
     fate: Fate
 
 

@@ -4,6 +4,8 @@ A commit can remove the Namespace of a cluster, or a CRD that its machines need.
 with the policies that protect it. If Argo CD or Flux then prunes the object, all the machines go at once.
 
 The Clusters and pools that existed before the change, and that could be lost in this way, are called residents here.
+
+An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
 """
 
 from collections import Counter

@@ -1,4 +1,7 @@
-"""Determine which Cluster API objects must be applied before others, and how Argo CD and Flux order them."""
+"""Determine which Cluster API objects must be applied before others, and how Argo CD and Flux order them.
+
+An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
+"""
 
 from collections.abc import Iterator
 

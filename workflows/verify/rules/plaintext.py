@@ -221,9 +221,9 @@ def _has_plaintext(tree: Tree, file: str, *, environment: bool) -> bool:
 def is_encrypted(text: str) -> bool:
     """Return whether sops encrypted the text: as a whole file, or every value of an environment file."""
     has_sops_metadata = re.search(r"(?:^|[{,])\s*\"?sops\"?\s*:", text, re.MULTILINE) is not None
-    return "ENC[" in text and (
-        has_sops_metadata or all(not value or value.startswith("ENC[") for _, value in _parse_env_file(text))
-    )
+    if "ENC[" not in text:
+        return False
+    return has_sops_metadata or all(not value or value.startswith("ENC[") for _, value in _parse_env_file(text))
 
 
 def _parse_env_file(environment: str) -> Iterator[tuple[str, str]]:

@@ -1,6 +1,8 @@
 """Detect pools and Clusters that a commit removes from Argo CD or Flux, so that they may be pruned.
 
 This includes renaming a pool, which is not a rolling update.
+
+An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
 """
 
 from collections.abc import Iterator

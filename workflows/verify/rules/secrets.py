@@ -3,6 +3,8 @@
 A Secret that sops has encrypted needs one of two setups. Flux decrypts it if the Kustomization has
 `decryption.provider: sops`. Argo CD decrypts nothing itself, so the file must be listed in a generator of the kustomize
 plugin ksops, and Argo CD must run kustomize with plugins enabled.
+
+An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
 """
 
 from collections.abc import Iterator

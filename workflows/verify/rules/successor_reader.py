@@ -89,6 +89,7 @@ class SuccessorReader:
         templates = templates_of(cluster_class) if cluster_class else {}
         certain = not any(topology.unseen(self.tree, applier, cluster))
 
+        # A ClusterClass keys its templates by (worker class, role). For the control plane, the class is empty.
         roles = [("", "controlPlane", "machineInfrastructure")]
         roles += [(pool.text("class"), "bootstrap", "infrastructure") for pool in topology.pools_of(cluster)]
         for pool_class, *pool_roles in dict.fromkeys(roles):

@@ -70,10 +70,9 @@ def steps(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
 
 def _chains_upgrades(cluster_class: Object | None) -> bool:
     """Return whether the ClusterClass lets Cluster API upgrade through several minor versions in turn."""
-    return bool(
-        cluster_class
-        and (cluster_class.root.at("spec", "kubernetesVersions") or cluster_class.root.at("spec", "upgrade"))
-    )
+    if cluster_class is None:
+        return False
+    return bool(cluster_class.root.at("spec", "kubernetesVersions") or cluster_class.root.at("spec", "upgrade"))
 
 
 @contextmanager

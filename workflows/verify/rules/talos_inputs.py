@@ -1,4 +1,7 @@
-"""Find what else in a repository shapes a pool's Talos configuration: Sidero's Servers, and the bootstrap provider."""
+"""Find what else in a repository shapes a pool's Talos configuration: Sidero's Servers, and the bootstrap provider.
+
+An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
+"""
 
 from collections.abc import Iterator
 

@@ -5,6 +5,8 @@ their waves end after two seconds. The `health-override` rule checks whether Arg
 Separate Applications are applied in no particular order.
 
 Flux applies the objects of one Kustomization at once, and orders Kustomizations by `dependsOn`.
+
+An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
 """
 
 from collections.abc import Iterator
