@@ -16,27 +16,37 @@ from guards.shared.trials import NODES, PREPARED_BY, trial_name
 
 
 def trial_call(snapshot: Snapshot, parameters: Parameters, *, drill: bool) -> str:
-    """Return the call of the trials of all hooks in the run's scope. Each gets a machine of its first pool.
+    """Return the encoded call that starts one trial for each hook in the run's scope.
 
-    With `drill`, the storage steps also get the names of the Nodes, and report what they would destroy on each.
+    A hook that applies to several pools is tried once, with a machine of the first of those pools. With `drill`,
+    the storage steps also get the names of the Nodes, and report what they would destroy on each.
     """
     pools = _pools_to_try(snapshot, parameters)
-    storage_steps = step_values(parameters.storage, {NODES: _node_names(snapshot, pools)} if drill else {})
+    drill_inputs = {NODES: _node_names(snapshot, pools)} if drill else {}
+    storage_inputs = step_values(parameters.storage, drill_inputs)
+
     calls: dict[str, dict[str, str]] = {}
     extra_values: dict[str, dict[str, str]] = {}
     for phase, pool in product(Phase, pools):
         before_machine = hooks_of(parameters.hooks, Phase.BEFORE_MACHINE, [key_of(pool)])
-        preparers = [hook for hook in before_machine if hook not in storage_steps]
+        user_before_hooks = [hook for hook in before_machine if hook not in storage_inputs]
         for hook in hooks_of(parameters.hooks, phase, [key_of(pool)]):
             trial = trial_name(phase, hook)
             if trial in calls:
                 continue
-            # A hook gets the result of the pool's only beforeMachine hook, or else of the one with its own name.
-            preparer = preparers[0] if len(preparers) == 1 else hook
-            dry_run = {DRY_RUN: "true", PREPARED_BY: trial_name(Phase.BEFORE_MACHINE, preparer)}
             calls[trial] = _hook_values(snapshot, parameters, pool, phase)
-            extra_values[trial] = storage_steps.get(hook, dry_run)
+            extra_values[trial] = storage_inputs.get(hook, _dry_run_inputs(hook, user_before_hooks))
     return encode_call(calls, extra_values)
+
+
+def _dry_run_inputs(hook: str, before_hooks: list[str]) -> dict[str, str]:
+    """Return the extra inputs for the trial of a user's hook. `before_hooks` are the user's `beforeMachine` hooks.
+
+    A hook can receive the result of a `beforeMachine` hook. If the pool has only one of those, its result is used.
+    Otherwise the two hooks are paired by name.
+    """
+    source_hook = before_hooks[0] if len(before_hooks) == 1 else hook
+    return {DRY_RUN: "true", PREPARED_BY: trial_name(Phase.BEFORE_MACHINE, source_hook)}
 
 
 def _pools_to_try(snapshot: Snapshot, parameters: Parameters) -> list[Pool]:
@@ -48,6 +58,7 @@ def _pools_to_try(snapshot: Snapshot, parameters: Parameters) -> list[Pool]:
 
 
 def _node_names(snapshot: Snapshot, pools: list[Pool]) -> str:
+    """Return the names of the pools' Nodes, sorted and separated by commas."""
     names = []
     for pool in pools:
         names += [machine.node for machine in snapshot.machines_in(pool) if machine.node]
@@ -55,6 +66,7 @@ def _node_names(snapshot: Snapshot, pools: list[Pool]) -> str:
 
 
 def _hook_values(snapshot: Snapshot, parameters: Parameters, pool: Pool, phase: Phase) -> dict[str, str]:
+    """Return the standard inputs of a hook in this phase, using one of the pool's machines as an example."""
     values = {
         "cluster": snapshot.cluster.name,
         "namespace": snapshot.cluster.namespace,
@@ -62,6 +74,7 @@ def _hook_values(snapshot: Snapshot, parameters: Parameters, pool: Pool, phase: 
     }
     if phase is Phase.AFTER_ROLLOUT:
         return values | {"outcome": "succeeded"}
+
     values |= {"pool": pool_name(key_of(pool)), "new_version": pool.version}
     machines = snapshot.machines_in(pool)
     if machines:

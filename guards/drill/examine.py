@@ -15,7 +15,7 @@ from guards.checks.outcome import Outcome, State
 from guards.checks.session import WorkloadCluster
 from guards.core.gate.conditions.preconditions import RULES_OF, finding, unmet
 from guards.core.model import Snapshot
-from guards.core.outcomes import Outcome as Unmet
+from guards.core.outcomes import Outcome as PreconditionOutcome
 from guards.core.outcomes import Status
 from guards.core.poll import Poll
 from guards.core.rollout.messages.notifications import drill_message
@@ -52,18 +52,24 @@ CONNECT = "capi-rollout connect"
 
 @dataclass(frozen=True, slots=True)
 class Drill:
+    """The first step of a drill, which tries everything except the hooks."""
+
     cluster: ManagementCluster
     clock: Clock
     parameters: Parameters
     tools: Tools
     checks: Mapping[str, Callable[[], Outcome]]
-    """The evaluation of each check, by the name of its row."""
+    """The function that evaluates each check, by the title of the check's row."""
     receiver: Receiver | None
+    """The destination of notifications, or None if none is configured."""
 
     def run(self, journal: Journal) -> Result:
-        """Output the rows, and the call of the trials. The `verdict` step fails the drill if a row has failed."""
+        """Try every item, and write two output parameters: the result rows, and the inputs for the hooks' trials.
+
+        This step succeeds even if a row has failed. The later `verdict` step fails the drill in that case.
+        """
         try:
-            observer = Observer(self.cluster, self.clock, self.parameters, dict)
+            observer = Observer(self.cluster, self.clock, self.parameters)
             snapshot = observer.poll(observer.kinds)
             rows = [self._cluster_row(snapshot), *self._precondition_rows(snapshot)]
             journal.outputs({CALL: trial_call(snapshot, self.parameters, drill=True)})
@@ -71,40 +77,51 @@ class Drill:
             command = "capi-rollout doctor"
             if isinstance(error, Forbidden):
                 command = "kubectl apply -k overlay/management/capi-rollout"
-            rows = [DrillRow("cluster", "bad", f"{error}; so no precondition or hook was tried", command)]
+            detail = f"{error}; so no precondition or hook was tried"
+            rows = [DrillRow("cluster", "bad", detail, next=command)]
+
         with ThreadPoolExecutor(PARALLEL_CHECKS) as threads:
             rows += threads.map(self._check_row, self.checks)
         rows.append(self._send_test_notification())
+
         journal.outputs({ROWS: encode_rows(rows)})
         journal.table(line for line, _ in lines(rows))
         return journal.end(self.clock.now(), Result(Exit.DONE, tally(rows)))
 
     def _cluster_row(self, snapshot: Snapshot) -> DrillRow:
+        """Return the row that shows whether the cluster has the configured control-plane provider."""
         mode = "enforce mode" if self.parameters.enforce else "watch mode, which has no preconditions, checks or hooks"
         name = f"{snapshot.cluster.namespace}/{snapshot.cluster.name}"
         refusal = next(provider_fits(self._first_poll(snapshot)), None)
         if refusal:
-            return DrillRow("cluster", "bad", str(refusal), "capi-rollout doctor")
+            return DrillRow("cluster", "bad", str(refusal), next="capi-rollout doctor")
         return DrillRow("cluster", "good", f"read {name} with {len(snapshot.machines)} machines; {mode}")
 
     def _first_poll(self, snapshot: Snapshot) -> Poll:
         return Poll(snapshot, RunState(started_at=snapshot.taken_at), self.parameters)
 
     def _precondition_rows(self, snapshot: Snapshot) -> Iterator[DrillRow]:
-        """Yield a row for each enabled probe, as if every pool were to be replaced, and for each other unmet rule."""
+        """Yield a row for each enabled probe, and for each unmet precondition that needs no probe.
+
+        The probes examine every pool, including those that are up to date.
+        """
         if not self.parameters.enforce:
             return
+
         probes = parse_probes(self.parameters.preconditions)
         prober = Prober(self.cluster, self.parameters, probes, self.tools, every_pool=True)
         snapshot = prober.with_results(snapshot)
         for probe, outcomes in snapshot.probed.outcomes.items():
             yield self._probe_row(probe, outcomes)
+
         for outcome in unmet(self._first_poll(snapshot)):
             has_probe = any(outcome.rule in rules for rules in RULES_OF.values())
             if not has_probe:
-                yield DrillRow(f"precondition {outcome.rule}", "bad", finding(outcome).text, self._next_command("plan"))
+                item = f"precondition {outcome.rule}"
+                yield DrillRow(item, "bad", finding(outcome).text, next=self._next_command("plan"))
 
-    def _probe_row(self, probe: Probe, outcomes: Sequence[Unmet]) -> DrillRow:
+    def _probe_row(self, probe: Probe, outcomes: Sequence[PreconditionOutcome]) -> DrillRow:
+        """Summarize a probe's outcomes in one row. Show failures, or else skipped checks, or else warnings."""
         failures = []
         skipped = []
         warnings = []
@@ -112,18 +129,18 @@ class Drill:
             if is_waived(self.parameters.waive, outcome.rule, outcome.name):
                 continue
             if outcome.is_warning and probe in PER_MACHINE:
-                # A warning about storage is no guess: the rule was evaluated, and is met.
+                # A storage probe warns about a rule that it has evaluated and found met, so the row still passes.
                 warnings.append(f"warning: {advised(outcome.text, outcome.remedies)}")
             elif outcome.status is Status.SKIPPED:
                 skipped.append(f"not checked: {outcome.text}")
             else:
-                failures.append(_cause(outcome))
+                failures.append(_describe_failure(outcome))
 
         item = f"precondition {probe}"
         if failures:
-            return DrillRow(item, "bad", _list_causes(failures), self._next_command("plan", failures[0]))
+            return DrillRow(item, "bad", _list_causes(failures), next=self._next_command("plan", failures[0]))
         if skipped:
-            return DrillRow(item, "unknown", _list_causes(skipped), self._next_command("plan"))
+            return DrillRow(item, "unknown", _list_causes(skipped), next=self._next_command("plan"))
         if warnings:
             return DrillRow(item, "good", f"met for every pool\n{_list_causes(warnings)}")
         if outcomes:
@@ -134,19 +151,25 @@ class Drill:
         outcome = self.checks[item]()
         if outcome.state is State.PASSING:
             return DrillRow(item, "good", outcome.seen or "passes")
-        seen = outcome.seen if outcome.state is State.FAILING else f"cannot be evaluated from a pod: {outcome.seen}"
-        return DrillRow(item, "bad", seen, self._next_command("doctor", seen))
+
+        detail = outcome.seen
+        if outcome.state is not State.FAILING:
+            detail = f"cannot be evaluated from a pod: {detail}"
+        return DrillRow(item, "bad", detail, next=self._next_command("doctor", detail))
 
     def _send_test_notification(self) -> DrillRow:
         if self.receiver is None:
-            seen = "none is configured, so a held or failed rollout notifies nobody; set `notify` (docs/alerts.md)"
-            return DrillRow("notification", "unknown", seen, "capi-rollout export")
-        if why := self.receiver.send(drill_message(self.parameters, self.clock.now())):
-            secret = f"kubectl -n {self.parameters.workflow_namespace} describe secret {self.parameters.notify_secret}"
-            return DrillRow("notification", "bad", why, secret)
+            detail = "none is configured, so a held or failed rollout notifies nobody; set `notify` (docs/alerts.md)"
+            return DrillRow("notification", "unknown", detail, next="capi-rollout export")
+
+        send_error = self.receiver.send(drill_message(self.parameters, self.clock.now()))
+        if send_error:
+            command = f"kubectl -n {self.parameters.workflow_namespace} describe secret {self.parameters.notify_secret}"
+            return DrillRow("notification", "bad", send_error, next=command)
         return DrillRow("notification", "good", f"{self.receiver.form} accepted a test message")
 
     def _next_command(self, verb: str, cause: str = "") -> str:
+        """Return the CLI command to suggest: `connect` if the text of the cause recommends it, and otherwise `verb`."""
         if CONNECT in cause:
             verb = "connect"
         if verb == "doctor":
@@ -155,42 +178,49 @@ class Drill:
 
 
 def evaluations(parameters: Parameters, management: Connection, secrets: Secrets) -> dict[str, Callable[[], Outcome]]:
-    """Return the evaluation of each check, and of the access to heartbeats and workloads where a run needs it."""
-    cluster = parameters.cluster_namespace, parameters.cluster_name
+    """Return a function for each check to try, by the title of its row.
 
-    def heartbeats() -> Outcome:
+    Besides the user's checks, these test the access to heartbeats and workloads, if a run would need it.
+    """
+    namespace = parameters.cluster_namespace
+    name = parameters.cluster_name
+
+    def check_heartbeat_access() -> Outcome:
         try:
-            leases = list_leases(WorkloadCluster(*cluster, secrets))
+            leases = list_leases(WorkloadCluster(namespace, name, secrets))
         except UNREADABLE as error:
             return Outcome(State.UNKNOWN, str(error))
         return Outcome(State.PASSING, f"read {len(leases)} Node Leases")
 
-    def workloads() -> Outcome:
+    def check_workload_access() -> Outcome:
         try:
-            with sessions_of(parameters, secrets)() as client:
+            open_session = sessions_of(parameters, secrets)
+            with open_session() as client:
                 require_access(client)
         except UNREADABLE as error:
             return Outcome(State.UNKNOWN, f"{error}; if access is missing, run `{CONNECT}`")
         return Outcome(State.PASSING, "may read the pods and their owners")
 
     evaluators: dict[str, Callable[[], Outcome]] = {}
-    if parameters.enforce and secrets(KUBECONFIGS, connected_key(*cluster)) is not None:
-        evaluators["heartbeats"] = heartbeats
+    if parameters.enforce and secrets(KUBECONFIGS, connected_key(namespace, name)) is not None:
+        evaluators["heartbeats"] = check_heartbeat_access
     if parameters.compares_workloads:
-        evaluators["precondition workloads"] = workloads
+        evaluators["precondition workloads"] = check_workload_access
     for check in decode(parameters.checks):
-        evaluators[f"check {check}"] = Evaluator(check, *cluster, management, secrets)
+        evaluators[f"check {check}"] = Evaluator(check, namespace, name, management, secrets)
     return evaluators
 
 
-def _cause(outcome: Unmet) -> str:
+def _describe_failure(outcome: PreconditionOutcome) -> str:
     cause = finding(outcome)
     if outcome.rule == "unguarded-volume":
-        cause = replace(cause, subject="")  # it holds every pool; without the pool's name, it is listed once
+        # The same volume is reported for every pool. Without the pool's name, the duplicates merge into one line.
+        cause = replace(cause, subject="")
     return str(cause)
 
 
 def _list_causes(causes: list[str]) -> str:
+    """Return the distinct causes, one per line, and count those beyond `MAX_CAUSES`."""
     distinct = list(dict.fromkeys(causes))
     shown = distinct[:MAX_CAUSES]
     if len(distinct) > MAX_CAUSES:

@@ -20,6 +20,9 @@ from guards.shared.text import printable
 
 SIGNS = {"good": "✔", "bad": "✖", "unknown": "⚠"}
 WIDEST_ITEM = 36
+_MIN_TEXT_WIDTH = 30
+_MAX_ITEM_CHARS = 200
+_MAX_TEXT_CHARS = 1_500
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,21 +55,24 @@ def parse_rows(text: str) -> list[DrillRow]:
 
 
 def lines(rows: list[DrillRow], width: int = 120) -> Iterator[tuple[str, str]]:
-    """Yield each line of the table with its row's result, or with "" for a command, which is never wrapped."""
+    """Yield the table as (line, result) pairs. The result is that of the line's row, or "" if the line is a command."""
     longest_item = max((len(row.item) for row in rows), default=0)
     item_width = min(longest_item, WIDEST_ITEM)
-    margin = " " * (item_width + 4)
-    text_width = max(width - len(margin), 30)
+    margin = " " * (item_width + 4)  # the symbol and three spaces
+    text_width = max(width - len(margin), _MIN_TEXT_WIDTH)
+
     for row in rows:
         details = _wrap(row.seen, text_width)
-        heading = f"{SIGNS[row.result]} {printable(row.item, 200):<{item_width}}"
+        heading = f"{SIGNS[row.result]} {printable(row.item, _MAX_ITEM_CHARS):<{item_width}}"
         if details and len(row.item) <= item_width:  # a longer item gets a line of its own
             heading += f"  {details.pop(0)}"
         yield heading.rstrip(), row.result
         for line in details:
             yield margin + line, row.result
+
         if row.next:
-            command = f"next: {printable(row.next, 1_500)}"
+            command = f"next: {printable(row.next, _MAX_TEXT_CHARS)}"
+            # A wrapped command could not be copied, so a long one gets less indentation instead.
             indent = margin[: max(4, width - len(command))]
             yield indent + command, ""
 
@@ -74,7 +80,7 @@ def lines(rows: list[DrillRow], width: int = 120) -> Iterator[tuple[str, str]]:
 def _wrap(text: str, width: int) -> list[str]:
     wrapped = []
     for paragraph in text.split("\n"):
-        wrapped += wrap(printable(paragraph, 1_500), width, break_long_words=False, break_on_hyphens=False)
+        wrapped += wrap(printable(paragraph, _MAX_TEXT_CHARS), width, break_long_words=False, break_on_hyphens=False)
     return wrapped
 
 

@@ -38,20 +38,24 @@ def run_verdict(cluster: ManagementCluster, clock: Clock, journal: Journal, para
         workflow, rows = _wait_for_rows(cluster, clock, journal, parameters)
     except KubeError as error:
         return journal.end(clock.now(), Result(error.exit, str(error)))
+
     journal.outputs({ROWS: encode_rows(rows)})
     journal.table(line for line, _ in lines(rows))
-    return journal.end(clock.now(), _result(workflow, rows, parameters))
+    return journal.end(clock.now(), _build_result(workflow, rows, parameters))
 
 
 def _wait_for_rows(
     cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: VerdictParameters
 ) -> tuple[Object, list[DrillRow]]:
     """Poll the Workflow until every trial is decided, and return the Workflow with the rows of the result table."""
-    follows_the_drill = parameters.drill and SIDECAR not in names_in_call(parameters.call)
+    expects_drill_rows = parameters.drill and SIDECAR not in names_in_call(parameters.call)
 
     def is_late_trial(node: Object) -> bool:
-        late = text(node, "phase") != "Pending" or pending_for(node, clock.now()).total_seconds() > USUAL_START
-        return late and text(node, "templateName").startswith(f"{TRY}-")
+        """Select the trials whose pod may need an explanation: all except those that have only just been created."""
+        is_pending = text(node, "phase") == "Pending"
+        if is_pending and pending_for(node, clock.now()).total_seconds() <= USUAL_START:
+            return False
+        return text(node, "templateName").startswith(f"{TRY}-")
 
     while True:
         try:
@@ -62,13 +66,15 @@ def _wait_for_rows(
             nodes = nodes_of(with_causes(cluster, workflow, is_late_trial))
             drill_rows = _rows_of_drill_step(nodes)
             rows = trial_rows(nodes, parameters, clock.now())
-            if rows is not None and (drill_rows or not follows_the_drill):
+            lacks_drill_rows = expects_drill_rows and not drill_rows
+            if rows is not None and not lacks_drill_rows:
                 return workflow, drill_rows + rows
-            journal.say(clock.now(), *_stuck_pods(nodes))
+            journal.say(clock.now(), *_describe_stuck_pods(nodes))
         clock.wait(PAUSE)
 
 
 def _rows_of_drill_step(nodes: list[Object]) -> list[DrillRow]:
+    """Return the rows that the `drill` step has written. Empty until Argo has recorded that step's success."""
     outputs = []
     for node in nodes:
         if text(node, "templateName") == DRILL and text(node, "phase") == "Succeeded":
@@ -76,7 +82,8 @@ def _rows_of_drill_step(nodes: list[Object]) -> list[DrillRow]:
     return max(outputs, key=len, default=[])
 
 
-def _stuck_pods(nodes: list[Object]) -> Iterator[str]:
+def _describe_stuck_pods(nodes: list[Object]) -> Iterator[str]:
+    """Yield a log line for each pod that cannot start."""
     for node in nodes:
         if text(node, "type") == "Pod" and text(node, "message").startswith(CANNOT_START):
             yield f"{text(node, 'displayName')}: {text(node, 'message')}"
@@ -85,33 +92,46 @@ def _stuck_pods(nodes: list[Object]) -> Iterator[str]:
 def _submit_flags(workflow: Object) -> tuple[str, ...]:
     """Return the flags with which `submit` repeats this run."""
     arguments = {text(row, "name"): text(row, "value") for row in items(workflow, "spec", "arguments", "parameters")}
+
     scope = arguments.get("scope")
     flags = [f"--scope {scope}"] if scope in SCOPES else []
     flags += [f"--{switch}" for switch in ("acknowledge", "repair") if arguments.get(switch) == "true"]
+
     machines = arguments.get("repairMachines", "").replace(",", " ").split()
     flags += [f"--machine {shlex.quote(name)}" for name in machines]
     return tuple(flags)
 
 
-def _result(workflow: Object, rows: list[DrillRow], parameters: VerdictParameters) -> Result:
-    failed = [row for row in rows if row.result == "bad"]
-    cluster = parameters.cluster_name, parameters.cluster_namespace
+def _build_result(workflow: Object, rows: list[DrillRow], parameters: VerdictParameters) -> Result:
+    """Return the step's result. If any rows have failed, the message describes the first of them."""
     if not rows:
         export = safe("export and sync", EXPORT)
-        return Result.failed(Exit.CONTRACT, Finding("", "preflight has not named the hooks to try", remedies=(export,)))
-    if not failed:
+        finding = Finding("", "preflight has not named the hooks to try", remedies=(export,))
+        return Result.failed(Exit.CONTRACT, finding)
+
+    failed_rows = [row for row in rows if row.result == "bad"]
+    if not failed_rows:
         return Result(Exit.DONE, tally(rows))
 
-    gist = f"{failed[0].item}: {failed[0].seen}"
-    fix = safe("fix the cause", failed[0].next)
+    first_failure, *other_failures = failed_rows
+    summary = f"{first_failure.item}: {first_failure.seen}"
+    fix = safe("fix the cause", first_failure.next)
     if parameters.drill:
-        return Result.failed(Exit.REFUSED, Finding("", f"{tally(rows)}; {gist}", remedies=(fix,)))
-    remedies = [fix, rerun(cli_hint("submit", *cluster, *_submit_flags(workflow)))]
-    if len(failed) > 1:
-        gist += f" ({len(failed) - 1} more failed)"
-        remedies.append(inspection("list all failures", cli_hint(DRILL, *cluster)))
-    cause = Finding("", f"{gist}; this run granted no permit", remedies=tuple(remedies), gist=gist)
-    if SIDECAR not in names_in_call(parameters.call):
-        untried = Remedy("to roll out without trials, remove tryHooks", loss=Risk.SAFEGUARDS)
-        cause = replace(cause, rule="hook", remedies=(*remedies, untried))
-    return Result.failed(Exit.REFUSED, cause)
+        finding = Finding("", f"{tally(rows)}; {summary}", remedies=(fix,))
+        return Result.failed(Exit.REFUSED, finding)
+
+    # The trials belong to a real run, which ends here, so also tell the operator how to start it again.
+    name = parameters.cluster_name
+    namespace = parameters.cluster_namespace
+    submit_command = cli_hint("submit", name, namespace, *_submit_flags(workflow))
+    remedies = [fix, rerun(submit_command)]
+    if other_failures:
+        summary += f" ({len(other_failures)} more failed)"
+        remedies.append(inspection("list all failures", cli_hint(DRILL, name, namespace)))
+
+    finding = Finding("", f"{summary}; this run granted no permit", remedies=tuple(remedies), gist=summary)
+    is_sidecar_trial = SIDECAR in names_in_call(parameters.call)
+    if not is_sidecar_trial:
+        skip_trials = Remedy("to roll out without trials, remove tryHooks", loss=Risk.SAFEGUARDS)
+        finding = replace(finding, rule="hook", remedies=(*remedies, skip_trials))
+    return Result.failed(Exit.REFUSED, finding)

@@ -165,9 +165,9 @@ def cluster_rules(
     `leases` names the Clusters' Leases. `permits` names the RolloutPermits of the Clusters in enforce mode. `providers`
     holds the Clusters' control-plane and bootstrap kinds.
     """
-    capi = (CLUSTER, MACHINE, MACHINE_SET, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK)
+    capi_kinds = (CLUSTER, MACHINE, MACHINE_SET, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK)
     rules = [
-        Rule(CAPI, tuple(kind.plural for kind in capi), READ),
+        Rule(CAPI, tuple(kind.plural for kind in capi_kinds), READ),
         *rules_for(providers, READ),
         *(Rule(group, (plural,), READ) for group, plural in infrastructure_machines),
         Rule(COORDINATION, (LEASE.plural,), LEASE_CREATE),
@@ -175,23 +175,24 @@ def cluster_rules(
         Rule(EVENTS, (EVENT.plural,), ("create",)),
     ]
     if permits:
-        rules.append(Rule(GATE, (ROLLOUT_PERMIT.plural,), ("get",), permits))
-        rules.append(Rule(GATE, (f"{ROLLOUT_PERMIT.plural}/status",), ("update",), permits))
+        rules.append(Rule(GATE, (ROLLOUT_PERMIT.plural,), ("get",), names=permits))
+        rules.append(Rule(GATE, (f"{ROLLOUT_PERMIT.plural}/status",), ("update",), names=permits))
     if remediator:
         rules.append(Rule(CAPI, (MACHINE.plural,), ("delete",)))
     return tuple(rules)
 
 
-_RESULTS = Rule(ARGO, ("workflowtaskresults",), ("create", "patch"))
+_GET_WORKFLOWS = Rule(ARGO, (WORKFLOW.plural,), ("get",))
+_WRITE_TASK_RESULTS = Rule(ARGO, ("workflowtaskresults",), ("create", "patch"))
 """The RBAC rule that every Workflow pod needs: Argo's executor reports through WorkflowTaskResults."""
 
-RUN_RULES = (replace(_RESULTS, verbs=(*_RESULTS.verbs, "get", "update")), Rule(ARGO, (WORKFLOW.plural,), ("get",)))
+RUN_RULES = (replace(_WRITE_TASK_RESULTS, verbs=(*_WRITE_TASK_RESULTS.verbs, "get", "update")), _GET_WORKFLOWS)
 """The RBAC rules that the steps need in their Workflow's namespace: to write task results and read the Workflow."""
 
 CAUSE_RULES = (Rule(EVENTS, (EVENT.plural,), ("list",)),)
 """The RBAC rules in the Workflows' namespace for finding out why the pod of a hook or a trial cannot start."""
 
-DRILL_RULES = (_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get",)), *CAUSE_RULES)
+DRILL_RULES = (_WRITE_TASK_RESULTS, _GET_WORKFLOWS, *CAUSE_RULES)
 """The RBAC rules that a drill's own pods need in their Workflow's namespace."""
 
 
@@ -200,15 +201,15 @@ def read_only(rules: tuple[Rule, ...]) -> tuple[Rule, ...]:
     return tuple(rule for rule in rules if set(rule.verbs) <= set(READ))
 
 
-HOOK_RULES = (_RESULTS,)
+HOOK_RULES = (_WRITE_TASK_RESULTS,)
 """The RBAC rules that a hook's pod needs."""
 
-_TEMPLATE = Rule(ARGO, (WORKFLOW_TEMPLATE_KIND.plural,), ("get",), (WORKFLOW_TEMPLATE,))
+_GET_TEMPLATE = Rule(ARGO, (WORKFLOW_TEMPLATE_KIND.plural,), ("get",), names=(WORKFLOW_TEMPLATE,))
 
-SUBMITTER_RULES = (_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get", "create")), _TEMPLATE)
+SUBMITTER_RULES = (_WRITE_TASK_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get", "create")), _GET_TEMPLATE)
 """The RBAC rules that a rollout step of a user's Workflow needs, all in the Workflows' namespace."""
 
-GUARDS_RULES = (_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get",)), _TEMPLATE)
+GUARDS_RULES = (_WRITE_TASK_RESULTS, _GET_WORKFLOWS, _GET_TEMPLATE)
 """The RBAC rules that the public guards need in the Workflows' namespace: for the settings and the Lease's holder."""
 
 SENSOR_RULES = (Rule(ARGO, (WORKFLOW.plural,), ("create",)),)
@@ -226,17 +227,20 @@ BACKSTOP_RULES = (
 )
 """The part of `backstop_rules` that is the same in every namespace."""
 
-BACKSTOP_RUN_RULES = (_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get", "list", "create")), _TEMPLATE)
+BACKSTOP_RUN_RULES = (_WRITE_TASK_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get", "list", "create")), _GET_TEMPLATE)
 """The RBAC rules that the backstop needs in the Workflows' namespace, apart from those for the settings ConfigMaps."""
 
 
 def backstop_rules(providers: tuple[Kind, ...], leases: tuple[str, ...], permits: tuple[str, ...]) -> tuple[Rule, ...]:
-    """Return what the backstop needs in a namespace of Clusters. It cannot grant a permit."""
+    """Return the RBAC rules of the backstop, the periodic job that starts missed runs, in a namespace of Clusters.
+
+    The backstop may read RolloutPermits but not write them, so it cannot grant a permit.
+    """
     rules = list(BACKSTOP_RULES)
     for rule in rules_for(providers, BACKSTOP_VERBS):
-        # A poll takes infrastructure machines for unreadable unless it may also watch them.
+        # The backstop never watches, but a poll reads infrastructure machines only if it has all three read verbs.
         rules.append(replace(rule, verbs=READ) if INFRASTRUCTURE_GROUP.fullmatch(rule.group) else rule)
     rules.append(Rule(COORDINATION, (LEASE.plural,), LEASE_NAMED, leases))
     if permits:
-        rules.append(Rule(GATE, (ROLLOUT_PERMIT.plural,), ("get",), permits))
+        rules.append(Rule(GATE, (ROLLOUT_PERMIT.plural,), ("get",), names=permits))
     return tuple(rules)

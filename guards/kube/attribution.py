@@ -1,4 +1,11 @@
-"""Name the object in an error about one of its parts, such as a condition, which has no name of its own."""
+"""Add the name of the Kubernetes object to a parse error about one of its nested parts.
+
+A parser that is given only a condition does not know which object the condition belongs to. This module finds the
+object, and rewrites the parser's error:
+
+    before    ? ?/?: reason is '5', expected a string
+    after     Machine default/cp-1: status.conditions[2].reason is '5', expected a string
+"""
 
 from collections.abc import Iterable
 
@@ -25,6 +32,7 @@ def _path_to(part: object, value: object) -> str:
         children = {f"[{index}]": child for index, child in enumerate(value)}
     else:
         return ""
+
     for segment, child in children.items():
         if child is part:
             return segment

@@ -11,7 +11,7 @@ from guards.kube.errors import Malformed
 from guards.kube.ports import Object
 from guards.shared.labels import Selector
 
-_TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?(Z|[+-]\d\d:\d\d)")
+_RFC_3339 = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?(Z|[+-]\d\d:\d\d)")
 MAX_REPLICAS = 10_000
 MAX_SECONDS = 2**31 - 1
 
@@ -35,27 +35,30 @@ def at(item: Object, *path: str) -> Any:
     Raise Malformed if a parent is no object.
     """
     value: Any = item
-    for i, key in enumerate(path):
+    for depth, key in enumerate(path):
         if value is None:
             return None
         if not isinstance(value, dict):
-            raise malformed(item, f"{'.'.join(path[:i])} is {type(value).__name__}, expected an object", path[:i])
+            parent = path[:depth]
+            raise malformed(item, f"{'.'.join(parent)} is {type(value).__name__}, expected an object", parent)
         value = value.get(key)
     return value
 
 
-def _typed(item: Object, path: tuple[str, ...], kind: type, name: str) -> Any:
+def _get_typed(item: Object, path: tuple[str, ...], expected_type: type, type_description: str) -> Any:
+    """Return the value at the path, or None if it is absent. Raise Malformed if it has another type."""
     value = at(item, *path)
     if value is None:
         return None
-    if not isinstance(value, kind) or (kind is int and isinstance(value, bool)):  # in Python, a bool is an int
-        raise malformed(item, f"{'.'.join(path)} is {str(value)[:80]!r}, expected {name}", path)
+    is_bool_for_int = expected_type is int and isinstance(value, bool)  # in Python, a bool is an int
+    if not isinstance(value, expected_type) or is_bool_for_int:
+        raise malformed(item, f"{'.'.join(path)} is {str(value)[:80]!r}, expected {type_description}", path)
     return value
 
 
 def text(item: Object, *path: str) -> str:
     """Return the string at the path. Empty if it is absent."""
-    return _typed(item, path, str, "a string") or ""
+    return _get_typed(item, path, str, "a string") or ""
 
 
 def required(item: Object, *path: str) -> str:
@@ -68,12 +71,12 @@ def required(item: Object, *path: str) -> str:
 
 def flag(item: Object, *path: str) -> bool:
     """Return the boolean at the path, or False if it is absent."""
-    return bool(_typed(item, path, bool, "true or false"))
+    return bool(_get_typed(item, path, bool, "true or false"))
 
 
 def whole(item: Object, *path: str) -> int | None:
     """Return the integer at the path, of any size, or None if it is absent."""
-    value: int | None = _typed(item, path, int, "a whole number")
+    value: int | None = _get_typed(item, path, int, "a whole number")
     return value
 
 
@@ -117,7 +120,7 @@ def texts(item: Object, *path: str) -> tuple[str, ...]:
 
 def mapping(item: Object, *path: str) -> Object:
     """Return the JSON object at the path. Empty if it is absent."""
-    return _typed(item, path, dict, "an object") or {}
+    return _get_typed(item, path, dict, "an object") or {}
 
 
 def instant(item: Object, *path: str) -> datetime | None:
@@ -125,7 +128,7 @@ def instant(item: Object, *path: str) -> datetime | None:
     value = text(item, *path)
     if not value:
         return None
-    if not _TIME.fullmatch(value):
+    if not _RFC_3339.fullmatch(value):
         raise malformed(item, f"{'.'.join(path)} is {value[:40]!r}, expected an RFC 3339 timestamp", path)
     try:
         return datetime.fromisoformat(value).astimezone(UTC)
@@ -181,9 +184,9 @@ def annotation(item: Object, key: str) -> str | None:
     return string_map(item, "annotations").get(key)
 
 
-def string_map(item: Object, which: str) -> dict[str, str]:
+def string_map(item: Object, field: str) -> dict[str, str]:
     """Return `metadata.labels` or `metadata.annotations`. Empty if absent."""
-    return strings(item, "metadata", which)
+    return strings(item, "metadata", field)
 
 
 def strings(item: Object, *path: str) -> dict[str, str]:
@@ -218,5 +221,6 @@ class Owner(NamedTuple):
 
 
 def owner(item: Object) -> Owner:
+    """Return the kind and UID of the object's controller."""
     reference = controller(item) or {}
     return Owner(text(reference, "kind"), text(reference, "uid"))

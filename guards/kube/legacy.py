@@ -19,20 +19,20 @@ from guards.shared.remedies import Risk
 from guards.shared.rules import RuleId
 from guards.shared.text import clauses
 
-_BRAKE = re.compile(r"\.? Brake: (?:(.+?) \(release with (?:.+?\)\.|.*$)|.*$)")
+_PAUSE_COMMANDS = re.compile(r"\.? Brake: (?:(.+?) \(release with (?:.+?\)\.|.*$)|.*$)")
 """The end of a status message that lists the commands which pause the rollout. It may be truncated."""
-_COUNTS = re.compile(
+_COUNTS_LINE = re.compile(
     r"(?P<scope>control-plane|workers|cluster): (?P<available>\d+)/(?P<replicas>\d+) available, "
     r"deleting \d+ \((?P<deleting>.*?)\), notReady \d+ \((?P<down>.*)\)"
 )
 """A log line such as `workers: 2/3 available, deleting 1 (w-1), notReady 0 (none)`."""
-_UNSEEN = re.compile(r"\s*(?:control-plane|workers|cluster): cannot be seen, not counted as down: (.*) \[G4\]")
+_UNSEEN_LINE = re.compile(r"\s*(?:control-plane|workers|cluster): cannot be seen, not counted as down: (.*) \[G4\]")
 _OUTDATED = re.compile(r"\d+ outdated \(([^()]*)\)")
-_REASON = re.compile(r"(?:\(|, )([a-z0-9.-]+): ([^,()]+)")
-_FINDING = re.compile(r"\s*(.*) \[([\w-]+)\]")
-_EXIT = re.compile(r"exit (\d+): (.*)")
-_MORE = re.compile(r" and \d+ more$")
-_CITED = re.compile(r"(.+?) \[([\w-]+)\](?:; |\.?$)")
+_MACHINE_AND_REASON = re.compile(r"(?:\(|, )([a-z0-9.-]+): ([^,()]+)")
+_FINDING_LINE = re.compile(r"\s*(?P<text>.*) \[(?P<rule>[\w-]+)\]")
+_EXIT_LINE = re.compile(r"exit (?P<code>\d+): (?P<message>.*)")
+_TRUNCATION_SUFFIX = re.compile(r" and \d+ more$")
+_CAUSE_WITH_RULE = re.compile(r"(.+?) \[([\w-]+)\](?:; |\.?$)")
 """One cause with its rule, in a message of the form `CAUSE [RULE]; CAUSE [RULE].`"""
 _ADVICE = re.compile(r"(?i)(next|then|check|or|if|to|unless|repair first)\b|.*\b(kubectl|capi-rollout|argo|talosctl) ")
 """A clause that gives advice: it starts like an instruction, or contains a command."""
@@ -46,9 +46,9 @@ def split_commands(message: str) -> tuple[str, tuple[str, ...]]:
     Truncated commands are dropped. This is not only for old releases: the current release also uses it to parse Argo's
     message for a step that left no outputs.
     """
-    brake = _BRAKE.search(message)
+    brake = _PAUSE_COMMANDS.search(message)
     # Keep a full stop if another sentence follows.
-    reason = _BRAKE.sub(lambda match: "." if message.startswith(" ", match.end()) else "", message)
+    reason = _PAUSE_COMMANDS.sub(lambda match: "." if message.startswith(" ", match.end()) else "", message)
     if brake is None or not brake[1]:
         return reason, ()
     return reason, tuple(brake[1].split("; "))
@@ -64,6 +64,7 @@ def last_run(last: LastRun, stored: dict[str, Any]) -> LastRun:
     if "commands" not in stored:
         sentence, commands = split_commands(last.sentence)
         last = replace(last, sentence=sentence, commands=commands)
+
     if "causes" in stored or last.exit in (None, Exit.DONE):
         return last
     result = with_causes(last.result)
@@ -71,21 +72,26 @@ def last_run(last: LastRun, stored: dict[str, Any]) -> LastRun:
 
 
 def with_causes(result: Result) -> Result:
-    """Return a failure that was stored only as a message, with the causes that the message cites.
+    """Return a failure that was stored only as a message, with the findings that the message cites.
 
-    Its advice is dropped: nothing tells a command that the run offered from one that it quoted.
+    The remedies are not recovered. In plain text, a command that the run suggested looks the same as one that it
+    merely quoted from another program's error.
     """
     label = Decision.REFUSED.value if result.sentence.startswith("refused: ") else ""
     message = result.sentence.removeprefix("refused: ")
-    cited = _CITED.findall(message) if result.exit is Exit.REFUSED else []
-    causes = [_cause(text, rule) for text, rule in cited if rule != "override"] or [_cause(message, "")]
+    cited = _CAUSE_WITH_RULE.findall(message) if result.exit is Exit.REFUSED else []
+    causes = [_parse_finding(text, rule) for text, rule in cited if rule != "override"]
+    if not causes:
+        causes = [_parse_finding(message, rule="")]
     return replace(result, causes=tuple(causes), label=label)
 
 
-def _cause(text: str, rule: str) -> Finding:
+def _parse_finding(text: str, rule: str) -> Finding:
+    """Build a finding from one cause in a message, without the advice that follows the cause."""
     first, *rest = clauses(text.removesuffix(".")) or [""]
     before_advice = takewhile(lambda clause: not _ADVICE.match(clause), rest)
     cause = Finding(cast("RuleId", rule), "; ".join([first, *before_advice]))
+
     if waiver := _WAIVER.search(text):
         return replace(cause, key=waiver[1])
     if rule == "hook" and " stays open" in text:
@@ -97,14 +103,15 @@ def _cause(text: str, rule: str) -> Finding:
 
 def rule_of(reason: str) -> str:
     """Return the rule that the reason of a suspension cites, or ""."""
-    match = _FINDING.fullmatch(reason)
-    return match[2] if match else ""
+    match = _FINDING_LINE.fullmatch(reason)
+    return match["rule"] if match else ""
 
 
 def memory(stored: Any) -> Any:
-    """Return the run state's JSON in today's form.
+    """Convert the JSON of a run state that an earlier release stored to the current format.
 
-    Release 0.1 wrote `pins` for `pinned`. Until waits had remedies, they had a command and advice in their reason.
+    Release 0.1 wrote `pins` instead of `pinned`. Older releases also stored a single `command` with each wait,
+    where there is now a list of `remedies`.
     """
     if not isinstance(stored, dict):
         return stored
@@ -116,6 +123,7 @@ def memory(stored: Any) -> Any:
 
 
 def _convert_wait(stored: Any) -> Any:
+    """Convert the `command` of a stored wait to a remedy. Return a wait without a command unchanged."""
     if not isinstance(stored, dict) or not stored.get("command"):
         return stored
     if stored.get("rule") == "deadlock":  # the CLI lists the current remedies
@@ -126,124 +134,136 @@ def _convert_wait(stored: Any) -> Any:
     return {**stored, "remedies": [{**remedy, "command": stored["command"]}]}
 
 
-def events(lines: Sequence[tuple[datetime | None, str]], began: datetime) -> tuple[list[Event], int]:
+def events(lines: Sequence[tuple[datetime | None, str]], started_at: datetime) -> tuple[list[Event], int]:
     """Convert the log lines of an older release's run to events, and count the replaced machines.
 
     A line without a time marks a gap.
     """
-    machines = _Machines.from_log([text for _, text in lines])
-    at = began
+    machines = _MachineTracker.from_log([text for _, text in lines])
+    at = started_at
     history: list[Event] = []
     for time, text in lines:
         at = time or at
         if time is None:
-            history.append(Dropped(at, MachineChanged.type, 0))
+            history.append(Dropped(at, of=MachineChanged.type, count=0))
             machines.available.clear()
-        elif ended := _EXIT.fullmatch(text):
-            reason, commands = split_commands(ended[2])
-            rule = _FINDING.fullmatch(reason.rstrip("."))
-            history.append(Ended(at, int(ended[1]), reason, commands, rule=rule[2] if rule else ""))
+        elif exit_line := _EXIT_LINE.fullmatch(text):
+            reason, commands = split_commands(exit_line["message"])
+            rule = rule_of(reason.rstrip("."))
+            history.append(Ended(at, exit=int(exit_line["code"]), message=reason, commands=commands, rule=rule))
         else:
             history += machines.read(at, text)
-            if finding := _FINDING.fullmatch(text):
-                history.append(Reported(at, finding[2], finding[1]))
+            if finding := _FINDING_LINE.fullmatch(text):
+                history.append(Reported(at, finding["rule"], finding["text"]))
+
     replaced = sum(min(len(names), machines.replicas[scope]) for scope, names in machines.replaced.items())
     return history, replaced
 
 
 @dataclass
-class _Machines:
+class _MachineTracker:
     """Infers machine states from log lines, which name only the machines that are deleting or not Ready."""
 
     scopes: set[str]
-    rolled: set[str]
+    scopes_with_deletions: set[str]
     """The parts of the cluster in which the log shows a machine being deleted.
 
     A part is the control plane, the workers or the whole cluster.
     """
-    old: set[str]
+    old_machines: set[str]
     """The machines that some line lists as outdated or deleting, and that therefore are not successors."""
-    provisioned: set[str]
+    new_machines: set[str]
     """The machines that some line shows waiting for infrastructure or for a Node, and that therefore are new."""
     states: dict[str, dict[str, State]] = field(default_factory=dict)
+    """The last known state of each machine, by scope and name."""
     available: dict[str, int] = field(default_factory=dict)
+    """The number of available machines in each scope's previous line of counts. A gap in the log clears it."""
     replicas: dict[str, int] = field(default_factory=dict)
     replaced: dict[str, set[str]] = field(default_factory=dict)
+    """The names of the new machines that have become Ready, by scope."""
 
     @classmethod
-    def from_log(cls, lines: Sequence[str]) -> "_Machines":
-        machines = cls(scopes=set(), rolled=set(), old=set(), provisioned=set())
+    def from_log(cls, lines: Sequence[str]) -> "_MachineTracker":
+        """Scan the whole log in advance, to learn which machines are old and which are new."""
+        machines = cls(scopes=set(), scopes_with_deletions=set(), old_machines=set(), new_machines=set())
         for line in lines:
-            if counts := _COUNTS.fullmatch(line):
+            if counts := _COUNTS_LINE.fullmatch(line):
                 machines.scopes.add(counts["scope"])
-                if deleting := _names(counts["deleting"]):
-                    machines.rolled.add(counts["scope"])
-                    machines.old.update(deleting)
-            for name, reason in _REASON.findall(line):
+                if deleting := _parse_names(counts["deleting"]):
+                    machines.scopes_with_deletions.add(counts["scope"])
+                    machines.old_machines.update(deleting)
+            for name, reason in _MACHINE_AND_REASON.findall(line):
                 if reason.startswith(_PROVISIONING):
-                    machines.provisioned.add(name)
+                    machines.new_machines.add(name)
+
         for outdated in _OUTDATED.findall("\n".join(lines)):
-            machines.old.update(_names(outdated))
+            machines.old_machines.update(_parse_names(outdated))
         if "cluster" in machines.scopes:  # a shared budget lists the control plane twice
             machines.scopes = {"cluster"}
         return machines
 
     def read(self, at: datetime, line: str) -> Iterator[Event]:
-        counts = _COUNTS.fullmatch(line)
+        """Yield the events that one log line implies."""
+        counts = _COUNTS_LINE.fullmatch(line)
         if counts and counts["scope"] in self.scopes:
-            yield from self._count(at, counts)
-        elif unseen := _UNSEEN.fullmatch(line):
+            yield from self._apply_counts(at, counts)
+        elif unseen := _UNSEEN_LINE.fullmatch(line):
             for scope, states in self.states.items():
-                hidden = [name for name in _names(unseen[1]) if states.get(name) is State.DOWN]
+                hidden = [name for name in _parse_names(unseen[1]) if states.get(name) is State.DOWN]
                 for name in hidden:
-                    yield self._change(at, scope, name, State.UNSEEN)
+                    yield self._set_state(at, scope, name, State.UNSEEN)
         elif "waiting for" in line:
-            for name, reason in _REASON.findall(line):
+            for name, reason in _MACHINE_AND_REASON.findall(line):
                 yield Waiting(at, name, reason.strip())
 
-    def _count(self, at: datetime, counts: re.Match[str]) -> Iterator[Event]:
+    def _apply_counts(self, at: datetime, counts: re.Match[str]) -> Iterator[Event]:
         """Yield the changes of state that a line of counts implies."""
         scope = counts["scope"]
-        resumed = scope not in self.available  # it is the scope's first line, or the first after a gap
+        after_gap = scope not in self.available  # it is the scope's first line, or the first after a gap
         before = dict(self.states.setdefault(scope, {}))
         after = _certain_states(before, counts)
-        after |= self._inferred_states(before, after, counts, resumed=resumed)
+        after |= self._inferred_states(before, after, counts, after_gap=after_gap)
         self.available[scope] = int(counts["available"])
         self.replicas[scope] = int(counts["replicas"])
 
-        listed = {*_names(counts["deleting"]), *_names(counts["down"])}
+        listed = {*_parse_names(counts["deleting"]), *_parse_names(counts["down"])}
         for name, state in after.items():
-            if resumed and state is State.ABSENT:  # its replica may have been refilled during the gap
+            if after_gap and state is State.ABSENT:  # its replica may have been refilled during the gap
                 self.states[scope][name] = state
-            elif state is not before.get(name) or (resumed and name in listed):
-                yield self._change(at, scope, name, state)
+            elif state is not before.get(name) or (after_gap and name in listed):
+                yield self._set_state(at, scope, name, state)
 
     def _inferred_states(
-        self, before: dict[str, State], certain: dict[str, State], counts: re.Match[str], *, resumed: bool
+        self, before: dict[str, State], certain: dict[str, State], counts: re.Match[str], *, after_gap: bool
     ) -> dict[str, State]:
-        """Decide for each machine that first appears as not Ready whether it is starting or has failed."""
+        """Decide for each machine that first appears as not Ready whether it is starting or has failed.
+
+        A machine that fails lowers the number of available machines, whereas a new one does not. So as many
+        machines count as failed as are needed to explain the drop since the previous line.
+        """
         scope = counts["scope"]
         unexplained_losses = 0
-        if not resumed:
+        if not after_gap:
             ready_before = sum(before.get(name, State.READY) is State.READY for name in certain)
             ready_after = sum(state is State.READY for state in certain.values())
             unexplained_losses = self.available[scope] + ready_after - ready_before - int(counts["available"])
         # Without an earlier count to compare with, only a deletion in this scope suggests a new machine.
-        may_be_new = not resumed or scope in self.rolled
+        may_be_new = not after_gap or scope in self.scopes_with_deletions
 
         inferred = {}
-        for name in dict.fromkeys(_names(counts["down"])):
+        for name in dict.fromkeys(_parse_names(counts["down"])):
             if name in certain:
                 continue
-            looks_new = may_be_new and unexplained_losses <= 0 and name not in self.old
-            if name in self.provisioned or looks_new:
+            looks_new = may_be_new and unexplained_losses <= 0 and name not in self.old_machines
+            if name in self.new_machines or looks_new:
                 inferred[name] = State.STARTING
             else:
                 inferred[name] = State.DOWN
                 unexplained_losses -= 1
         return inferred
 
-    def _change(self, at: datetime, scope: str, name: str, state: State) -> MachineChanged:
+    def _set_state(self, at: datetime, scope: str, name: str, state: State) -> MachineChanged:
+        """Record a machine's new state, and return the event for it."""
         if (self.states[scope].get(name), state) == (State.STARTING, State.READY):
             self.replaced.setdefault(scope, set()).add(name)
         self.states[scope][name] = state
@@ -252,14 +272,15 @@ class _Machines:
 
 def _certain_states(before: dict[str, State], counts: re.Match[str]) -> dict[str, State]:
     """Return the states of the machines that are deleting, or that an earlier line has named."""
-    deleting = _names(counts["deleting"])
-    down = _names(counts["down"])
+    deleting = _parse_names(counts["deleting"])
+    down = _parse_names(counts["down"])
     states = {}
-    is_truncated = _MORE.search(counts["deleting"]) or _MORE.search(counts["down"])
+    is_truncated = _TRUNCATION_SUFFIX.search(counts["deleting"]) or _TRUNCATION_SUFFIX.search(counts["down"])
     if not is_truncated:  # only then is a machine that the line omits either gone or Ready
         for name, state in before.items():
             if name not in (*deleting, *down):
                 states[name] = State.ABSENT if state in (State.DELETING, State.ABSENT) else State.READY
+
     for name in deleting:
         states[name] = State.DELETING
     for name in down:
@@ -268,5 +289,6 @@ def _certain_states(before: dict[str, State], counts: re.Match[str]) -> dict[str
     return states
 
 
-def _names(listed: str) -> list[str]:
-    return [] if listed == "none" else _MORE.sub("", listed).split(", ")
+def _parse_names(listed: str) -> list[str]:
+    """Parse a list of names from a log line, such as `none` or `w-1, w-2 and 3 more`."""
+    return [] if listed == "none" else _TRUNCATION_SUFFIX.sub("", listed).split(", ")

@@ -15,7 +15,7 @@ A poll may send its requests faster. It then sleeps until the average is back wi
 LISTS = (25, 9)
 """The rate limit for list requests, as (burst size, requests per minute).
 
-This limit and the one for watches (WATCHES) together allow at most 150 requests in ten minutes. The burst allowance is
+This limit and the one for watches together allow at most 150 requests in ten minutes. The burst allowance is
 refilled whenever a machine makes progress.
 """
 WATCHES = (8, 2)
@@ -41,6 +41,7 @@ class Pace:
         self.allow(burst, per_minute)
         self._now = now
         self._used_until = float("-inf")
+        """The time until which the requests so far would last if they were spaced evenly at the long-run rate."""
         self._lock = threading.Lock()
 
     def allow(self, burst: int, per_minute: float) -> None:

@@ -34,10 +34,12 @@ def parse_records(item: Object) -> Records:
 
 
 def _parse_replacement(item: Object, name: str, entry: Object) -> Replacement:
+    """Parse one entry of `status.replacements`. `item` is the RolloutPermit, which an error message names."""
     opened_at = instant(entry, "openedAt")
     cause = text(entry, "cause")
     if opened_at is None:
         raise Malformed(f"{describe(item)}: status.replacements.{name} has no openedAt")
+
     permitted = mapping(entry, "permitted")
     return Replacement(
         name=name,
@@ -111,6 +113,7 @@ def record_fields(records: Records) -> Object:
 
 
 def _serialize(record: Replacement | Departure | Baseline | Workload) -> Object:
+    """Convert a record to JSON with camelCase keys, omitting its empty fields."""
     values = {to_camel(field.name): getattr(record, field.name) for field in fields(record)}
     if isinstance(record, Replacement):
         del values["name"]  # it is the key of the entry

@@ -104,7 +104,8 @@ class Cluster:
                 yield ReadOnly(client), client
 
         with public_errors(), opener() as (api, _):
-            return cls(opener, _live_settings(api, cluster, workflow_namespace or pod_namespace or ARGO_NAMESPACE))
+            template_namespace = workflow_namespace or pod_namespace or ARGO_NAMESPACE
+            return cls(opener, _read_live_settings(api, cluster, template_namespace))
 
     @classmethod
     def from_objects(
@@ -124,9 +125,11 @@ class Cluster:
         """
         if at is not None and (not isinstance(at, datetime) or at.tzinfo is None):
             raise GuardError(f"at is {described(at)}, expected a datetime with a time zone")
+
         recorded_at = (at or ServerClock().now()).astimezone(UTC)
         with public_errors():
             recording = Recording(recorded.objects_in(objects), recorded_at)
+
         with public_errors(), recording.opened():
             namespace, name = recorded.find_cluster(recording, cluster)
             recorded.require_complete(recording, namespace, name)
@@ -144,22 +147,25 @@ class Cluster:
         """
         with public_errors(), self._open() as (api, clock):
             snapshot = Observer(api, clock, read_parameters(self._values)).poll()
-        return tuple(map(_public_machine, snapshot.machines))
+        return tuple(map(_to_public_machine, snapshot.machines))
 
 
-def _live_settings(api: ManagementCluster, cluster: str, workflow_namespace: str) -> dict[str, str]:
+def _read_live_settings(api: ManagementCluster, cluster: str, workflow_namespace: str) -> dict[str, str]:
+    """Return a live cluster's run parameters: those of the installed WorkflowTemplate, or else inferred defaults."""
     namespace, _, name = cluster.rpartition("/")
     read_parameters({"clusterName": name, "clusterNamespace": namespace or "default"})  # validates both names
+
     template = settings.installed_template(api, workflow_namespace)
     namespace = namespace or settings.namespace_of(name, template)
     if template:
         return settings.read_from_template(api, template, namespace, name)
+
     values = settings.infer_from_objects(api, namespace, name)
     settings.require_not_installed(api, workflow_namespace, values)
     return values
 
 
-def _public_machine(machine: model.Machine) -> Machine:
+def _to_public_machine(machine: model.Machine) -> Machine:
     return Machine(
         name=machine.name,
         scope="control-plane" if machine.scope == Scope.CONTROL_PLANE else "workers",

@@ -46,7 +46,7 @@ def preflight(cluster: Cluster, parameters: RunParameters | None = None) -> Resu
     with _open_reader(cluster, parameters) as reader:
         poll = reader.poll()
         lease_state, holder = reader.lease.peek()
-    return public_result(moment.preflight_now(poll, lease_state, holder), _not_checked(poll.parameters))
+    return public_result(moment.preflight_now(poll, lease_state, holder), _list_run_only_checks(poll.parameters))
 
 
 def within_budget(
@@ -70,9 +70,11 @@ def within_budget(
         raise GuardError(f"max_unavailable is {described(max_unavailable)}, expected an int of 0 or more")
     with _open_reader(cluster, {"scope": scope}) as reader:
         poll = reader.poll()
-    if max_unavailable is not None:  # set after validation, which rejects 0 because no run could work with it
-        limited = poll.parameters.model_copy(update={"max_concurrent_unavailable": max_unavailable})
-        poll = replace(poll, parameters=limited)
+
+    if max_unavailable is not None:
+        # Bypass the validation of run parameters: a budget of 0 is useless for a run, but is a valid question here.
+        parameters = poll.parameters.model_copy(update={"max_concurrent_unavailable": max_unavailable})
+        poll = replace(poll, parameters=parameters)
     return public_result(moment.budget_now(poll))
 
 
@@ -95,9 +97,9 @@ def wait_until_settled(
     limit = _parse_timeout(timeout)
     with _open_reader(cluster, {"scope": scope}) as reader:
         if isinstance(reader.clock, Recording):
-            limit = timedelta(0)
+            limit = timedelta(0)  # a recording never changes, so one poll is enough
         result = _poll_until_settled(reader, limit)
-    return public_result(result, _not_checked(reader.observer.parameters))
+    return public_result(result, _list_run_only_checks(reader.observer.parameters))
 
 
 @dataclass
@@ -111,6 +113,7 @@ class _Reader:
     run_state: RunState | None = None
 
     def poll(self) -> Poll:
+        """Read all objects again, and update the run state with them."""
         snapshot = self.observer.poll(self.observer.kinds)
         if self.prober:
             snapshot = self.prober.with_results(snapshot)
@@ -122,6 +125,7 @@ class _Reader:
 
 @contextmanager
 def _open_reader(cluster: Cluster, run_parameters: RunParameters | None) -> Iterator[_Reader]:
+    """Connect to the cluster, and yield a reader whose settings are overridden by `run_parameters`."""
     if not isinstance(cluster, Cluster):
         raise GuardError(f"cluster is {described(cluster)}, expected the result of Cluster.connect or from_objects")
     try:
@@ -130,19 +134,25 @@ def _open_reader(cluster: Cluster, run_parameters: RunParameters | None) -> Iter
         raise GuardError(str(error)) from error
     if overrides.keys() & {"clusterName", "clusterNamespace"}:
         raise GuardError(f"the parameters name a cluster, but it is {cluster!r}. Next: remove that parameter")
+
     with public_errors(), cluster._open() as (api, clock):
         parameters = read_parameters(cluster._values | overrides)
         prober = None
         if Probe.REFERENCES in _enabled_probes(parameters):
             prober = Prober(api, parameters, [Probe.REFERENCES])
-        yield _Reader(Observer(api, clock, parameters), LeaseLock(api, clock, parameters), prober, clock)
+        yield _Reader(
+            observer=Observer(api, clock, parameters),
+            lease=LeaseLock(api, clock, parameters),
+            prober=prober,
+            clock=clock,
+        )
 
 
 def _enabled_probes(parameters: Parameters) -> list[Probe]:
     return list(parse_probes(parameters.preconditions)) if parameters.enforce else []
 
 
-def _not_checked(parameters: Parameters) -> tuple[str, ...]:
+def _list_run_only_checks(parameters: Parameters) -> tuple[str, ...]:
     """Return the names of what only a run can evaluate, because it needs Secrets, the network or the right to write."""
     if not parameters.enforce:
         return ()
@@ -152,27 +162,31 @@ def _not_checked(parameters: Parameters) -> tuple[str, ...]:
 
 
 def _poll_until_settled(reader: _Reader, limit: timedelta) -> verdict.Result:
-    began = reader.clock.now()
+    """Poll until the cluster is settled or `limit` has passed. An outage is raised only if it affects the last poll."""
+    started_at = reader.clock.now()
     while True:
-        is_last = reader.clock.now() - began >= limit
+        is_last_poll = reader.clock.now() - started_at >= limit
         try:
             poll = reader.poll()
             lease_state, _ = reader.lease.peek()
         except Unreachable:
-            if is_last:
+            if is_last_poll:
                 raise
         else:
-            missing = moment.unsettled(poll, lease_state)
-            if not missing:
+            findings = moment.unsettled(poll, lease_state)
+            if not findings:
                 return verdict.Result(Exit.DONE, moment.settled(poll))
-            if is_last:
+            if is_last_poll:
                 label = f"not settled after {format_duration(limit)}" if limit else "not settled"
-                return verdict.Result.failed(Exit.TIMED_OUT, *missing, label=label)
-        left = limit - (reader.clock.now() - began)
-        reader.clock.wait(max(timedelta(0), min(POLL_EVERY, left)).total_seconds())
+                return verdict.Result.failed(Exit.TIMED_OUT, *findings, label=label)
+
+        time_left = limit - (reader.clock.now() - started_at)
+        delay = max(timedelta(0), min(POLL_EVERY, time_left))
+        reader.clock.wait(delay.total_seconds())
 
 
 def _parse_timeout(timeout: object) -> timedelta:
+    """Convert a duration string, a number of seconds or a timedelta. Raise GuardError for anything else."""
     try:
         if isinstance(timeout, str):
             return parse_duration(timeout)

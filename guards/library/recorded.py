@@ -16,7 +16,7 @@ RECORD = "kubectl get cluster-api -n NAMESPACE -o json"
 
 
 def objects_in(value: object) -> list[Object]:
-    """Return the objects of a List, or of a list of objects and Lists."""
+    """Return the Kubernetes objects in kubectl's parsed output: one object, a `List`, or a Python list of either."""
     if isinstance(value, Mapping) and "items" in value:
         return objects_in(value["items"])
     if isinstance(value, dict) and "kind" in value and "apiVersion" in value:
@@ -31,39 +31,43 @@ def objects_in(value: object) -> list[Object]:
     raise GuardError(f"seen {described(value)}, expected Kubernetes objects. Next: pass json.loads() of `{RECORD}`")
 
 
-def find_cluster(recording: Recording, wanted: str | None) -> tuple[str, str]:
+def find_cluster(recording: Recording, requested_name: str | None) -> tuple[str, str]:
     """Return the namespace and the name of the one recorded Cluster that matches NAME or NAMESPACE/NAME."""
-    names = {}
+    full_names = {}
     for cluster in recording.all(CLUSTER):
         namespace = text(cluster, "metadata", "namespace")
         name = text(cluster, "metadata", "name")
-        names[namespace, name] = f"{namespace}/{name}"
-    if not names:
+        full_names[namespace, name] = f"{namespace}/{name}"
+    if not full_names:
         raise GuardError(f"no Cluster of {CLUSTER.group} was recorded. Next: record with `{RECORD}`")
 
     matching = []
-    for (namespace, name), full_name in names.items():
-        if wanted in (None, name, full_name):
+    for (namespace, name), full_name in full_names.items():
+        if requested_name in (None, name, full_name):
             matching.append((namespace, name))
     if len(matching) != 1:
-        recorded = ", ".join(names.values())
-        raise GuardError(f"cluster is {described(wanted)}, expected one of those recorded: {recorded}")
+        choices = ", ".join(full_names.values())
+        raise GuardError(f"cluster is {described(requested_name)}, expected one of those recorded: {choices}")
     return matching[0]
 
 
 def require_complete(recording: Recording, namespace: str, name: str) -> None:
-    """Raise GuardError if a whole kind was left out, without which machines would seem absent or up to date."""
+    """Raise GuardError if the recording lacks a whole kind that the Cluster uses.
+
+    For example, without the TalosConfigs, outdated control-plane machines would seem to be up to date.
+    """
     status = mapping(recording.get(CLUSTER, namespace, name), "status")
     workers = mapping(status, "workers") or mapping(status, "v1beta2", "workers")
     if workers.get("replicas") and not recording.all(MACHINE_DEPLOYMENT):
         raise GuardError(f"Cluster {name} has workers, but no MachineDeployment was recorded. Next: `{RECORD}`")
 
-    owners = {MACHINE_SET.name: MACHINE_SET, MACHINE_DEPLOYMENT.name: MACHINE_DEPLOYMENT, **registry.KINDS}
+    # Each owner reference names a kind that must have been recorded too.
+    owner_kinds = {MACHINE_SET.name: MACHINE_SET, MACHINE_DEPLOYMENT.name: MACHINE_DEPLOYMENT, **registry.KINDS}
     for item in (*recording.all(MACHINE), *recording.all(MACHINE_SET)):
         if text(item, "metadata", "namespace") != namespace or label(item, CLUSTER_LABEL) != name:
             continue
         for owner in items(item, "metadata", "ownerReferences"):
-            kind = owners.get(text(owner, "kind"))
+            kind = owner_kinds.get(text(owner, "kind"))
             if kind and not recording.all(kind):
                 raise GuardError(f"{describe(item)} belongs to a {kind}, but none was recorded. Next: `{RECORD}`")
             if text(owner, "kind") == TALOS_CONTROL_PLANE.name and not recording.all(TALOS_CONFIG):

@@ -79,18 +79,26 @@ class Result:
 
 
 def public_result(result: verdict.Result, not_checked: tuple[str, ...] = ()) -> Result:
+    """Convert an internal result. `not_checked` names the checks that only a run can evaluate."""
     decision: DecisionName = result.decision.value if result.decision else ""
-    return Result(int(result.exit), result.text, public_findings(result), decision, not_checked)
+    return Result(
+        exit_code=int(result.exit),
+        message=result.text,
+        findings=public_findings(result),
+        decision=decision,
+        not_checked=not_checked,
+    )
 
 
 def public_findings(result: verdict.Result) -> tuple[Finding, ...]:
+    """Convert the findings of an internal result, with each finding's remedies sorted by risk."""
     findings = []
     for finding in result.findings:
         ordered = tuple(_public_remedy(remedy) for remedy in remedies.by_loss(finding.remedies))
-        findings.append(Finding(finding.rule, finding.subject, finding.text, ordered))
+        findings.append(Finding(rule=finding.rule, subject=finding.subject, text=finding.text, remedies=ordered))
     return tuple(findings)
 
 
 def _public_remedy(remedy: remedies.Remedy) -> Remedy:
     first = tuple(Remedy(step.text, step.command, remedy.loss.value) for step in remedy.first)
-    return Remedy(remedy.text, remedy.command, remedy.loss.value, first)
+    return Remedy(remedy.text, remedy.command, loss=remedy.loss.value, first=first)

@@ -25,6 +25,7 @@ from guards.shared.site_values import read_site_values
 
 
 def installed_template(api: ManagementCluster, workflow_namespace: str) -> Object | None:
+    """Return the orchestrator's WorkflowTemplate, or None if it or Argo Workflows is not installed."""
     try:
         return api.get(WORKFLOW_TEMPLATE_KIND, workflow_namespace, WORKFLOW_TEMPLATE)
     except (NotFound, NotServed):
@@ -33,12 +34,13 @@ def installed_template(api: ManagementCluster, workflow_namespace: str) -> Objec
 
 def namespace_of(name: str, template: Object | None) -> str:
     """Return the namespace in which the WorkflowTemplate lists a Cluster of this name, or else `default`."""
-    row = site_values_row(template or {})
-    if "valueFrom" in row:  # a large fleet has its settings in ConfigMaps
+    site_input = site_values_row(template or {})
+    if "valueFrom" in site_input:  # a large fleet has its settings in ConfigMaps
         raise GuardError(f'the namespace of {name} is unknown. Next: pass "NAMESPACE/{name}"')
-    site_values = text(row, "value")
+    site_values = text(site_input, "value")
     if not site_values:
         return "default"
+
     namespaces = []
     for key in read_site_values(site_values):
         namespace, _, cluster = key.partition("/")
@@ -53,8 +55,10 @@ def read_from_template(api: ManagementCluster, template: Object, namespace: str,
     """Return the parameters that a run of the installed WorkflowTemplate would have."""
     config_maps = config_maps_in(api, text(template, "metadata", "namespace"))
     values = applied_values(template, namespace, name, config_maps)
+
     # A template of a later release may have parameters that this one does not know.
-    return {knob.name: values[knob.name] for knob in KNOBS if knob.name in values and knob.name != "siteValues"}
+    known_keys = [parameter.name for parameter in KNOBS if parameter.name != "siteValues"]
+    return {key: values[key] for key in known_keys if key in values}
 
 
 def infer_from_objects(api: ManagementCluster, namespace: str, name: str) -> dict[str, str]:
@@ -62,7 +66,7 @@ def infer_from_objects(api: ManagementCluster, namespace: str, name: str) -> dic
     values = {"clusterName": name, "clusterNamespace": namespace}
     read_parameters(values)  # validates the names before a request uses them
     enforce = _exists(api, ROLLOUT_PERMIT, namespace, permit_name(name))
-    return values | {"enforce": str(enforce).lower(), "controlPlaneProvider": _provider(api, namespace, name)}
+    return values | {"enforce": str(enforce).lower(), "controlPlaneProvider": _detect_provider(api, namespace, name)}
 
 
 def require_not_installed(api: ManagementCluster, workflow_namespace: str, values: Mapping[str, str]) -> None:
@@ -77,12 +81,15 @@ def require_not_installed(api: ManagementCluster, workflow_namespace: str, value
         )
 
 
-def _provider(api: ManagementCluster, namespace: str, name: str) -> str:
+def _detect_provider(api: ManagementCluster, namespace: str, name: str) -> str:
+    """Return the `controlPlaneProvider` that matches the Cluster's control plane."""
     cluster = api.get(CLUSTER, namespace, name)
     reference = rows.cluster_row(cluster, served_at(cluster, CLUSTER)).control_plane_ref
     if reference is None:
         return registry.OTHER
-    for adapter in registry.of_kind(reference.kind):  # providers of one kind differ in the version that they serve
+
+    # Two providers implement TalosControlPlane, at different API versions. A list request shows which is served.
+    for adapter in registry.of_kind(reference.kind):
         with suppress(NotServed):
             api.list(adapter.kind, namespace, "", lambda _: None)
             return adapter.provider

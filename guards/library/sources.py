@@ -15,28 +15,28 @@ from guards.kube.ports import ManagementCluster, Object
 T = TypeVar("T")
 
 
-class _WithoutWrites:
-    """The writing half of the ManagementCluster interface. It refuses, whatever the caller's credentials allow."""
+class _RejectWrites:
+    """The write methods of the ManagementCluster interface. Each raises Forbidden, whatever RBAC would allow."""
 
     def create(self, kind: Kind, namespace: str, body: Object) -> NoReturn:
-        raise _refusal(kind)
+        raise _write_forbidden(kind)
 
     def update(self, kind: Kind, namespace: str, body: Object) -> NoReturn:
-        raise _refusal(kind)
+        raise _write_forbidden(kind)
 
     def update_status(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> NoReturn:
-        raise _refusal(kind)
+        raise _write_forbidden(kind)
 
     def delete(self, kind: Kind, namespace: str, name: str, uid: str, resource_version: str) -> NoReturn:
-        raise _refusal(kind)
+        raise _write_forbidden(kind)
 
 
-def _refusal(kind: Kind) -> Forbidden:
+def _write_forbidden(kind: Kind) -> Forbidden:
     return Forbidden(f"the public API of guards only reads, and may not write a {kind}")
 
 
-class ReadOnly(_WithoutWrites):
-    """A management cluster of which only the reads are reachable."""
+class ReadOnly(_RejectWrites):
+    """A wrapper that passes reads on to a management cluster, and rejects writes."""
 
     def __init__(self, cluster: ManagementCluster) -> None:
         self._cluster = cluster
@@ -63,20 +63,22 @@ class ReadOnly(_WithoutWrites):
         self._cluster.watch(kinds, namespace, labels)
 
 
-class Recording(_WithoutWrites):
+class Recording(_RejectWrites):
     """A management cluster and its clock, both frozen at the moment `at` at which the objects were read."""
 
     def __init__(self, objects: Iterable[Object], at: datetime) -> None:
         self._at = at
         self._by_kind: dict[tuple[str, str], list[Object]] = {}
-        distinct = {}  # recordings can overlap, and one machine must not count twice
+
+        unique_objects = {}  # recordings can overlap, and one machine must not count twice
         for item in objects:
             group = text(item, "apiVersion").rpartition("/")[0]
             kind = text(item, "kind")
             namespace = text(item, "metadata", "namespace")
             name = text(item, "metadata", "name")
-            distinct[group, kind, namespace, name] = item
-        for (group, kind, _, _), item in distinct.items():
+            unique_objects[group, kind, namespace, name] = item
+
+        for (group, kind, _, _), item in unique_objects.items():
             self._by_kind.setdefault((group, kind), []).append(item)
 
     @contextmanager

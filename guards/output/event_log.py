@@ -35,17 +35,22 @@ Each type has its own space, so that a flood of one type cannot displace the oth
 """
 TEXT_LIMITS = {Waiting.type: 200, Reported.type: 800, Ended.type: 8_192}
 """The length to which each string in an event is cut, by event type."""
+_DEFAULT_TEXT_LIMIT = 253  # the longest name of a Kubernetes object
+
 COMMANDS_LIMIT = 32 * 1024
+"""The size limit for the commands in an `end` event."""
 CAUSES_LIMIT = 12 * 1024
-"""The bytes for the findings in the `end` event of a step's last pod."""
+"""The size limit for the findings in the `end` event of a step's last pod."""
 RETRIED_CAUSES = 1024
-"""The same for a pod that Argo will retry."""
-_RESERVED = 512
+"""The size limit for the findings in the `end` event of a pod that Argo will retry."""
+_RESERVED_BYTES = 512
 """The bytes reserved for the JSON brackets and the `start` and `dropped` events."""
 _SEPARATOR = ",\n"
 
 
 class _Entry(NamedTuple):
+    """An event with its sequence number, by which the events of all types are put back in order."""
+
     number: int
     event: Event
 
@@ -54,27 +59,30 @@ class EventLog:
     """A size-limited event log that keeps the first and the last events of each type."""
 
     def __init__(self, limit: int = FINAL) -> None:
-        half_a_share = (limit - _RESERVED) // (2 * sum(SHARES.values()))
-        self._excerpts = {name: Excerpt[_Entry](half_a_share * share) for name, share in SHARES.items()}
-        self._unlimited: dict[str, _Entry] = {}
+        half_share_bytes = (limit - _RESERVED_BYTES) // (2 * sum(SHARES.values()))
+        self._buffers = {event_type: Excerpt[_Entry](half_share_bytes * share) for event_type, share in SHARES.items()}
+        self._single_events: dict[str, _Entry] = {}
+        """The latest event of each type that has no share, such as `start` and `end`."""
         self._count = 0
 
     def add(self, event: Event) -> None:
         self._count += 1
         entry = _Entry(self._count, event)
-        if event.type in self._excerpts:
+        if event.type in self._buffers:
             size = len(encode(event).encode()) + len(_SEPARATOR)
-            self._excerpts[event.type].keep(entry, size)
+            self._buffers[event.type].keep(entry, size)
         else:
-            self._unlimited[event.type] = entry
+            self._single_events[event.type] = entry
 
     def text(self) -> str:
-        entries = list(self._unlimited.values())
-        for name, excerpt in self._excerpts.items():
-            entries += excerpt.items()
-            if excerpt.first_left_out is not None:
-                number, event = excerpt.first_left_out
-                entries.append(_Entry(number, Dropped(event.at, name, excerpt.left_out)))
+        """Return the JSON array, with one `dropped` event in place of each type's omitted events."""
+        entries = list(self._single_events.values())
+        for event_type, buffer in self._buffers.items():
+            entries += buffer.items()
+            if buffer.first_left_out is not None:
+                number, event = buffer.first_left_out
+                entries.append(_Entry(number, Dropped(event.at, of=event_type, count=buffer.left_out)))
+
         entries.sort(key=lambda entry: entry.number)
         return "[" + _SEPARATOR.join(encode(entry.event) for entry in entries) + "]"
 
@@ -84,11 +92,12 @@ def encode(event: Event) -> str:
     if isinstance(event, Ended):
         event = replace(event, commands=all_or_none(event.commands, COMMANDS_LIMIT))
         event = replace(event, causes=storable(event.causes, CAUSES_LIMIT))
-    plain = _to_json(event, TEXT_LIMITS.get(event.type, 253))
+    plain = _to_json(event, TEXT_LIMITS.get(event.type, _DEFAULT_TEXT_LIMIT))
     return json.dumps({"type": event.type, **plain}, ensure_ascii=False, separators=(",", ":"))
 
 
 def _to_json(value: Any, limit: int) -> Any:
+    """Convert an event or one of its fields to JSON data, truncating each string to `limit` bytes."""
     if is_dataclass(value):
         members = {}
         for field in fields(value):

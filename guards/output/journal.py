@@ -58,17 +58,19 @@ class Journal:
         self._outputs = outputs
         self._termination_log = termination_log
         self._progress_file = progress_file
-        self._last: tuple[str | Finding, ...] = ()
+
+        self._previous_lines: tuple[str | Finding, ...] = ()
         """The lines of the previous poll, which `say` does not repeat."""
         self._full_timeline = Timeline()
         self._short_timeline = Timeline(OF_A_RETRIED_ATTEMPT)
         self._full_events = event_log.EventLog()
         self._short_events = event_log.EventLog(event_log.RETRIED)
+
         self._replaced: int | None = None
         self._updated: int | None = None
         self._result: Result | None = None
         self._approval_to_cancel: str | None = None
-        """The argument of the last call of `release`. It stays None in every step but `wait`."""
+        """The ID of the approval request to cancel, or "" for none. It stays None in every step but `wait`."""
         self._lock = threading.Lock()
 
     @classmethod
@@ -81,9 +83,9 @@ class Journal:
     def say(self, now: datetime, *lines: str | Finding) -> None:
         """Log this poll's lines, skipping those that the previous poll also had."""
         for line in lines:
-            if line not in self._last:
+            if line not in self._previous_lines:
                 self.line(now, line)
-        self._last = lines
+        self._previous_lines = lines
 
     def table(self, lines: Iterable[str]) -> None:
         """Print lines as they are, without a time."""
@@ -99,7 +101,7 @@ class Journal:
             self._replaced = replaced
             self._updated = updated or None
             for event in events:
-                self._keep(event)
+                self._store_event(event)
 
     def progress(self, done: int, total: int) -> None:
         """Write the progress as `done/total` for the Argo UI.
@@ -107,11 +109,11 @@ class Journal:
         Write nothing if `total` is 0, which Argo does not accept.
         """
         if self._progress_file is not None and total:
-            _write(self._progress_file, f"{done}/{total}\n")
+            _write_ignoring_errors(self._progress_file, f"{done}/{total}\n")
 
-    def count(self, figures: Mapping[str, int]) -> None:
+    def count(self, counters: Mapping[str, int]) -> None:
         """Write numeric output parameters for Argo's metrics and conditions."""
-        self.outputs({name: str(value) for name, value in figures.items()})
+        self.outputs({name: str(value) for name, value in counters.items()})
 
     def outputs(self, values: Mapping[str, str]) -> None:
         """Write output parameters."""
@@ -119,7 +121,7 @@ class Journal:
             with suppress(OSError):
                 self._outputs.mkdir(parents=True, exist_ok=True)
             for name, value in values.items():
-                _write(self._outputs / name, value)
+                _write_ignoring_errors(self._outputs / name, value)
 
     def release(self, approval: str) -> None:
         """Arrange for a pending approval request to be cancelled when the `wait` step exits.
@@ -146,26 +148,42 @@ class Journal:
         If one was already written, return that.
         """
         with self._lock:
-            if self._result is None:
-                self._result = result
-                prefix = "ok: " if result.exit == 0 else f"exit {int(result.exit)}: "
-                line = self._add_to_timelines(now, prefix + result.text_within(LINE_LIMIT - len(prefix)))
-                event = self._end_event(now, result)
-                self._keep(event)
-                self._write_files(result)
-                self._emit(now, line, event)
-            return self._result
+            if self._result is not None:
+                return self._result
+            self._result = result
+
+            prefix = "ok: " if result.exit == Exit.DONE else f"exit {int(result.exit)}: "
+            message = prefix + result.text_within(LINE_LIMIT - len(prefix))
+            line = self._add_to_timelines(now, message)
+            event = self._end_event(now, result)
+            self._store_event(event)
+
+            self._write_files(result)
+            self._emit(now, line, event)
+            return result
 
     def _end_event(self, now: datetime, result: Result) -> Ended:
         """Return the `end` event for a result, with its message and causes cut to their size limits."""
-        cited = result.causes if result.exit is Exit.REFUSED else ()  # a timeout cites rules only as context
-        rule = next((cause.rule for cause in reversed(cited) if cause.rule), "")
+        # Only a refusal is caused by a rule. A timeout mentions rules merely to show what the step was waiting for.
+        refusals = result.causes if result.exit is Exit.REFUSED else ()
+        rule = next((cause.rule for cause in reversed(refusals) if cause.rule), "")
+
         message = result.reason_within(event_log.TEXT_LIMITS[Ended.type])
-        counters = (self._replaced, self._updated)
         causes = result.findings
         if result.exit in RETRIED:
             causes = storable(causes, event_log.RETRIED_CAUSES)
-        return Ended(now, int(result.exit), message, result.commands, rule, *counters, causes, result.label)
+
+        return Ended(
+            at=now,
+            exit=int(result.exit),
+            message=message,
+            commands=result.commands,
+            rule=rule,
+            replaced=self._replaced,
+            updated=self._updated,
+            causes=causes,
+            label=result.label,
+        )
 
     def line(self, now: datetime, text: str | Finding, event: Event | None = None) -> None:
         """Log one line, and add `event` to the run's events if it is given. Do nothing once the step has ended.
@@ -179,7 +197,7 @@ class Journal:
         with self._lock:
             if self._result is None:
                 if event is not None:
-                    self._keep(event)
+                    self._store_event(event)
                 self._emit(now, self._add_to_timelines(now, text), event)
 
     def recall(self, lines: Iterable[str]) -> None:
@@ -204,7 +222,7 @@ class Journal:
             timeline.add(f"{now:%m-%d %H:%M:%S} {line}")  # with the day: a wait may last for days
         return line
 
-    def _keep(self, event: Event) -> None:
+    def _store_event(self, event: Event) -> None:
         """Add an event to the `events` output, unless this journal writes no outputs."""
         if self._outputs is not None:
             self._full_events.add(event)
@@ -219,10 +237,12 @@ class Journal:
             print(f"{now:%H:%M:%S} {line}", file=self._out, flush=True)
 
     def _write_files(self, result: Result) -> None:
+        """Write the termination log and the final output parameters."""
         if self._termination_log is not None:
-            _write(self._termination_log, result.text_within(TERMINATION_LIMIT))
+            _write_ignoring_errors(self._termination_log, result.text_within(TERMINATION_LIMIT))
         if self._outputs is None:
             return
+
         self.outputs({"decision": str(result.decision or ""), "summary": result.text_within(OUTPUT_LIMIT)})
         self.outputs(_suspension_outputs(result))
         is_wait_step = self._approval_to_cancel is not None
@@ -243,6 +263,7 @@ def _suspension_outputs(result: Result) -> dict[str, str]:
     duration = suspension.INDEFINITE
     if result.resume_in:
         duration = f"{math.ceil(result.resume_in.total_seconds())}s"
+
     reason = printable(sentences.message([wait.finding], LINE_LIMIT), LINE_LIMIT)
     return {
         suspension.SUSPEND: duration,
@@ -257,6 +278,6 @@ def _escape_tags(text: str) -> str:
     return re.sub(r"\{(?=\{)", "{ ", text)
 
 
-def _write(path: Path, content: str) -> None:
+def _write_ignoring_errors(path: Path, content: str) -> None:
     with suppress(OSError):
         path.write_bytes(content.encode())

@@ -13,7 +13,7 @@ OF_A_RUN = 64 * 1024
 Argo keeps outputs in the Workflow object, which it compresses above 1 MiB.
 """
 
-_MARKER = 40
+_MARKER_BYTES = 40
 """Bytes reserved for the line that replaces the omitted lines."""
 
 T = TypeVar("T")
@@ -22,45 +22,49 @@ T = TypeVar("T")
 class Excerpt(Generic[T]):
     """A buffer that keeps the beginning and the end of a growing sequence, and drops the items in the middle.
 
-    The beginning and the end may each take up to `half` bytes.
+    The beginning and the end may each take up to `bytes_per_end` bytes.
     """
 
-    def __init__(self, half: int) -> None:
-        self._first: list[T] = []
-        self._last: deque[tuple[T, int]] = deque()
-        self._room_first = self._room_last = half
+    def __init__(self, bytes_per_end: int) -> None:
+        self._head: list[T] = []
+        self._tail: deque[tuple[T, int]] = deque()
+        self._free_head_bytes = bytes_per_end
+        self._free_tail_bytes = bytes_per_end
         self.left_out = 0
         self.first_left_out: T | None = None
 
     def keep(self, item: T, size: int) -> None:
-        if not self._last and not self.left_out and size <= self._room_first:
-            self._first.append(item)
-            self._room_first -= size
+        """Add an item of `size` bytes. Once the head is full, items go to the tail, and push out its oldest ones."""
+        is_filling_head = not self._tail and not self.left_out
+        if is_filling_head and size <= self._free_head_bytes:
+            self._head.append(item)
+            self._free_head_bytes -= size
             return
-        self._last.append((item, size))
-        self._room_last -= size
-        while self._room_last < 0:
-            oldest, freed = self._last.popleft()
-            self._room_last += freed
+
+        self._tail.append((item, size))
+        self._free_tail_bytes -= size
+        while self._free_tail_bytes < 0:
+            oldest, oldest_size = self._tail.popleft()
+            self._free_tail_bytes += oldest_size
             if not self.left_out:
                 self.first_left_out = oldest
             self.left_out += 1
 
     def items(self, *marker: T) -> list[T]:
         """Return the first and the last items, with `marker` between them in place of the dropped ones."""
-        return [*self._first, *marker, *(item for item, _ in self._last)]
+        return [*self._head, *marker, *(item for item, _ in self._tail)]
 
 
 class Timeline(Excerpt[str]):
     """A log that keeps only its first and last lines, so that it never exceeds `limit` bytes."""
 
     def __init__(self, limit: int = OF_AN_ATTEMPT) -> None:
-        self._half = (limit - _MARKER) // 2
-        super().__init__(self._half)
+        self._bytes_per_end = (limit - _MARKER_BYTES) // 2
+        super().__init__(self._bytes_per_end)
 
     def add(self, line: str) -> None:
-        line = cut(line, self._half - 1)
-        self.keep(line, len(line.encode()) + 1)
+        line = cut(line, self._bytes_per_end - len("\n"))
+        self.keep(line, len(line.encode()) + len("\n"))
 
     def text(self) -> str:
         marker = [f"… lines left out: {self.left_out} …"] if self.left_out else []

@@ -14,6 +14,8 @@ from pydantic.alias_generators import to_camel
 
 from guards.shared.durations import parse_duration
 
+_DEFAULTS_KEY = ""
+
 
 class Canary(BaseModel):
     """The soak time and approval stops of one pool, or the defaults of a Cluster."""
@@ -22,7 +24,9 @@ class Canary(BaseModel):
 
     soak: Annotated[timedelta, BeforeValidator(lambda value: parse_duration(str(value)))] = timedelta(0)
     after_first_machine: bool = False
+    """Whether the run waits for approval after it has replaced the pool's first machine."""
     before_workers: bool = False
+    """Whether the run waits for approval before it starts on the workers."""
 
 
 def pool_key(scope: str, name: str) -> str:
@@ -45,4 +49,4 @@ def of_pool(text: str, scope: str = "", name: str = "") -> Canary:
     Return the defaults if the pool has no settings of its own, or if no pool is given.
     """
     by_pool = parse_canary(text)
-    return by_pool.get(pool_key(scope, name)) or by_pool.get("") or Canary.model_construct()
+    return by_pool.get(pool_key(scope, name)) or by_pool.get(_DEFAULTS_KEY) or Canary.model_construct()

@@ -56,7 +56,7 @@ class PrometheusCheck:
     The Secret can hold either `token`, or `username` and `password`. It can also hold `ca.crt`. All keys are optional.
     """
     tenant: str = ""
-    """The value of the header X-Scope-OrgID. Empty: it is not sent."""
+    """The value of the header X-Scope-OrgID. If empty, the header is not sent."""
 
     def __post_init__(self) -> None:
         if self.tenant and not re.fullmatch(TENANT, self.tenant):
@@ -65,7 +65,10 @@ class PrometheusCheck:
 
 @dataclass(frozen=True, slots=True)
 class LinstorCheck:
-    """The check of a `linstor` entry, which counts the copies of every volume. `checks` has no key for it."""
+    """The built-in check that counts the replicas of every LINSTOR volume.
+
+    A `linstor` entry under `storage` adds this check. Users cannot list it under `checks`.
+    """
 
     linstor_namespace: str
     secret: str
@@ -84,6 +87,8 @@ replica still relies on the check to pause the rollout after each loss.
 
 @dataclass(frozen=True, slots=True)
 class Check:
+    """One health check: what it reads, for which pools, and how long it must pass."""
+
     name: str
     stable_seconds: int
     """How long the check must pass without interruption (`stableFor`)."""
@@ -95,7 +100,7 @@ class Check:
 
     @property
     def key(self) -> str:
-        """Return what identifies the check in the run state. The format is stored data."""
+        """The check's key in the run state. Leases store it, so the format must not change."""
         return f"{self.name} of {self.pool}" if self.pool else self.name
 
     def __str__(self) -> str:
@@ -136,6 +141,7 @@ def decode(text: str) -> tuple[Check, ...]:
 
 
 def _decode_source(fields: dict[str, Any]) -> ObjectCheck | PrometheusCheck | LinstorCheck:
+    """Build a check's source. The JSON has no type field, so the class is recognized by its other fields."""
     if "query" in fields:
         return PrometheusCheck(**fields)
     if "linstor_namespace" in fields:
@@ -143,10 +149,11 @@ def _decode_source(fields: dict[str, Any]) -> ObjectCheck | PrometheusCheck | Li
     return ObjectCheck(**fields)
 
 
-def _decode_check(source: dict[str, Any], **rest: Any) -> Check:
-    check = Check(source=_decode_source(source), **rest)
+def _decode_check(source: dict[str, Any], **other_fields: Any) -> Check:
+    """Build a check from its JSON fields. Raise TypeError if a field is unknown or has the wrong type."""
+    check = Check(source=_decode_source(source), **other_fields)
     for part in (check, check.source):
-        for name, expected in get_type_hints(type(part)).items():
-            if not isinstance(getattr(part, name), expected):
+        for name, expected_type in get_type_hints(type(part)).items():
+            if not isinstance(getattr(part, name), expected_type):
                 raise TypeError(f"{name} of check {check.name} has the wrong type")
     return check

@@ -3,10 +3,10 @@
 import re
 from datetime import timedelta
 
-_UNITS = {"h": 3600, "m": 60, "s": 1}
-_PART = re.compile(r"(\d+(?:\.\d+)?)(h|ms|m|s)")
+_SECONDS_PER_UNIT = {"h": 3600, "m": 60, "s": 1}
+_NUMBER_AND_UNIT = re.compile(r"(\d+(?:\.\d+)?)(h|ms|m|s)")
 _NUMBER = r"\d{1,6}(?:\.\d{1,9})?"
-_PARAMETER = re.compile(rf"({_NUMBER}h)?({_NUMBER}m)?({_NUMBER}s)?")
+_PARAMETER_SYNTAX = re.compile(rf"({_NUMBER}h)?({_NUMBER}m)?({_NUMBER}s)?")
 
 
 def parse_duration(text: str) -> timedelta:
@@ -16,9 +16,10 @@ def parse_duration(text: str) -> timedelta:
     """
     if text.replace(".", "", 1).isdecimal():
         raise ValueError(f"{text!r} is not a duration with a unit: write {text}s, {text}m or {text}h")
-    if not text or not _PARAMETER.fullmatch(text):
+    if not text or not _PARAMETER_SYNTAX.fullmatch(text):
         form = "h, m and s in this order, each with up to 6 digits"
         raise ValueError(f"{text!r} is not a duration in {form}: write for example 30s, 1.5h or 1h30m")
+
     duration = timedelta(seconds=go_seconds(text))
     if duration.microseconds:
         raise ValueError(f"{text!r} is not a whole number of seconds: write {int(duration.total_seconds()) + 1}s")
@@ -27,18 +28,19 @@ def parse_duration(text: str) -> timedelta:
 
 def go_seconds(text: str) -> float:
     """Return the seconds in a Go duration such as `10m0s`, `1.5h`, `20ms` or `0`. Raise ValueError if it is invalid."""
-    parts = _PART.findall(text)
-    if text != "0" and (not parts or "".join(number + unit for number, unit in parts) != text):
+    parts = _NUMBER_AND_UNIT.findall(text)
+    is_fully_parsed = bool(parts) and "".join(number + unit for number, unit in parts) == text
+    if text != "0" and not is_fully_parsed:
         raise ValueError(f"{text[:40]!r} is not a duration like 10m0s")
-    return sum(float(number) * (0.001 if unit == "ms" else _UNITS[unit]) for number, unit in parts)
+    return sum(float(number) * (0.001 if unit == "ms" else _SECONDS_PER_UNIT[unit]) for number, unit in parts)
 
 
 def format_duration(value: timedelta) -> str:
     """Format a duration in its shortest form, in whole seconds: `1h30m`, `45m`, `12s`, `0s`."""
     seconds = max(0, int(value.total_seconds()))
     parts = []
-    for unit, size in _UNITS.items():
-        count, seconds = divmod(seconds, size)
+    for unit, unit_seconds in _SECONDS_PER_UNIT.items():
+        count, seconds = divmod(seconds, unit_seconds)
         if count:
             parts.append(f"{count}{unit}")
     return "".join(parts) or "0s"

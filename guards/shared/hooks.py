@@ -58,12 +58,12 @@ VALUES = {
 DRY_RUN = "dry_run"
 """An extra input of a hook with `drill: true`: `true` in a drill, and empty in a run.
 
-It is not in VALUES, because other hooks may have a parameter or a `with` key of this name.
+It is not in `VALUES`, because other hooks may have a parameter or a `with` key of this name.
 """
 ENTRY = "storage_entry"
 """An extra input of a storage step: its entry of `storage`."""
 GONE_AT = "gone_at"
-"""An extra input of a storage step: when the Machine was seen gone."""
+"""An extra input of a storage step: the time at which the run saw that the Machine no longer exists."""
 SKIP = "skip_command"
 """An extra input of a storage step: the command that skips it."""
 OTHERS = "other_records"
@@ -77,6 +77,7 @@ It is the only input of that phase's template. `encode_call` builds its value.
 LONGEST_RESULT = 4_096
 """The maximum size in bytes of a stored `beforeMachine` hook result. A longer one is not stored."""
 
+_ALL_POOLS_KEY = ""
 _CALLS = TypeAdapter(dict[str, dict[str, str]], config={"defer_build": True})
 
 
@@ -90,37 +91,44 @@ def parse_hooks(text: str) -> dict[str, dict[Phase, tuple[str, ...]]]:
 
 
 def hooks_of(text: str, phase: Phase, pools: Iterable[str]) -> tuple[str, ...]:
-    """Return the names of this phase's hooks that apply to any of `pools` (`control-plane` or `workers/NAME`).
+    """Return the names of this phase's hooks that apply to any of `pools`, in the order in which they run.
 
-    `text` is the run parameter `hooks`. The names are in the order in which they run. A pool's hooks follow those of
-    all pools, unless its list repeats one of those after them, such as a storage step.
+    `text` is the run parameter `hooks`, and each pool is given as `control-plane` or `workers/NAME`.
+
+    A pool's own hooks normally run after the hooks for all pools. A pool can change that by repeating a name: if
+    the list for all pools is `[storage-rook]` and the pool's is `[backup, storage-rook]`, then `backup` runs
+    first.
     """
     by_pool = parse_hooks(text)
     ordered: list[str] = []
-    for key in ("", *pools):
+    for key in (_ALL_POOLS_KEY, *pools):
         # Walk backwards, so that each new hook is inserted before the one that follows it in this pool's list.
-        place = len(ordered)
+        insert_at = len(ordered)
         for name in reversed(by_pool.get(key, {}).get(phase, ())):
             if name in ordered:
-                place = ordered.index(name)
+                insert_at = ordered.index(name)
             else:
-                ordered.insert(place, name)
+                ordered.insert(insert_at, name)
     return tuple(ordered)
 
 
-def encode_call(calls: Mapping[str, Mapping[str, str]], more: Mapping[str, Mapping[str, str]] | None = None) -> str:
+def encode_call(
+    calls: Mapping[str, Mapping[str, str]], extra_inputs: Mapping[str, Mapping[str, str]] | None = None
+) -> str:
     """Encode the hooks' input values as base64 JSON, so that Argo cannot mistake a value for a `{{…}}` template tag.
 
-    `calls` has the inputs listed in VALUES, and `more` any extra inputs. Both are keyed by hook name.
+    `calls` has the inputs listed in `VALUES`, and `extra_inputs` any others. Both are keyed by hook name.
     """
     if not calls:
         return ""
-    complete = {}
+
+    inputs_by_hook = {}
     for name, values in calls.items():
-        complete[name] = {key: values.get(key, "") for key in VALUES}
-        if more and name in more:
-            complete[name].update(more[name])
-    text = json.dumps(complete, separators=(",", ":"))
+        inputs_by_hook[name] = {key: values.get(key, "") for key in VALUES}
+        if extra_inputs and name in extra_inputs:
+            inputs_by_hook[name].update(extra_inputs[name])
+
+    text = json.dumps(inputs_by_hook, separators=(",", ":"))
     return base64.b64encode(text.encode()).decode()
 
 

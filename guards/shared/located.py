@@ -8,6 +8,8 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True, order=True)
 class Place:
+    """A line in a file."""
+
     path: str
     line: int
     """The line number, starting at 1."""
@@ -38,8 +40,8 @@ class Node:
 
     def at(self, *path: str | int) -> "Node | None":
         """Return the node at the path, or None if it is absent or null."""
-        node, rest = self.nearest(*path)
-        return None if rest or node.value is None else node
+        node, missing_path = self.nearest(*path)
+        return None if missing_path or node.value is None else node
 
     def nearest(self, *path: str | int) -> tuple["Node", tuple[str | int, ...]]:
         """Return the deepest existing node on the path and the rest of the path, to locate an absent field."""
@@ -74,20 +76,21 @@ class Node:
             return [node.plain() for node in self.value]
         return self.value
 
-    def scalars(self, change: Callable[["Node"], "Node"]) -> "Node":
-        """Return a copy with `change` applied to every scalar, or this node if nothing changed."""
+    def scalars(self, transform: Callable[["Node"], "Node"]) -> "Node":
+        """Return a copy with `transform` applied to every scalar, or this node if nothing changed."""
         if isinstance(self.value, dict):
-            content: Any = {key: node.scalars(change) for key, node in self.value.items()}
-            same = all(map(is_, content.values(), self.value.values()))
+            content: Any = {key: node.scalars(transform) for key, node in self.value.items()}
+            unchanged = all(map(is_, content.values(), self.value.values()))
         elif isinstance(self.value, list):
-            content = [node.scalars(change) for node in self.value]
-            same = all(map(is_, content, self.value))
+            content = [node.scalars(transform) for node in self.value]
+            unchanged = all(map(is_, content, self.value))
         else:
-            return change(self)
-        return self if same else Node(content, self.place)
+            return transform(self)
+        return self if unchanged else Node(content, self.place)
 
 
 def _child(value: Any, key: str | int) -> Node | None:
+    """Return the entry of a mapping or the item of a list, or None if `value` has no such key or index."""
     if isinstance(value, dict):
         entry: Node | None = value.get(key)
         return entry

@@ -5,11 +5,11 @@ import re
 from guards.shared.text import printable
 
 LINES = 5
-"""The most lines that are shown of a log."""
+"""The maximum number of log lines to show."""
 WIDTH = 200
-"""The most characters that are shown of a line."""
+"""The length at which a log line is truncated."""
 IN_A_MESSAGE = 400
-"""The most characters of a log in a status message."""
+"""The maximum length of the log excerpt in a status message."""
 
 _EXECUTOR_LINE = re.compile(r'^time=.* argo=true\b|^\{.*"argo":true|^Error: exit status \d+$')
 """The lines that Argo's executor adds to the container's log."""

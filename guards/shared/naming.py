@@ -7,7 +7,7 @@ WORKFLOW_TEMPLATE = "capi-rollout-orchestrator"
 ENTRYPOINT = "rollout"
 DRILL_TEMPLATE = "capi-rollout-drill"
 ARGO_NAMESPACE = "argo"
-"""The namespace of the WorkflowTemplate if nothing names another."""
+"""The default namespace of the WorkflowTemplate."""
 
 SUBMITTER = "capi-rollout-submitter"
 """The ServiceAccount with which a user's own Workflow starts runs."""
@@ -30,7 +30,7 @@ RUN_DEADLINE = "48h"
 """The default of `argo.deadline`: Argo fails a run that takes longer."""
 
 CERTIFICATE_NOTICE = timedelta(days=7)
-"""How long before their expiry certificates are reported at the latest. It is the least `certificatesExpiryDays`."""
+"""The minimum warning time before certificates expire, which equals the lowest valid `certificatesExpiryDays`."""
 PATIENCE = timedelta(minutes=55)
 """How long a run waits for something that may never resolve, such as a failing check, before it notifies anyone."""
 
@@ -57,6 +57,7 @@ TALOSCTL = f"{TALOSCTL_FOLDER}/talosctl"
 NOTIFY_FOLDER = "/var/run/capi-rollout/notify"
 """The folder in which the notification Secrets are mounted: one subfolder per Secret, one file per key."""
 
+# Labels and annotations that Cluster API defines.
 CLUSTER_LABEL = "cluster.x-k8s.io/cluster-name"
 CONTROL_PLANE_LABEL = "cluster.x-k8s.io/control-plane"
 PAUSED_ANNOTATION = "cluster.x-k8s.io/paused"
@@ -69,6 +70,8 @@ SKIP_VOLUMES = "machine.cluster.x-k8s.io/exclude-wait-for-node-volume-detach"
 SKIP_CHECKS = "machineset.cluster.x-k8s.io/skip-preflight-checks"
 """The annotation with the comma-separated preflight checks that Cluster API skips before it creates a worker."""
 STABLE_CONTROL_PLANE = "ControlPlaneIsStable"
+"""The name of Cluster API's preflight check that delays new workers while the control plane is being upgraded."""
+
 MARK = "capi-rollout/"
 """The prefix of the annotations with which operators control a run."""
 SUBMITTED_BY = f"{MARK}submitted-by"
@@ -83,8 +86,11 @@ STOP_AFTER_MACHINE = f"{MARK}stop-after-machine"
 Its value is the Workflow's name, so that it has no effect on the copy that Resubmit makes.
 """
 HOLD_ANNOTATION = f"{MARK}hold"
+"""The Cluster annotation with which an operator puts the rollout on hold."""
 PAUSE_CLUSTER = '{"spec":{"paused":true}}'
 """The merge patch that pauses the reconciliation of all objects of a Cluster."""
+
+# Cluster API's annotations for in-place updates.
 IN_PLACE_PREFIX = "in-place-updates.internal.cluster.x-k8s.io/"
 UPDATE_IN_PROGRESS = f"{IN_PLACE_PREFIX}update-in-progress"
 PENDING_HOOKS = "runtime.cluster.x-k8s.io/pending-hooks"
@@ -98,6 +104,7 @@ NUDGE_ANNOTATION = f"{MARK}nudge"
 
 The value does not matter: a change to any annotation of the pool ends the controller's back-off.
 """
+
 GATE_LABEL = f"{MARK}gate"
 GATE_DISABLED = "disabled"
 """The value of GATE_LABEL that excludes a Namespace from the admission policy."""
@@ -225,4 +232,5 @@ def triggered_workflow(control_plane: str, uid: str, generation: int | str) -> s
     A trailing "." is removed because ".-" is invalid in a DNS name. The result fits Argo's limit of 63 characters for
     every generation below 10^18.
     """
-    return f"capi-{control_plane[:30].removesuffix('-').removesuffix('.')}-{uid[:8]}-g{generation}"
+    short_name = control_plane[:30].removesuffix("-").removesuffix(".")
+    return f"capi-{short_name}-{uid[:8]}-g{generation}"

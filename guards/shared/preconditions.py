@@ -15,9 +15,10 @@ from itertools import chain
 
 from guards.shared.rules import PRECONDITIONS, RuleId
 
-_WAIVER = re.compile(r"([a-z-]+)(?:/([-A-Za-z0-9._*/]{1,320}))?")
+_WAIVER = re.compile(r"(?P<rule>[a-z-]+)(?:/(?P<name>[-A-Za-z0-9._*/]{1,320}))?")
 _WORKLOAD_NAME = re.compile(r"(label|resource)/.+|[-a-z0-9*]+/[-a-z0-9.*]+|[^/]*\*[^/]*")
-_ENTRY = re.compile(r"([A-Za-z]+)(?:=([a-z0-9][-a-z0-9.]{0,252}))?")
+"""The names in a `workload` waiver: `label/KEY`, `resource/NAME`, `NAMESPACE/NAME`, or one word that contains `*`."""
+_PROBE_ENTRY = re.compile(r"(?P<probe>[A-Za-z]+)(?:=(?P<secret>[a-z0-9][-a-z0-9.]{0,252}))?")
 
 
 class Probe(StrEnum):
@@ -33,7 +34,7 @@ class Probe(StrEnum):
     DISRUPTION_BUDGETS = "disruptionBudgets"
     LOCAL_VOLUMES = "localVolumes"
     STORAGE = "storage"
-    """Not a key of `preconditions`: any entry of `storage` enables it."""
+    """The only probe without a key under `preconditions`. Any entry under `storage` enables it."""
 
 
 PER_MACHINE: dict[Probe, tuple[RuleId, ...]] = {
@@ -43,7 +44,10 @@ PER_MACHINE: dict[Probe, tuple[RuleId, ...]] = {
 """The probes that protect data, each with its rules. They hold only the machines on which the data may be stored."""
 PER_MACHINE_RULES = tuple(chain.from_iterable(PER_MACHINE.values()))
 WORKLOADS = "workloads"
-"""The entry of the run parameter for `preconditions.workloads`. It is no probe, as it is read in the background."""
+"""The entry in the run parameter `preconditions` that enables `preconditions.workloads`.
+
+It is not a `Probe`, because the workloads are read in the background.
+"""
 WAIVABLE = (*PRECONDITIONS, "workload")
 
 
@@ -53,20 +57,22 @@ def parse_probes(text: str) -> dict[Probe, str]:
     for entry in filter(None, text.split(",")):
         if entry == WORKLOADS:
             continue
-        match = _ENTRY.fullmatch(entry)
-        if not match or match[1] not in set(Probe):
+        match = _PROBE_ENTRY.fullmatch(entry)
+        if not match or match["probe"] not in set(Probe):
             raise ValueError(f"{entry!r} is not one of {', '.join(Probe)}, {WORKLOADS}")
-        probes[Probe(match[1])] = match[2] or ""
+        probes[Probe(match["probe"])] = match["secret"] or ""
     return probes
 
 
 def valid_waiver(text: str) -> str:
     """Return the text if it is RULE or RULE/NAME. Raises ValueError."""
     match = _WAIVER.fullmatch(text)
-    if not match or match[1] not in WAIVABLE:
+    if not match or match["rule"] not in WAIVABLE:
         rules = ", ".join(WAIVABLE)
         raise ValueError(f"{text!r} is not RULE or RULE/NAME, where NAME may contain * and RULE is one of {rules}")
-    if match[1] == "workload" and match[2] and not _WORKLOAD_NAME.fullmatch(match[2]):
+
+    workload_name = match["name"] if match["rule"] == "workload" else None
+    if workload_name and not _WORKLOAD_NAME.fullmatch(workload_name):
         forms = "workload/NAMESPACE/NAME, workload/label/KEY or workload/resource/NAME"
         raise ValueError(f"{text!r} can match nothing; write {forms}")
     return text

@@ -18,14 +18,14 @@ class Risk(StrEnum):
 
     NOTHING = "nothing"
     SAFEGUARDS = "safeguards"
-    """It skips a hook, a soak time or a check, and destroys nothing by itself."""
+    """The remedy skips a hook, a soak time or a check, but destroys nothing by itself."""
     DATA = "data"
-    """It can destroy the last copy of some data, or its loss is unknown."""
+    """The remedy can destroy the last copy of some data, or its risk is unknown."""
     QUORUM = "quorum"
 
     @classmethod
     def _missing_(cls, _value: object) -> "Risk":
-        return cls.DATA  # a later release has stored it
+        return cls.DATA  # a value from a newer release is unknown here, so assume that data is at risk
 
 
 class Purpose(StrEnum):
@@ -33,21 +33,21 @@ class Purpose(StrEnum):
 
     FIX = "fix"
     INSPECT = "inspect"
-    """It only reads."""
+    """Shows information, such as a log, and changes nothing."""
     EXPLAIN = "explain"
-    """It refers to `explain`, which therefore leaves it out."""
+    """Suggests running `capi-rollout explain`. The output of that command omits such remedies."""
     BRAKE = "brake"
-    """It stops further removals, so it is safe even while etcd has no quorum."""
+    """Stops further removals, which is safe even while etcd has no quorum."""
     RUN = "run"
-    """Its last step starts a run."""
+    """Starts a run as its last step."""
     FINISH = "finish"
-    """It starts the run that finishes a revert. The operator has chosen that way, so it leads whatever it can lose."""
+    """Starts the run that finishes a revert in git. Such a remedy is listed first, whatever its risk."""
     RERUN = "rerun"
-    """It starts a run once the other remedies have removed the cause. It follows them, and is no alternative."""
+    """Starts a run after another remedy has fixed the cause. It is shown as a follow-up, not as an alternative."""
 
     @classmethod
     def _missing_(cls, _value: object) -> "Purpose":
-        return cls.FIX
+        return cls.FIX  # for a value that a newer release has stored
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,9 +60,9 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Remedy:
-    """One way out of a finding. Several remedies of a finding are alternatives.
+    """One thing that an operator can do about a finding. The remedies of a finding are alternatives.
 
-    It is shown apart from its finding, so its text names the object.
+    A remedy may be printed far from its finding, so `text` must name the object that it concerns.
     """
 
     text: str
@@ -99,35 +99,37 @@ class Remedy:
 
 def safe(text: str, command: str = "", *first: Step) -> Remedy:
     """Return a remedy that loses nothing."""
-    return Remedy(text, command, Risk.NOTHING, first)
+    return Remedy(text, command, loss=Risk.NOTHING, first=first)
 
 
 def inspection(text: str, command: str) -> Remedy:
     """Return a remedy whose command only reads, such as one that shows a log."""
-    return Remedy(text, command, Risk.NOTHING, purpose=Purpose.INSPECT)
+    return Remedy(text, command, loss=Risk.NOTHING, purpose=Purpose.INSPECT)
 
 
 def new_run(command: str, *first: Step, text: str = "start a run", loss: Risk = Risk.NOTHING) -> Remedy:
     """Return a remedy that starts a run after the steps `first`."""
-    return Remedy(text, command, loss, first, Purpose.RUN)
+    return Remedy(text, command, loss=loss, first=first, purpose=Purpose.RUN)
 
 
 def rerun(command: str, text: str = "start a run") -> Remedy:
-    """Return the run to start after the other remedies."""
-    return Remedy(text, command, Risk.NOTHING, purpose=Purpose.RERUN)
+    """Return the remedy that starts a run after the operator has applied one of the other remedies."""
+    return Remedy(text, command, loss=Risk.NOTHING, purpose=Purpose.RERUN)
 
 
 def several(text: str, commands: Iterable[str], purpose: Purpose = Purpose.FIX) -> Remedy:
-    """Return a remedy that loses nothing, and takes all of these commands. There must be at least one."""
-    *first, last = commands
-    return Remedy(text, last, Risk.NOTHING, tuple(Step(text, command) for command in first), purpose)
+    """Return a risk-free remedy that consists of running all `commands` in order. There must be at least one."""
+    *earlier_commands, last_command = commands
+    earlier_steps = tuple(Step(text, command) for command in earlier_commands)
+    return Remedy(text, last_command, loss=Risk.NOTHING, first=earlier_steps, purpose=purpose)
 
 
 def in_workload_cluster(remedy: Remedy) -> Remedy:
     """Prefix the first instruction with "in the workload cluster". Other remedies are for the management cluster."""
     if remedy.first:
-        first, *others = remedy.first
-        return replace(remedy, first=(replace(first, text=f"in the workload cluster, {first.text}"), *others))
+        first_step, *later_steps = remedy.first
+        first_step = replace(first_step, text=f"in the workload cluster, {first_step.text}")
+        return replace(remedy, first=(first_step, *later_steps))
     return replace(remedy, text=f"in the workload cluster, {remedy.text}")
 
 
@@ -137,10 +139,10 @@ def without_the_lead(remedy: Remedy) -> Remedy:
 
 
 def by_loss(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
-    """Return the remedies without repetitions, the least destructive first.
+    """Return the remedies without duplicates, the least destructive first.
 
-    Equal losses keep their order, except that a rerun follows the remedies that it depends on. What finishes a revert
-    goes before all others, unless one of them has to stop further removals.
+    Remedies of equal risk keep their order, except that a rerun comes after the fixes. A remedy that finishes a
+    revert moves to the top, unless any remedy in the list stops further removals, which is more urgent.
     """
     risks = list(Risk)
     ordered = list(dict.fromkeys(remedies))

@@ -35,7 +35,7 @@ RuleId = Literal[
 """The type of `Finding.rule`: mypy rejects a finding whose rule is not registered below."""
 
 StoredRuleId = Annotated[RuleId | Literal[""], GetPydanticSchema(lambda _, schema_of: schema_of(str))]
-"""A rule's ID or an empty string. Any text is read, because a later release may have stored it."""
+"""A rule's ID, or "", in stored data. Any text is accepted, because a newer release may have more rules."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -45,9 +45,9 @@ class Rule:
     ends_run: bool = False
     """Waiting cannot resolve this hold. The run ends, so that it releases the cluster's mutex for the next run."""
     completes_machine: bool = False
-    """In enforce mode, it ends the run only once no machine is unavailable."""
+    """In enforce mode, the run ends at this rule only after all machines are available again."""
     waits_after_commit: bool = False
-    """It refuses a new run, but an active run that finds it after a change of the spec does not fail for that."""
+    """The rule refuses a new run, but does not fail an active run that meets it after a change of the spec."""
     ends_repair_run: bool = False
     """A repair run ends at this hold too, although an ordinary run waits for the operator."""
     needs_commit: bool = False
@@ -55,17 +55,17 @@ class Rule:
     pages: bool = False
     """This wait may never end unless an operator acts, so it counts toward the alert."""
     may_restart: bool = False
-    """The timer of this wait can restart for ever, so the time until the alert runs from its start."""
+    """The wait's timer can restart indefinitely, so the alert's delay counts from when the wait first began."""
     warns: bool = False
-    """`status` and `explain` show it as a warning."""
+    """`status` and `explain` show the finding as a warning."""
     is_routine: bool = False
-    """Nobody has configured this wait and it is short, so it is notified only once it is overdue."""
+    """The wait is built in and normally short, so the run sends a notification only if it becomes overdue."""
     is_transient: bool = False
     """This hold says nothing about a later run, because it ends by itself or has a remedy of its own."""
     awaits_controllers: bool = False
     """This hold ends without an operator, as soon as the controllers have caught up."""
     blames_hooks: bool = True
-    """A machine's before hooks may be the cause of this wait, if it begins after them."""
+    """If the wait begins after a machine's before hooks have run, those hooks may have caused it."""
     has_wait_notice: bool = False
     """`status` and `explain` show this wait with its remedies once it is urgent or overdue."""
     headline: str = ""
@@ -373,5 +373,5 @@ RULES = GUARDS | GATE | PRECONDITIONS | REFUSALS | OBJECTIONS | QUORUM | REMARKS
 
 
 def traits(rule: str) -> Rule:
-    """Return the rule with this ID. One that only a later release knows has no traits."""
+    """Return the traits of the rule with this ID, or the defaults if this release does not know the rule."""
     return RULES.get(rule, Rule())

@@ -18,11 +18,11 @@ from guards.shared.remedies import Purpose, Remedy, Risk, by_loss
 from guards.shared.text import cut
 
 UNLIMITED = sys.maxsize
-_MORE = "; `explain` lists more remedies"
+_MORE_REMEDIES_NOTE = "; `explain` lists more remedies"
 
 
 class Cause(Protocol):
-    """What the sentences need of a finding."""
+    """The attributes of a finding that are needed to format it."""
 
     @property
     def rule(self) -> str: ...
@@ -36,7 +36,7 @@ class Cause(Protocol):
 
 def advised(cause: str, remedies: Iterable[Remedy], limit: int = UNLIMITED) -> str:
     """Return the cause and its remedies as one line, the least destructive remedy first."""
-    return _fit(cause, [tuple(remedies)], limit)
+    return _join_within_limit(cause, [tuple(remedies)], limit)
 
 
 def with_fix(cause: str, remedies: Iterable[Remedy]) -> str:
@@ -49,29 +49,35 @@ def with_fix(cause: str, remedies: Iterable[Remedy]) -> str:
 
 def cited(cause: Cause) -> str:
     """Return a finding's subject, text and rule, without its remedies."""
-    return _subject_and_text(cause) + _tag(cause)
+    return _subject_and_text(cause) + _rule_tag(cause)
 
 
 def message(causes: Sequence[Cause], limit: int = UNLIMITED) -> str:
     """Return the causes as one line, followed once by all their remedies."""
     if len(causes) == 1:
         cause = causes[0]
-        tag = _tag(cause)
+        tag = _rule_tag(cause)
         return advised(_subject_and_text(cause), cause.remedies, limit - len(tag)) + tag
-    return _fit("; ".join(map(cited, causes)), [cause.remedies for cause in causes], limit)
+
+    all_causes = "; ".join(cited(cause) for cause in causes)
+    return _join_within_limit(all_causes, [cause.remedies for cause in causes], limit)
 
 
 def failure(causes: Sequence[Cause], label: str = "", limit: int = UNLIMITED) -> str:
-    """Return the status message of a step that fails. No full stop follows advice, which may end with a command."""
-    start = f"{label}: " if label else ""
-    text = message(causes, limit - len(start) - 1)
+    """Return the status message of a failed step, prefixed with `label`.
+
+    The message ends with a full stop only if it has no remedies, because a full stop after a command could be
+    copied with it.
+    """
+    prefix = f"{label}: " if label else ""
+    text = message(causes, limit - len(prefix) - 1)
     if not any(cause.remedies for cause in causes):
         text = text.removesuffix(".") + "."
-    return start + text
+    return prefix + text
 
 
 def success(summaries: Iterable[str]) -> str:
-    """Return the status message of a run that succeeds, from those of its steps."""
+    """Join the summaries of a successful run's steps into the run's status message."""
     return " · ".join(filter(None, summaries))
 
 
@@ -86,7 +92,8 @@ def referring(cause: Cause) -> tuple[str, tuple[str, ...]]:
     def reference(command: str) -> str:
         return f"command {commands.index(command) + 1} below" if len(commands) > 1 else "the command below"
 
-    return _subject_and_text(cause) + "".join(_advice([cause.remedies], reference)), commands
+    advice = "".join(_format_remedies([cause.remedies], format_command=reference))
+    return _subject_and_text(cause) + advice, commands
 
 
 def instructions(remedy: Remedy) -> Iterator[tuple[str, tuple[str, ...]]]:
@@ -101,25 +108,34 @@ def introduced(groups: Sequence[Sequence[Remedy]]) -> Iterator[tuple[str, Remedy
 
     Each of the `groups` holds the remedies of one finding, which are alternatives to each other.
     """
-    before: Remedy | None = None
+    previous: Remedy | None = None
     for remedy in by_loss(chain.from_iterable(groups)):
-        if before is None:
-            words = "next: "
-        elif before.finishes_a_revert:
-            words = "or "
-        elif remedy.purpose is Purpose.RERUN:
-            words = "then "
-        elif remedy.loss is not Risk.NOTHING or any(before in group and remedy in group for group in groups):
-            words = "or "
-        else:
-            words = "also "  # it is for another finding
-        follows_a_last_resort = before is not None and before.is_last_resort and not before.finishes_a_revert
-        if remedy.finishes_a_revert:
-            words += f"{finishing(remedy)}, "
-        elif remedy.is_last_resort and not follows_a_last_resort:
-            words += "as a last resort, "
-        yield words, remedy
-        before = remedy
+        yield _conjunction(previous, remedy, groups) + _risk_warning(previous, remedy), remedy
+        previous = remedy
+
+
+def _conjunction(previous: Remedy | None, remedy: Remedy, groups: Sequence[Sequence[Remedy]]) -> str:
+    """Return the word that presents a remedy as the first one, an alternative, a follow-up or an addition."""
+    if previous is None:
+        return "next: "
+    if previous.finishes_a_revert:
+        return "or "
+    if remedy.purpose is Purpose.RERUN:
+        return "then "
+    if remedy.loss is not Risk.NOTHING:
+        return "or "
+    is_for_same_finding = any(previous in group and remedy in group for group in groups)
+    return "or " if is_for_same_finding else "also "
+
+
+def _risk_warning(previous: Remedy | None, remedy: Remedy) -> str:
+    """Return the words that warn of a remedy's risk, or "". Consecutive last resorts share one warning."""
+    if remedy.finishes_a_revert:
+        return f"{finishing(remedy)}, "
+    already_warned = previous is not None and previous.is_last_resort and not previous.finishes_a_revert
+    if remedy.is_last_resort and not already_warned:
+        return "as a last resort, "
+    return ""
 
 
 def finishing(remedy: Remedy) -> str:
@@ -127,40 +143,48 @@ def finishing(remedy: Remedy) -> str:
 
     Such a remedy is listed first, where a reader expects the safest one, so the words state its risk.
     """
-    return f"to finish the revert, which {'can lose data' if remedy.is_last_resort else 'skips a safeguard'}"
+    risk = "can lose data" if remedy.is_last_resort else "skips a safeguard"
+    return f"to finish the revert, which {risk}"
 
 
 def brake(commands: Sequence[str], limit: int = UNLIMITED) -> str:
-    """Return the end of a status message that has the commands which pause the rollout. Empty if there are none."""
+    """Return the suffix of a status message that lists the commands to pause the rollout. Empty if there are none."""
     if not commands:
         return ""
-    cluster = " and false in place of true" if any(PAUSE_CLUSTER in command for command in commands) else ""
-    text = (
-        f". Brake: {'; '.join(commands)} (release with {PAUSED_ANNOTATION}- in place of {PAUSED_ANNOTATION}=true"
-        f"{cluster}; while paused no replacement is created)."
-    )
-    return text if _size(text) <= limit else ". Brake: `explain` lists the commands."  # a part would not be enough
+
+    how_to_resume = f"release with {PAUSED_ANNOTATION}- in place of {PAUSED_ANNOTATION}=true"
+    if any(PAUSE_CLUSTER in command for command in commands):
+        how_to_resume += " and false in place of true"
+
+    text = f". Brake: {'; '.join(commands)} ({how_to_resume}; while paused no replacement is created)."
+    if _byte_length(text) > limit:
+        # Running only some of the commands would not pause the whole rollout, so list none.
+        return ". Brake: `explain` lists the commands."
+    return text
 
 
-def _fit(cause: str, groups: Sequence[Sequence[Remedy]], limit: int) -> str:
+def _join_within_limit(cause: str, groups: Sequence[Sequence[Remedy]], limit: int) -> str:
     """Join the cause and the remedies within `limit` bytes. Drop remedies from the end, and then shorten the cause."""
-    parts = list(_advice(groups, str))
-    room = limit - min(_size(cause), limit // 3)  # a third is reserved for the cause
-    if _size("".join(parts)) > room:
-        while parts and _size("".join(parts) + _MORE) > room:
+    parts = list(_format_remedies(groups, format_command=str))
+    advice_limit = limit - min(_byte_length(cause), limit // 3)  # a third is reserved for the cause
+    if _byte_length("".join(parts)) > advice_limit:
+        while parts and _byte_length("".join(parts) + _MORE_REMEDIES_NOTE) > advice_limit:
             parts.pop()
         if parts:
-            parts.append(_MORE)
+            parts.append(_MORE_REMEDIES_NOTE)
+
     advice = "".join(parts)
-    return cut(cause.removesuffix(".") if advice else cause, limit - _size(advice)) + advice
+    if advice:
+        cause = cause.removesuffix(".")
+    return cut(cause, limit - _byte_length(advice)) + advice
 
 
-def _advice(groups: Sequence[Sequence[Remedy]], show: Callable[[str], str]) -> Iterator[str]:
-    """Yield the text of each remedy. `show` returns what to print for a command."""
+def _format_remedies(groups: Sequence[Sequence[Remedy]], format_command: Callable[[str], str]) -> Iterator[str]:
+    """Yield the text of each remedy. `format_command` returns what to print for a command."""
     for words, remedy in introduced(groups):
         steps = []
         for text, commands in instructions(remedy):
-            command_line = "; ".join(show(command) for command in commands)
+            command_line = "; ".join(format_command(command) for command in commands)
             steps.append(": ".join(part for part in (text, command_line) if part))
         yield f"; {words}{'; '.join(steps)}"
 
@@ -169,9 +193,9 @@ def _subject_and_text(cause: Cause) -> str:
     return ": ".join(filter(None, (cause.subject, cause.text)))
 
 
-def _tag(cause: Cause) -> str:
+def _rule_tag(cause: Cause) -> str:
     return f" [{cause.rule}]" if cause.rule else ""
 
 
-def _size(text: str) -> int:
+def _byte_length(text: str) -> int:
     return len(text.encode())

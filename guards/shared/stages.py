@@ -36,7 +36,7 @@ NUMBER = "number"
 POOL = "pool"
 STAGES = "stages"
 
-# The parameter `round` holds the FIELDS of a round with SEPARATOR between them, or NO_ROUND after the last one.
+# The parameter `round` holds the `FIELDS` of a round with `SEPARATOR` between them, or NO_ROUND after the last one.
 FIELDS = (NUMBER, MACHINE, POOL, STAGES, Phase.BEFORE_ROLLOUT.template, Phase.BEFORE_MACHINE.template)
 SEPARATOR = ";"
 NO_ROUND = "none"
@@ -48,18 +48,22 @@ CONCLUDE = "conclude"
 NOT_TERMINATED = "not-terminated"
 """The name of the entrypoint's last step."""
 ENDING = "ending"
-"""The name of the template of the step NOT_TERMINATED, if there are `afterRollout` hooks."""
+"""The name of the template of the step `NOT_TERMINATED`, if there are `afterRollout` hooks."""
 HOOKS_ENDED = "hooks-not-terminated"
-"""The name of the step in ENDING that fails if the run was shut down during the `afterRollout` hooks."""
+"""The name of the step in `ENDING` that fails if the run was shut down during the `afterRollout` hooks."""
 REFERENCED = "referenced"
 """The name of the Argo step that runs a hook defined by `templateRef`."""
+
+
+_MIN_NAME_CHARS = 2
+_MAX_NAME_CHARS = 63
 
 
 class Stage(StrEnum):
     """The stages of one machine's replacement, in order."""
 
     CHECK_BEFORE = "check-before"
-    """Only in the Leases and Workflows of earlier releases."""
+    """No longer used, but still found in the Leases and Workflows of earlier releases."""
     PREPARE = "prepare"
     """The stage in which the `beforeRollout` and `beforeMachine` hooks run, before the machine is removed."""
     REPLACE = "replace"
@@ -72,6 +76,7 @@ class Stage(StrEnum):
 
     @property
     def rank(self) -> int:
+        """The position of this stage in a replacement, starting at 0."""
         return list(Stage).index(self)
 
     @property
@@ -81,4 +86,6 @@ class Stage(StrEnum):
 
 def display_name(text: str) -> str:
     """Return a valid Argo node name. A long name is cut at the front, because its end distinguishes Machines."""
-    return re.sub(r"[^A-Za-z0-9.-]+", "-", text)[-63:].strip(".-").rjust(2, "0")
+    sanitized = re.sub(r"[^A-Za-z0-9.-]+", "-", text)
+    shortened = sanitized[-_MAX_NAME_CHARS:].strip(".-")
+    return shortened.rjust(_MIN_NAME_CHARS, "0")

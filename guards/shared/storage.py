@@ -43,11 +43,13 @@ NAMESPACES = {
 ACCESS = "access"
 """The argument of `python -m guards.storage` that only verifies the permissions of later steps."""
 TRIAL = "trial"
-"""The first of two arguments that try a phase with the read-only account."""
+"""The argument of `python -m guards.storage` that tries a hook phase with the read-only account."""
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
+    """One storage system that a rollout must protect, with its settings."""
+
     kind: StorageKind
     disks: Disks
     namespace: str = ""
@@ -65,6 +67,7 @@ class Entry:
         name = f"storage-{self.kind}"
         if self.namespace in ("", NAMESPACES[self.kind]):
             return name
+
         name += f"-{self.namespace}"
         if len(name) <= 40:
             return name

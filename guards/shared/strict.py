@@ -1,4 +1,8 @@
-"""The settings of `protect: strict`. Policies and runs both read them from the RolloutPermit's metadata."""
+"""The settings of `protect: strict`, under which scaling down a MachineDeployment needs a permit.
+
+The settings are stored in the RolloutPermit's metadata, where both the admission policy and the runs can read
+them.
+"""
 
 from dataclasses import dataclass
 from typing import Self
@@ -13,7 +17,7 @@ HELD_ANNOTATION = f"{MARK}held-pools"
 
 @dataclass(frozen=True, slots=True)
 class HeldPools:
-    """The MachineDeployments whose scale-down needs a permit, written as `a,b`, or as `*,!a,!b` for all others."""
+    """The MachineDeployments whose scale-down needs a permit: `a,b` means those two, and `*,!a,!b` all except them."""
 
     entries: tuple[str, ...] = ()
 
@@ -22,7 +26,9 @@ class HeldPools:
         return cls(tuple(text.split(",")) if text else ())
 
     def __contains__(self, name: str) -> bool:
-        return name in self.entries or ("*" in self.entries and f"!{name}" not in self.entries)
+        if name in self.entries:
+            return True
+        return "*" in self.entries and f"!{name}" not in self.entries
 
     def __bool__(self) -> bool:
         return bool(self.entries)

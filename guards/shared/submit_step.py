@@ -1,4 +1,4 @@
-"""The names on which the template of a rollout step and its pod agree."""
+"""Names for the step with which a user's own Workflow starts a run, shared by the step's template and its pod."""
 
 SUBMIT = "submit"
 """The verb of `python -m guards`."""

@@ -7,7 +7,7 @@ WINDOW = "wait-for-window"
 WAIT = "wait"
 """The name of the step that keeps monitoring the cluster while a run waits, for example for an approval."""
 WAITING = "waiting"
-"""The name of the Steps template that runs that step in parallel with the Suspend step for the approval."""
+"""The name of the Steps template that runs the `wait` step in parallel with the Suspend step for an approval."""
 CONTINUE = "continue"
 """The name of the Workflow step that resumes rolling out the control plane or the workers after a suspension."""
 
@@ -21,8 +21,9 @@ OUTPUTS = (SUSPEND, REASON, KEY, TITLE)
 `suspend` is empty for no suspension, `indefinite` to wait until a person resumes the run, or a duration. `title` is the
 name under which the suspension appears in the Argo UI.
 """
+
 RULE_KEY = "rule="
-"""What precedes the rule's ID in the `key` of a suspension that has a duration."""
+"""The prefix of the output `key` for a timed suspension. The ID of the rule follows, as in `rule=window`."""
 INDEFINITE = "indefinite"
 RELEASED = "released"
 """The name of the output parameter with which the `wait` step cancels a pending request for approval.

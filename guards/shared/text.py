@@ -10,9 +10,9 @@ import re
 from collections.abc import Iterable
 
 _ELLIPSIS = "…"
-_LONGEST_REPR = 80
+_MAX_REPR_CHARS = 80
 """The maximum number of characters of a value that an error message quotes."""
-_BYTES_AROUND_A_COMMAND = 3
+_JSON_BYTES_PER_COMMAND = 3
 """Commands are stored in a JSON list, which adds two quotation marks and a comma to each."""
 
 _CLAUSE_TOKEN = re.compile(
@@ -39,8 +39,8 @@ def cut(text: str, limit: int) -> str:
     raw = text.encode()
     if len(raw) <= limit:
         return text
-    room = limit - len(_ELLIPSIS.encode())
-    return raw[:room].decode(errors="ignore") + _ELLIPSIS  # drops a character that was cut in half
+    kept_bytes = limit - len(_ELLIPSIS.encode())
+    return raw[:kept_bytes].decode(errors="ignore") + _ELLIPSIS  # drops a character that was cut in half
 
 
 def all_or_none(commands: tuple[str, ...], limit: int) -> tuple[str, ...]:
@@ -49,7 +49,7 @@ def all_or_none(commands: tuple[str, ...], limit: int) -> tuple[str, ...]:
     A failed run offers the commands that pause the rollout. An operator who ran only some of them would believe that
     the rollout is paused, while a part of it continues.
     """
-    size = sum(len(command.encode()) + _BYTES_AROUND_A_COMMAND for command in commands)
+    size = sum(len(command.encode()) + _JSON_BYTES_PER_COMMAND for command in commands)
     return commands if size <= limit else ()
 
 
@@ -71,9 +71,9 @@ def clauses(text: str) -> list[str]:
 
 
 def described(value: object) -> str:
-    """Return a wrong argument for an error message: its `repr` if that is short, or else its type."""
+    """Describe an invalid argument in an error message: return its `repr` if that is short, or else its type."""
     text = repr(value)
-    return text if len(text) <= _LONGEST_REPR else f"a {type(value).__name__}"
+    return text if len(text) <= _MAX_REPR_CHARS else f"a {type(value).__name__}"
 
 
 def did_you_mean(name: str, known: Iterable[str], similarity: float = 0.6) -> str:
@@ -81,5 +81,5 @@ def did_you_mean(name: str, known: Iterable[str], similarity: float = 0.6) -> st
 
     `similarity` is the lowest score that counts as close, from 0 (any name) to 1 (only the same name).
     """
-    near = difflib.get_close_matches(name, list(known), n=1, cutoff=similarity)
-    return f", did you mean {near[0]}?" if near else ""
+    matches = difflib.get_close_matches(name, list(known), n=1, cutoff=similarity)
+    return f", did you mean {matches[0]}?" if matches else ""

@@ -16,7 +16,7 @@ from guards.shared.hooks import Phase
 DRILL = "drill"
 """The name of the drill's first step, which evaluates the preconditions and checks, and of its subcommand."""
 TRIALS = "trials"
-"""The Argo template that runs TRY and VERDICT in parallel."""
+"""The Argo template that runs `TRY` and `VERDICT` in parallel."""
 TRY = "try"
 """The Argo template that has one task for each trial."""
 VERDICT = "verdict"
@@ -37,15 +37,19 @@ class Method(StrEnum):
     """How a hook is tried."""
 
     CALLED = "called"
+    """The hook really runs, with the input `dry_run`."""
     IMPORTS = "imports"
     """The pod starts, and Python finds the modules that the hook imports."""
     STARTED = "started"
+    """The pod starts with its mounts, but runs a harmless command."""
     STORAGE = "storage"
+    """A built-in storage step runs with the read-only account."""
     SIDECAR = "sidecar"
+    """A pod with the talosctl sidecar starts."""
     REFERENCE = "reference"
-    """It is a `templateRef`, and is not tried."""
+    """The hook is not tried, because it is a `templateRef`."""
     OPAQUE = "opaque"
-    """Its command cannot be replaced for certain, so it is not tried."""
+    """The hook is not tried, because its command cannot be replaced reliably."""
 
     @property
     def has_pod(self) -> bool:
@@ -54,13 +58,17 @@ class Method(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Trial:
+    """The definition of one hook's trial, which the WorkflowTemplate passes to the `verdict` step."""
+
     name: str
     """The name of the trial's Argo task, and its key in the input of `hooks.encode_call`."""
     title: str
+    """The trial's label in the result table, such as `afterMachine hook confirm`."""
     method: Method
     seconds: int
+    """How long the pod may stay pending before the trial fails."""
     secret_keys: tuple[tuple[str, str], ...] = ()
-    """The Secrets' keys that its pod names, as (Secret, key)."""
+    """The Secret keys that the pod refers to, as (Secret name, key) pairs."""
 
     @property
     def template(self) -> str:

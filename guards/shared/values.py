@@ -5,7 +5,7 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Literal
 
-_BOOT_TIME_TOLERANCE = 5
+_BOOT_TIME_TOLERANCE_SECONDS = 5
 """The seconds by which two reports of the same boot time may differ, because the host adjusts its clock."""
 
 
@@ -41,13 +41,14 @@ class Boot:
     """The current boot of the host on which a pod runs. All pods of that host see the same one."""
 
     id: str
+    """The kernel's random boot ID."""
     at: datetime
-    """The pod's monotonic time less the host's uptime, which setting a clock does not change."""
+    """The time of the boot according to the pod's monotonic clock, so setting the host's clock does not change it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Installation:
-    """One boot of one Talos installation, as it answers at an address."""
+    """The identity that a Talos host reports at an address: its hardware, its installation and its current boot."""
 
     address: str
     uuid: str
@@ -64,7 +65,7 @@ class Installation:
 
     def booted_with(self, boot_time: int) -> bool:
         """Return whether an earlier response with this `boot_time` came from the same boot."""
-        return abs(self.boot_time - boot_time) <= _BOOT_TIME_TOLERANCE
+        return abs(self.boot_time - boot_time) <= _BOOT_TIME_TOLERANCE_SECONDS
 
 
 DeletionStage = Literal["drain", "etcd-hook", "quorum-hold", "unserved-hook"]

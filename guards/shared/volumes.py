@@ -25,9 +25,10 @@ class Declaration:
 
     driver: str | None = None
     storage_class: str | None = None
-    """None selects any class, and an empty name the volumes without one."""
+    """The name of the StorageClass. None matches every class, and "" matches the volumes that have no class."""
     data: Data | None = None
     check: str | None = None
+    """The name of the health check that covers these volumes."""
 
 
 _DECLARATIONS = TypeAdapter(tuple[Declaration, ...], config={"defer_build": True})
@@ -35,8 +36,8 @@ _DECLARATIONS = TypeAdapter(tuple[Declaration, ...], config={"defer_build": True
 
 def encode_volumes(declarations: Iterable[Declaration]) -> str:
     """Return the run parameter `volumes`."""
-    listed = tuple(declarations)
-    return _DECLARATIONS.dump_json(listed, exclude_none=True).decode() if listed else ""
+    entries = tuple(declarations)
+    return _DECLARATIONS.dump_json(entries, exclude_none=True).decode() if entries else ""
 
 
 @cache

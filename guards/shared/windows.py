@@ -76,23 +76,31 @@ def parse_window(text: str) -> Window:
 
 
 def _parse_words(words: list[str]) -> Window:
+    """Parse the words of `[DAYS] START DURATION [ZONE]` or `[DAYS] START-END [ZONE]`."""
     time_index = _index_of_start_time(words)
     days = _parse_days(",".join(words[:time_index]))
-    begin, dash, end = words[time_index].partition("-")
+    start_text, dash, end_text = words[time_index].partition("-")
     rest = words[time_index + 1 :]
 
-    start = _time_of_day(begin)
+    start = _parse_time_of_day(start_text)
     if dash:
-        lasts = _DAY - start if end == "24:00" else (_time_of_day(end) - start) % _DAY
-        if not lasts:
-            raise ValueError(f"it starts and ends at {begin}; for a whole day write {begin} 24h")
-    elif rest and rest[0][0].isdigit() and ":" not in rest[0]:  # a duration, which may have spaces, as in `1h 30m`
+        duration = _DAY - start if end_text == "24:00" else (_parse_time_of_day(end_text) - start) % _DAY
+        if not duration:
+            raise ValueError(f"it starts and ends at {start_text}; for a whole day write {start_text} 24h")
+    elif rest and _is_duration(rest[0]):
+        # A duration may consist of several words, as in `1h 30m`.
         parts = list(takewhile(lambda word: word[0].isdigit(), rest))
-        lasts = _parse_length(parts)
+        duration = _parse_length(parts)
         rest = rest[len(parts) :]
     else:
-        raise ValueError(f"it has no duration or end; write for example {begin} 6h or 22:00-04:00")
-    return Window(days, (datetime.min + start).time(), lasts, _zone_name(rest), fixed_end=bool(dash))
+        raise ValueError(f"it has no duration or end; write for example {start_text} 6h or 22:00-04:00")
+
+    start_time = (datetime.min + start).time()
+    return Window(days=days, start=start_time, lasts=duration, zone=_parse_zone_name(rest), fixed_end=bool(dash))
+
+
+def _is_duration(word: str) -> bool:
+    return word[0].isdigit() and ":" not in word
 
 
 def _index_of_start_time(words: list[str]) -> int:
@@ -105,7 +113,7 @@ def _index_of_start_time(words: list[str]) -> int:
     raise ValueError(problem)
 
 
-def _zone_name(words: list[str]) -> str:
+def _parse_zone_name(words: list[str]) -> str:
     zone = " ".join(words) or "UTC"
     if not _ZONE.fullmatch(zone):
         raise ValueError(f"{zone!r} is not a time zone like Europe/Berlin")
@@ -119,7 +127,8 @@ def _parse_days(text: str) -> tuple[int, ...]:
         first, dash, last = part.partition("-")
         begin = _parse_day(first)
         end = _parse_day(last) if dash else begin
-        days += [(begin + offset) % 7 for offset in range((end - begin) % 7 + 1)]
+        day_count = (end - begin) % 7 + 1
+        days += [(begin + offset) % 7 for offset in range(day_count)]
     return tuple(days)
 
 
@@ -129,7 +138,8 @@ def _parse_day(name: str) -> int:
     return _DAY_NUMBERS[name.lower()]
 
 
-def _time_of_day(text: str) -> timedelta:
+def _parse_time_of_day(text: str) -> timedelta:
+    """Parse `HH:MM` into the time since midnight."""
     match = _TIME.fullmatch(text)
     if not match:
         raise ValueError(f"{text!r} is not a time from 0:00 to 23:59")
@@ -137,13 +147,14 @@ def _time_of_day(text: str) -> timedelta:
 
 
 def _parse_length(parts: list[str]) -> timedelta:
+    """Parse a window's duration from words such as `["1h", "30m"]`."""
     text = "".join(parts)
     for part in parts:  # each needs a unit, or `1 30m` would be read as 130 minutes
         parse_duration(part.lower())
-    lasts = parse_duration(text.lower())
-    if not timedelta(0) < lasts <= LONGEST:
+    duration = parse_duration(text.lower())
+    if not timedelta(0) < duration <= LONGEST:
         raise ValueError(f"it lasts {text}, expected more than 0s and 7 days at most")
-    return lasts
+    return duration
 
 
 def parse_windows(text: str) -> tuple[Window, ...]:

@@ -17,19 +17,24 @@ TALOS = "talos"
 """The Organization in every Talos cluster's CA certificate (secrets.NewTalosCA)."""
 
 
-async def inspect_certificate(connection: Connection, first: Unanswered) -> Unanswered:
+async def inspect_certificate(connection: Connection, failure: Unanswered) -> Unanswered:
     """Repeat the TLS handshake without verification, and return a more exact failure.
 
-    `first` is the original unknown-CA failure. It is returned unchanged if the handshake is inconclusive.
+    `failure` is the original unknown-CA failure. It is returned unchanged if the handshake is inconclusive.
     """
     async with Connection(connection.address, connection.port, _unverified_context(), connection.limits) as probe:
         try:
             await probe.open()
-            asks_for_ours: bool | None = False
+            wants_client_cert: bool | None = False
         except Exception as error:
-            asks_for_ours = asks_for_a_certificate(error) or None
-        diagnosis = _classify(probe.certificate, asks_for_ours)
-    return unanswered(connection, *diagnosis) if diagnosis else first
+            # Any error other than "certificate required" leaves it unknown whether the server wants one.
+            wants_client_cert = asks_for_a_certificate(error) or None
+        diagnosis = _classify(probe.certificate, wants_client_cert)
+
+    if diagnosis is None:
+        return failure
+    category, detail = diagnosis
+    return unanswered(connection, category, detail)
 
 
 def _unverified_context() -> ssl.SSLContext:
@@ -41,10 +46,10 @@ def _unverified_context() -> ssl.SSLContext:
     return context
 
 
-def _classify(certificate: bytes | None, asks_for_ours: bool | None) -> tuple[NoAnswer, str] | None:
+def _classify(certificate: bytes | None, wants_client_cert: bool | None) -> tuple[NoAnswer, str] | None:
     """Return whether the server is in maintenance mode or outside this cluster, and why. None if that is unclear.
 
-    `asks_for_ours` is whether the server requested a client certificate, or None if that is unknown.
+    `wants_client_cert` is whether the server requested a client certificate, or None if that is unknown.
     """
     if certificate is None:
         return None
@@ -52,12 +57,15 @@ def _classify(certificate: bytes | None, asks_for_ours: bool | None) -> tuple[No
         parsed = from_der(certificate)
     except ValueError:
         return None
+
     issued_by_talos = ("O", TALOS) in parsed.issuer
-    if ("CN", MAINTENANCE) in parsed.subject or (issued_by_talos and asks_for_ours is False):
+    has_maintenance_name = ("CN", MAINTENANCE) in parsed.subject
+    if has_maintenance_name or (issued_by_talos and wants_client_cert is False):
         return NoAnswer.UNKNOWN_AUTHORITY, "maintenance mode: it has a certificate of its own and asks for none"
-    if issued_by_talos and asks_for_ours:
+    if issued_by_talos and wants_client_cert:
         return NoAnswer.FOREIGN, "a machine of another cluster, or our talosconfig is another cluster's"
     if issued_by_talos:
         return None
+
     issuer = ",".join(f"{kind}={value}" for kind, value in parsed.issuer)
     return NoAnswer.FOREIGN, f"another TLS server, its certificate was issued by {issuer!r}"

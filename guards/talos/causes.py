@@ -20,7 +20,7 @@ _KIND = re.compile(r"error decoding document (\w+)/(\w+)/")
 
 Both are safe to show, because talosctl checks keys only in documents of a kind that it knows.
 """
-_FIELD = re.compile(r"[a-z][A-Za-z]{0,39}")
+_SAFE_KEY = re.compile(r"[a-z][A-Za-z]{0,39}")
 """Pattern of the key names that are safe to show in an error message.
 
 Other keys are masked: they may be user-defined, or contain a value that a missing space has joined to its key.
@@ -66,37 +66,46 @@ _CAUSES = {
 """Maps a regular expression for a talosctl error to a message that contains no secrets. The first match is used."""
 WITHHELD = "a setting is invalid"
 """The message for an error that matches none of the known causes."""
-_LINE = re.compile(r"unmarshal errors:\n\s*line (\d{1,7}):")
+_LINE_NUMBER = re.compile(r"unmarshal errors:\n\s*line (\d{1,7}):")
 _QUOTED = re.compile(r"""(?<!\w)("(?:[^"\\]|\\.)*"?|`[^`]*`?|'[^']*'?)""")
 """Text in double quotes, backticks or single quotes. The closing quote may have been cut off."""
 _PLAIN_WORD = re.compile(r"[(.]?[A-Za-z]{1,40}(?:[-./][A-Za-z]{1,40})*[):,.]{0,2}")
 """A word or a field path that consists of letters, with the punctuation around it."""
 _WORD = re.compile(r"[a-z]+")
-_NO_ERROR = re.compile(r"^\s*$|^WARNING: | occurred:$")
+_IGNORED_LINE = re.compile(r"^\s*$|^WARNING: | occurred:$")
 """The lines of talosctl's output that state no error: blank lines, warnings and headings."""
 _MAX_SHOWN_WORDS = 30
+_MAX_ERROR_CHARS = 2000
+_SHORT_WORD_CHARS = 3
+"""Words up to this length are masked only on an exact match, because they occur inside many longer words."""
 
 
-def cause(message: str, knows: Callable[[str], bool], patches: Sequence[str] = ()) -> str:
+def cause(message: str, knows_all_keys: Callable[[str], bool], patches: Sequence[str] = ()) -> str:
     """Return why talosctl rejected a configuration, without quoting any value from its error `message`.
 
-    `knows` returns whether talosctl recognizes every key of a given document. Without the `patches` that it was given,
-    none of its words are shown.
+    `knows_all_keys` returns whether talosctl recognizes every key of a given document. `patches` are the patches
+    that were validated. They are needed to mask an unrecognized error, which is otherwise left out entirely.
     """
     if unknown := _UNKNOWN_KEYS.match(message):
-        return f"unknown key {_first_unknown_key(unknown[1], unknown[2], knows)}".rstrip()
+        heading, excerpt = unknown.groups()
+        key_path = _first_unknown_key(heading, excerpt, knows_all_keys)
+        return f"unknown key {key_path}".rstrip()
+
     explanation = next((text for pattern, text in _CAUSES.items() if re.search(pattern, message)), "")
     if not explanation:
         explanation = WITHHELD
         if patches:
             explanation += _masked_error(message, patches)
-    if line := _LINE.search(message):
+    if line := _LINE_NUMBER.search(message):
         explanation += f" in line {line[1]}"
     return explanation
 
 
 def _masked_error(message: str, patches: Sequence[str]) -> str:
-    """Return the first error in parentheses, with `*` for whatever is quoted, is not a plain word, or is in a value."""
+    """Return talosctl's first error as a suffix like ` (invalid value * for port)`, or "" if nothing is safe to show.
+
+    A word becomes `*` if it is quoted, is not a plain word, or occurs in a value of a patch.
+    """
     texts: list[str] = []
     try:
         for patch in patches:
@@ -104,72 +113,78 @@ def _masked_error(message: str, patches: Sequence[str]) -> str:
                 texts += _private_texts(document, set())
     except (yaml.YAMLError, RecursionError):
         return ""  # the values are unknown, so no word is safe
+
     private_text = " ".join(texts).lower()
     private_words = set(_WORD.findall(private_text))
-    long_words = [word for word in private_words if len(word) > 3]
+    long_words = [word for word in private_words if len(word) > _SHORT_WORD_CHARS]
 
     def is_private(word: str) -> bool:
-        if len(word) <= 3:
+        if len(word) <= _SHORT_WORD_CHARS:
             return word in private_words
         # talosctl may cut a value short, or join it to a word of its own.
         return word in private_text or any(long_word in word for long_word in long_words)
 
-    first_error = next((line for line in message.splitlines() if not _NO_ERROR.search(line)), "")
-    tokens = _QUOTED.sub("*", first_error[:2000]).strip("\t* ").split()
-    shown = []
+    first_error = next((line for line in message.splitlines() if not _IGNORED_LINE.search(line)), "")
+    tokens = _QUOTED.sub("*", first_error[:_MAX_ERROR_CHARS]).strip("\t* ").split()
+    safe_tokens = []
     for token in tokens[:_MAX_SHOWN_WORDS]:
         words = _WORD.findall(token.lower())
         if _PLAIN_WORD.fullmatch(token) and not any(is_private(word) for word in words):
-            shown.append(token)
-        elif not shown or shown[-1] != "*":
-            shown.append("*")
-    if shown in ([], ["*"]):
+            safe_tokens.append(token)
+        elif not safe_tokens or safe_tokens[-1] != "*":
+            safe_tokens.append("*")
+
+    if safe_tokens in ([], ["*"]):
         return ""
-    return f" ({' '.join(shown)})"
+    return f" ({' '.join(safe_tokens)})"
 
 
-def _private_texts(node: yaml.Node, seen: set[int]) -> Iterator[str]:
+def _private_texts(node: yaml.Node, visited: set[int]) -> Iterator[str]:
     """Yield the texts in a patch that may be secret: all values, and keys that a typo may have split off a value."""
     if isinstance(node, yaml.ScalarNode):
         yield node.value
         if node.tag.endswith(":binary"):
             yield SafeConstructor().construct_yaml_binary(node).decode(errors="replace")
         return
-    if id(node) in seen:  # an alias
+
+    if id(node) in visited:  # an alias
         return
-    seen.add(id(node))
+    visited.add(id(node))
     if isinstance(node, yaml.MappingNode):
         for key, value in node.value:
-            is_field_name = isinstance(key.value, str) and _FIELD.fullmatch(key.value)
+            is_field_name = isinstance(key.value, str) and _SAFE_KEY.fullmatch(key.value)
             if value.tag.endswith(":null") or not is_field_name:
-                yield from _private_texts(key, seen)
-            yield from _private_texts(value, seen)
+                yield from _private_texts(key, visited)
+            yield from _private_texts(value, visited)
     else:
         for element in node.value:
-            yield from _private_texts(element, seen)
+            yield from _private_texts(element, visited)
 
 
-def _first_unknown_key(heading: str, excerpt: str, knows: Callable[[str], bool]) -> str:
+def _first_unknown_key(heading: str, excerpt: str, knows_all_keys: Callable[[str], bool]) -> str:
     """Return the dotted path of the first unknown key in the YAML excerpt of a talosctl error, or "" if none is found.
 
     The excerpt also shows the keys nested under the unknown one. So the paths `a`, `a.b`, `a.b.c` are tried in turn,
-    until `knows` reports that talosctl does not recognize one.
+    until `knows_all_keys` reports that talosctl does not recognize one.
     """
     try:
         node = yaml.compose(excerpt, yaml.SafeLoader)
     except (yaml.YAMLError, RecursionError):
         return ""
+
     kind = _KIND.match(heading)
-    head = {"apiVersion": kind[1], "kind": kind[2]} if kind else {}
+    type_fields = {"apiVersion": kind[1], "kind": kind[2]} if kind else {}
+
     path: list[str | None] = []  # None stands for an item of a list
     while isinstance(node, yaml.CollectionNode) and node.value and len(path) < _MAX_KEY_DEPTH:
         if isinstance(node, yaml.SequenceNode):
             node = next((element for element in node.value if element.value), node.value[0])
             path.append(None)
             continue
+
         key, node = node.value[0]
         path.append(str(key.value))
-        if not knows(json.dumps(head | _document_with(path))):
+        if not knows_all_keys(json.dumps(type_fields | _document_with(path))):
             # In `{password: a,b}`, the rest of the value becomes a key without a value.
             if node.tag.endswith(":null"):
                 path[-1] = "*"
@@ -179,7 +194,7 @@ def _first_unknown_key(heading: str, excerpt: str, knows: Callable[[str], bool])
 
 def _masked_path(path: list[str | None]) -> str:
     keys = [key for key in path if key is not None]
-    return ".".join(key if _FIELD.fullmatch(key) else "*" for key in keys)
+    return ".".join(key if _SAFE_KEY.fullmatch(key) else "*" for key in keys)
 
 
 def _document_with(path: list[str | None]) -> Any:

@@ -13,6 +13,8 @@ Name = tuple[tuple[str, str], ...]
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
+    """The names and the validity period of an X.509 certificate."""
+
     issuer: Name
     subject: Name
     begin: datetime
@@ -31,8 +33,8 @@ def from_der(certificate: bytes) -> Certificate:
 
 def last_end(bundle: bytes) -> datetime:
     """Return the latest expiry among the certificates in PEM text. Raise ValueError if there is none."""
-    begin = b"-----BEGIN CERTIFICATE-----"
-    return max(from_pem(begin + rest).end for rest in bundle.split(begin)[1:])
+    header = b"-----BEGIN CERTIFICATE-----"
+    return max(from_pem(header + body).end for body in bundle.split(header)[1:])
 
 
 def values(name: Name, kind: str) -> list[str]:
@@ -47,11 +49,15 @@ def _parse(load: Callable[[bytes], x509.Certificate], data: bytes) -> Certificat
             warnings.filterwarnings("ignore", "Parsed a .*serial number")
             parsed = load(data)
         return Certificate(
-            _name(parsed.issuer), _name(parsed.subject), parsed.not_valid_before_utc, parsed.not_valid_after_utc
+            issuer=_to_pairs(parsed.issuer),
+            subject=_to_pairs(parsed.subject),
+            begin=parsed.not_valid_before_utc,
+            end=parsed.not_valid_after_utc,
         )
-    except (x509.InvalidVersion, KeyError, TypeError) as error:  # the last two: a name attribute of a wrong ASN.1 type
+    except (x509.InvalidVersion, KeyError, TypeError) as error:
+        # cryptography raises KeyError or TypeError if an attribute of a name has the wrong ASN.1 type.
         raise ValueError(f"malformed certificate: {error}") from error
 
 
-def _name(name: x509.Name) -> Name:
+def _to_pairs(name: x509.Name) -> Name:
     return tuple((attribute.rfc4514_attribute_name, str(attribute.value)) for attribute in name)

@@ -27,7 +27,7 @@ from guards.talos.versions import minor
 
 T = TypeVar("T")
 Verify = Callable[[Connection], Coroutine[Any, Any, None]]
-"""Raises NotConnected unless the expected machine answers on the connection."""
+"""A function that raises NotConnected unless the expected machine answers on the connection."""
 
 PORT = 50000
 """The port of apid on every Talos machine."""
@@ -68,21 +68,25 @@ class TalosClient:
         return self._login().credential
 
     def ask(self, targets: Iterable[Target]) -> Round:
+        """Query all targets in parallel. Without a valid credential, each target is reported as not asked."""
         begun_at = self._now()
         targets = tuple(targets)
-        control_plane = [target.uid for target in targets if target.control_plane]
+        control_plane_uids = [target.uid for target in targets if target.control_plane]
         try:
             login = self._login()
         except (NoCredential, BadCredential) as error:
-            unasked = Unanswered(NoAnswer.NOT_ASKED, str(error))
-            unanswered = {target.uid: unasked for target in targets}
-            return Round(begun_at, unanswered, dict.fromkeys(control_plane, unasked))
+            not_asked = Unanswered(NoAnswer.NOT_ASKED, str(error))
+            unanswered = {target.uid: not_asked for target in targets}
+            return Round(begun_at, unanswered, dict.fromkeys(control_plane_uids, not_asked))
+
         responses = run(ask_all(targets, login.tls, self._port, self._limits))
         machines = {uid: response.machine for uid, response in responses.items()}
-        etcd = {uid: responses[uid].etcd for uid in control_plane}
+        etcd = {uid: responses[uid].etcd for uid in control_plane_uids}
         return Round(begun_at, machines, etcd)
 
     def connect(self, machine: Answer) -> "OpenChannel":
+        """Open a connection for a reboot. Raise NotConnected unless the hostname and boot time still match."""
+
         async def require_same_boot(connection: Connection) -> None:
             identity = await hostname_and_boot_time(connection)
             if identity != (machine.hostname, machine.boot_time):
@@ -95,7 +99,9 @@ class TalosClient:
             login = self._login()
         except (NoCredential, BadCredential) as error:
             raise NotConnected(f"{address}: {error}") from error
-        limits = replace(self._limits, call=self._limits.machine)  # longer: a timeout leaves the outcome unknown
+
+        # Allow a reboot request more time than a query, because after a timeout its outcome would be unknown.
+        limits = replace(self._limits, call=self._limits.machine)
         return OpenChannel(version, lambda: Connection(address, self._port, login.tls, limits), verify, self._stop)
 
     def _login(self) -> Login:
@@ -122,6 +128,7 @@ class OpenChannel:
             raise
 
     def reboot(self, mode: RebootMode) -> None:
+        """Send one reboot request, unless the step is shutting down. Raises `Refused` or `Unproven`."""
         if self._stop.is_set():
             raise Unproven("not rebooted: this step is shutting down")
         self._runner.run(self._reboot(_supported_mode(mode, self._version)))
@@ -151,7 +158,7 @@ async def _connect(new_connection: Callable[[], Connection], verify: Verify) -> 
     """Connect to a machine in the running event loop. Raises NotConnected."""
     connection = new_connection()
     try:
-        await within(connection.limits.machine, _open(connection, verify))
+        await within(connection.limits.machine, _open_and_verify(connection, verify))
     except BaseException as error:
         await connection.__aexit__(None, None, None)
         if not isinstance(error, Exception) or isinstance(error, NotConnected):
@@ -160,7 +167,7 @@ async def _connect(new_connection: Callable[[], Connection], verify: Verify) -> 
     return connection
 
 
-async def _open(connection: Connection, verify: Verify) -> None:
+async def _open_and_verify(connection: Connection, verify: Verify) -> None:
     await connection.open()
     await verify(connection)
 
@@ -172,9 +179,10 @@ def _identity_mismatch(machine: Answer, hostname: str, boot_time: int) -> str:
     )
 
 
-def run(work: Coroutine[Any, Any, T]) -> T:
+def run(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Run a coroutine in a new event loop, and return its result."""
     with _runner() as runner:
-        return runner.run(work)
+        return runner.run(coroutine)
 
 
 def _runner() -> asyncio.Runner:

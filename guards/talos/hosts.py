@@ -25,7 +25,10 @@ The hosts are queried during a poll, and a run grants a permit only if its poll 
 
 
 class HostClient(TalosClient):
+    """A Talos client that identifies a host by its UUID and installation, which needs no Machine."""
+
     def identify(self, addresses: Mapping[str, Sequence[str]]) -> dict[str, list[Installation | Unanswered]]:
+        """Return, for each host, the installation or the failure at each of its IP addresses."""
         try:
             login = self._login()
         except (NoCredential, BadCredential) as error:
@@ -33,9 +36,12 @@ class HostClient(TalosClient):
         return run(self._identify_all(addresses, login.tls))
 
     def connect_to(self, expected: Installation) -> OpenChannel:
+        """Open a connection for a reboot. Raise NotConnected unless the expected installation and boot answer."""
+
         async def require_same_boot(connection: Connection) -> None:
             answer = await installation(connection)
-            if (answer.uuid, answer.id) != (expected.uuid, expected.id) or not answer.booted_with(expected.boot_time):
+            is_same_installation = (answer.uuid, answer.id) == (expected.uuid, expected.id)
+            if not is_same_installation or not answer.booted_with(expected.boot_time):
                 raise NotConnected(f"{expected.address}: another host, installation or boot answers here now")
 
         return self._channel(expected.address, expected.version, require_same_boot)
@@ -47,6 +53,7 @@ class HostClient(TalosClient):
         for host, candidates in addresses.items():
             ips = filter(is_ip, dict.fromkeys(candidates))
             tasks[host] = [asyncio.create_task(self._identify(address, tls)) for address in ips]
+
         answers = {}
         for host, host_tasks in tasks.items():
             answers[host] = [await task for task in host_tasks]

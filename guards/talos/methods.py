@@ -11,8 +11,8 @@ from guards.talos import cosi_pb2 as cosi
 from guards.talos import talos_pb2 as talos
 from guards.talos.connection import Connection, within
 
-Q = TypeVar("Q", bound=Message)
-R = TypeVar("R", bound=Message)
+RequestT = TypeVar("RequestT", bound=Message)
+ReplyT = TypeVar("ReplyT", bound=Message)
 
 
 class Nonsense(Exception):
@@ -20,18 +20,21 @@ class Nonsense(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Method(Generic[Q, R]):
-    """A unary gRPC call, sent once with a timeout. Raises Nonsense, TimeoutError, or socket, TLS and grpclib errors."""
+class Method(Generic[RequestT, ReplyT]):
+    """A unary gRPC call, sent once with a timeout.
+
+    Raises `Nonsense`, TimeoutError, or socket, TLS and grpclib errors.
+    """
 
     path: str
-    request: type[Q]
-    reply: type[R]
+    request: type[RequestT]
+    reply: type[ReplyT]
 
-    async def __call__(self, connection: Connection, request: Q) -> R:
+    async def __call__(self, connection: Connection, request: RequestT) -> ReplyT:
         connection.doing = self.path.rpartition("/")[2]
         return await within(connection.limits.call, self._answer(connection, request))
 
-    async def _answer(self, connection: Connection, request: Q) -> R:
+    async def _answer(self, connection: Connection, request: RequestT) -> ReplyT:
         async with connection.request(self.path, Cardinality.UNARY_UNARY, self.request, self.reply) as stream:
             await stream.send_message(request)  # a unary call has one message, so this ends the request
             reply = await stream.recv_message()

@@ -1,4 +1,8 @@
-"""Classification of socket, TLS, HTTP/2 and gRPC errors from a Talos machine as `Unanswered` results."""
+"""Classify socket, TLS, HTTP/2 and gRPC errors from a Talos machine as `Unanswered` results.
+
+The category decides what remediation may do. UNREACHABLE suggests a dead machine, and can lead to its deletion. A
+rejected certificate or an error in this pod is no sign of that, so each has a different category.
+"""
 
 import errno
 import os
@@ -12,16 +16,16 @@ from guards.shared.text import printable
 from guards.talos.connection import HANDSHAKE, Connection, NotHttp2, NotSent
 from guards.talos.methods import Nonsense
 
-_DENIED = frozenset({Status.PERMISSION_DENIED, Status.UNAUTHENTICATED})
-_REJECTED = _DENIED | {Status.UNIMPLEMENTED, Status.FAILED_PRECONDITION}
-_UNAVAILABLE = frozenset({Status.UNAVAILABLE, Status.DEADLINE_EXCEEDED, Status.CANCELLED})
-_HOST_DOWN = frozenset({errno.EHOSTUNREACH, errno.EHOSTDOWN, errno.ETIMEDOUT, errno.ECONNABORTED, errno.EPIPE})
+_DENIED_STATUSES = frozenset({Status.PERMISSION_DENIED, Status.UNAUTHENTICATED})
+_REJECTED_STATUSES = _DENIED_STATUSES | {Status.UNIMPLEMENTED, Status.FAILED_PRECONDITION}
+_UNAVAILABLE_STATUSES = frozenset({Status.UNAVAILABLE, Status.DEADLINE_EXCEEDED, Status.CANCELLED})
+_HOST_DOWN_ERRNOS = frozenset({errno.EHOSTUNREACH, errno.EHOSTDOWN, errno.ETIMEDOUT, errno.ECONNABORTED, errno.EPIPE})
 """Error numbers, besides those of ConnectionError, that mean the machine or the route to it is down."""
-_WRONG_NAME = frozenset({62, 64})
+_WRONG_NAME_CODES = frozenset({62, 64})
 """OpenSSL's X509_V_ERR_HOSTNAME_MISMATCH and _IP_ADDRESS_MISMATCH."""
-_WRONG_TIME = frozenset({9, 10})
+_WRONG_TIME_CODES = frozenset({9, 10})
 """OpenSSL's X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED."""
-_REFUSALS = {
+_CLIENT_CERTIFICATE_ALERTS = {
     "CERTIFICATE_EXPIRED": "by the machine's clock it is not valid now",
     "UNKNOWN_CA": "it was not issued by this cluster's Talos authority",
     "BAD_CERTIFICATE": "the machine does not accept it",
@@ -36,9 +40,10 @@ _REFUSALS = {
 
 The keys are the endings of OpenSSL's names for the alerts.
 """
-_OTHER_TLS = ("PROTOCOL_VERSION", "HANDSHAKE_FAILURE", "NO_APPLICATION_PROTOCOL")
+_INCOMPATIBLE_SERVER_ALERTS = ("PROTOCOL_VERSION", "HANDSHAKE_FAILURE", "NO_APPLICATION_PROTOCOL")
 """TLS alerts from a server with an older TLS version or without HTTP/2, which cannot be a Talos machine."""
 
+_MAX_DETAIL_CHARS = 300
 _EXPECTED = {
     NoAnswer.UNREACHABLE: "an answer of the Talos API",
     NoAnswer.UNKNOWN_AUTHORITY: "a certificate of this cluster's Talos authority",
@@ -54,22 +59,23 @@ def silent(error: Exception, connection: Connection) -> Unanswered:
 
     Unexpected errors count as BROKEN, because UNREACHABLE can lead to a reboot or deletion of the machine.
     """
-    why, seen = _classify(_cause(error, connection.lost), connection.doing)
-    return unanswered(connection, why, seen)
+    category, detail = _classify(_underlying_error(error, connection.lost), connection.doing)
+    return unanswered(connection, category, detail)
 
 
-def unanswered(connection: Connection, why: NoAnswer, seen: str) -> Unanswered:
+def unanswered(connection: Connection, category: NoAnswer, detail: str) -> Unanswered:
     """Build the result for a failed Talos API call.
 
     Its message has the form `ADDRESS: OPERATION: WHAT HAPPENED, expected WHAT SHOULD HAVE HAPPENED`.
     """
-    text = f"{connection.address}: {connection.doing}: {printable(seen, 300)}, expected {_EXPECTED[why]}"
-    return Unanswered(why, text)
+    detail = printable(detail, _MAX_DETAIL_CHARS)
+    text = f"{connection.address}: {connection.doing}: {detail}, expected {_EXPECTED[category]}"
+    return Unanswered(category, text)
 
 
 def refused(error: Exception) -> bool:
     """Return whether the machine explicitly rejected the request. A lost request does not count."""
-    return isinstance(error, GRPCError) and error.status in _REJECTED
+    return isinstance(error, GRPCError) and error.status in _REJECTED_STATUSES
 
 
 def asks_for_a_certificate(error: Exception) -> bool:
@@ -80,27 +86,29 @@ def asks_for_a_certificate(error: Exception) -> bool:
     return "ALERT" in reason and "CERTIFICATE" in reason
 
 
-def _cause(error: Exception, lost: BaseException | None) -> BaseException:
+def _underlying_error(error: Exception, connection_error: BaseException | None) -> BaseException:
     """Return the error that ended the connection, if known. grpclib reports only that the connection is gone."""
-    if lost is not None and isinstance(error, StreamTerminatedError | NotSent):
-        return lost
+    if connection_error is not None and isinstance(error, StreamTerminatedError | NotSent):
+        return connection_error
     return error
 
 
-def _classify(error: BaseException, doing: str) -> tuple[NoAnswer, str]:
+def _classify(error: BaseException, operation: str) -> tuple[NoAnswer, str]:
+    """Return an error's category and description. `operation` is the connection phase or API call that failed."""
     match error:
         case ssl.SSLCertVerificationError():
             return _classify_certificate(error)
         case ssl.SSLEOFError() | ssl.SSLZeroReturnError():
             return NoAnswer.UNREACHABLE, "the connection ended"
         case ssl.SSLError():
-            return _classify_handshake(_reason(error)) if doing == HANDSHAKE else _classify_alert(_reason(error))
+            return _classify_handshake(_reason(error)) if operation == HANDSHAKE else _classify_alert(_reason(error))
         case GRPCError():
             return _classify_status(error.status), f"{error.message} ({error.status.name})"
         case OSError() | TimeoutError():
             # asyncio replaces the system's error message with its own
-            seen = os.strerror(error.errno) if error.errno else str(error) or type(error).__name__
-            return NoAnswer.UNREACHABLE if _is_network_error(error) else NoAnswer.NOT_ASKED, seen
+            detail = os.strerror(error.errno) if error.errno else str(error) or type(error).__name__
+            category = NoAnswer.UNREACHABLE if _is_network_error(error) else NoAnswer.NOT_ASKED
+            return category, detail
         case StreamTerminatedError():
             return NoAnswer.UNREACHABLE, str(error)
         case Nonsense() | NotHttp2():
@@ -115,21 +123,22 @@ def _is_network_error(error: OSError) -> bool:
     A local error, such as no route for the address family or no free file descriptor, means that the request was never
     sent.
     """
-    return isinstance(error, TimeoutError | ConnectionError) or error.errno in _HOST_DOWN
+    return isinstance(error, TimeoutError | ConnectionError) or error.errno in _HOST_DOWN_ERRNOS
 
 
 def _classify_certificate(error: ssl.SSLCertVerificationError) -> tuple[NoAnswer, str]:
-    seen = f"its certificate: {error.verify_message}"
-    if error.verify_code in _WRONG_NAME | _WRONG_TIME:
-        return NoAnswer.BROKEN, seen
-    return NoAnswer.UNKNOWN_AUTHORITY, f"{seen}: maintenance mode or another cluster's machine"
+    """Classify a server certificate that failed verification."""
+    detail = f"its certificate: {error.verify_message}"
+    if error.verify_code in _WRONG_NAME_CODES | _WRONG_TIME_CODES:
+        return NoAnswer.BROKEN, detail
+    return NoAnswer.UNKNOWN_AUTHORITY, f"{detail}: maintenance mode or another cluster's machine"
 
 
 def _classify_handshake(reason: str) -> tuple[NoAnswer, str]:
     """Classify a TLS error during the handshake, before the server is verified as a machine of this cluster."""
     if "ALERT" not in reason:
         return NoAnswer.FOREIGN, f"a server that does not speak TLS ({reason})"
-    if reason.endswith(_OTHER_TLS):
+    if reason.endswith(_INCOMPATIBLE_SERVER_ALERTS):
         return NoAnswer.FOREIGN, f"a TLS server, but not a Talos machine's ({reason})"
     return NoAnswer.BROKEN, f"it ends the handshake ({reason})"
 
@@ -139,7 +148,7 @@ def _classify_alert(reason: str) -> tuple[NoAnswer, str]:
 
     The server is by then known to be a machine of this cluster.
     """
-    for name, meaning in _REFUSALS.items():
+    for name, meaning in _CLIENT_CERTIFICATE_ALERTS.items():
         if "ALERT" in reason and reason.endswith(name):
             return NoAnswer.DENIED, f"our client certificate is refused: {meaning} ({reason})"
     return NoAnswer.BROKEN, f"no TLS as expected ({reason})"
@@ -150,6 +159,6 @@ def _reason(error: ssl.SSLError) -> str:
 
 
 def _classify_status(status: Status) -> NoAnswer:
-    if status in _DENIED:
+    if status in _DENIED_STATUSES:
         return NoAnswer.DENIED
-    return NoAnswer.UNREACHABLE if status in _UNAVAILABLE else NoAnswer.BROKEN
+    return NoAnswer.UNREACHABLE if status in _UNAVAILABLE_STATUSES else NoAnswer.BROKEN

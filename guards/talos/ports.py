@@ -43,10 +43,9 @@ class Channel(Protocol):
     """An open connection to one machine whose identity has been verified. Use it promptly and close it."""
 
     def reboot(self, mode: RebootMode) -> None:
-        """Send one reboot request and never retry it.
+        """Send one reboot request and never retry it. A normal return does not prove that the machine has rebooted.
 
-        Raise Refused if the machine rejects the request, or Unproven if no definite response arrives. A normal return
-        does not prove that the machine has rebooted.
+        Raise `Refused` if the machine rejects the request, or `Unproven` without a definite response.
         """
         ...
 

@@ -41,80 +41,93 @@ IDENTITY = GetRequest(namespace="cluster", type="Identities.cluster.talos.dev", 
 async def query_machine(connection: Connection) -> Answer:
     """Query the machine's hostname, version, boot time and status.
 
-    Raises Nonsense, or socket, TLS and grpclib errors.
+    Raises `Nonsense`, or socket, TLS and grpclib errors.
     """
-    hostname = await _hostname(connection)
-    version = await _version(connection)
-    boot_time, up_for = await _boot_time_and_uptime(connection)
-    stage, ready = await _status(connection)
-    return Answer(connection.address, hostname, version, boot_time, up_for, stage, ready)
+    hostname = await _query_hostname(connection)
+    version = await _query_version(connection)
+    boot_time, uptime = await _query_boot_time_and_uptime(connection)
+    stage, ready = await _query_status(connection)
+    return Answer(
+        address=connection.address,
+        hostname=hostname,
+        version=version,
+        boot_time=boot_time,
+        up_for=uptime,
+        stage=stage,
+        ready=ready,
+    )
 
 
 async def hostname_and_boot_time(connection: Connection) -> tuple[str, int]:
     """Return the machine's hostname and boot time, which together identify one boot of one machine.
 
-    Raises Nonsense for an invalid response, or socket, TLS and grpclib errors.
+    Raises `Nonsense` for an invalid response, or socket, TLS and grpclib errors.
     """
-    hostname = await _hostname(connection)
-    boot_time, _ = await _boot_time_and_uptime(connection)
+    hostname = await _query_hostname(connection)
+    boot_time, _ = await _query_boot_time_and_uptime(connection)
     return hostname, boot_time
 
 
 async def installation(connection: Connection) -> Installation:
     """Query which host, installation and boot answer on this connection.
 
-    Raises Nonsense for an invalid response, or socket, TLS and grpclib errors.
+    Raises `Nonsense` for an invalid response, or socket, TLS and grpclib errors.
     """
-    uuid = SystemInformationSpec.FromString(await _resource_spec(connection, SYSTEM_INFORMATION)).uuid
-    node_id = IdentitySpec.FromString(await _resource_spec(connection, IDENTITY)).node_id
-    version = await _version(connection)
-    boot_time, _ = await _boot_time_and_uptime(connection)
-    uuid = printable(_required("UUID", uuid), 64)
-    node_id = printable(_required("node identity", node_id), 128)
-    return Installation(connection.address, uuid, node_id, version, boot_time)
+    uuid = SystemInformationSpec.FromString(await _get_resource_spec(connection, SYSTEM_INFORMATION)).uuid
+    node_id = IdentitySpec.FromString(await _get_resource_spec(connection, IDENTITY)).node_id
+    version = await _query_version(connection)
+    boot_time, _ = await _query_boot_time_and_uptime(connection)
+
+    uuid = printable(_require_value("UUID", uuid), limit=64)
+    node_id = printable(_require_value("node identity", node_id), limit=128)
+    return Installation(address=connection.address, uuid=uuid, id=node_id, version=version, boot_time=boot_time)
 
 
 async def query_etcd(connection: Connection) -> EtcdView:
     """Query the status, alarms and member list of this machine's etcd member.
 
-    Raises Nonsense for an invalid response, or socket, TLS and grpclib errors.
+    Raises `Nonsense` for an invalid response, or socket, TLS and grpclib errors.
     """
     status_reply = await ETCD_STATUS(connection, Empty())
     status = _only_message(status_reply.messages).member_status
-    _required("member id", status.member_id)
+    _require_value("member id", status.member_id)
+
     alarm_reply = await ETCD_ALARM_LIST(connection, Empty())
     alarms = _only_message(alarm_reply.messages).member_alarms
+
     # Without query_local, Talos asks whichever member responds first, so all members would seem to agree.
     member_reply = await ETCD_MEMBER_LIST(connection, EtcdMemberListRequest(query_local=True))
     members = _only_message(member_reply.messages).members
+
     return EtcdView(
         member_id=status.member_id,
         leader=status.leader,
         learner=status.is_learner,
-        errors=tuple(printable(error, 200) for error in status.errors),
+        errors=tuple(printable(error, limit=200) for error in status.errors),
         alarms=tuple(f"{_alarm_name(alarm)} of member {alarm.member_id:x}" for alarm in alarms),
-        members=_members(members),
+        members=_parse_members(members),
     )
 
 
-async def _hostname(connection: Connection) -> str:
+async def _query_hostname(connection: Connection) -> str:
     reply = await HOSTNAME(connection, Empty())
-    return printable(_required("host name", _only_message(reply.messages).hostname), 253)
+    return printable(_require_value("host name", _only_message(reply.messages).hostname), limit=253)
 
 
-async def _version(connection: Connection) -> str:
+async def _query_version(connection: Connection) -> str:
     reply = await VERSION(connection, Empty())
-    return printable(_required("version", _only_message(reply.messages).version.tag), 60)
+    return printable(_require_value("version", _only_message(reply.messages).version.tag), limit=60)
 
 
-async def _resource_spec(connection: Connection, request: GetRequest) -> bytes:
+async def _get_resource_spec(connection: Connection, request: GetRequest) -> bytes:
+    """Get a Talos resource, and return its spec as a serialized protobuf message."""
     resource = (await GET(connection, request)).resource
     if resource.metadata.type != request.type or not resource.HasField("spec"):
-        raise Nonsense(f"resource of type {printable(resource.metadata.type, 60)!r}")
+        raise Nonsense(f"resource of type {printable(resource.metadata.type, limit=60)!r}")
     return resource.spec.proto_spec
 
 
-async def _boot_time_and_uptime(connection: Connection) -> tuple[int, timedelta]:
+async def _query_boot_time_and_uptime(connection: Connection) -> tuple[int, timedelta]:
     """Return the machine's boot time by its own clock, and its uptime.
 
     The uptime is the sum of all CPU time counters, divided by the number of CPUs. These counters cover every second
@@ -124,35 +137,39 @@ async def _boot_time_and_uptime(connection: Connection) -> tuple[int, timedelta]
     stat = _only_message(reply.messages)
     if stat.boot_time >= LATEST_BOOT:
         raise Nonsense(f"boot time {stat.boot_time}")
-    boot_time = _required("boot time", stat.boot_time)
+    boot_time = _require_value("boot time", stat.boot_time)
+
     counters = [float(getattr(stat.cpu_total, field.name)) for field in CPUStat.DESCRIPTOR.fields]
-    cpu_seconds = _required("time of processors", sum(counters))
-    processors = _required("processors", len(stat.cpu))
+    cpu_seconds = _require_value("time of processors", sum(counters))
+    processors = _require_value("processors", len(stat.cpu))
     return boot_time, timedelta(seconds=cpu_seconds / processors)
 
 
-async def _status(connection: Connection) -> tuple[str, bool]:
+async def _query_status(connection: Connection) -> tuple[str, bool]:
     """Return the Talos stage, and whether the machine is running and ready.
 
     Talos's ready flag alone is not enough: it is always true in stages other than booting and running.
     """
-    spec = MachineStatusSpec.FromString(await _resource_spec(connection, MACHINE_STATUS))
+    spec = MachineStatusSpec.FromString(await _get_resource_spec(connection, MACHINE_STATUS))
     stage = "unknown"
     if spec.stage in MachineStatusSpec.Stage.values():
         stage = MachineStatusSpec.Stage.Name(spec.stage).lower().replace("_", " ")
     return stage, spec.status.ready and spec.stage == MachineStatusSpec.Stage.RUNNING
 
 
-def _members(rows: Sequence[EtcdMember]) -> tuple[Member, ...]:
+def _parse_members(rows: Sequence[EtcdMember]) -> tuple[Member, ...]:
+    """Return etcd's members, sorted by ID. Raise `Nonsense` if there are none, or if an ID is missing or repeated."""
     ids = sorted(row.id for row in rows)
-    if not ids or ids[0] == 0 or len(set(ids)) < len(ids):
+    has_duplicates = len(set(ids)) < len(ids)
+    if not ids or 0 in ids or has_duplicates:
         raise Nonsense(f"member ids {ids}")
+
     ordered = sorted(rows, key=lambda row: row.id)
-    return tuple(Member(row.id, printable(row.hostname, 253), row.is_learner, _urls(row)) for row in ordered)
+    return tuple(Member(row.id, printable(row.hostname, limit=253), row.is_learner, _peer_urls(row)) for row in ordered)
 
 
-def _urls(row: EtcdMember) -> tuple[str, ...]:
-    return tuple(printable(url, 300) for url in row.peer_urls)
+def _peer_urls(row: EtcdMember) -> tuple[str, ...]:
+    return tuple(printable(url, limit=300) for url in row.peer_urls)
 
 
 def _alarm_name(row: EtcdMemberAlarm) -> str:
@@ -161,13 +178,14 @@ def _alarm_name(row: EtcdMemberAlarm) -> str:
 
 
 def _only_message(messages: Sequence[T]) -> T:
+    """Return the single entry of a reply. Talos sends one entry per machine, and only one machine was asked."""
     if len(messages) != 1:
         raise Nonsense(f"{len(messages)} messages instead of one")
     return messages[0]
 
 
-def _required(name: str, value: T) -> T:
-    """Return `value`, or raise Nonsense if it is zero or empty, which means that the field was not sent."""
+def _require_value(name: str, value: T) -> T:
+    """Return `value`, or raise `Nonsense` if it is zero or empty, which means that the field was not sent."""
     if not value:
         raise Nonsense(f"no {name}")
     return value

@@ -51,10 +51,11 @@ async def ask_all(targets: Sequence[Target], tls: SSLContext, port: int, limits:
         tasks[target.uid] = asyncio.create_task(query.run())
     if tasks:
         await asyncio.wait(tasks.values(), timeout=limits.round)  # does not wait for tasks that time out
-    late = Unanswered(
-        NoAnswer.UNREACHABLE, f"no complete response within {limits.round:.3g} s, expected one from each machine"
-    )
-    return {uid: task.result() if task.done() else Responses(late, late) for uid, task in tasks.items()}
+
+    message = f"no complete response within {limits.round:.3g} s, expected one from each machine"
+    timeout = Unanswered(NoAnswer.UNREACHABLE, message)
+    timed_out = Responses(machine=timeout, etcd=timeout)
+    return {uid: task.result() if task.done() else timed_out for uid, task in tasks.items()}
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +64,7 @@ class _Query:
 
     target: Target
     targets: Sequence[Target]
+    """All machines that are being queried, to recognize a response from one of the others."""
     tls: SSLContext
     port: int
     limits: Limits
@@ -73,10 +75,11 @@ class _Query:
         Return the machine's own response, or else a failure, or else a different machine's response. A failure is
         preferred because a hung machine's virtual IP moves to another machine, whose response would hide the hang.
         """
-        deadline = _clock() + self.limits.machine
+        deadline = _loop_time() + self.limits.machine
         addresses = filter(is_ip, self.target.addresses)
         tasks = [asyncio.create_task(self._ask_at(address, deadline)) for address in addresses]
-        foreign: list[Responses] = []
+
+        from_other_machines: list[Responses] = []
         failures: list[Unanswered] = []
         try:
             for task in tasks:
@@ -86,30 +89,34 @@ class _Query:
                 elif self._is_target(responses.machine):
                     return responses
                 else:
-                    foreign.append(responses)
+                    from_other_machines.append(responses)
         finally:
             for task in tasks:
                 task.cancel()
+
         if failures:
             failure = _merge_failures(failures)
-            return Responses(failure, failure)
-        if foreign:
-            return foreign[0]
-        unasked = _no_address(self.target)
-        return Responses(unasked, unasked)
+            return Responses(machine=failure, etcd=failure)
+        if from_other_machines:
+            return from_other_machines[0]
+        not_asked = _no_address_failure(self.target)
+        return Responses(machine=not_asked, etcd=not_asked)
 
     async def _ask_at(self, address: str, deadline: float) -> Responses:
+        """Query the machine at one address, and then its etcd member if it is the expected control-plane machine."""
         async with Connection(address, self.port, self.tls, self.limits) as connection:
             machine = await _result_or_failure(connection, deadline, self._open_and_ask(connection))
             if isinstance(machine, Unanswered):
-                machine = await _diagnose(connection, deadline, machine)
-                return Responses(machine, machine)
+                failure = await _diagnose(connection, deadline, machine)
+                return Responses(machine=failure, etcd=failure)
             if not self._is_target(machine):
-                return Responses(machine, _wrong_machine(machine, self.target))
+                return Responses(machine, etcd=_wrong_machine_failure(machine, self.target))
             if not self.target.control_plane:
                 no_etcd = Unanswered(NoAnswer.NOT_ASKED, f"{address}: a worker, expected no etcd member")
                 return Responses(machine, no_etcd)
-            return Responses(machine, await _result_or_failure(connection, deadline, query_etcd(connection)))
+
+            etcd = await _result_or_failure(connection, deadline, query_etcd(connection))
+            return Responses(machine, etcd)
 
     async def _open_and_ask(self, connection: Connection) -> Answer:
         await connection.open()
@@ -126,22 +133,23 @@ class _Query:
         return not any(same_host(machine.hostname, other.node) for other in self.targets if other.node)
 
 
-async def _result_or_failure(connection: Connection, deadline: float, work: Coroutine[Any, Any, T]) -> T | Unanswered:
+async def _result_or_failure(connection: Connection, deadline: float, query: Coroutine[Any, Any, T]) -> T | Unanswered:
     """Return the coroutine's result, or an `Unanswered` if it fails or times out.
 
     A machine's failure is never raised.
     """
     try:
-        return await within(deadline - _clock(), work)
+        return await within(deadline - _loop_time(), query)
     except Exception as error:
         return silent(error, connection)
 
 
 async def _diagnose(connection: Connection, deadline: float, failure: Unanswered) -> Unanswered:
+    """Refine an unknown-CA failure by inspecting the server's certificate. Return any other failure unchanged."""
     if failure.why is not NoAnswer.UNKNOWN_AUTHORITY:
         return failure
     try:
-        return await within(deadline - _clock(), inspect_certificate(connection, failure))
+        return await within(deadline - _loop_time(), inspect_certificate(connection, failure))
     except Exception:  # inconclusive: keep the original failure
         return failure
 
@@ -155,15 +163,15 @@ def _merge_failures(failures: Sequence[Unanswered]) -> Unanswered:
     return Unanswered(ordered[0].why, "; ".join(failure.text for failure in ordered))
 
 
-def _clock() -> float:
+def _loop_time() -> float:
     return asyncio.get_running_loop().time()
 
 
-def _wrong_machine(machine: Answer, target: Target) -> Unanswered:
+def _wrong_machine_failure(machine: Answer, target: Target) -> Unanswered:
     expected = target.node or "a machine that is not another Node"
     return Unanswered(NoAnswer.BROKEN, f"{machine.address}: {machine.hostname} answers here, expected {expected}")
 
 
-def _no_address(target: Target) -> Unanswered:
-    seen = ", ".join(target.addresses) or "none"
-    return Unanswered(NoAnswer.NOT_ASKED, f"{target.name}: addresses {seen}; expected an IP address")
+def _no_address_failure(target: Target) -> Unanswered:
+    addresses = ", ".join(target.addresses) or "none"
+    return Unanswered(NoAnswer.NOT_ASKED, f"{target.name}: addresses {addresses}; expected an IP address")

@@ -18,16 +18,19 @@ After a timeout, the step looks for talosctl again the next time that it evaluat
 """
 
 
-def delivered(program: Path, stop: threading.Event, patience: float = PATIENCE) -> Callable[[], Path]:
+_POLL_INTERVAL_SECONDS = 0.5
+
+
+def delivered(program: Path, stop: threading.Event, timeout: float = PATIENCE) -> Callable[[], Path]:
     """Return a function that waits until the sidecar has copied talosctl to `program`.
 
-    That function raises Unavailable after `patience` seconds.
+    That function raises `Unavailable` after `timeout` seconds.
     """
-    deadline = time.monotonic() + patience
+    deadline = time.monotonic() + timeout
 
     def wait() -> Path:
-        while not _runs(program):
-            if time.monotonic() >= deadline or stop.wait(0.5):
+        while not _is_executable(program):
+            if time.monotonic() >= deadline or stop.wait(_POLL_INTERVAL_SECONDS):
                 raise Unavailable(
                     "the container talosctl has not delivered its program; see `kubectl describe pod` of this step, "
                     "and set preconditions.talosctl to an image that the nodes can pull"
@@ -37,7 +40,7 @@ def delivered(program: Path, stop: threading.Event, patience: float = PATIENCE) 
     return wait
 
 
-def _runs(program: Path) -> bool:
+def _is_executable(program: Path) -> bool:
     """Return whether the copied talosctl can be executed.
 
     Linux does not execute a file while it is open for writing, so an unfinished copy is never used.

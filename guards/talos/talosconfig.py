@@ -32,26 +32,26 @@ class Login:
 
 def load(path: Path, now: datetime) -> Login:
     """Read and validate a talosconfig file. Raises NoCredential or BadCredential."""
-    return judged(path, _read(path), now)
+    return judged(path, _read_file(path), now)
 
 
 def judged(path: Path, content: bytes, now: datetime) -> Login:
     """Validate the content of a talosconfig. `path` is used only in messages. Raises BadCredential."""
-    context = _context(path, content)
-    ca = _pem(path, context, "ca")
-    crt = _pem(path, context, "crt")
-    key = _pem(path, context, "key")
-    return Login(_validate_certificate(path, crt, now), _tls(path, ca, crt, key))
+    context = _parse_current_context(path, content)
+    ca = _decode_pem(path, context, "ca")
+    crt = _decode_pem(path, context, "crt")
+    key = _decode_pem(path, context, "key")
+    return Login(_validate_certificate(path, crt, now), _build_tls_context(path, ca, crt, key))
 
 
 def client_certificate(content: bytes) -> bytes:
     """Return the PEM text of a talosconfig's certificate, even if that has expired. Raises BadCredential."""
     path = Path("talosconfig")
-    return _pem(path, _context(path, content), "crt")
+    return _decode_pem(path, _parse_current_context(path, content), "crt")
 
 
-def _invalid(path: Path, seen: str, expected: str) -> BadCredential:
-    return BadCredential(f"{path}: {seen}, expected {expected}", _renewal_advice(path))
+def _credential_error(path: Path, problem: str, expected: str) -> BadCredential:
+    return BadCredential(f"{path}: {problem}, expected {expected}", _renewal_advice(path))
 
 
 def _renewal_advice(path: Path) -> str:
@@ -61,7 +61,7 @@ def _renewal_advice(path: Path) -> str:
     )
 
 
-def _read(path: Path) -> bytes:
+def _read_file(path: Path) -> bytes:
     try:
         return path.read_bytes()
     except FileNotFoundError as error:
@@ -69,39 +69,41 @@ def _read(path: Path) -> bytes:
             f"{path}: no such file, expected a talosconfig: remediation is disabled. Next: {_renewal_advice(path)}"
         ) from error
     except OSError as error:
-        raise _invalid(path, f"not readable ({error.strerror})", "a talosconfig") from error
+        raise _credential_error(path, f"not readable ({error.strerror})", "a talosconfig") from error
 
 
-def _context(path: Path, text: bytes) -> Mapping[str, object]:
+def _parse_current_context(path: Path, text: bytes) -> Mapping[str, object]:
     """Parse the talosconfig and return its current context."""
-    document = _yaml(text)
+    document = _parse_yaml(text)
     if not isinstance(document, dict):
-        raise _invalid(path, "not a YAML mapping", "a talosconfig")
+        raise _credential_error(path, "not a YAML mapping", "a talosconfig")
+
     name = document.get("context")
     contexts = document.get("contexts")
     context = contexts.get(name) if isinstance(contexts, dict) and isinstance(name, str) else None
     if not isinstance(context, dict):
-        raise _invalid(path, "`context` names none of its `contexts`", "a talosconfig with a current context")
+        raise _credential_error(path, "`context` names none of its `contexts`", "a talosconfig with a current context")
     return context
 
 
-def _yaml(text: bytes) -> object:
+def _parse_yaml(text: bytes) -> object:
+    """Parse YAML, or return None if it is invalid. The parser's error is dropped, because it could quote the key."""
     try:
         return yaml.safe_load(text)
     except (yaml.YAMLError, ValueError):
         return None
 
 
-def _pem(path: Path, context: Mapping[str, object], name: str) -> bytes:
+def _decode_pem(path: Path, context: Mapping[str, object], name: str) -> bytes:
     """Return the context's base64 field `name`, decoded to PEM text."""
     value = context.get(name)
     if not value:
-        raise _invalid(path, f"its context has no `{name}`", "`ca`, `crt` and `key`")
+        raise _credential_error(path, f"its context has no `{name}`", "`ca`, `crt` and `key`")
     with suppress(ValueError):
         pem = base64.b64decode(str(value), validate=True)
         if b"-----BEGIN " in pem:
             return pem
-    raise _invalid(path, f"`{name}` of its context is not PEM text", "base64 of PEM text")
+    raise _credential_error(path, f"`{name}` of its context is not PEM text", "base64 of PEM text")
 
 
 def _validate_certificate(path: Path, crt: bytes, now: datetime) -> Credential:
@@ -109,30 +111,37 @@ def _validate_certificate(path: Path, crt: bytes, now: datetime) -> Credential:
     try:
         certificate = from_pem(crt)
     except ValueError as error:
-        raise _invalid(path, "`crt` of its context is not a certificate", "a client certificate") from error
+        raise _credential_error(path, "`crt` of its context is not a certificate", "a client certificate") from error
+
     if not certificate.begin <= now < certificate.end:
-        seen = f"its client certificate is valid from {certificate.begin:%FT%TZ} to {certificate.end:%FT%TZ}"
-        raise _invalid(path, seen, f"one that is valid now, {now:%FT%TZ}")
+        problem = f"its client certificate is valid from {certificate.begin:%FT%TZ} to {certificate.end:%FT%TZ}"
+        raise _credential_error(path, problem, f"one that is valid now, {now:%FT%TZ}")
+
     roles = values(certificate.subject, "O")
     if not roles:
-        raise _invalid(path, "its client certificate has no Organization, and so no role", "the role os:operator")
+        raise _credential_error(
+            path, "its client certificate has no Organization, and so no role", "the role os:operator"
+        )
     return Credential(tuple(printable(role, 60) for role in roles), certificate.end)
 
 
-def _tls(path: Path, ca: bytes, crt: bytes, key: bytes) -> ssl.SSLContext:
+def _build_tls_context(path: Path, ca: bytes, crt: bytes, key: bytes) -> ssl.SSLContext:
+    """Build the TLS context for mutual authentication. Raise BadCredential if OpenSSL rejects the CA or the key."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_3  # Talos supports no older version
     context.set_alpn_protocols(["h2"])
+
     if not _load_authority(context, ca):
-        raise _invalid(path, "`ca` of its context is not a certificate", "the Talos authority of the cluster")
+        raise _credential_error(path, "`ca` of its context is not a certificate", "the Talos authority of the cluster")
     if not _load_key_pair(context, crt, key):
-        raise _invalid(
+        raise _credential_error(
             path, "`key` of its context does not match `crt`", "the unencrypted private key of the certificate"
         )
     return context
 
 
 def _load_authority(context: ssl.SSLContext, ca: bytes) -> bool:
+    """Make the context trust the CA, and return whether that succeeded."""
     try:
         context.load_verify_locations(cadata=ca.decode("ascii"))
     except (ssl.SSLError, ValueError):
@@ -141,6 +150,7 @@ def _load_authority(context: ssl.SSLContext, ca: bytes) -> bool:
 
 
 def _load_key_pair(context: ssl.SSLContext, crt: bytes, key: bytes) -> bool:
+    """Add the client certificate and its key to the context, and return whether that succeeded."""
     # Talos labels its keys "ED25519 PRIVATE KEY", which OpenSSL does not know; what is inside is plain PKCS#8.
     pair = crt + b"\n" + key.replace(b" ED25519 PRIVATE KEY-", b" PRIVATE KEY-")
     # ssl loads keys only from files. This one has mode 0600 and is deleted at once.

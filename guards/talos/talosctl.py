@@ -60,14 +60,14 @@ class Rejection:
 class Talosctl:
     """A wrapper that runs talosctl to validate patches.
 
-    Its methods raise Unavailable if talosctl fails for a reason other than a bad patch.
+    Its methods raise `Unavailable` if talosctl fails for a reason other than a bad patch.
     """
 
     def __init__(self, program: str, folder: Path) -> None:
         self._program = program
         self._folder = folder
-        self._files: dict[Base, str] = {}
-        self._results: dict[tuple[Base, tuple[str, ...]], str] = {}
+        self._base_files: dict[Base, str] = {}
+        self._cached_errors: dict[tuple[Base, tuple[str, ...]], str] = {}
 
     @cached_property
     def version(self) -> str:
@@ -78,14 +78,17 @@ class Talosctl:
 
     def rejection_of(self, base: Base, patches: Sequence[str]) -> Rejection | None:
         """Return why Talos rejects this configuration with these patches, or None."""
-        message = self._error(base, patches)
+        message = self._validation_error(base, patches)
         if not message:
             return None
-        if self._error(replace(base, data=""), ()):
+
+        generated_config = replace(base, data="")
+        if self._validation_error(generated_config, patches=()):
             raise Unavailable(f"talosctl {self.version} rejects a configuration that it generated; use another version")
+
         # Drop patches from the end until the error changes. The last one dropped has caused it.
         culprit = len(patches) - 1
-        while culprit >= 0 and self._error(base, patches[:culprit]) == message:
+        while culprit >= 0 and self._validation_error(base, patches[:culprit]) == message:
             culprit -= 1
         return Rejection(culprit, message)
 
@@ -95,18 +98,22 @@ class Talosctl:
         return "unknown keys found" not in self._run("validate", "--mode", "cloud", "--config", "keys.yaml").stderr
 
     def _base_file(self, base: Base) -> str:
-        if base not in self._files:
-            name = f"base-{len(self._files)}.yaml"
+        """Return the name of the file with the unpatched configuration, which is created on first use."""
+        if base not in self._base_files:
+            name = f"base-{len(self._base_files)}.yaml"
             if base.data:
                 self._write(name, base.data)
             else:
                 self._generate(base, name)
-            self._files[base] = name
-        return self._files[base]
+            self._base_files[base] = name
+        return self._base_files[base]
 
     def _generate(self, base: Base, name: str) -> None:
-        if not (self._folder / "secrets.yaml").exists():  # v1.5 has no RSA key, which takes a second to generate
+        """Generate a machine configuration with throwaway secrets, and write it to the file `name`."""
+        if not (self._folder / "secrets.yaml").exists():
+            # Use the secrets of v1.5, because newer ones include an RSA key that takes a second to generate.
             self._check_output("gen", "secrets", "--talos-version", "v1.5", "--output-file", "secrets.yaml")
+
         flags = ["--with-secrets", "secrets.yaml", "--talos-version", base.talos_version]
         flags += ["--output-types", base.machine_type, "--output", name]
         flags += ["--with-docs=false", "--with-examples=false"]
@@ -115,28 +122,33 @@ class Talosctl:
             flags.append(f"--kubernetes-version={base.kubernetes_version.removeprefix('v')}")
         self._check_output("gen", "config", "validation", "https://127.0.0.1:6443", *flags)
 
-    def _error(self, base: Base, patches: Sequence[str]) -> str:
+    def _validation_error(self, base: Base, patches: Sequence[str]) -> str:
         """Return talosctl's error for the patched configuration, or "" if it is valid. Results are cached."""
         key = base, tuple(patches)
-        if key not in self._results:
-            self._results[key] = self._patch_and_validate(base, patches)
-        return self._results[key]
+        if key not in self._cached_errors:
+            self._cached_errors[key] = self._patch_and_validate(base, patches)
+        return self._cached_errors[key]
 
     def _patch_and_validate(self, base: Base, patches: Sequence[str]) -> str:
+        """Apply the patches and validate the result. Return talosctl's error, or "" if the result is valid."""
         flags = []
         for number, text in enumerate(patches):
             self._write(f"patch-{number}.yaml", text)
             flags.append(f"--patch=@patch-{number}.yaml")
+
         process = self._run("machineconfig", "patch", self._base_file(base), *flags, "--output", "patched.yaml")
         if process.returncode == 0:
             mode = "metal" if base.installs else "cloud"
             process = self._run("validate", "--mode", mode, "--config", "patched.yaml")
-        if process.returncode not in (0, 1) or _FILE_ERROR.match(process.stderr):  # its output can quote a patch
+
+        has_crashed = process.returncode not in (0, 1)
+        if has_crashed or _FILE_ERROR.match(process.stderr):
+            # Leave talosctl's output out of the message, because it can quote a secret from a patch.
             raise Unavailable(
                 f"talosctl ended with code {process.returncode} and no verdict; check its memory and temporary "
                 "folder, or use another version"
             )
-        return _without_disk_errors(_failure(process)) if process.returncode else ""
+        return _without_disk_errors(_error_output(process)) if process.returncode else ""
 
     def _write(self, name: str, text: str) -> None:
         try:
@@ -145,12 +157,14 @@ class Talosctl:
             raise Unavailable(f"the files for talosctl cannot be written ({error.strerror})") from error
 
     def _check_output(self, *arguments: str) -> str:
+        """Run a talosctl command that must succeed, and return its output."""
         process = self._run(*arguments)
         if process.returncode:
-            raise Unavailable(f"talosctl {' '.join(arguments[:2])} failed: {printable(_failure(process), 200)}")
+            raise Unavailable(f"talosctl {' '.join(arguments[:2])} failed: {printable(_error_output(process), 200)}")
         return process.stdout
 
     def _run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        """Run talosctl in the temporary folder, without access to the user's talosconfig."""
         without_credentials = {"HOME": str(self._folder), "TALOSCONFIG": str(self._folder / "talosconfig")}
         try:
             return subprocess.run(  # noqa: S603 - no shell; patches are passed as files
@@ -170,7 +184,7 @@ class Talosctl:
             raise Unavailable(f"{self._program} cannot be run ({error.strerror})") from error
 
 
-def _failure(process: subprocess.CompletedProcess[str]) -> str:
+def _error_output(process: subprocess.CompletedProcess[str]) -> str:
     return process.stderr.strip() or process.stdout.strip() or f"exit code {process.returncode}"
 
 
@@ -183,7 +197,7 @@ def _without_disk_errors(message: str) -> str:
 
 
 def installed() -> Path:
-    """Return the path of the locally installed talosctl. Raise Unavailable if it is missing or disabled."""
+    """Return the path of the locally installed talosctl. Raise `Unavailable` if it is missing or disabled."""
     name = os.environ.get(SWITCH) or "talosctl"
     if name == "off":
         raise Unavailable(f"{SWITCH} is off")
@@ -197,7 +211,7 @@ def installed() -> Path:
 def session(program: Path | None = None) -> Iterator[Talosctl]:
     """Yield a Talosctl wrapper that works in a temporary folder, which is deleted afterwards.
 
-    `program` defaults to the locally installed talosctl. Raises Unavailable if there is none.
+    `program` defaults to the locally installed talosctl. Raises `Unavailable` if there is none.
     """
     program = program or installed()
     with tempfile.TemporaryDirectory(prefix="capi-rollout-") as folder:

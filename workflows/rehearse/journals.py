@@ -34,7 +34,7 @@ class Transcript(Journal):
     @property
     def latest_findings(self) -> list[Finding]:
         """The findings that the step reported most recently. They explain why a run is held."""
-        return [line for line in self._last if isinstance(line, Finding)]
+        return [line for line in self._previous_lines if isinstance(line, Finding)]
 
     def _emit(self, now: datetime, text: str, event: Event | None) -> None:
         elapsed = int((now - self.start).total_seconds())

@@ -23,7 +23,7 @@ from guards.shared.text import printable
 TRANSIENT = frozenset({429, 500, 502, 503, 504})
 """The HTTP statuses after which a read is retried."""
 
-_ERRORS: dict[int, type[KubeError]] = {
+_ERRORS_BY_STATUS: dict[int, type[KubeError]] = {
     400: Invalid,
     401: Unauthenticated,
     403: Forbidden,
@@ -36,31 +36,33 @@ TEXT_LIMIT = 600
 """The maximum number of characters of the API server's message that an error keeps."""
 
 
-def success(answer: Response, action: str) -> Response:
+def success(response: Response, action: str) -> Response:
     """Return the response if its status is 2xx, otherwise raise the matching error."""
-    if not 200 <= answer.status < 300:
-        raise failure(answer, action)
-    return answer
+    if not 200 <= response.status < 300:
+        raise failure(response, action)
+    return response
 
 
-def document(answer: Response, action: str, api_version: str, kind: str) -> Object:
+def document(response: Response, action: str, api_version: str, kind: str) -> Object:
     """Return a 2xx response's body as an object of this kind. Raise Unreachable if it is anything else."""
-    return _require_kind(_json_object(answer, action, kind), action, api_version, kind)
+    return _require_kind(_parse_json_object(response, action, kind), action, api_version, kind)
 
 
-def deleted(answer: Response, action: str, api_version: str, kind: str, uid: str) -> None:
+def deleted(response: Response, action: str, api_version: str, kind: str, uid: str) -> None:
     """Verify the response to a delete: a success Status, or the object with this UID if finalizers still hold it."""
-    body = _json_object(answer, action, kind)
+    body = _parse_json_object(response, action, kind)
     if (body.get("apiVersion"), body.get("kind"), body.get("status")) == ("v1", "Status", "Success"):
         return
-    seen = metadata(_require_kind(body, action, api_version, kind), action, "").get("uid")
-    if seen != uid:
-        raise Unreachable(f"{action}: the answer is a {kind} of UID {_excerpt(str(seen))}, expected {uid}")
+
+    item = _require_kind(body, action, api_version, kind)
+    actual_uid = metadata(item, action, namespace="").get("uid")
+    if actual_uid != uid:
+        raise Unreachable(f"{action}: the answer is a {kind} of UID {_excerpt(str(actual_uid))}, expected {uid}")
 
 
-def _json_object(answer: Response, action: str, kind: str) -> Object:
+def _parse_json_object(response: Response, action: str, kind: str) -> Object:
     try:
-        body = parse(answer.body)
+        body = parse(response.body)
     except ValueError as error:
         raise Unreachable(f"{action}: the answer is not the JSON of a {kind}: {_excerpt(str(error))}") from error
     if not isinstance(body, dict):
@@ -76,49 +78,49 @@ def _require_kind(body: Object, action: str, api_version: str, kind: str) -> Obj
     return body
 
 
-def group_versions(answer: Response, action: str) -> tuple[str, ...]:
+def group_versions(response: Response, action: str) -> tuple[str, ...]:
     """Return the versions that an APIGroup lists."""
-    entries = document(answer, action, "v1", "APIGroup").get("versions")
+    entries = document(response, action, "v1", "APIGroup").get("versions")
     if isinstance(entries, list) and all(isinstance(entry, dict) and entry.get("version") for entry in entries):
         return tuple(str(entry["version"]) for entry in entries)
     raise Unreachable(f"{action}: versions is {entries!r:.80}, expected a list")
 
 
-def resource(answer: Response, action: str, kind: str) -> str:
+def resource(response: Response, action: str, kind: str) -> str:
     """Return a kind's resource name from an APIResourceList. Empty if the kind is not listed."""
-    resources = document(answer, action, "v1", "APIResourceList").get("resources")
+    resources = document(response, action, "v1", "APIResourceList").get("resources")
     if not isinstance(resources, list) or not all(isinstance(entry, dict) for entry in resources):
         raise Unreachable(f"{action}: resources is {_excerpt(repr(resources))}, expected a list of objects")
     names = (str(entry.get("name")) for entry in resources if entry.get("kind") == kind)
-    return next((name for name in names if "/" not in name), "")  # not its subresources
+    return next((name for name in names if "/" not in name), "")  # skips subresources such as `machines/status`
 
 
-def failure(answer: Response, action: str) -> KubeError:
+def failure(response: Response, action: str) -> KubeError:
     """Return the error for a non-2xx status, including the API server's message."""
-    error = _ERRORS.get(answer.status, Unreachable)
-    message = _message(answer.body) or "no message"
-    if error is Unauthenticated:
+    error_class = _ERRORS_BY_STATUS.get(response.status, Unreachable)
+    message = _error_message(response.body) or "no message"
+    if error_class is Unauthenticated:
         message = f"{message} (credentials refused or expired)"
-    return error(f"{action}: HTTP {answer.status}: {message}")
+    return error_class(f"{action}: HTTP {response.status}: {message}")
 
 
-def refusal(answer: Response, action: str, unknown_outcome: str) -> KubeError:
+def refusal(response: Response, action: str, unknown_outcome: str) -> KubeError:
     """Return the error for a write that got a non-2xx status.
 
     The message begins with `action`, or with `unknown_outcome` if the write may have been applied despite the error.
     """
-    error = failure(answer, action)
-    if answer.status == 429:
+    error = failure(response, action)
+    if response.status == 429:
         return Unreachable(f"{error}; not applied: repeat the safety checks")
-    if answer.status == 404 and missing_name(answer) is None:
+    if response.status == 404 and missing_name(response) is None:
         return NotServed(f"{error}; is the controller of this kind installed?")
-    return failure(answer, unknown_outcome) if isinstance(error, Unreachable) else error
+    return failure(response, unknown_outcome) if isinstance(error, Unreachable) else error
 
 
-def missing_name(answer: Response) -> str | None:
+def missing_name(response: Response) -> str | None:
     """Return the name of the object that a 404 reports as missing, or None if the path itself is not served."""
     try:
-        status = parse(answer.body)
+        status = parse(response.body)
     except ValueError:
         return None
     details = status.get("details") if isinstance(status, dict) else None
@@ -138,7 +140,8 @@ def metadata(item: Any, action: str, namespace: str) -> dict[str, Any]:
     return fields
 
 
-def _message(body: bytes) -> str:
+def _error_message(body: bytes) -> str:
+    """Return the message in an error response: that of a Status object, or else the start of the body."""
     try:
         status = parse(body)
     except ValueError:

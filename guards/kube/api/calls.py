@@ -58,6 +58,7 @@ class Calls:
         """The time (`clock.monotonic`) until which the server has asked clients to back off with Retry-After."""
 
     def budget(self) -> Budget:
+        """Start the time limit of one call. A paginated list shares one limit among all its requests."""
         return Budget(self._limits.total, self.clock.monotonic)
 
     def read(
@@ -66,59 +67,63 @@ class Calls:
         action: str,
         *,
         body: Object | None = None,
-        budget: Budget | None = None,
-        passes: frozenset[int] = frozenset(),
+        deadline: Budget | None = None,
+        allowed_statuses: frozenset[int] = frozenset(),
     ) -> Response:
         """Send an idempotent request, and retry transient failures until the time or the attempts run out.
 
         The request is a GET. If `body` is given, it is a POST that stores nothing, such as an access review. An HTTP
-        error raises an exception, but the status codes listed in `passes` are returned to the caller.
+        error raises an exception, but the status codes listed in `allowed_statuses` are returned to the caller.
         """
         method = "GET" if body is None else "POST"
-        budget = budget or self.budget()
+        deadline = deadline or self.budget()
         renewed = False
+
         for attempt in range(self._limits.tries + 1):  # one more, in case the last attempt renews the credentials
             requested_delay: float | None = None
-            self._back_off(action, budget.left())
+            self._back_off(action, deadline.left())
             try:
-                answer = self._read_once(method, path, body, budget)
-            except ConnectionFailed as broken:
-                error: KubeError = ConnectionFailed(f"{action}: {self.connection.server}: {broken}", broken.kind)
-            except TooLarge as large:
-                raise TooLarge(f"{action}: {self.connection.server}: {large}") from large
-            except Unreachable as final:
-                raise Unreachable(f"{action}: {self.connection.server}: {final}") from final
+                response = self._read_once(method, path, body, deadline)
+            except ConnectionFailed as failure:  # the only exception after which the read is retried
+                error: KubeError = ConnectionFailed(f"{action}: {self.connection.server}: {failure}", failure.kind)
+            except TooLarge as failure:
+                raise TooLarge(f"{action}: {self.connection.server}: {failure}") from failure
+            except Unreachable as failure:
+                raise Unreachable(f"{action}: {self.connection.server}: {failure}") from failure
             else:
-                if answer.status == 401 and not renewed:
+                if response.status == 401 and not renewed:
                     renewed = True
                     self.connection.renew()
                     continue
-                if answer.status not in answers.TRANSIENT:
-                    return answer if answer.status in passes else answers.success(answer, action)
-                requested_delay = retry_after(answer.headers)
-                error = answers.failure(answer, action)
+                if response.status not in answers.TRANSIENT:
+                    return response if response.status in allowed_statuses else answers.success(response, action)
+                requested_delay = retry_after(response.headers)
+                error = answers.failure(response, action)
+
             delay = pause(attempt) if requested_delay is None else requested_delay
-            if attempt >= self._limits.tries - 1 or delay >= budget.left():
+            is_last_attempt = attempt >= self._limits.tries - 1
+            if is_last_attempt or delay >= deadline.left():
                 break
             self._sleep(delay)
         raise error
 
-    def write(self, method: str, path: str, body: Body, action: str, stored: Callable[[Response, str], T]) -> T:
+    def write(self, method: str, path: str, body: Body, action: str, parse_response: Callable[[Response, str], T]) -> T:
         """Send a write request exactly once, without retries.
 
-        The function `stored` turns a 2xx response into the return value. It raises Unreachable if the response is not
-        the expected one.
+        The function `parse_response` turns a 2xx response into the return value. It raises Unreachable if the
+        response is not the expected one.
         """
         unknown_outcome = f"{action}: whether it was done is unknown"
         try:
-            answer = self._exchange(method, path, body, self.budget())
+            response = self._exchange(method, path, body, self.budget())
         except Unreachable as error:
             raise Unreachable(f"{unknown_outcome}: {self.connection.server}: {error}") from error
-        if 200 <= answer.status < 300:
-            return stored(answer, unknown_outcome)
-        if answer.status == 401:
+
+        if 200 <= response.status < 300:
+            return parse_response(response, unknown_outcome)
+        if response.status == 401:
             self.connection.renew()  # for the next call; this one is not repeated
-        raise answers.refusal(answer, action, unknown_outcome)
+        raise answers.refusal(response, action, unknown_outcome)
 
     @contextmanager
     def stream(self, path: str, *, seconds: float) -> "Iterator[tuple[Response, Iterator[bytes]]]":
@@ -127,11 +132,11 @@ class Calls:
         The whole request times out after `seconds`.
         """
         self._back_off(path, seconds)
-        with self._transport().stream(self._url(path), self._headers(), seconds=seconds) as (answer, pieces):
-            self._record_retry_after(answer)
-            if answer.status == 401:
+        with self._transport().stream(self._url(path), self._headers(), seconds=seconds) as (response, chunks):
+            self._record_retry_after(response)
+            if response.status == 401:
                 self.connection.renew()
-            yield answer, pieces
+            yield response, chunks
 
     def close(self) -> None:
         """Abort all calls, including those that other threads are waiting for."""
@@ -139,51 +144,55 @@ class Calls:
         for transport in tuple(self._transports):
             transport.close()
 
-    def _back_off(self, action: str, longest: float) -> None:
+    def _back_off(self, action: str, max_seconds: float) -> None:
         """Sleep until the Retry-After period from any earlier response ends.
 
-        Raise Unreachable if that exceeds `longest`.
+        Raise Unreachable if that exceeds `max_seconds`.
         """
-        left = self._back_off_until - self.clock.monotonic()
-        if left <= 0:
+        seconds_left = self._back_off_until - self.clock.monotonic()
+        if seconds_left <= 0:
             return
-        if left >= longest:
-            until = self.clock.now() + timedelta(seconds=left)
+        if seconds_left >= max_seconds:
+            until = self.clock.now() + timedelta(seconds=seconds_left)
             raise Unreachable(
                 f"{action}: {self.connection.server} asked clients to back off until {until:%H:%M:%S} UTC"
             )
-        self._sleep(left)
+        self._sleep(seconds_left)
 
-    def _record_retry_after(self, answer: Response) -> None:
-        requested_delay = retry_after(answer.headers) if answer.status in answers.TRANSIENT else None
+    def _record_retry_after(self, response: Response) -> None:
+        requested_delay = retry_after(response.headers) if response.status in answers.TRANSIENT else None
         if requested_delay is not None:
             self._back_off_until = max(self._back_off_until, self.clock.monotonic() + requested_delay)
 
-    def _read_once(self, method: str, path: str, body: Object | None, budget: Budget) -> Response:
+    def _read_once(self, method: str, path: str, body: Object | None, deadline: Budget) -> Response:
         """Send one read request, and update the estimate of the API server's time from the response's `Date` header."""
-        sent = self.clock.monotonic()
-        answer = self._exchange(method, path, body, budget)
-        if answer.status < 500:  # a 5xx may come from a proxy, which has its own clock
-            self.clock.observe(answer.headers.get("Date"), sent)
-        return answer
+        sent_at = self.clock.monotonic()
+        response = self._exchange(method, path, body, deadline)
+        if response.status < 500:  # a 5xx may come from a proxy, which has its own clock
+            self.clock.observe(response.headers.get("Date"), sent_at)
+        return response
 
-    def _exchange(self, method: str, path: str, body: Body | None, budget: Budget) -> Response:
+    def _exchange(self, method: str, path: str, body: Body | None, deadline: Budget) -> Response:
+        """Send one request with the current credentials, and return the response with those credentials redacted."""
         transport = self._transport()
         headers = self._headers()  # before the checks below, because a credential plugin can be slow
         if method == "PATCH":
-            headers["Content-Type"] = f"application/{'json' if isinstance(body, list) else 'merge'}-patch+json"
+            patch_type = "json" if isinstance(body, list) else "merge"
+            headers["Content-Type"] = f"application/{patch_type}-patch+json"
+
         if self.stop.is_set():
             raise Unreachable("this client is closed")
-        left = budget.left()
-        if left <= 0:
+        seconds_left = deadline.left()
+        if seconds_left <= 0:
             raise ConnectionFailed(f"no answer within {self._limits.total:.0f}s")
-        answer = transport.send(method, self._url(path), headers, body, seconds=left)
-        self._record_retry_after(answer)
+        response = transport.send(method, self._url(path), headers, body, seconds=seconds_left)
+        self._record_retry_after(response)
+
         # Some proxies repeat the whole request in their error page.
         secret = headers.get("Authorization", "").split(" ")[-1].encode()
         if len(secret) < SHORTEST_SECRET:
-            return answer
-        return replace(answer, body=answer.body.replace(secret, b"(credential)"))
+            return response
+        return replace(response, body=response.body.replace(secret, b"(credential)"))
 
     def _transport(self) -> Transport:
         """Return this thread's connection.
@@ -193,10 +202,12 @@ class Calls:
         transport: Transport | None = getattr(self._per_thread, "transport", None)
         if transport is not None and transport.endpoint is self.connection.endpoint:
             return transport
+
         if transport is not None:
             transport.close()
             self._transports.discard(transport)
-        transport = self._per_thread.transport = Transport(self.connection.endpoint, self._limits)
+        transport = Transport(self.connection.endpoint, self._limits)
+        self._per_thread.transport = transport
         self._transports.add(transport)
         return transport
 

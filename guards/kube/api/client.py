@@ -32,9 +32,9 @@ T = TypeVar("T")
 
 _STRICT = {"fieldValidation": "Strict"}
 _DRY_RUN = {"dryRun": "All"}
-_GRACE = 10
+_WATCH_GRACE_SECONDS = 10
 """The seconds that a watch may outlast its requested timeout, so that the API server ends it and not the client."""
-_segment = partial(quote, safe="")
+_escape_segment = partial(quote, safe="")
 """A function that escapes any name as a single URL path segment."""
 
 
@@ -55,9 +55,11 @@ class Client:
         self._sleep = sleep or self._stop.wait
         self._limits = limits or Limits()
         self._calls = Calls(connection, self._limits, self._sleep, self._clock, self._stop)
+
         self.reads = Pace(*READS, monotonic)
-        self._watches = Pace(*WATCHES, monotonic)
-        self._alarm = Alarm(self._sleep)
+        self._watch_limiter = Pace(*WATCHES, monotonic)
+
+        self._changed_kinds = Alarm(self._sleep)
         self._versions = Versions(monotonic)
         self._discovery = Discovery(self._calls)
         self._watched: set[tuple[Kind, str, str]] = set()
@@ -75,20 +77,24 @@ class Client:
         return self._at_the_served_version(kind, lambda version: self._get(kind, version, namespace, name))
 
     def _get(self, kind: Kind, version: str, namespace: str, name: str) -> Object:
-        action = f"get {kind.resource} {_qualified(namespace, name)}"
-        answer = self._calls.read(_path(kind, version, namespace, name), action, passes=frozenset({404}))
-        if answer.status == 404 and answers.missing_name(answer) != name:
-            self._not_served(kind, action)
+        action = f"get {kind.resource} {_qualified_name(namespace, name)}"
+        response = self._calls.read(_path(kind, version, namespace, name), action, allowed_statuses=frozenset({404}))
+        if response.status == 404 and answers.missing_name(response) != name:
+            self._raise_not_served(kind, action)
+
         parse = _object_parser(kind, version, namespace, name)
-        item = parse(answers.success(answer, action), action)
+        item = parse(answers.success(response, action), action)
         self._versions.saw(item["metadata"].get("uid"), item["metadata"].get("resourceVersion"), action)
         return item
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
         self.reads.count()
-        return self._at_the_served_version(kind, lambda version: self._pages(kind, version, namespace, labels, read))
+        return self._at_the_served_version(
+            kind, lambda version: self._list_pages(kind, version, namespace, labels, read)
+        )
 
     def _at_the_served_version(self, kind: Kind, request: Callable[[str], T]) -> T:
+        """Call `request` with the API version at which the server serves this kind, and return its result."""
         version = self.served_version(kind)
         try:
             return request(version)
@@ -99,34 +105,35 @@ class Client:
                 raise
             return request(new_version)
 
-    def _pages(
+    def _list_pages(
         self, kind: Kind, version: str, namespace: str, labels: str, read: Callable[[Object], T]
     ) -> "builtins.list[T]":
+        """Request all pages of a list at one API version, and return its objects as parsed by `read`."""
         action = f"list {kind.resource} in {namespace or 'all namespaces'}"
-        budget = self._calls.budget()
+        deadline = self._calls.budget()
         pager = Pager(self._limits)
 
         def request(token: str, limit: int) -> Response:
             query = {"limit": str(limit)}
             query |= _non_empty(labelSelector=labels, fieldSelector=kind.field_selector, **{"continue": token})
             path = f"{_path(kind, version, namespace)}?{urlencode(query)}"
-            return self._calls.read(path, action, budget=budget, passes=frozenset({404, 410}))
+            return self._calls.read(path, action, deadline=deadline, allowed_statuses=frozenset({404, 410}))
 
         def fetch(token: str) -> Object:
-            answer = pager.fetch(partial(request, token))
-            if answer.status == 410 and token:
+            response = pager.fetch(partial(request, token))
+            if response.status == 410 and token:
                 raise Expired
-            if answer.status == 404:
-                self._not_served(kind, action)
+            if response.status == 404:
+                self._raise_not_served(kind, action)
             api_version = _api_version(kind, version)
-            return answers.document(answers.success(answer, action), action, api_version, f"{kind.name}List")
+            return answers.document(answers.success(response, action), action, api_version, f"{kind.name}List")
 
         def accept(resource_version: int) -> None:
-            self._versions.accept(_path(kind, "", namespace), resource_version, action)
+            self._versions.accept(_collection_key(kind, namespace), resource_version, action)
 
         return read_pages(fetch, accept, read, action, namespace)
 
-    def _not_served(self, kind: Kind, action: str) -> NoReturn:
+    def _raise_not_served(self, kind: Kind, action: str) -> NoReturn:
         """Raise NotServed for a 404 response that is about the resource type, not about a particular object.
 
         Such a 404 means that the kind was removed or moved. It never means that the list is empty.
@@ -149,10 +156,11 @@ class Client:
         return Reviews(self._calls, account)
 
     def watch(self, kinds: Iterable[Kind], namespace: str, labels: str) -> None:
-        self.reads.forgive()  # reads before the first watch were not caused by events
-        new = [kind for kind in kinds if (kind, namespace, labels) not in self._watched]
-        self._watched.update((kind, namespace, labels) for kind in new)
-        start(self._watcher(kind, namespace, labels) for kind in new)
+        # The rate limit is meant for reads that watch events trigger, so the reads so far do not count.
+        self.reads.forgive()
+        new_kinds = [kind for kind in kinds if (kind, namespace, labels) not in self._watched]
+        self._watched.update((kind, namespace, labels) for kind in new_kinds)
+        start(self._watcher(kind, namespace, labels) for kind in new_kinds)
 
     # -- writes
 
@@ -176,11 +184,12 @@ class Client:
         Raise ValueError if `body` lacks its resourceVersion or UID. Without the resourceVersion the write would
         overwrite any state, and without the UID the API server would recreate a deleted Lease.
         """
-        return self._put(kind, namespace, body, "", _STRICT)
+        return self._put(kind, namespace, body, subresource="", query=_STRICT)
 
     def update_status(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
         """Replace an object's status subresource, with the same preconditions as `update`."""
-        return self._put(kind, namespace, body, "/status", _STRICT | (_DRY_RUN if dry_run else {}))
+        query = _STRICT | (_DRY_RUN if dry_run else {})
+        return self._put(kind, namespace, body, subresource="/status", query=query)
 
     def _put(self, kind: Kind, namespace: str, body: Object, subresource: str, query: dict[str, str]) -> Object:
         metadata = body["metadata"]
@@ -206,7 +215,7 @@ class Client:
             "PATCH",
             f"{_path(kind, version, namespace, name)}?{urlencode(_STRICT)}",
             patch,
-            f"patch {kind.resource} {_qualified(namespace, name)}",
+            f"patch {kind.resource} {_qualified_name(namespace, name)}",
             _object_parser(kind, version, namespace, name),
         )
 
@@ -222,8 +231,8 @@ class Client:
             "propagationPolicy": "Background",
         }
 
-        def verify(answer: Response, unknown_outcome: str) -> None:
-            answers.deleted(answer, unknown_outcome, _api_version(kind, version), kind.name, uid)
+        def verify(response: Response, unknown_outcome: str) -> None:
+            answers.deleted(response, unknown_outcome, _api_version(kind, version), kind.name, uid)
 
         self._calls.write("DELETE", _path(kind, version, namespace, name), options, action, verify)
 
@@ -246,11 +255,11 @@ class Client:
         pause = min(self.reads.owed(), seconds)
         if pause > 0:
             self._sleep(pause)
-        return self._alarm.wait(seconds - pause)
+        return self._changed_kinds.wait(seconds - pause)
 
     def wake(self) -> None:
         """Interrupt another thread's `wait`, so that it evaluates the permits again."""
-        self._alarm.mark(ROLLOUT_PERMIT)
+        self._changed_kinds.mark(ROLLOUT_PERMIT)
 
     def close(self) -> None:
         """End all watches and connections."""
@@ -259,34 +268,45 @@ class Client:
     # -- watches
 
     def _watcher(self, kind: Kind, namespace: str, labels: str) -> Watcher:
-        def begin(version: int | None, seconds: int) -> AbstractContextManager[tuple[Response, Iterator[bytes]]]:
+        """Return a watcher for one kind, which makes `wait` return when a matching object changes."""
+
+        def open_watch(version: int | None, seconds: int) -> AbstractContextManager[tuple[Response, Iterator[bytes]]]:
             query = {"watch": "true", "allowWatchBookmarks": "true", "timeoutSeconds": str(seconds)}
             query |= _non_empty(labelSelector=labels, resourceVersion=str(version or ""))
             path = f"{_path(kind, self.served_version(kind), namespace)}?{urlencode(query)}"
-            return self._calls.stream(path, seconds=seconds + _GRACE)
+            return self._calls.stream(path, seconds=seconds + _WATCH_GRACE_SECONDS)
 
-        collection = _path(kind, "", namespace)
+        collection = _collection_key(kind, namespace)
         return Watcher(
-            Collection(kind, begin, lambda: self._versions.newest(collection)),
-            lambda: self._sleep(max(self.reads.count(), self._watches.count())),
-            self._alarm.mark,
-            self._clock.monotonic,
-            self._stop,
+            Collection(kind, open_watch, lambda: self._versions.newest(collection)),
+            throttle=lambda: self._sleep(max(self.reads.count(), self._watch_limiter.count())),
+            mark=self._changed_kinds.mark,
+            monotonic=self._clock.monotonic,
+            stop=self._stop,
         )
 
 
 def _path(kind: Kind, version: str, namespace: str, name: str = "") -> str:
     """Return the API path of a collection or object. An empty namespace means cluster-scoped, or all namespaces."""
-    root = f"/apis/{kind.group}/{version}" if kind.group else f"/api/{version}"
-    collection = f"{root}/namespaces/{_segment(namespace)}/{kind.plural}" if namespace else f"{root}/{kind.plural}"
-    return f"{collection}/{_segment(name)}" if name else collection
+    path = f"/apis/{kind.group}/{version}" if kind.group else f"/api/{version}"
+    if namespace:
+        path += f"/namespaces/{_escape_segment(namespace)}"
+    path += f"/{kind.plural}"
+    if name:
+        path += f"/{_escape_segment(name)}"
+    return path
+
+
+def _collection_key(kind: Kind, namespace: str) -> str:
+    """Return the key under which a list's resourceVersion is tracked. It is the same for all API versions."""
+    return _path(kind, version="", namespace=namespace)
 
 
 def _api_version(kind: Kind, version: str) -> str:
     return f"{kind.group}/{version}" if kind.group else version
 
 
-def _qualified(namespace: str, name: str) -> str:
+def _qualified_name(namespace: str, name: str) -> str:
     return f"{namespace}/{name}" if namespace else name
 
 
@@ -300,11 +320,11 @@ def _object_parser(kind: Kind, version: str, namespace: str, name: str) -> Calla
     The kind and namespace must match. So must the name, unless `name` is empty.
     """
 
-    def read(answer: Response, action: str) -> Object:
-        item = answers.document(answer, action, _api_version(kind, version), kind.name)
-        seen = answers.metadata(item, action, namespace)["name"]
-        if name and seen != name:
-            raise Unreachable(f"{action}: the answer is {seen}")
+    def read(response: Response, action: str) -> Object:
+        item = answers.document(response, action, _api_version(kind, version), kind.name)
+        actual_name = answers.metadata(item, action, namespace)["name"]
+        if name and actual_name != name:
+            raise Unreachable(f"{action}: the answer is {actual_name}")
         return item
 
     return read

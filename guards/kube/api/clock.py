@@ -13,13 +13,13 @@ from pathlib import Path
 
 from guards.shared.values import Boot
 
-_STEADY = getattr(time, "CLOCK_BOOTTIME", None)
+_BOOTTIME_CLOCK = getattr(time, "CLOCK_BOOTTIME", None)
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 
 def steady() -> float:
     """Return monotonic seconds. On Linux they include the time during which the host is suspended."""
-    return time.monotonic() if _STEADY is None else time.clock_gettime(_STEADY)
+    return time.monotonic() if _BOOTTIME_CLOCK is None else time.clock_gettime(_BOOTTIME_CLOCK)
 
 
 class ServerClock:
@@ -32,22 +32,23 @@ class ServerClock:
     def __init__(self, monotonic: Callable[[], float] = steady, wall: Callable[[], float] = time.time) -> None:
         self.monotonic = monotonic
         self._origin = datetime.fromtimestamp(wall(), UTC) - timedelta(seconds=monotonic())
-        self._ahead = timedelta(0)
+        """The UTC time at which the monotonic clock read zero."""
+        self._server_offset = timedelta(0)
         self._is_synchronized = False
         self._lock = threading.Lock()
 
     def now(self) -> datetime:
         with self._lock:
-            return self._at(self.monotonic())
+            return self._to_utc(self.monotonic())
 
     def server_ahead(self) -> timedelta:
         """Return the server clock's offset at the latest response. Negative if the server is behind."""
         with self._lock:
-            return self._ahead
+            return self._server_offset
 
     def boot(self) -> Boot | None:
         """Return the host's current boot. None unless the monotonic clock is Linux's, which counts from the boot."""
-        if _STEADY is None or self.monotonic is not steady:
+        if _BOOTTIME_CLOCK is None or self.monotonic is not steady:
             return None
         try:
             boot_id = BOOT_ID.read_text(encoding="ascii", errors="replace").strip()
@@ -63,20 +64,20 @@ class ServerClock:
         then and now, so it gives a range of possible offsets. The estimate changes only if it is outside that range. A
         missing or invalid header is ignored.
         """
-        server = http_date(date)
-        if server is None:
+        server_time = http_date(date)
+        if server_time is None:
             return
         with self._lock:
-            earliest = server - self._at(self.monotonic())
-            latest = server + timedelta(seconds=1) - self._at(sent)
-            ahead = min(max(self._ahead, earliest), latest)
+            min_offset = server_time - self._to_utc(self.monotonic())
+            max_offset = server_time + timedelta(seconds=1) - self._to_utc(sent)
+            offset = min(max(self._server_offset, min_offset), max_offset)
             if self._is_synchronized:
-                self._ahead = ahead
+                self._server_offset = offset
             else:
-                self._origin += ahead
+                self._origin += offset
                 self._is_synchronized = True
 
-    def _at(self, monotonic: float) -> datetime:
+    def _to_utc(self, monotonic: float) -> datetime:
         return self._origin + timedelta(seconds=monotonic)
 
 

@@ -24,7 +24,8 @@ class Discovery:
         """Return the first of `kind.versions` that the server serves. Raises NotServed."""
         served = self._served.get(kind.group, ())
         if not any(version in served for version in kind.versions):  # an upgrade may have added one
-            served = self._discover(kind.group, kind.name)
+            served = self._fetch_versions(kind.group, kind.name)
+
         for version in kind.versions:
             if version in served:
                 return version
@@ -34,13 +35,15 @@ class Discovery:
 
     def find_kind(self, group: str, name: str) -> Kind:
         """Return the named kind with its plural, at the first version that has it. Raises NotServed."""
-        served = self._served.get(group) or self._discover(group, name)
+        served = self._served.get(group) or self._fetch_versions(group, name)
         cached = self._kinds.get((group, name))
         if cached is not None and cached.versions[0] in served:
             return cached
+
         for version in served:
-            if resource := self._resource_of(group, version, name):
-                kind = self._kinds[group, name] = Kind(name, group, resource, (version,))
+            if resource := self._fetch_plural(group, version, name):
+                kind = Kind(name, group, plural=resource, versions=(version,))
+                self._kinds[group, name] = kind
                 return kind
         raise NotServed(f"{name}: {group} is served at {', '.join(served)}, without this kind: is its CRD installed?")
 
@@ -48,18 +51,21 @@ class Discovery:
         """Drop the cached versions of an API group."""
         self._served.pop(group, None)
 
-    def _discover(self, group: str, name: str) -> tuple[str, ...]:
+    def _fetch_versions(self, group: str, name: str) -> tuple[str, ...]:
+        """Fetch and cache the versions of an API group. `name` is the wanted kind, for the error message."""
         if not group:
-            return ("v1",)  # the core group has no other version, and is discovered elsewhere
+            return ("v1",)  # the core group has no other version, and is not listed under /apis
+
         action = f"discover {group}"
         try:
-            answer = self._calls.read(f"/apis/{group}", action)
+            response = self._calls.read(f"/apis/{group}", action)
         except NotFound as error:
             raise NotServed(f"{name}: no API group {group}: is its controller installed? ({error})") from error
-        self._served[group] = answers.group_versions(answer, action)
+        self._served[group] = answers.group_versions(response, action)
         return self._served[group]
 
-    def _resource_of(self, group: str, version: str, name: str) -> str:
+    def _fetch_plural(self, group: str, version: str, name: str) -> str:
+        """Return the plural resource name of a kind, or "" if this API version does not have the kind."""
         action = f"discover {group}/{version}"
         try:
             return answers.resource(self._calls.read(f"/apis/{group}/{version}", action), action, name)

@@ -6,7 +6,7 @@ from urllib.parse import quote
 
 from guards.kube.errors import NotConfigured
 
-_NEXT = "Next: kubectl config view --minify"
+_NEXT_STEP = "Next: kubectl config view --minify"
 
 
 def impersonation_headers(user: Mapping[str, Any], source: str) -> tuple[tuple[str, str], ...]:
@@ -16,28 +16,31 @@ def impersonation_headers(user: Mapping[str, Any], source: str) -> tuple[tuple[s
     """
     extra = user.get("as-user-extra") or {}
     if not isinstance(extra, dict):
-        raise NotConfigured(f"{source}: as-user-extra of its user is not a mapping. {_NEXT}")
+        raise NotConfigured(f"{source}: as-user-extra of its user is not a mapping. {_NEXT_STEP}")
+
     headers = []
     for field, header in (("as", "Impersonate-User"), ("as-uid", "Impersonate-Uid")):
         value = user.get(field)
         if value is None or value == "":
             continue
         if not _is_printable(value):
-            raise _invalid(source, field, "a printable string")
+            raise _invalid_field_error(source, field, "a printable string")
         headers.append((header, value))
-    for group in _strings(user.get("as-groups") or [], source, "as-groups"):
+
+    for group in _require_strings(user.get("as-groups") or [], source, "as-groups"):
         headers.append(("Impersonate-Group", group))
     for key, values in extra.items():
         header = f"Impersonate-Extra-{quote(str(key), safe='')}"
-        headers += [(header, value) for value in _strings(values, source, "as-user-extra")]
+        headers += [(header, value) for value in _require_strings(values, source, "as-user-extra")]
+
     if headers and not user.get("as"):
-        raise NotConfigured(f"{source}: its user has as-uid, as-groups or as-user-extra without as. {_NEXT}")
+        raise NotConfigured(f"{source}: its user has as-uid, as-groups or as-user-extra without as. {_NEXT_STEP}")
     return tuple(headers)
 
 
-def _strings(values: object, source: str, field: str) -> list[str]:
+def _require_strings(values: object, source: str, field: str) -> list[str]:
     if not isinstance(values, list) or not all(_is_printable(value) for value in values):
-        raise _invalid(source, field, "a list of printable strings")
+        raise _invalid_field_error(source, field, "a list of printable strings")
     return values
 
 
@@ -45,5 +48,5 @@ def _is_printable(value: object) -> bool:
     return isinstance(value, str) and value.isprintable()
 
 
-def _invalid(source: str, field: str, expected: str) -> NotConfigured:
-    return NotConfigured(f"{source}: {field} of its user is invalid, expected {expected}. {_NEXT}")
+def _invalid_field_error(source: str, field: str, expected: str) -> NotConfigured:
+    return NotConfigured(f"{source}: {field} of its user is invalid, expected {expected}. {_NEXT_STEP}")

@@ -39,47 +39,51 @@ def from_kubeconfig(kubeconfig: str | None, context: str | None, environ: Mappin
 
     Raise NotConfigured if invalid.
     """
-    files = _files(kubeconfig, environ)
-    documents = [_yaml(path) for path in files]
-    contexts = _contexts(documents)
-    current = [document["current-context"] for document in documents if document.get("current-context")]
-    chosen = context or next(iter(current), None)
+    files = _find_files(kubeconfig, environ)
+    documents = [_read_kubeconfig(path) for path in files]
+    contexts = _namespaces_by_context(documents)
+
+    current_contexts = [document["current-context"] for document in documents if document.get("current-context")]
+    chosen = context or next(iter(current_contexts), None)
     source = os.pathsep.join(str(path) for path in files)
     if not chosen:
         known = ", ".join(sorted(contexts)) or "none"
         raise NotConfigured(f"{source}: no current-context (contexts: {known}). Next: pass --context NAME")
     if chosen not in contexts:
-        near = difflib.get_close_matches(chosen, contexts, cutoff=0.3) or sorted(contexts)
-        hint = f"did you mean {near[0]!r}? " if near else ""
+        suggestions = difflib.get_close_matches(chosen, contexts, cutoff=0.3) or sorted(contexts)
+        hint = f"did you mean {suggestions[0]!r}? " if suggestions else ""
         raise NotConfigured(f"{source}: no context {chosen!r}; {hint}Next: kubectl config get-contexts")
-    overruled = () if context else tuple(str(name) for name in current if name != chosen)
+
+    overruled = () if context else tuple(str(name) for name in current_contexts if name != chosen)
     where = f"context {chosen}"
-    user = _entry(documents, "user", _entry(documents, "context", chosen).get("user"))
+    user_name = _find_entry(documents, "context", chosen).get("user")
+    user = _find_entry(documents, "user", user_name)
     headers = impersonation_headers(user, where)
 
     def load() -> Endpoint:
-        endpoint = _endpoint(_load(source, chosen), where)
-        return replace(endpoint, proxy=_proxy(endpoint, environ, where), headers=headers)
+        endpoint = _endpoint(_load_configuration(source, chosen), where)
+        return replace(endpoint, proxy=_select_proxy(endpoint, environ, where), headers=headers)
 
-    return Connection(chosen, contexts[chosen], load, overruled)
+    return Connection(context=chosen, namespace=contexts[chosen], load=load, overruled=overruled)
 
 
-def _files(kubeconfig: str | None, environ: Mapping[str, str]) -> list[Path]:
+def _find_files(kubeconfig: str | None, environ: Mapping[str, str]) -> list[Path]:
     """Return the existing kubeconfig files to read. An explicitly named file must exist, as with kubectl."""
     if kubeconfig:
         if not Path(kubeconfig).expanduser().is_file():
             raise NotConfigured(f"--kubeconfig {kubeconfig}: no such file. Next: ls -l {kubeconfig}")
         return [Path(kubeconfig).expanduser()]
-    listed = environ.get("KUBECONFIG", "")
-    paths = [Path(part).expanduser() for part in listed.split(os.pathsep) if part]
+
+    path_list = environ.get("KUBECONFIG", "")
+    paths = [Path(part).expanduser() for part in path_list.split(os.pathsep) if part]
     existing = [path for path in paths or [Path("~/.kube/config").expanduser()] if path.is_file()]
     if not existing:
-        seen = f"KUBECONFIG={listed} names no existing file" if listed else "there is no ~/.kube/config"
-        raise NotConfigured(f"no cluster configured: {seen}. Next: pass --kubeconfig FILE, or set KUBECONFIG")
+        problem = f"KUBECONFIG={path_list} names no existing file" if path_list else "there is no ~/.kube/config"
+        raise NotConfigured(f"no cluster configured: {problem}. Next: pass --kubeconfig FILE, or set KUBECONFIG")
     return existing
 
 
-def _yaml(path: Path) -> dict[str, Any]:
+def _read_kubeconfig(path: Path) -> dict[str, Any]:
     try:
         document = yaml.safe_load(read_limited(path).decode())
     except OSError as error:
@@ -94,7 +98,7 @@ def _yaml(path: Path) -> dict[str, Any]:
     return document
 
 
-def _contexts(documents: list[dict[str, Any]]) -> dict[str, str]:
+def _namespaces_by_context(documents: list[dict[str, Any]]) -> dict[str, str]:
     """Return the namespace of each context by name. For duplicate names, the first file wins."""
     namespaces: dict[str, str] = {}
     for document in documents:
@@ -105,7 +109,7 @@ def _contexts(documents: list[dict[str, Any]]) -> dict[str, str]:
     return namespaces
 
 
-def _entry(documents: list[dict[str, Any]], kind: str, name: object) -> Mapping[str, Any]:
+def _find_entry(documents: list[dict[str, Any]], kind: str, name: object) -> Mapping[str, Any]:
     """Return the user or context of this name from the first file that has it. Empty if there is none."""
     for document in documents:
         entries = document.get(f"{kind}s")
@@ -118,7 +122,8 @@ def _entry(documents: list[dict[str, Any]], kind: str, name: object) -> Mapping[
     return {}
 
 
-def _load(source: str, context: str) -> "Configuration":
+def _load_configuration(source: str, context: str) -> "Configuration":
+    """Load a context with the official client, which runs any credential plugin. `source` lists the files."""
     try:
         from kubernetes.client import Configuration
         from kubernetes.config import kube_config
@@ -132,7 +137,7 @@ def _load(source: str, context: str) -> "Configuration":
 
     def authenticate() -> "Configuration":
         fresh = Configuration()
-        fresh.proxy = None  # the official client ignores NO_PROXY here; see _proxy
+        fresh.proxy = None  # the official client ignores NO_PROXY here; see _select_proxy
         with _loader_errors(source, context):
             loader.load_and_set(fresh)
         return fresh
@@ -171,7 +176,7 @@ def _loader_errors(source: str, context: str) -> Iterator[None]:
         raise NotConfigured(f"{source}: context {context!r}: {message}. Next: kubectl --context {context} version")
 
 
-def _proxy(endpoint: Endpoint, environ: Mapping[str, str], source: str) -> str | None:
+def _select_proxy(endpoint: Endpoint, environ: Mapping[str, str], source: str) -> str | None:
     """Return the cluster's proxy-url, or else the environment's proxy.
 
     Errors omit the URL, which may hold a password.
@@ -189,25 +194,29 @@ def _proxy(endpoint: Endpoint, environ: Mapping[str, str], source: str) -> str |
             return None
         origin, proxy = selected
         fix = f"correct {origin}, or add the API server to NO_PROXY"
+
     if not proxies.is_supported(proxy):
         raise NotConfigured(f"{source}: {origin} is neither http:// nor https:// with a valid host. Next: {fix}")
     return proxy
 
 
-def _endpoint(loaded: "Configuration", source: str) -> Endpoint:
+def _endpoint(configuration: "Configuration", source: str) -> Endpoint:
+    """Convert the official client's configuration. `source` names the context in error messages."""
+
     def authorization() -> str | None:
-        token = loaded.get_api_key_with_prefix("BearerToken", alias="authorization")  # a plugin's, renewed when expired
+        # This call also renews a credential plugin's token if it is about to expire.
+        token = configuration.get_api_key_with_prefix("BearerToken", alias="authorization")
         return token and sendable(token.strip(), source)  # a tokenFile usually ends with a newline
 
     return Endpoint(
-        url=str(loaded.host),
+        url=str(configuration.host),
         authorization=authorization,
-        ca=loaded.ssl_ca_cert,
-        certificate=loaded.cert_file,
-        key=loaded.key_file,
-        verify=loaded.verify_ssl,
-        server_name=loaded.tls_server_name,
-        proxy=loaded.proxy,
+        ca=configuration.ssl_ca_cert,
+        certificate=configuration.cert_file,
+        key=configuration.key_file,
+        verify=configuration.verify_ssl,
+        server_name=configuration.tls_server_name,
+        proxy=configuration.proxy,
     )
 
 

@@ -43,28 +43,29 @@ class Pager:
         page_bytes = self._limits.page_bytes
         if page_bytes is None:
             return request(self._count)
+
         while True:
             count = self._count
             try:
-                answer = request(count)
+                response = request(count)
             except TooLarge:
                 if count == 1:
                     raise
                 self._resize(page_bytes, self._limits.body)
                 continue
-            self._resize(page_bytes, len(answer.body))
-            if count == 1 or len(answer.body) <= page_bytes:
-                return answer
-            del answer  # free it before the next one is read
 
-    def _resize(self, page_bytes: int, seen: int) -> None:
+            self._resize(page_bytes, len(response.body))
+            if count == 1 or len(response.body) <= page_bytes:
+                return response
+            del response  # free it before the next one is read
+
+    def _resize(self, page_bytes: int, last_page_bytes: int) -> None:
         """Choose how many objects to request next, so that a page is about half of `page_bytes` in size.
 
-        `seen` is the size of the last page in bytes. The count at most doubles, because the next objects may be much
-        larger.
+        The count at most doubles, because the next objects may be much larger.
         """
-        fitting = self._count * page_bytes // (2 * max(seen, 1))
-        self._count = max(1, min(fitting, 2 * self._count, self._max_count))
+        ideal_count = self._count * page_bytes // (2 * max(last_page_bytes, 1))
+        self._count = max(1, min(ideal_count, 2 * self._count, self._max_count))
 
 
 class Versions:
@@ -77,10 +78,12 @@ class Versions:
     def __init__(self, monotonic: Callable[[], float]) -> None:
         self._monotonic = monotonic
         self._newest: defaultdict[str, int] = defaultdict(int)
+        """The highest resourceVersion seen of each collection."""
         self._behind_since: dict[str, float] = {}
+        """For each collection whose lists are currently stale, the time of the first stale response."""
         self._objects: defaultdict[str, int] = defaultdict(int)
         """The highest resourceVersion seen of each object, by UID."""
-        self._went_back = ""
+        self._first_regression = ""
         self._lock = threading.Lock()
 
     @property
@@ -90,7 +93,7 @@ class Versions:
         The description is kept even if later lists are current again.
         """
         with self._lock:
-            return self._went_back
+            return self._first_regression
 
     def saw(self, uid: object, version: object, action: str) -> None:
         """Record an object's resourceVersion, and whether it is lower than one seen before.
@@ -103,10 +106,10 @@ class Versions:
             newest = self._objects[uid]
             self._objects[uid] = max(newest, int(version))
             if int(version) < newest:
-                self._fell_behind(f"{action}: resourceVersion {version}, but {newest} was seen before")
+                self._record_regression(f"{action}: resourceVersion {version}, but {newest} was seen before")
 
-    def _fell_behind(self, message: str) -> None:
-        self._went_back = self._went_back or message
+    def _record_regression(self, message: str) -> None:
+        self._first_regression = self._first_regression or message
 
     def newest(self, collection: str) -> int | None:
         with self._lock:
@@ -115,8 +118,8 @@ class Versions:
     def accept(self, collection: str, version: int, action: str) -> None:
         """Record a list's resourceVersion. Raise Unreachable if an earlier list of the same objects was newer.
 
-        If the server has returned such stale lists for the period LONGEST_LAG, raise WentBack instead, because etcd may
-        have been restored from a backup.
+        If the server has returned such stale lists for `LONGEST_LAG`, etcd may have been restored from a backup.
+        In that case, raise `WentBack` instead.
         """
         with self._lock:
             newest = self._newest[collection]
@@ -124,10 +127,12 @@ class Versions:
                 self._newest[collection] = version
                 self._behind_since.pop(collection, None)
                 return
+
             now = self._monotonic()
             lag = now - self._behind_since.setdefault(collection, now)
             stale = f"{action}: stale list: resourceVersion {version}, but {newest} was seen before"
-            self._fell_behind(stale)
+            self._record_regression(stale)
+
         if lag >= LONGEST_LAG:
             raise WentBack(
                 f"{stale}, for {lag:.0f}s: was etcd restored from a backup? This run's state may be out of "
@@ -138,22 +143,22 @@ class Versions:
 
 def read_pages(
     fetch: Callable[[str], Object],
-    accept: Callable[[int], None],
+    check_version: Callable[[int], None],
     read: Callable[[Object], T],
     action: str,
     namespace: str,
 ) -> list[T]:
     """Return the items of all pages of a Kubernetes list, each parsed by `read`.
 
-    `fetch(token)` returns the page for a continue token, or the first page if the token is empty. If it raises Expired,
-    the list starts over.
+    `fetch(token)` returns the page for a continue token, or the first page if the token is empty.
+    If it raises `Expired`, the list starts over.
 
-    `accept` is called with the resourceVersion of the complete list, and raises if the list is stale. `action` names
-    the request in error messages.
+    `check_version` is called with the resourceVersion of the complete list, and raises if the list is stale.
+    `action` names the request in error messages.
     """
     for _ in range(RESTARTS):
         try:
-            return _read_from_first_page(fetch, accept, read, action, namespace)
+            return _read_from_first_page(fetch, check_version, read, action, namespace)
         except Expired:
             continue
     raise Unreachable(f"{action}: the continue token expired {RESTARTS} times in a row")
@@ -161,11 +166,12 @@ def read_pages(
 
 def _read_from_first_page(
     fetch: Callable[[str], Object],
-    accept: Callable[[int], None],
+    check_version: Callable[[int], None],
     read: Callable[[Object], T],
     action: str,
     namespace: str,
 ) -> list[T]:
+    """Make one attempt at `read_pages`. Raise Unreachable if an object or a continue token repeats."""
     rows: list[T] = []
     names: set[tuple[str, str]] = set()
 
@@ -179,15 +185,15 @@ def _read_from_first_page(
 
     version: int | None = None
     token = ""
-    tokens: set[str] = set()
+    used_tokens: set[str] = set()
     for _ in range(MOST_PAGES):
         version, token = _read_page(fetch(token), version, add_item, action)
         if not token:
-            accept(version)
+            check_version(version)
             return rows
-        if token in tokens:
+        if token in used_tokens:
             raise Unreachable(f"{action}: the continue token repeats, so pagination would never end")
-        tokens.add(token)
+        used_tokens.add(token)
     raise Unreachable(f"{action}: more than {MOST_PAGES} pages")
 
 
@@ -197,7 +203,7 @@ def _read_page(page: Object, version: int | None, add_item: Callable[[Object], N
     The page is freed before the next is fetched.
     """
     version = _require_same_version(page, version, action)
-    for item in _items(page, action):
+    for item in _require_items(page, action):
         add_item(item)
     token = page["metadata"].get("continue") or ""
     if not isinstance(token, str):
@@ -206,8 +212,9 @@ def _read_page(page: Object, version: int | None, add_item: Callable[[Object], N
 
 
 def _require_same_version(page: Object, version: int | None, action: str) -> int:
-    head = page.get("metadata")
-    text = head.get("resourceVersion") if isinstance(head, dict) else None
+    """Return a page's resourceVersion, which must equal `version`, that of the earlier pages, if there were any."""
+    list_metadata = page.get("metadata")
+    text = list_metadata.get("resourceVersion") if isinstance(list_metadata, dict) else None
     if not isinstance(text, str) or not text.isdecimal():
         raise Unreachable(f"{action}: the list has resourceVersion {text!r}, expected a number")
     if version is not None and version != int(text):
@@ -215,7 +222,7 @@ def _require_same_version(page: Object, version: int | None, action: str) -> int
     return int(text)
 
 
-def _items(page: Object, action: str) -> list[Any]:
+def _require_items(page: Object, action: str) -> list[Any]:
     items = page.get("items")
     if not isinstance(items, list):
         raise Unreachable(f"{action}: items is {items!r:.60}, expected a list")

@@ -59,6 +59,7 @@ def missing_on_permit(cluster: Reviewer, parameters: Parameters) -> list[str]:
     """Return the RBAC permissions on the Cluster's RolloutPermit that a run in enforce mode lacks."""
     if not parameters.enforce:
         return []
+
     namespace = parameters.cluster_namespace
     name = permit_name(parameters.cluster_name)
     status = replace(ROLLOUT_PERMIT, plural=f"{ROLLOUT_PERMIT.plural}/status")
@@ -85,8 +86,9 @@ def missing_on_lease(cluster: ManagementCluster, parameters: Parameters, verbs: 
     """Return the permissions on the Cluster's Lease that the caller lacks, among `verbs`."""
     namespace = parameters.cluster_namespace
     name = lease_name(parameters.cluster_name)
-    wanted = set(verbs)
-    unnamed_verbs = [verb for verb in LEASE_CREATE if verb in wanted]
-    named_verbs = [verb for verb in LEASE_NAMED if verb in wanted]
+    requested_verbs = set(verbs)
+    unnamed_verbs = [verb for verb in LEASE_CREATE if verb in requested_verbs]
+    named_verbs = [verb for verb in LEASE_NAMED if verb in requested_verbs]
+
     missing = missing_permissions(cluster, [LEASE], namespace, unnamed_verbs)
     return missing + missing_permissions(cluster, [LEASE], namespace, named_verbs, name)

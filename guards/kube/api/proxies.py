@@ -16,15 +16,18 @@ def from_environment(url: str, environ: Mapping[str, str]) -> tuple[str, str] | 
     """
     target = urlsplit(url)
     variable = f"{target.scheme.upper()}_PROXY"
-    proxy = _value(environ, variable)
+    proxy = _read_variable(environ, variable)
     if not proxy or not target.hostname or target.scheme not in _DEFAULT_PORTS:
         return None
+
     port = target.port or _DEFAULT_PORTS[target.scheme]
-    entries = [entry.strip() for entry in _value(environ, "NO_PROXY").lower().split(",")]
-    is_excluded = any(_matches(entry, target.hostname, port) for entry in (*_LOOPBACK, *entries))
+    entries = [entry.strip() for entry in _read_variable(environ, "NO_PROXY").lower().split(",")]
+    is_excluded = any(_matches_no_proxy(entry, target.hostname, port) for entry in (*_LOOPBACK, *entries))
     if target.hostname == "localhost" or is_excluded:
         return None
-    return variable, proxy if "://" in proxy else f"http://{proxy}"
+
+    proxy_url = proxy if "://" in proxy else f"http://{proxy}"
+    return variable, proxy_url
 
 
 def is_supported(proxy: str) -> bool:
@@ -36,18 +39,23 @@ def is_supported(proxy: str) -> bool:
         return False
 
 
-def _value(environ: Mapping[str, str], variable: str) -> str:
+def _read_variable(environ: Mapping[str, str], variable: str) -> str:
+    """Return an environment variable, whose name may also be in lower case."""
     return environ.get(variable) or environ.get(variable.lower(), "")
 
 
-def _matches(entry: str, host: str, port: int) -> bool:
+def _matches_no_proxy(entry: str, host: str, port: int) -> bool:
     """Return whether a NO_PROXY entry matches: `*`, a CIDR, or an address or domain with an optional port."""
     if entry == "*":
         return True
-    if entry.count(":") == 1 or entry.startswith("["):
+
+    may_have_port = entry.count(":") == 1 or entry.startswith("[")  # `host:443` or `[::1]:443`, but not `::1`
+    if may_have_port:
         entry = entry.removesuffix(f":{port}").strip("[]")
-    with suppress(ValueError):
+    with suppress(ValueError):  # raised unless both are IP addresses or networks
         return ip_address(host) in ip_network(entry, strict=False)
+
+    # `.example.com` matches only subdomains, whereas `example.com` also matches the domain itself.
     if entry.startswith((".", "*.")):
         return host.endswith(entry.removeprefix("*"))
     return bool(entry) and f".{host}".endswith(f".{entry}")

@@ -7,7 +7,7 @@ from guards.kube.api.clock import http_date
 
 LONGEST_PAUSE = 60.0
 """The maximum Retry-After delay in seconds. A longer one is capped at this."""
-_DOUBLINGS = 30
+_MAX_DOUBLINGS = 30
 """The maximum number of times that a retry delay doubles.
 
 The delay is capped far earlier, so this only avoids overflow.
@@ -27,7 +27,7 @@ class Budget:
 
 def pause(attempt: int, first: float = 0.2, cap: float = 5.0) -> float:
     """Return the seconds to wait after this attempt (from 0): exponential back-off with up to 50% jitter."""
-    return min(cap, first * 2.0 ** min(attempt, _DOUBLINGS)) * random.uniform(0.5, 1.0)  # noqa: S311
+    return min(cap, first * 2.0 ** min(attempt, _MAX_DOUBLINGS)) * random.uniform(0.5, 1.0)  # noqa: S311
 
 
 def retry_after(headers: Mapping[str, str]) -> float | None:
@@ -37,8 +37,9 @@ def retry_after(headers: Mapping[str, str]) -> float | None:
         return None
     if header.strip().isdecimal():
         return min(float(header), LONGEST_PAUSE)
-    until = http_date(header)
-    date = http_date(headers.get("Date"))
-    if until is None or date is None:
+
+    retry_at = http_date(header)
+    server_time = http_date(headers.get("Date"))
+    if retry_at is None or server_time is None:
         return None
-    return min(max(0.0, (until - date).total_seconds()), LONGEST_PAUSE)
+    return min(max(0.0, (retry_at - server_time).total_seconds()), LONGEST_PAUSE)

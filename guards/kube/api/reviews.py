@@ -21,6 +21,7 @@ class Reviews:
     account: str = ""
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
+        """Return whether RBAC allows the request. `resource` may name a subresource, as in `rolloutpermits/status`."""
         action = f"may {self.account or 'I'} {verb} {resource}.{group} in {namespace}"
         resource, _, subresource = resource.partition("/")
         attributes = {"verb": verb, "group": group, "resource": resource, "namespace": namespace}
@@ -28,17 +29,20 @@ class Reviews:
             attributes["name"] = name
         if subresource:
             attributes["subresource"] = subresource
+
         kind = "SubjectAccessReview" if self.account else "SelfSubjectAccessReview"
         body = {"apiVersion": GROUP, "kind": kind, "spec": self._subject() | {"resourceAttributes": attributes}}
-        # A POST, but one that stores nothing: as repeatable as any read.
-        answer = self.calls.read(f"/apis/{GROUP}/{kind.lower()}s", action, body=body)
-        status = answers.document(answer, action, GROUP, kind).get("status") or {}
-        verdict = status.get("allowed")
-        if not isinstance(verdict, bool):
+        # A review is a POST, but it stores nothing, so it can be retried like a read.
+        response = self.calls.read(f"/apis/{GROUP}/{kind.lower()}s", action, body=body)
+
+        status = answers.document(response, action, GROUP, kind).get("status") or {}
+        is_allowed = status.get("allowed")
+        if not isinstance(is_allowed, bool):
             raise Unreachable(f"{action}: the review has no verdict")
-        return verdict
+        return is_allowed
 
     def _subject(self) -> Object:
+        """Return the review's `user` and `groups` for the ServiceAccount. Empty if the caller asks about itself."""
         if not self.account:
             return {}
         namespace = self.account.partition(":")[0]

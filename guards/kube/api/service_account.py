@@ -12,7 +12,7 @@ TOKEN_AGE = 60.0
 """Seconds (monotonic) after which the token is read again: kubelet replaces it well before it expires."""
 
 
-def in_cluster(environ: Mapping[str, str], account: Path, monotonic: Callable[[], float]) -> Connection:
+def in_cluster(environ: Mapping[str, str], folder: Path, monotonic: Callable[[], float]) -> Connection:
     """Return the connection to the cluster that this pod runs in.
 
     Raise NotConfigured if the ServiceAccount is incomplete.
@@ -21,23 +21,25 @@ def in_cluster(environ: Mapping[str, str], account: Path, monotonic: Callable[[]
     port = environ.get("KUBERNETES_SERVICE_PORT", "443")
     if not host:
         raise NotConfigured(
-            f"{account} is there, but KUBERNETES_SERVICE_HOST is not set. Next: pass --kubeconfig, or run in a pod"
+            f"{folder} is there, but KUBERNETES_SERVICE_HOST is not set. Next: pass --kubeconfig, or run in a pod"
         )
+
     server = f"https://[{host}]:{port}" if ":" in host else f"https://{host}:{port}"
-    authority = account / "ca.crt"
-    namespace = account / "namespace"
-    _read_required(authority, "the authority of the API server")
+    ca_file = folder / "ca.crt"
+    namespace_file = folder / "namespace"
+    _read_required(ca_file, "the authority of the API server")
 
     def load() -> Endpoint:
-        return Endpoint(server, Token(account / "token", monotonic), ca=str(authority))
+        return Endpoint(server, Token(folder / "token", monotonic), ca=str(ca_file))
 
-    connection = Connection(IN_CLUSTER, namespace.read_text().strip() if namespace.exists() else "", load)
+    pod_namespace = namespace_file.read_text().strip() if namespace_file.exists() else ""
+    connection = Connection(IN_CLUSTER, pod_namespace, load)
     connection.authorization()  # report a missing token now instead of at the first request
     return connection
 
 
 class Token:
-    """A callable that returns the Authorization header for a token file, and rereads the file after TOKEN_AGE."""
+    """A callable that returns the Authorization header for a token file, and rereads the file after `TOKEN_AGE`."""
 
     def __init__(self, path: Path, monotonic: Callable[[], float]) -> None:
         self._path = path
@@ -54,6 +56,7 @@ class Token:
 
 
 def _read_required(path: Path, expected: str) -> str:
+    """Return a file's text. If it is empty or unreadable, raise NotConfigured, naming the `expected` content."""
     try:
         if text := path.read_text().strip():
             return text

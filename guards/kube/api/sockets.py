@@ -13,12 +13,16 @@ from urllib3.util import create_urllib3_context, resolve_cert_reqs
 from guards.kube.api.endpoint import Endpoint
 from guards.shared.urls import split_login
 
-_PROBES = {"TCP_KEEPIDLE": 30, "TCP_KEEPALIVE": 30, "TCP_KEEPINTVL": 15, "TCP_KEEPCNT": 9}
+_KEEP_ALIVE_SETTINGS = {"TCP_KEEPIDLE": 30, "TCP_KEEPALIVE": 30, "TCP_KEEPINTVL": 15, "TCP_KEEPCNT": 9}
 """client-go's TCP keep-alive settings: idle seconds (under both option names), probe interval and probe count."""
-_KEEP_ALIVE = [
+_SOCKET_OPTIONS = [
     *HTTPConnection.default_socket_options,
     (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
-    *((socket.IPPROTO_TCP, getattr(socket, name), value) for name, value in _PROBES.items() if hasattr(socket, name)),
+    *(
+        (socket.IPPROTO_TCP, getattr(socket, name), value)
+        for name, value in _KEEP_ALIVE_SETTINGS.items()
+        if hasattr(socket, name)
+    ),
 ]
 """The socket options that enable TCP keep-alive. A watch is idle for minutes, so only probes detect a dead server."""
 
@@ -30,11 +34,11 @@ It receives the connect function, calls it and returns the socket.
 
 
 def pools(
-    endpoint: Endpoint, opened: Callable[[socket.socket], None], dial: Dial = lambda connect: connect()
+    endpoint: Endpoint, on_open: Callable[[socket.socket], None], dial: Dial = lambda connect: connect()
 ) -> PoolManager:
-    """Return a pool with one lazily opened connection to the endpoint. `opened` is called with each new socket."""
+    """Return a pool with one lazily opened connection to the endpoint. `on_open` is called with each new socket."""
     settings: dict[str, Any] = {
-        "socket_options": _KEEP_ALIVE,
+        "socket_options": _SOCKET_OPTIONS,
         "cert_reqs": ssl.CERT_REQUIRED if endpoint.verify else ssl.CERT_NONE,
         "cert_file": endpoint.certificate,
         "key_file": endpoint.key,
@@ -46,7 +50,7 @@ def pools(
         manager: PoolManager = ProxyManager(url, proxy_headers=headers, **settings)
     else:
         manager = PoolManager(**settings)
-    manager.pool_classes_by_scheme = _pool_classes(endpoint, opened, dial)
+    manager.pool_classes_by_scheme = _pool_classes(endpoint, on_open, dial)
     return manager
 
 
@@ -64,23 +68,26 @@ def tls_context(endpoint: Endpoint, cert_reqs: int | str | None) -> ssl.SSLConte
     return context
 
 
-def _pool_classes(endpoint: Endpoint, opened: Callable[[socket.socket], None], dial: Dial) -> dict[str, Any]:
-    """Return urllib3 pool classes by URL scheme, whose connections call `dial` and `opened` for each new socket."""
+def _pool_classes(endpoint: Endpoint, on_open: Callable[[socket.socket], None], dial: Dial) -> dict[str, Any]:
+    """Return urllib3 pool classes by URL scheme, whose connections call `dial` and `on_open` for each new socket."""
 
     class Plain(HTTPConnection):
         def _new_conn(self) -> socket.socket:
             connection = dial(super()._new_conn)
-            opened(connection)
+            on_open(connection)
             return connection
 
         def endheaders(self, *args: Any, **kwargs: Any) -> None:
-            for name, value in endpoint.headers:  # here, because ProxyManager joins repeated headers with commas
+            # Add the endpoint's headers at this low level, because ProxyManager would join a repeated header,
+            # such as Impersonate-Group, into a single value.
+            for name, value in endpoint.headers:
                 self.putheader(name, value.encode().decode("latin-1"))
             super().endheaders(*args, **kwargs)
 
     class Secure(Plain, HTTPSConnection):
         def connect(self) -> None:
-            self.ssl_context = tls_context(endpoint, self.cert_reqs)  # for each connection: the CA file may be replaced
+            # Build a new context for each connection, because the CA file may have been replaced.
+            self.ssl_context = tls_context(endpoint, self.cert_reqs)
             if self.proxy and self.proxy_config and self.proxy.scheme == "https":
                 self.proxy_config = self.proxy_config._replace(ssl_context=tls_context(endpoint, self.cert_reqs))
             super().connect()

@@ -13,16 +13,20 @@ def parse(data: bytes) -> Any:
     """Parse one UTF-8 JSON document. Raise ValueError for duplicate keys, non-finite numbers or deep nesting."""
     try:
         document = json.loads(
-            data.decode(), object_pairs_hook=_unique_keys, parse_constant=_reject_constant, parse_float=_finite_float
+            data.decode(),
+            object_pairs_hook=_reject_duplicate_keys,
+            parse_constant=_reject_constant,
+            parse_float=_parse_finite_float,
         )
     except RecursionError:
         raise ValueError("nested too deeply") from None
-    if _deeper_than(DEPTH, document):
+    if _is_deeper_than(DEPTH, document):
         raise ValueError(f"nested too deeply, expected at most {DEPTH} levels")
     return document
 
 
-def _unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    """Build a JSON object from its members. Raise ValueError if a key repeats."""
     if not pairs:
         return {}
     members = dict(pairs)
@@ -37,21 +41,21 @@ def _reject_constant(text: str) -> NoReturn:
     raise ValueError(f"{text} is not a JSON number")
 
 
-def _finite_float(text: str) -> float:
+def _parse_finite_float(text: str) -> float:
     number = float(text)
     if math.isinf(number):
         raise ValueError(f"{text:.40} is too large a number")
     return number
 
 
-def _deeper_than(levels: int, document: Any) -> bool:
+def _is_deeper_than(levels: int, document: Any) -> bool:
     """Return whether the document is nested deeper than `levels`. Iterative, because the depth is untrusted."""
-    level = [document] if type(document) in _CONTAINERS else []
+    containers = [document] if type(document) in _CONTAINERS else []
     for _ in range(levels):
         values: list[Any] = []
-        for container in filter(None, level):  # most of an object's mappings are the empty ones in managedFields
+        for container in filter(None, containers):  # for speed, skip the many empty mappings in managedFields
             values += container.values() if type(container) is dict else container
-        level = [value for value in values if type(value) in _CONTAINERS]
-        if not level:
+        containers = [value for value in values if type(value) in _CONTAINERS]
+        if not containers:
             return False
     return True

@@ -94,7 +94,7 @@ class Transport:
         read = min(self._limits.read, seconds)
         request = partial(self._request, method, url, headers, body)
         with self._exchange(request, read=read, total=seconds) as response:
-            content = b"" if method == "HEAD" else self._read(response)
+            content = b"" if method == "HEAD" else self._read_body(response)
             return Response(response.status, response.headers, content)
 
     @contextmanager
@@ -119,10 +119,15 @@ class Transport:
 
     @contextmanager
     def _exchange(self, request: Callable[[Timeout], BaseHTTPResponse], *, read: float, total: float) -> Iterator[Any]:
+        """Send a request and yield its response, then clean up. Raise ConnectionFailed for any network error.
+
+        `read` is the timeout of each socket read, and `total` that of the whole exchange, both in seconds.
+        """
         self._aborted = False
         timer = threading.Timer(total, self._abort)
         timer.daemon = True
         timer.start()
+
         response: Any = None
         try:
             response = request(Timeout(connect=min(self._limits.connect, total), read=read))
@@ -130,33 +135,36 @@ class Transport:
         except (HTTPError, OSError) as error:
             if not self._aborted:
                 kind, detail = _cause(error)
-                raise ConnectionFailed(f"{kind}: {detail}{self._route()}", kind) from error
+                raise ConnectionFailed(f"{kind}: {detail}{self._proxy_suffix()}", kind) from error
         finally:
             timer.cancel()
             unfinished = response is None or not response.closed
             if unfinished:
-                self._hang_up()  # unanswered, or half read: this connection is of no further use
+                self._shut_down_socket()  # a connection with an unread response cannot be reused
             if response is not None:
                 response.close()
             if unfinished:
                 self._close_duplicate()
-        if self._aborted:
-            # Also without an error: http.client takes a connection that ends within the headers for an empty answer.
-            raise ConnectionFailed(f"no complete response within {total:.0f}s{self._route()}")
 
-    def _route(self) -> str:
+        if self._aborted:
+            # An abort does not always raise: if it cuts off the headers, http.client reports an empty response.
+            raise ConnectionFailed(f"no complete response within {total:.0f}s{self._proxy_suffix()}")
+
+    def _proxy_suffix(self) -> str:
         """Return an error suffix that names the proxy, if any. A proxy from the environment is easily overlooked."""
         return f", through proxy {split_login(self.endpoint.proxy)[0]}" if self.endpoint.proxy else ""
 
     def _request(self, method: str, url: str, headers: dict[str, str], body: Any, timeout: Timeout) -> BaseHTTPResponse:
         text = None if body is None else json.dumps(body)
-        once = {"retries": False, "preload_content": False}  # without retries, redirects are not followed
-        return self._pools.urlopen(method, url, body=text, headers=headers, timeout=timeout, **once)
+        options = {"retries": False, "preload_content": False}  # without retries, redirects are not followed
+        return self._pools.urlopen(method, url, body=text, headers=headers, timeout=timeout, **options)
 
-    def _read(self, response: Any) -> bytes:
+    def _read_body(self, response: Any) -> bytes:
+        """Read the whole body of a response. Raise TooLarge as soon as it exceeds the size limit."""
         encoding = response.headers.get("Content-Encoding", "identity")
         if encoding != "identity":
             raise Unreachable(f"the answer is encoded as {encoding!r:.60}, which was not asked for")
+
         chunks = []
         size = 0
         while chunk := response.read(_CHUNK_SIZE):
@@ -171,7 +179,8 @@ class Transport:
 
         Raise TimeoutError if the request's deadline passes first, or if `close` is called.
         """
-        dialing = self._dialing = Future()
+        dialing: Future[socket.socket] = Future()
+        self._dialing = dialing
         if self._aborted:
             raise TimeoutError
         threading.Thread(target=_connect, args=(connect, dialing), daemon=True).start()
@@ -193,9 +202,10 @@ class Transport:
             self._abort()
 
     def _abort(self) -> None:
+        """Interrupt the current request, whether it is still connecting or already reading."""
         self._aborted = True
         self._dialing.cancel()
-        self._hang_up()
+        self._shut_down_socket()
 
     def _close_duplicate(self) -> None:
         """Close the duplicate of the socket that is kept for aborting the request at its deadline.
@@ -207,7 +217,7 @@ class Transport:
         if duplicate is not None:
             duplicate.close()
 
-    def _hang_up(self) -> None:
+    def _shut_down_socket(self) -> None:
         """Disconnect from the server by shutting the socket down.
 
         Just closing the socket would not be enough, because this object holds a second file descriptor for it.
@@ -218,10 +228,11 @@ class Transport:
 
 
 def _connect(connect: Callable[[], socket.socket], dialing: Future[socket.socket]) -> None:
+    """Open a socket and pass it, or the error, to `dialing`. Close the socket if the request has been aborted."""
     try:
         connection = connect()
     except Exception as error:
-        with suppress(InvalidStateError):  # abandoned
+        with suppress(InvalidStateError):  # the request was aborted, so nobody waits for the error
             dialing.set_exception(error)
         return
     try:

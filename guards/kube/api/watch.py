@@ -87,19 +87,19 @@ class Watcher:
 
     def __init__(
         self,
-        collection: Collection,
+        target: Collection,
         throttle: Callable[[], object],
         mark: Callable[[Kind], None],
         monotonic: Callable[[], float],
         stop: threading.Event,
     ) -> None:
-        self._collection = collection
+        self._target = target
         self._throttle = throttle
         self._mark = mark
         self._monotonic = monotonic
         self._stop = stop
         self._bookmark = 0
-        self._expired = 0
+        self._expired_version = 0
         """The resourceVersion that the API server last rejected as expired.
 
         After such a rejection, the watched kind is listed again. A later watch never asks to resume from this
@@ -108,6 +108,7 @@ class Watcher:
         self._may_have_missed_events = False
 
     def run(self) -> None:
+        """Watch until `stop` is set, with an exponential back-off after failures."""
         failures = 0
         while not self._stop.is_set():
             self._throttle()
@@ -119,6 +120,7 @@ class Watcher:
                 # Catch bugs too: a dead thread would silently disable all early wake-ups.
                 failed = True
                 self._may_have_missed_events = True
+
             if failed:
                 self._stop.wait(pause(failures, first=1.0, cap=LONGEST_BACKOFF))
                 failures += 1
@@ -126,42 +128,47 @@ class Watcher:
                 failures = 0
 
     def _watch_once(self) -> None:
-        version = max(self._collection.listed() or 0, self._bookmark)
-        begin_at = version if version > self._expired else None
-        with self._collection.begin(begin_at, random.randint(*SECONDS)) as (answer, pieces):  # noqa: S311
-            if answer.status != 200:
-                self._mark(self._collection.kind)
-                if answer.status == 410:
-                    self._expired = version
-                raise failure(answer, f"watch {self._collection.kind}")
+        """Open one watch from the newest known resourceVersion, and handle its events until the server ends it."""
+        version = max(self._target.listed() or 0, self._bookmark)
+        start_version = version if version > self._expired_version else None
+        timeout = random.randint(*SECONDS)  # noqa: S311
+
+        with self._target.begin(start_version, timeout) as (response, chunks):
+            if response.status != 200:
+                self._mark(self._target.kind)
+                if response.status == 410:
+                    self._expired_version = version
+                raise failure(response, f"watch {self._target.kind}")
+
             if self._may_have_missed_events:
                 self._may_have_missed_events = False
-                self._mark(self._collection.kind)
-            for line in lines(pieces):
+                self._mark(self._target.kind)
+            for line in lines(chunks):
                 self._handle_event(line, version)
 
-    def _handle_event(self, line: bytes, begun_at: int) -> None:
+    def _handle_event(self, line: bytes, start_version: int) -> None:
+        """Remember a bookmark's resourceVersion, or report the kind as changed for any other event."""
         version = bookmark(line)
         if version:
             self._bookmark = max(self._bookmark, version)
             return
-        self._mark(self._collection.kind)
+        self._mark(self._target.kind)
         if line.startswith(b'{"type":"ERROR"'):
-            self._expired = max(begun_at, self._bookmark)
+            self._expired_version = max(start_version, self._bookmark)
             raise KubeError  # `run` restarts the watch, as after any other failure
 
 
-def lines(pieces: Iterable[bytes]) -> Iterator[bytes]:
-    """Yield the lines of a stream, each truncated to its first HEAD bytes."""
-    head = b""
-    for piece in pieces:
-        *ended, rest = piece.split(b"\n")
-        for part in ended:
-            yield (head + part)[:HEAD]
-            head = b""
-        head = (head + rest)[:HEAD]
-    if head:
-        yield head
+def lines(chunks: Iterable[bytes]) -> Iterator[bytes]:
+    """Yield the lines of a stream, each truncated to its first `HEAD` bytes."""
+    partial_line = b""
+    for chunk in chunks:
+        *line_ends, rest = chunk.split(b"\n")
+        for part in line_ends:
+            yield (partial_line + part)[:HEAD]
+            partial_line = b""
+        partial_line = (partial_line + rest)[:HEAD]
+    if partial_line:
+        yield partial_line
 
 
 def bookmark(line: bytes) -> int:

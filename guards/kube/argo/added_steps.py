@@ -13,14 +13,14 @@ from guards.kube.ports import Object
 from guards.shared.stages import ENDING, ROUNDS
 from guards.shared.trials import TRIALS
 
-_BUILT_IN = re.compile(rf"\]\.({ROUNDS}|{TRIALS}|talosctl)\[|\.onExit")
+_BUILT_IN_NODE_NAME = re.compile(rf"\]\.({ROUNDS}|{TRIALS}|talosctl)\[|\.onExit")
 """Matches the Argo nodes to skip when searching for a failed step that the user added to the Workflow.
 
 These are the exit handler, and the steps that run hooks and display progress. Failures of hook and progress steps are
 handled by the `control-plane` or `workers` step.
 """
 
-_DOES_WORK = ("Pod", "Retry", "HTTP", "Plugin")
+_WORKING_NODE_TYPES = ("Pod", "Retry", "HTTP", "Plugin")
 """The Argo node types that can fail on their own.
 
 A node that only groups others, such as Steps, just repeats their failure.
@@ -42,23 +42,25 @@ def failed_added_step(workflow: Object) -> Object | None:
         if text(node, "type") == "Retry":
             attempt_ids.update(node.get("children") or ())
 
-    failed = []
+    failed_nodes = []
     for node_id, node in nodes.items():
-        if text(node, "phase") in FAILED and node_id not in attempt_ids and _is_added(node):
-            failed.append(node)
-    if not failed:
+        if text(node, "phase") in FAILED and node_id not in attempt_ids and _is_user_step(node):
+            failed_nodes.append(node)
+    if not failed_nodes:
         return None
-    return oldest_first(failed)[-1]  # the run went on after earlier failures
+    return oldest_first(failed_nodes)[-1]  # the run went on after earlier failures
 
 
 def _has_reached_its_end(nodes: Object, workflow_name: str) -> bool:
+    """Return whether the entrypoint has succeeded, or has started its last step without failing."""
     entrypoint: Object = next((node for node in nodes.values() if text(node, "name") == workflow_name), {})
     phase = text(entrypoint, "phase")
     is_ending = any(template_of(node) == ENDING and text(node, "type") == "Steps" for node in nodes.values())
     return phase == "Succeeded" or (is_ending and phase not in FAILED)
 
 
-def _is_added(node: Object) -> bool:
-    if text(node, "type") not in _DOES_WORK or text(node, "templateName") in STEPS:
+def _is_user_step(node: Object) -> bool:
+    """Return whether the Argo node belongs to a user's step, and does work of its own."""
+    if text(node, "type") not in _WORKING_NODE_TYPES or text(node, "templateName") in STEPS:
         return False
-    return not _BUILT_IN.search(text(node, "name"))
+    return not _BUILT_IN_NODE_NAME.search(text(node, "name"))

@@ -25,11 +25,13 @@ def applied_values(
     """
     arguments = items(template, "spec", "arguments", "parameters")
     values = {text(argument, "name"): text(argument, "value") for argument in arguments}
-    if row := site_values_row(template):
-        values[SITE_VALUES] = text(row, "value")
-        if text(row, "valueFrom", "configMapKeyRef", "name"):  # a large fleet has a ConfigMap for each cluster
+
+    if site_input := site_values_row(template):
+        values[SITE_VALUES] = text(site_input, "value")
+        if text(site_input, "valueFrom", "configMapKeyRef", "name"):  # a large fleet has a ConfigMap for each cluster
             settings = config_maps(settings_name(namespace, cluster)) or {}
-            values[SITE_VALUES] = text(settings, "data", SITE_VALUES) or text(row, "valueFrom", "default")
+            values[SITE_VALUES] = text(settings, "data", SITE_VALUES) or text(site_input, "valueFrom", "default")
+
     non_empty = {name: value for name, value in values.items() if value}
     return filled_in(non_empty | {"clusterName": cluster, "clusterNamespace": namespace})
 
@@ -37,9 +39,9 @@ def applied_values(
 def site_values_row(template: Object) -> Object:
     """Return the input parameter with which the steps get the config file's values. Empty if they get none."""
     for step in items(template, "spec", "templates"):
-        for row in items(step, "inputs", "parameters"):
-            if text(row, "name") == SITE_VALUES:
-                return row
+        for parameter in items(step, "inputs", "parameters"):
+            if text(parameter, "name") == SITE_VALUES:
+                return parameter
     return {}
 
 

@@ -19,8 +19,10 @@ def has_failed_for_good(step: Step) -> bool:
         return True
     if text(step.node, "phase") != "Failed":  # an attempt that ends as Error is always retried
         return False
+
     exit_code = text(step.node, "outputs", "exitCode") or _NO_EXIT_CODE
-    return exit_code not in [str(int(code)) for code in RETRIED_IN_A_FAILED_POD]
+    retried_codes = [str(int(code)) for code in RETRIED_IN_A_FAILED_POD]
+    return exit_code not in retried_codes
 
 
 def awaits_retry(step: Step) -> bool:

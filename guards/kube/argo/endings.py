@@ -25,6 +25,10 @@ _TOO_LARGE = re.compile(r"workflow is longer than maximum allowed size|request (
 _EXIT_CODE = re.compile(r"exit code (\d+)")
 
 
+_DELIBERATE_EXITS = (Exit.REFUSED, Exit.TIMED_OUT)
+"""The exit codes with which a step has itself decided to end the run."""
+
+
 def ending_of(workflow: Object, result: Result | None, stored: LastRun | None, ended_at: datetime) -> Ending:
     """Return why the run has ended.
 
@@ -34,44 +38,52 @@ def ending_of(workflow: Object, result: Result | None, stored: LastRun | None, e
         return Ending.STOPPED
     if result is not None and result.exit is Exit.DONE:
         return Ending.CHANGED if result.decision is Decision.SUPERSEDED else Ending.SUCCEEDED
-    if _needs_a_person(workflow, ended_at):
+    if _needs_operator(workflow, ended_at):
         return Ending.FAILED
-    # A pod can be lost just after it has stored its verdict.
-    if stored and stored.run == text(workflow, "metadata", "uid") and stored.exit in (Exit.REFUSED, Exit.TIMED_OUT):
-        return _ending_of_verdict(stored.result)
-    if result is not None and result.exit in (Exit.REFUSED, Exit.TIMED_OUT):
-        return _ending_of_verdict(result)
-    failed = [step for step in read_steps(workflow) if step.phase in FAILED]
-    if failed:
-        return Ending.LOST_POD if all(_has_lost_its_pod(step) for step in failed) else Ending.FAILED
+
+    # Prefer the Lease: a pod may store its failure there, and then be evicted before Argo records the exit code.
+    if stored and stored.run == text(workflow, "metadata", "uid") and stored.exit in _DELIBERATE_EXITS:
+        return _classify_deliberate_end(stored.result)
+    if result is not None and result.exit in _DELIBERATE_EXITS:
+        return _classify_deliberate_end(result)
+
+    # No step decided to end the run, so look for an accident.
+    failed_steps = [step for step in read_steps(workflow) if step.phase in FAILED]
+    if failed_steps:
+        return Ending.LOST_POD if all(_has_lost_its_pod(step) for step in failed_steps) else Ending.FAILED
     if text(workflow, "status", "phase") == "Error" and _TOO_LARGE.search(text(workflow, "status", "message")):
         return Ending.FULL
     return Ending.FAILED
 
 
-def _needs_a_person(workflow: Object, ended_at: datetime) -> bool:
+def _needs_operator(workflow: Object, ended_at: datetime) -> bool:
     """Return whether a hook has failed, an approval was rejected, or the run has reached its deadline.
 
     The step that would report this may have lost its pod, which alone would look like an accident.
     """
     if any(hooks.failure for hooks in hook_runs(nodes_by_id(workflow))):
         return True
+
     approval = suspensions.requested(workflow)
     if approval and approval.rejected:
         return True
+
     # At its deadline, Argo ends the pods with the same signal as an eviction.
     started_at = instant(workflow, "status", "startedAt")
     deadline = deadline_of(workflow)
     return bool(started_at and deadline and ended_at >= started_at + deadline)
 
 
-def _ending_of_verdict(result: Result) -> Ending:
+def _classify_deliberate_end(result: Result) -> Ending:
     """Classify the result of a step that has itself decided to end the run."""
     if result.exit is not Exit.REFUSED:
         return Ending.FAILED
-    cause, *others = result.findings
-    if any(finding.rule not in ("", cause.rule) for finding in others):  # a note has no rule
+
+    cause, *other_findings = result.findings
+    other_rules = {finding.rule for finding in other_findings if finding.rule}  # findings without a rule are only notes
+    if other_rules - {cause.rule}:
         return Ending.FAILED
+
     if cause.rule == "hold":
         return Ending.HOLD
     if cause.rule == "new-run":
@@ -80,9 +92,14 @@ def _ending_of_verdict(result: Result) -> Ending:
 
 
 def _has_lost_its_pod(step: Step) -> bool:
+    """Return whether the step failed only because its pod was deleted, or exited with a code that Argo retries."""
     match = _EXIT_CODE.search(step.message)
     if match is None:
         return text(step.node, "type") == "Pod" and text(step.node, "phase") == "Error"  # such as "pod deleted"
-    if int(match[1]) == Exit.INTERRUPTED:
-        return step.pods > 1  # Argo retries after a signal, unless it has sent that signal itself
-    return int(match[1]) in RETRIED
+
+    exit_code = int(match[1])
+    if exit_code == Exit.INTERRUPTED:
+        # Argo retries a pod that was evicted, but not one that it has stopped itself. A single attempt that ended
+        # with a signal therefore means a stop.
+        return step.pods > 1
+    return exit_code in RETRIED

@@ -21,15 +21,15 @@ _EVENT_CLASSES = {event_class.type: event_class for event_class in get_args(Even
 
 def output(node: Object, name: str) -> str:
     """Return an output parameter; empty if Argo collected none."""
-    return _parameter(node, "outputs", name)
+    return _find_parameter(node, "outputs", name)
 
 
 def input_of(node: Object, name: str) -> str:
     """Return an input parameter; empty if the node has none of this name."""
-    return _parameter(node, "inputs", name)
+    return _find_parameter(node, "inputs", name)
 
 
-def _parameter(node: Object, section: str, name: str) -> str:
+def _find_parameter(node: Object, section: str, name: str) -> str:
     for parameter in items(node, section, "parameters"):
         if text(parameter, "name") == name:
             return text(parameter, "value")
@@ -41,16 +41,17 @@ def events_of(node: Object) -> list[Event]:
 
     Empty if that output is missing or invalid.
     """
-    return _decode(_rows(node))
+    return _decode_events(_load_json_rows(node))
 
 
 def end_of(node: Object) -> Ended | None:
     """Return the `end` event, with the exit code and status message, from an Argo node's `events` output, or None."""
-    last_row = _rows(node)[-1:]  # no event follows the end, so the others need not be decoded
-    return next((event for event in _decode(last_row) if isinstance(event, Ended)), None)
+    last_row = _load_json_rows(node)[-1:]  # no event follows the end, so the others need not be decoded
+    return next((event for event in _decode_events(last_row) if isinstance(event, Ended)), None)
 
 
-def _rows(node: Object) -> list[Any]:
+def _load_json_rows(node: Object) -> list[Any]:
+    """Return the JSON objects in the node's `events` output. Empty if the output is missing or invalid."""
     try:
         rows = json.loads(output(node, OUTPUT) or "[]")
     except (ValueError, RecursionError):
@@ -60,7 +61,8 @@ def _rows(node: Object) -> list[Any]:
     return []
 
 
-def _decode(rows: list[Any]) -> list[Event]:
+def _decode_events(rows: list[Any]) -> list[Event]:
+    """Convert JSON objects to events, skipping unknown types. If any known event is invalid, return none."""
     known_rows = [row for row in rows if str(row.get("type")) in _EVENT_CLASSES]
     try:
         events = [_adapter(row["type"]).validate_python(row) for row in known_rows]

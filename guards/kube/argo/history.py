@@ -15,6 +15,8 @@ NO_EVENTS = "an attempt left no readable events: its pod was killed, or it ran a
 
 @dataclass(frozen=True, slots=True)
 class History:
+    """The events of a run, in the order of its steps and their attempts."""
+
     events: tuple[Event, ...]
     missing: tuple[str, ...]
     """Descriptions of the parts of the history that are lost, and why."""
@@ -26,7 +28,7 @@ def history(workflow: Object) -> History:
     Raise Malformed if it cannot be parsed.
     """
     if not _end_events(workflow):  # an earlier release stored only its log
-        logged_events, _ = _from_timeline(workflow)
+        logged_events, _ = _parse_legacy_log(workflow)
         gaps = (f"{line.step}: {line.text}" for line in log_of(workflow) if line.at is None)
         return History(tuple(logged_events), tuple(gaps))
 
@@ -36,7 +38,8 @@ def history(workflow: Object) -> History:
         pod_events = events_of(pod)
         if not pod_events:
             started_at = instant(pod, "startedAt") or created(workflow)
-            events.append(Dropped(started_at, MachineChanged.type, 0))
+            # Mark the gap in the history. How many events were lost is unknown.
+            events.append(Dropped(started_at, of=MachineChanged.type, count=0))
             missing.append(f"{step}: {NO_EVENTS}")
         for event in pod_events:
             events.append(event)
@@ -56,10 +59,10 @@ def replaced(workflow: Object) -> int | None:
     """
     outputs = (output(node, "replaced") for node in nodes_of(workflow))
     totals = [int(value) for value in outputs if value.isdecimal()]
-    if ends := _end_events(workflow):
-        totals += [end.replaced for end in ends if end.replaced is not None]
+    if end_events := _end_events(workflow):
+        totals += [end.replaced for end in end_events if end.replaced is not None]
     else:
-        events, count = _from_timeline(workflow)
+        events, count = _parse_legacy_log(workflow)
         if any(isinstance(event, MachineChanged) for event in events):
             totals.append(count)
     return max(totals, default=None)
@@ -75,10 +78,11 @@ def _end_events(workflow: Object) -> list[Ended]:
 
     Empty if the image or the WorkflowTemplate is from an earlier release.
     """
-    ends = (end_of(pod) for _, pod in pods_of(workflow))
-    return [end for end in ends if end is not None]
+    end_events = (end_of(pod) for _, pod in pods_of(workflow))
+    return [end for end in end_events if end is not None]
 
 
-def _from_timeline(workflow: Object) -> tuple[list[Event], int]:
+def _parse_legacy_log(workflow: Object) -> tuple[list[Event], int]:
+    """Reconstruct the events and the number of replaced machines from the log that an earlier release stored."""
     lines = [(line.at, line.text) for line in log_of(workflow)]
     return legacy.events(lines, created(workflow))

@@ -33,11 +33,18 @@ def awaited_holder(workflow: Object, namespace: str, cluster: str) -> str:
 def held_around(workflow: Object, node_name: str, namespace: str, cluster: str) -> bool:
     """Return whether the Workflow keeps the cluster's mutex until its Argo node of this name has ended."""
     for holder in _holders(workflow, "holding", namespace, cluster):
-        node_id = holder.split("/")[2:]
-        if not node_id:
-            return True
+        node_ids = holder.split("/")[2:]  # what follows NAMESPACE/WORKFLOW
+        if not node_ids:
+            return True  # the whole Workflow holds the mutex
+
         # Only a template that encloses the node counts. One in a parallel branch can release the mutex earlier.
-        outer = text(nodes_by_id(workflow).get(node_id[0], {}), "name")
-        if outer and (node_name == outer or node_name.startswith((f"{outer}.", f"{outer}[", f"{outer}("))):
+        holder_node = nodes_by_id(workflow).get(node_ids[0], {})
+        holder_name = text(holder_node, "name")
+        if holder_name and _encloses(holder_name, node_name):
             return True
     return False
+
+
+def _encloses(outer: str, inner: str) -> bool:
+    """Return whether the Argo node named `inner` is `outer` or lies below it, as `run[0].drain` lies below `run`."""
+    return inner == outer or inner.startswith((f"{outer}.", f"{outer}[", f"{outer}("))

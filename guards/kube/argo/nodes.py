@@ -33,7 +33,9 @@ class Step:
     name: str
     phase: str
     message: str
+    """Argo's message, such as `main: Error (exit code 3): ...`."""
     summary: str
+    """The status message that the step itself wrote as an output."""
     decision: str
     node: Object = field(default_factory=dict, compare=False, repr=False)
     """The Workflow node of the step's last attempt."""
@@ -57,7 +59,7 @@ def read_steps(workflow: Object) -> list[Step]:
     """
     steps: list[Step] = []
     for name, nodes in executions(workflow):
-        step = _step(name, nodes)
+        step = _build_step(name, nodes)
         if name == "preflight":
             steps = [earlier for earlier in steps if _outlasts_preflight(earlier, step)]
         elif any(earlier.name == name for earlier in steps):  # it runs again after a suspension
@@ -68,12 +70,13 @@ def read_steps(workflow: Object) -> list[Step]:
 
 def _outlasts_preflight(earlier: Step, preflight: Step) -> bool:
     """Return whether the result of an earlier step still counts after this preflight."""
-    if not _is_of_workers(preflight) or _is_of_workers(earlier):
+    if not _is_workers_step(preflight) or _is_workers_step(earlier):
         return False
     return earlier.name != "preflight" or earlier.phase in FAILED
 
 
-def _is_of_workers(step: Step) -> bool:
+def _is_workers_step(step: Step) -> bool:
+    """Return whether the step ran in the workers' part of the run, as in `run[1].workers[0].preflight`."""
     return "].workers[" in text(step.node, "name")
 
 
@@ -103,11 +106,19 @@ def executions(workflow: Object) -> list[tuple[str, list[Object]]]:
     """
     groups: dict[tuple[tuple[int, ...], int], list[Object]] = {}
     for node in nodes_of(workflow):
-        name = text(node, "templateName")
-        not_needed = name in ("preflight", WAIT) and text(node, "phase") in ("Skipped", "Omitted")
-        if name in STEPS and text(node, "type") not in ("Steps", "StepGroup", "Suspend") and not not_needed:
-            groups.setdefault((position(node), STEPS.index(name)), []).append(node)
+        if _is_part_of_execution(node):
+            step_index = STEPS.index(text(node, "templateName"))
+            groups.setdefault((position(node), step_index), []).append(node)
     return [(STEPS[step_index], nodes) for (_, step_index), nodes in sorted(groups.items())]
+
+
+def _is_part_of_execution(node: Object) -> bool:
+    """Return whether the node stands for one of the run's steps. A skipped `preflight` or `wait` does not count."""
+    name = text(node, "templateName")
+    if name not in STEPS:
+        return False
+    was_not_needed = name in ("preflight", WAIT) and text(node, "phase") in ("Skipped", "Omitted")
+    return text(node, "type") not in ("Steps", "StepGroup", "Suspend") and not was_not_needed
 
 
 def pods_of(workflow: Object) -> Iterator[tuple[str, Object]]:
@@ -133,6 +144,7 @@ def nodes_by_id(workflow: Object) -> Object:
     nodes = mapping(workflow, "status", "nodes")
     if not nodes and compressed:
         nodes = _decompress(compressed)
+
     if not nodes and text(workflow, "status", "offloadNodeStatusVersion"):
         raise Malformed(
             "the Workflow has its nodes in Argo's database, expected them in its status: set "
@@ -160,23 +172,25 @@ def step_of(retry: Object, nodes: Object) -> Step:
     """Return the step that has this Retry node. `nodes` are the Workflow's Argo nodes by ID."""
     children = [nodes[child] for child in retry.get("children") or () if child in nodes]
     name = text(retry, "templateName")
-    return _step(name, [retry, *(child for child in children if text(child, "templateName") == name)])
+    attempt_nodes = [child for child in children if text(child, "templateName") == name]
+    return _build_step(name, [retry, *attempt_nodes])
 
 
-def _step(name: str, nodes: list[Object]) -> Step:
+def _build_step(name: str, nodes: list[Object]) -> Step:
     """Build a Step from its nodes. With a retryStrategy, a step is one Retry node plus one node per attempt."""
     retry = next((node for node in nodes if text(node, "type") == "Retry"), None)
     attempts = oldest_first(node for node in nodes if node is not retry)
-    last = attempts[-1] if attempts else retry
-    assert last is not None
-    outputs = {text(row, "name"): text(row, "value") for row in items(last, "outputs", "parameters")}
+    last_attempt = attempts[-1] if attempts else retry
+    assert last_attempt is not None
+
+    outputs = {text(row, "name"): text(row, "value") for row in items(last_attempt, "outputs", "parameters")}
     return Step(
         name=name,
-        phase=text(retry or last, "phase"),
-        message=text(last, "message") or text(retry or last, "message"),
+        phase=text(retry or last_attempt, "phase"),
+        message=text(last_attempt, "message") or text(retry or last_attempt, "message"),
         summary=outputs.get("summary", ""),
         decision=outputs.get("decision", ""),
-        node=last,
+        node=last_attempt,
         pods=sum(text(node, "type") == "Pod" for node in nodes),
     )
 

@@ -19,6 +19,8 @@ Argo may need a moment between two steps even if the semaphore is free.
 
 @dataclass(frozen=True, slots=True)
 class Queued:
+    """One period during which a run waited for the semaphore."""
+
     since: datetime
     until: datetime | None
     """The time at which the run left the queue. None while it is still waiting."""
@@ -40,6 +42,7 @@ def stays(workflow: Object) -> Iterator[Queued]:
         children = oldest_first(child for child in nodes if text(child, "name").startswith(prefix))
         # The first child starts when the run gets its slot. A run that is stopped in the queue has none.
         until = instant(children[0], "startedAt") if children else instant(node, "finishedAt")
+
         if since is None:
             continue
         if until is None:
@@ -51,4 +54,4 @@ def stays(workflow: Object) -> Iterator[Queued]:
 
 def waiting_since(workflow: Object) -> datetime | None:
     """Return since when the run has been in the queue; None if it is not. Raises Malformed."""
-    return next((stay.since for stay in stays(workflow) if stay.until is None), None)
+    return next((period.since for period in stays(workflow) if period.until is None), None)

@@ -28,7 +28,7 @@ from guards.shared.remedies import Remedy
 from guards.shared.stages import MACHINE, NUMBER, POOL, REFERENCED, ROUNDS
 
 PHASES = {phase.template: phase for phase in Phase}
-_FAILED = ("Failed", "Error")
+_FAILED_PHASES = ("Failed", "Error")
 _IN_REFERENCE = re.compile(rf"\]\.{REFERENCED}[\[.(]")
 
 
@@ -36,7 +36,7 @@ class _FailedHook(NamedTuple):
     title: str
     """The phase and the name, such as `afterMachine hook purge`."""
     node: Object
-    """The Argo node of its last failed pod, or else its own."""
+    """The Argo node of the hook's last failed pod, or the hook's own node if it had no pod."""
 
 
 def is_referenced(node: Object) -> bool:
@@ -57,20 +57,28 @@ def display_of(workflow: Object, nodes: Object) -> Display:
 
     `nodes` are the Workflow's Argo nodes by ID. Raises Malformed.
     """
-    running = {template_of(node) for node in nodes.values() if text(node, "phase") in ("Pending", "Running")}
-    stored = items(workflow, "status", "storedWorkflowTemplateSpec", "templates")
-    templates = frozenset(text(template, "name") for template in stored)
-    # Argo creates the rounds together with the step, whose pod can start before either node is stored.
-    expected = running.isdisjoint(SCOPES) and ROUNDS in templates
-    failed_rounds = [node for node in _steps_nodes(nodes, MACHINE) if node["phase"] in _FAILED]
+    running_templates = {template_of(node) for node in nodes.values() if text(node, "phase") in ("Pending", "Running")}
+    stored_templates = items(workflow, "status", "storedWorkflowTemplateSpec", "templates")
+    templates = frozenset(text(template, "name") for template in stored_templates)
+
+    # Argo starts the supervising step and the rounds together, but the step's pod can read the Workflow before
+    # Argo has stored the node of either. If no supervising step shows as running, the rounds are about to appear.
+    rounds_are_starting = running_templates.isdisjoint(SCOPES) and ROUNDS in templates
+    failed_rounds = [node for node in _steps_nodes(nodes, MACHINE) if node["phase"] in _FAILED_PHASES]
     return Display(
-        active=expected or ROUNDS in running,
+        active=rounds_are_starting or ROUNDS in running_templates,
         shown=shown(nodes),
         hooks=tuple(hook_runs(nodes, text(workflow, "metadata", "name"))),
         failed=frozenset(_round_number(node) for node in failed_rounds),
         templates=templates,
-        full=bool(text(workflow, "status", "compressedNodes")) and len(json.dumps(workflow)) > FULL,
+        full=_is_near_size_limit(workflow),
     )
+
+
+def _is_near_size_limit(workflow: Object) -> bool:
+    """Return whether the Workflow is almost too large to store, although Argo already compresses its nodes."""
+    is_compressed = bool(text(workflow, "status", "compressedNodes"))
+    return is_compressed and len(json.dumps(workflow)) > FULL
 
 
 def shown(nodes: Object) -> int:
@@ -108,15 +116,19 @@ def hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
     """
     for node_id, node in nodes.items():
         phase = PHASES.get(template_of(node))
-        if phase is None or text(node, "type") != "Steps" or text(node, "phase") not in ("Succeeded", *_FAILED):
+        if phase is None or text(node, "type") != "Steps":
             continue
+        if text(node, "phase") not in ("Succeeded", *_FAILED_PHASES):
+            continue
+
         call = input_of(node, CALL)
         values = values_in_call(call)
         if run and values.get("run", "") not in ("", run):  # copied by `argo resubmit --memoized`
             continue
+
         names = names_in_call(call)
         results = {name: output(node, name) for name in names}
-        failure, remedies = _failure(nodes, node_id, phase)
+        failure, remedies = _describe_failure(nodes, node_id, phase)
         yield HookRun(
             round=_round_number(nodes.get(text(node, "boundaryID"), {})),
             phase=phase,
@@ -129,19 +141,20 @@ def hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
         )
 
 
-def _failure(nodes: Object, node_id: str, phase: Phase) -> tuple[str, tuple[Remedy, ...]]:
+def _describe_failure(nodes: Object, node_id: str, phase: Phase) -> tuple[str, tuple[Remedy, ...]]:
     """Describe the hook that failed in this hook phase, and return its remedies. Both are empty if all succeeded.
 
     The `afterRollout` hooks continue after a failure, so the Argo node that contains them can succeed although a hook
     failed.
     """
-    if hook := _failed_hook(nodes, node_id, phase):
+    if hook := _find_failed_hook(nodes, node_id, phase):
         refusal = parse_refusal(output(hook.node, OUTPUT))
         if refusal is None:
-            refusal = Refusal(one_line(text(hook.node, "message")) or "no message", ())
+            refusal = Refusal(one_line(text(hook.node, "message")) or "no message", remedies=())
         return f"{hook.title} failed ({refusal.cause})", refusal.remedies
+
     group = nodes[node_id]
-    if text(group, "phase") in _FAILED:
+    if text(group, "phase") in _FAILED_PHASES:
         return f"{phase} hooks failed ({text(group, 'message')})", ()
     return "", ()
 
@@ -151,26 +164,28 @@ def first_failed_hook(nodes: Object) -> tuple[str, str] | None:
 
     None if no hook has failed, or if that hook is a storage step, which states its cause itself.
     """
-    failed = []
+    failed_hooks = []
     for node_id, node in nodes.items():
         phase = PHASES.get(template_of(node))
         if phase is None or text(node, "type") != "Steps":
             continue
-        if hook := _failed_hook(nodes, node_id, phase):
-            failed.append(hook)
-    if not failed:
+        if hook := _find_failed_hook(nodes, node_id, phase):
+            failed_hooks.append(hook)
+    if not failed_hooks:
         return None
-    first = min(failed, key=lambda hook: text(hook.node, "startedAt"))
+
+    first = min(failed_hooks, key=lambda hook: text(hook.node, "startedAt"))
     if text(first.node, "type") != "Pod" or parse_refusal(output(first.node, OUTPUT)):
         return None
     return first.title, text(first.node, "id")
 
 
-def _failed_hook(nodes: Object, group_id: str, phase: Phase) -> _FailedHook | None:
+def _find_failed_hook(nodes: Object, group_id: str, phase: Phase) -> _FailedHook | None:
     """Return the hook that failed in this group of hooks, or None."""
     group = nodes[group_id]
-    if text(group, "phase") not in _FAILED and phase is not Phase.AFTER_ROLLOUT:
+    if text(group, "phase") not in _FAILED_PHASES and phase is not Phase.AFTER_ROLLOUT:
         return None
+
     prefix = text(group, "name") + "["
     descendants = [node for node in nodes.values() if text(node, "name").startswith(prefix)]
     hook = next((node for node in descendants if _is_failed_step(node, group_id)), None)
@@ -179,18 +194,23 @@ def _failed_hook(nodes: Object, group_id: str, phase: Phase) -> _FailedHook | No
 
     name = text(hook, "name")
     pods = [node for node in descendants if text(node, "name").startswith(name) and node["type"] == "Pod"]
-    last_failed = max(pods, key=lambda pod: (text(pod, "phase") in _FAILED, text(pod, "startedAt")), default=hook)
-    return _FailedHook(f"{phase} hook {name.rpartition('.')[2]}", last_failed)
+    last_failed = max(
+        pods, key=lambda pod: (text(pod, "phase") in _FAILED_PHASES, text(pod, "startedAt")), default=hook
+    )
+    hook_name = name.rpartition(".")[2]
+    return _FailedHook(title=f"{phase} hook {hook_name}", node=last_failed)
 
 
 def _is_failed_step(node: Object, group_id: str) -> bool:
+    """Return whether the node is a hook of this group that has failed after all its retries."""
     if text(node, "boundaryID") != group_id or text(node, "type") == "StepGroup":
         return False
     is_attempt = text(node, "name").endswith(")")  # such as `purge(0)`, whose retry may have succeeded
-    return text(node, "phase") in _FAILED and not is_attempt
+    return text(node, "phase") in _FAILED_PHASES and not is_attempt
 
 
 def _steps_nodes(nodes: Object, name: str) -> list[Object]:
+    """Return the Argo nodes of type Steps that run the named template."""
     return [node for node in nodes.values() if template_of(node) == name and text(node, "type") == "Steps"]
 
 

@@ -19,19 +19,21 @@ def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str 
 
     Examples: its step has already finished, or its Workflow was stopped.
     """
-    where = f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name}"
+    subject = f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name}"
     if text(workflow, "metadata", "uid") != parameters.workflow_uid:
-        return f"{where} was recreated with another UID"
+        return f"{subject} was recreated with another UID"
+
     phase = text(workflow, "status", "phase")
     shutdown = text(workflow, "spec", "shutdown")
     if phase != "Running" or shutdown:
-        return f"{where} is {shutdown or phase or 'without a phase'}, must be Running"
+        return f"{subject} is {shutdown or phase or 'without a phase'}, must be Running"
     if is_suspended(workflow):
-        return f"{where} is suspended"
+        return f"{subject} is suspended"
+
     phases = (latest.phase for latest in read_steps(workflow) if latest.name == step)
     step_phase = next(phases, "not among its nodes")
     if step_phase not in ("Running", "Pending"):
-        return f"{where}: step {step} is {step_phase}, must be Running"
+        return f"{subject}: step {step} is {step_phase}, must be Running"
     return None
 
 
@@ -48,7 +50,8 @@ def deadline_of(workflow: Object) -> timedelta:
         inherited = seconds(workflow, "status", "storedWorkflowTemplateSpec", "activeDeadlineSeconds")
         return seconds(workflow, "spec", "activeDeadlineSeconds") or inherited or timedelta(0)
     except Malformed:
-        return timedelta(0)  # it may exceed 32 bits, and only a forecast needs it
+        # Argo allows more seconds than fit into 32 bits. Treat such a deadline as none instead of failing the run.
+        return timedelta(0)
 
 
 def is_suspended(workflow: Object) -> bool:

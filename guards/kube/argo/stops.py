@@ -14,17 +14,20 @@ def as_stop(workflow: Object, result: Result) -> Result:
 
     Argo stops a run by ending its pods, so the step's own result reads like an interruption or an internal error.
     """
-    if result.is_stop:  # preflight labels it as a refusal
+    if result.is_stop:
+        # The message already reports the stop. Only remove the label, such as the "refused: " that preflight adds.
         return replace(result, sentence=result.sentence.removeprefix(f"{result.label}: "), label="")
+
     shutdown = text(workflow, "spec", "shutdown")
     if not shutdown or result.exit not in (Exit.BUG, Exit.INTERRUPTED):
         return result
     if any(f"(exit code {Exit.BUG:d})" in step.message for step in read_steps(workflow)):
         return result  # the step had crashed by itself
-    how = " with Terminate, without its report" if shutdown == "Terminate" else ""
-    failures = [cause for cause in result.causes if cause.rule]
-    stop = Result.failed(result.exit, Finding("stopped", f"the run was stopped{how}"), *failures)
-    return replace(stop, commands=result.commands)
+
+    suffix = " with Terminate, without its report" if shutdown == "Terminate" else ""
+    rule_findings = [cause for cause in result.causes if cause.rule]
+    stopped_result = Result.failed(result.exit, Finding("stopped", f"the run was stopped{suffix}"), *rule_findings)
+    return replace(stopped_result, commands=result.commands)
 
 
 def deleted(namespace: str, name: str) -> Result:

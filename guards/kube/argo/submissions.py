@@ -12,16 +12,16 @@ from guards.shared.naming import BY_A_WORKFLOW, BY_THE_BACKSTOP, ENTRYPOINT, SUB
 
 _MANUAL_LABELS = ("workflows.argoproj.io/resubmitted-from-workflow", "workflows.argoproj.io/creator")
 """The labels that Argo adds when a person submits or resubmits a Workflow."""
-_REPEATABLE = frozenset(knob.name for knob in ASKED if knob.name not in OF_ONE_RUN)
+_INHERITED_PARAMETERS = frozenset(parameter.name for parameter in ASKED if parameter.name not in OF_ONE_RUN)
 """The parameters that carry over to a run which continues this one."""
 
 
 def submission_of(workflow: Object, generation: str) -> Submission:
     """Return how the run was submitted. `generation` is its parameter `tcpGeneration`. Raises Malformed."""
     arguments = {}
-    for row in items(workflow, "spec", "arguments", "parameters"):
-        if text(row, "name") in _REPEATABLE and text(row, "value"):
-            arguments[text(row, "name")] = text(row, "value")
+    for argument in items(workflow, "spec", "arguments", "parameters"):
+        if text(argument, "name") in _INHERITED_PARAMETERS and text(argument, "value"):
+            arguments[text(argument, "name")] = text(argument, "value")
     return Submission(
         name=required(workflow, "metadata", "name"),
         uid=required(workflow, "metadata", "uid"),
@@ -32,14 +32,17 @@ def submission_of(workflow: Object, generation: str) -> Submission:
 
 
 def origin_of(workflow: Object, generation: str) -> Origin:
-    """Return who has started the run.
+    """Return who has started the run. `generation` is its parameter `tcpGeneration`.
 
-    The Sensors of earlier releases mark no run, so a triggered run is one with a generation and no sign of a person.
+    The Sensors of earlier releases do not annotate the runs that they create. A run therefore counts as triggered
+    if it has a generation, and nothing shows that a person submitted it.
     """
     submitter = annotation(workflow, SUBMITTED_BY) or ""
-    # Resubmit copies the annotations and the arguments, but generates the name.
-    is_by_hand = text(workflow, "metadata", "generateName") or any(label(workflow, key) for key in _MANUAL_LABELS)
-    if not is_by_hand:
+
+    # Argo's Resubmit copies the annotations and arguments of the original run, so those alone would make a person's
+    # copy look automatic. The copy can be recognized by its generated name or by Argo's labels.
+    is_manual = text(workflow, "metadata", "generateName") or any(label(workflow, key) for key in _MANUAL_LABELS)
+    if not is_manual:
         if submitter == BY_THE_BACKSTOP:
             return Origin.BACKSTOP
         if submitter.startswith(BY_A_WORKFLOW):

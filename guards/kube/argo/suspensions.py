@@ -25,8 +25,10 @@ class Suspension:
     """A pause in a run: an active Argo Suspend node, or a `wait` step that waits for a window or a health check."""
 
     step: str
+    """The name of the Argo template that is waiting."""
     reason: str
     key: str
+    """The IDs of the requested approvals, or `rule=ID` for a timed wait."""
     since: datetime | None
     watched: bool = False
     """Whether the `wait` step monitors the cluster during the suspension. Older WorkflowTemplates lack that step."""
@@ -62,20 +64,29 @@ def active(workflow: Object) -> Suspension | None:
     """Return the run's current suspension, or None if it has none or is being stopped. Raises Malformed."""
     if text(workflow, "spec", "shutdown"):
         return None
+
     nodes = nodes_of(workflow)
     cancelled = _cancelled_requests(workflow)
     for node in nodes:
         if is_active(node) and input_of(node, "id") not in cancelled:
-            return _suspension(text(node, "templateName"), node, watched=bool(input_of(node, "id")))
+            return _parse_suspension(text(node, "templateName"), node, watched=bool(input_of(node, "id")))
+
+    # A timed wait, such as for a maintenance window, has a running `wait` step but no Suspend node.
     for node in nodes:
         is_running = _is_waiting_group(node) and text(node, "phase") == "Running"
         if is_running and input_of(node, SUSPEND) != INDEFINITE:
-            return _suspension(WAIT, node, watched=True)
+            return _parse_suspension(WAIT, node, watched=True)
     return None
 
 
-def _suspension(step: str, node: Object, *, watched: bool) -> Suspension:
-    return Suspension(step, input_of(node, "reason"), input_of(node, "key"), instant(node, "startedAt"), watched)
+def _parse_suspension(step: str, node: Object, *, watched: bool) -> Suspension:
+    return Suspension(
+        step=step,
+        reason=input_of(node, "reason"),
+        key=input_of(node, "key"),
+        since=instant(node, "startedAt"),
+        watched=watched,
+    )
 
 
 def approved(workflow: Object, without: str = "") -> frozenset[str]:
@@ -86,9 +97,10 @@ def approved(workflow: Object, without: str = "") -> frozenset[str]:
     ignored = _cancelled_requests(workflow)
     if without:
         ignored.add(without)
+
     approvals: set[str] = set()
     for node in nodes_of(workflow):
-        if not _is_approval(node) or _is_copy(node, workflow):
+        if not _is_approval(node) or _is_from_another_run(node, workflow):
             continue
         if text(node, "phase") == "Succeeded" and input_of(node, "id") not in ignored:
             approvals.update(input_of(node, "key").split())
@@ -107,13 +119,14 @@ def requested(workflow: Object) -> Approval | None:
     node = next((approval for approval in approvals if text(approval, "name").startswith(prefix)), None)
     if node is None:
         return None
+
     phase = text(node, "phase")
     return Approval(
-        input_of(node, "id"),
-        input_of(node, "key"),
+        id=input_of(node, "id"),
+        key=input_of(node, "key"),
         resumed=phase == "Succeeded",
         rejected=phase in ("Failed", "Error") and not text(workflow, "spec", "shutdown"),
-        void=input_of(node, "id") in _cancelled_requests(workflow) or _is_copy(node, workflow),
+        void=input_of(node, "id") in _cancelled_requests(workflow) or _is_from_another_run(node, workflow),
     )
 
 
@@ -124,7 +137,10 @@ def can_suspend(workflow: Object) -> bool:
     """
     templates = items(workflow, "status", "storedWorkflowTemplateSpec", "templates")
     names = {text(template, "name") for template in templates}
-    return not names or WINDOW in names or names >= {WAIT, WAITING}
+    if not names:
+        return True  # the Workflow has no stored template to check
+    has_legacy_step = WINDOW in names
+    return has_legacy_step or names >= {WAIT, WAITING}
 
 
 def _cancelled_requests(workflow: Object) -> set[str]:
@@ -139,7 +155,7 @@ def _cancelled_requests(workflow: Object) -> set[str]:
     return request_ids - {""}
 
 
-def _is_copy(node: Object, workflow: Object) -> bool:
+def _is_from_another_run(node: Object, workflow: Object) -> bool:
     """Return whether `argo resubmit --memoized` copied the node from another run."""
     return input_of(node, "run") != text(workflow, "metadata", "uid")
 

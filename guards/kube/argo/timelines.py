@@ -12,15 +12,17 @@ from guards.kube.argo.queue import stays
 from guards.kube.fields import created, text
 from guards.kube.ports import Object
 
-_STAMPED = re.compile(r"(\d\d)-(\d\d) (\d\d):(\d\d):(\d\d) (.*)")
+_TIMESTAMPED_LINE = re.compile(r"(\d\d)-(\d\d) (\d\d):(\d\d):(\d\d) (.*)")
 """A stored log line: `MM-DD HH:MM:SS TEXT`, in UTC and without the year."""
 OUTPUT = "timeline"
 NOTHING = "(no timeline: Argo collects no outputs of a pod that was killed; its log has them, while the pod is there)"
 
 
 class LogLine(NamedTuple):
+    """One line of a step's stored log."""
+
     at: datetime | None
-    """None for a note that lines are missing."""
+    """The time of the line, or None if it is a note that lines are missing."""
     step: str
     text: str
 
@@ -32,18 +34,20 @@ def lines(workflow: Object, uid: str) -> Iterator[str]:
     """
     if text(workflow, "metadata", "uid") != uid:
         return
+
     for step, attempts in executions(workflow):
         pods = oldest_first(node for node in attempts if text(node, "type") == "Pod")
         for number, node in enumerate(pods, 1):
-            yield _heading(f"{step}, attempt {number} of {len(pods)}", node)
+            yield _format_heading(f"{step}, attempt {number} of {len(pods)}", node)
             yield from _stored_lines(node)
         if not pods:
-            yield _heading(step, attempts[0])
-    for stay in stays(workflow):
-        yield f"--- queue, {stay.since:%Y-%m-%dT%H:%M:%SZ}, {stay}"
+            yield _format_heading(step, attempts[0])
+
+    for period in stays(workflow):
+        yield f"--- queue, {period.since:%Y-%m-%dT%H:%M:%SZ}, {period}"
 
 
-def _heading(title: str, node: Object) -> str:
+def _format_heading(title: str, node: Object) -> str:
     parts = (title, text(node, "startedAt"), text(node, "phase"), text(node, "message"))
     return "--- " + ", ".join(filter(None, parts))
 
@@ -57,15 +61,17 @@ def log_of(workflow: Object) -> Iterator[LogLine]:
     """Yield the log lines of all steps, oldest first. Raises Malformed."""
     created_at = created(workflow)
     for step, pod in pods_of(workflow):
-        for row in _stored_lines(pod):
-            at, line = _split_timestamp(row, created_at)
+        for stored_line in _stored_lines(pod):
+            at, line = _split_timestamp(stored_line, created_at)
             yield LogLine(at, step, line)
 
 
-def _split_timestamp(row: str, created_at: datetime) -> tuple[datetime | None, str]:
-    if match := _STAMPED.fullmatch(row):
+def _split_timestamp(stored_line: str, created_at: datetime) -> tuple[datetime | None, str]:
+    """Split a stored line into its time and its text. The time is None if the line has no valid timestamp."""
+    if match := _TIMESTAMPED_LINE.fullmatch(stored_line):
         month, day, hour, minute, second = map(int, match.groups()[:5])
-        year = created_at.year + round((created_at.month - month) / 12)  # a run may last over the turn of the year
+        # Use the year closest to the Workflow's creation: for a run from December, January is in the next year.
+        year = created_at.year + round((created_at.month - month) / 12)
         with suppress(ValueError):
             return datetime(year, month, day, hour, minute, second, tzinfo=UTC), match[6]
-    return None, row
+    return None, stored_line

@@ -1,4 +1,8 @@
-"""Build the Workflow of a run: for the Sensor, the `backstop` resync job, `submit` and a rollout step."""
+"""Build the Workflow object of a run.
+
+Everything that starts a run uses this module: the Argo Events Sensor, the periodic `backstop` job, the `submit`
+command, and a rollout step in a user's own Workflow.
+"""
 
 from collections.abc import Mapping
 
@@ -13,13 +17,13 @@ ARGUMENTS = ("clusterName", "clusterNamespace", "tcpGeneration")
 
 
 def triggered_run(name: str, namespace: str, values: Mapping[str, str], instance_id: str | None = None) -> Object:
-    """Build the Workflow to submit when a control plane changes. `values` has a value for each name in ARGUMENTS."""
+    """Build the Workflow to submit when a control plane changes. `values` has a value for each name in `ARGUMENTS`."""
     arguments = {parameter: values[parameter] for parameter in ARGUMENTS}
     return run_workflow({"name": name}, namespace, arguments, instance_id)
 
 
-def run_workflow(naming: Object, namespace: str, arguments: Mapping[str, str], instance_id: str | None) -> Object:
-    """Build the Workflow of a run. `naming` has its `name` or `generateName`.
+def run_workflow(name_fields: Object, namespace: str, arguments: Mapping[str, str], instance_id: str | None) -> Object:
+    """Build the Workflow of a run. `name_fields` has its `name` or `generateName`.
 
     The Workflow uses only the fields that Argo allows under `templateReferencing: Strict`. Parameters that are not in
     `arguments` take their defaults from the WorkflowTemplate.
@@ -30,7 +34,7 @@ def run_workflow(naming: Object, namespace: str, arguments: Mapping[str, str], i
     return {
         "apiVersion": f"{ARGO}/{WORKFLOW.versions[0]}",
         "kind": WORKFLOW.name,
-        "metadata": {**naming, "namespace": namespace, **metadata},
+        "metadata": {**name_fields, "namespace": namespace, **metadata},
         "spec": {
             "workflowTemplateRef": {"name": WORKFLOW_TEMPLATE},
             "arguments": {"parameters": [{"name": name, "value": value} for name, value in arguments.items()]},
@@ -40,5 +44,5 @@ def run_workflow(naming: Object, namespace: str, arguments: Mapping[str, str], i
 
 def undeclared(template: Object, arguments: Mapping[str, str]) -> list[str]:
     """Return the arguments that the WorkflowTemplate does not declare, which Argo would silently ignore."""
-    declared = {text(row, "name") for row in items(template, "spec", "arguments", "parameters")}
+    declared = {text(parameter, "name") for parameter in items(template, "spec", "arguments", "parameters")}
     return [name for name in arguments if name not in declared]

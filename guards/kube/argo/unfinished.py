@@ -30,19 +30,21 @@ def _parse_run(workflow: Object) -> tuple[str, UnfinishedRun] | None:
     phase = text(workflow, "status", "phase") or "Pending"
     if phase not in ("Pending", "Running"):
         return None
-    moved_at = created(workflow)
+
+    last_progress_at = created(workflow)
     is_queued = False
     with suppress(Malformed):  # one Workflow with unreadable nodes must not hide the runs of the other Clusters
         is_queued = waiting_since(workflow) is not None
         for _, nodes in executions(workflow):
             # Only a step's first pod counts, or a pod that crashes again and again would look alive.
-            moved_at = max(moved_at, instant(oldest_first(nodes)[0], "startedAt") or moved_at)
+            last_progress_at = max(last_progress_at, instant(oldest_first(nodes)[0], "startedAt") or last_progress_at)
+
     run = UnfinishedRun(
         name=required(workflow, "metadata", "name"),
         uid=required(workflow, "metadata", "uid"),
         is_pending=phase == "Pending",
         is_in_the_fleets_queue=is_queued,
-        moved_at=moved_at,
+        moved_at=last_progress_at,
     )
     namespace = label(workflow, f"{MARK}namespace")
     cluster = label(workflow, f"{MARK}cluster")

@@ -22,48 +22,57 @@ from guards.shared.text import printable
 T = TypeVar("T")
 
 CANNOT_START = "its pod cannot start: "
+_MAX_CAUSE_CHARS = 400
 _TIMED_OUT = re.compile(r"^timeout$|(specified|exceeded its) deadline")
-_HOOK = re.compile(rf"\.({'|'.join(PHASES)})\[\d+\]\.([a-z0-9-]+)")
+_HOOK_NODE_NAME = re.compile(rf"\.({'|'.join(PHASES)})\[\d+\]\.([a-z0-9-]+)")
 """Captures the phase and the hook in an Argo node's name, as in `.after-machine[0].smoke-test`."""
-_STARTING = ("", "PodInitializing", "ContainerCreating")
+_NORMAL_STARTUP_MESSAGES = ("", "PodInitializing", "ContainerCreating")
 _POD_FAILURES = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
 _CONTAINER_FAILURES = ("Failed", "InspectFailed", "ErrImageNeverPull")
 
 
 class Lister(Protocol):
+    """The part of the ManagementCluster interface that is needed to list Events."""
+
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]": ...
 
 
 class _Event(NamedTuple):
+    """A Kubernetes Event. `pod` and `container` are empty unless the Event is about one."""
+
     pod: str
     container: str
     reason: str
     note: str
 
 
-def with_causes(cluster: Lister | None, workflow: Object, wanted: Callable[[Object], bool]) -> Object:
+def with_causes(cluster: Lister | None, workflow: Object, should_examine: Callable[[Object], bool]) -> Object:
     """Return the Workflow with the cause in the message of each Argo node whose pod cannot start.
 
-    `wanted` selects the nodes to examine. Events are listed only if one of their pods is pending or has timed out. If
-    `cluster` is None or the list fails, Argo's own message is used as the cause.
+    `should_examine` selects the nodes. Events are listed only if one of their pods is pending or has timed out.
+    If `cluster` is None or the list fails, Argo's own message is used as the cause.
     """
     nodes = nodes_by_id(workflow)
-    suspects = {key: node for key, node in nodes.items() if _may_not_have_started(node) and wanted(node)}
-    if not suspects:
+    candidates = {
+        node_id: node for node_id, node in nodes.items() if _may_not_have_started(node) and should_examine(node)
+    }
+    if not candidates:
         return workflow
+
     try:
-        events = cluster.list(EVENT, text(workflow, "metadata", "namespace"), "", _event) if cluster else []
+        events = cluster.list(EVENT, text(workflow, "metadata", "namespace"), "", _parse_event) if cluster else []
     except KubeError:
         events = []
-    for key, node in suspects.items():
-        cause = _cause(key, node, events)
-        if cause not in _STARTING:
-            explained = node | {"message": CANNOT_START + printable(cause, 400)}
-            nodes = nodes | {key: explained}
+
+    for node_id, node in candidates.items():
+        cause = _find_cause(node_id, node, events)
+        if cause not in _NORMAL_STARTUP_MESSAGES:
+            explained = node | {"message": CANNOT_START + printable(cause, _MAX_CAUSE_CHARS)}
+            nodes = nodes | {node_id: explained}
     return workflow | {"status": workflow["status"] | {"nodes": nodes}}
 
 
-def _cause(node_id: str, node: Object, events: list[_Event]) -> str:
+def _find_cause(node_id: str, node: Object, events: list[_Event]) -> str:
     """Return the most detailed warning that still applies to the node's pod, or else Argo's message."""
     name, _, number = node_id.rpartition("-")  # the pod is named NAME-NUMBER or NAME-TEMPLATE-NUMBER
     pod_events = [event for event in events if event.pod.startswith(name) and event.pod.endswith(f"-{number}")]
@@ -89,13 +98,25 @@ def unscheduled_hook(workflow: Object, nodes: Object, now: datetime) -> str:
     for node in nodes.values():
         if not is_hook(node) or text(node, "hostNodeName"):
             continue
-        template = mapping(spec, "templateDefaults") if is_referenced(node) else templates.get(node["templateName"], {})
-        limit = str(template.get("activeDeadlineSeconds"))
-        hook = _HOOK.search(text(node, "name"))
-        if hook and limit.isdecimal() and pending_for(node, now).total_seconds() > int(limit):
-            cause = printable(text(node, "message"), 400) or "it is not scheduled"
-            return f"{PHASES[hook[1]]} hook {hook[2]} failed ({CANNOT_START}{cause})"
+
+        template = _hook_template(node, spec, templates)
+        timeout_seconds = str(template.get("activeDeadlineSeconds"))
+        name_match = _HOOK_NODE_NAME.search(text(node, "name"))
+        if not name_match or not timeout_seconds.isdecimal():
+            continue
+
+        if pending_for(node, now).total_seconds() > int(timeout_seconds):
+            cause = printable(text(node, "message"), _MAX_CAUSE_CHARS) or "it is not scheduled"
+            phase_template, hook_name = name_match.groups()
+            return f"{PHASES[phase_template]} hook {hook_name} failed ({CANNOT_START}{cause})"
     return ""
+
+
+def _hook_template(node: Object, spec: Object, templates: dict[str, Object]) -> Object:
+    """Return the template that sets a hook's timeout. A `templateRef` hook gets it from the spec's defaults."""
+    if is_referenced(node):
+        return mapping(spec, "templateDefaults")
+    return templates.get(node["templateName"], {})
 
 
 def pending_for(node: Object, now: datetime) -> timedelta:
@@ -108,13 +129,16 @@ def pending_for(node: Object, now: datetime) -> timedelta:
 
 
 def _may_not_have_started(node: Object) -> bool:
+    """Return whether the node's pod is still pending, or has timed out, possibly without ever starting."""
     timed_out = text(node, "phase") in FAILED and _TIMED_OUT.search(text(node, "message"))
     return text(node, "type") == "Pod" and bool(text(node, "phase") == "Pending" or timed_out)
 
 
-def _event(item: Object) -> _Event:
+def _parse_event(item: Object) -> _Event:
     pod = text(item, "regarding", "name") if text(item, "regarding", "kind") == "Pod" else ""
-    return _Event(pod, text(item, "regarding", "fieldPath"), text(item, "reason"), text(item, "note"))
+    return _Event(
+        pod=pod, container=text(item, "regarding", "fieldPath"), reason=text(item, "reason"), note=text(item, "note")
+    )
 
 
 def _unresolved_warnings(events: list[_Event]) -> Iterable[str]:
@@ -123,6 +147,7 @@ def _unresolved_warnings(events: list[_Event]) -> Iterable[str]:
     pulled = {event.container for event in events if event.reason == "Pulled"}
     scheduled = any(event.reason == "Scheduled" for event in events)
     has_containers = any(event.container for event in events)
+
     for event in events:
         if event.reason == "FailedScheduling":
             is_resolved = scheduled

@@ -39,36 +39,40 @@ If they are not recorded by then, the run's outcome is unknown.
 """
 
 _EXIT_CODE = re.compile(r"exit code (\d{1,3})\)?:? ?(.*)", re.DOTALL)
-_GOOD = ("Succeeded", "Skipped", "Omitted")
+_SUCCESSFUL_PHASES = ("Succeeded", "Skipped", "Omitted")
 _NOTHING_TO_DO = (Decision.SUPERSEDED, Decision.BOOTSTRAPPING, Decision.CONVERGED, Decision.SCALING)
 """The preflight decisions that mean there is nothing to roll out, so that the run succeeds without further steps."""
-_ANOTHER_RUN = rerun("", "submit another run")
+_RESUBMIT_REMEDY = rerun(command="", text="submit another run")
+_POLL_INTERVAL_SECONDS = 2
 
 
 def result_of_run(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> Result:
     """Return the run's exit code and status message. The code is also non-zero if the outcome cannot be determined."""
-    where = f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name}"
+    subject = f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name}"
     if not parameters.workflow_name or not parameters.workflow_namespace or not parameters.workflow_uid:
         return Result(Exit.USAGE, "report needs --workflow-name, --workflow-namespace and --workflow-uid")
-    until = clock.now() + SETTLE
+
+    deadline = clock.now() + SETTLE
     workflow: Object = {}
     while True:
         try:
             workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
             result = judge(with_causes(cluster, workflow, is_failed_hook), parameters)
         except NotFound:
-            return Result(Exit.BUG, f"{where} does not exist: the outcome is not established")
+            return Result(Exit.BUG, f"{subject} does not exist: the outcome is not established")
         except KubeError as error:
             result = None
-            unknown = f"could not read {where}: {error}"
+            why_unknown = f"could not read {subject}: {error}"
         else:
-            unknown = f"{where}: its steps are not finished, the outcome is not established"
+            why_unknown = f"{subject}: its steps are not finished, the outcome is not established"
+
         if result is not None:
             return result
-        if clock.now() >= until:
+        if clock.now() >= deadline:
             command = f"argo get -n {parameters.workflow_namespace} {parameters.workflow_name}"
-            return as_stop(workflow, _failure_result(Exit.BUG, unknown, inspection("check the Workflow", command)))
-        clock.wait(2)
+            remedy = inspection("check the Workflow", command)
+            return as_stop(workflow, _failure_result(Exit.BUG, why_unknown, remedy))
+        clock.wait(_POLL_INTERVAL_SECONDS)
 
 
 def judge(workflow: Object, parameters: Parameters) -> Result | None:
@@ -78,7 +82,8 @@ def judge(workflow: Object, parameters: Parameters) -> Result | None:
     """
     if text(workflow, "metadata", "uid") != parameters.workflow_uid:
         return Result(Exit.BUG, f"Workflow {parameters.workflow_name} was recreated with another UID")
-    result = without_slot(workflow) or _failed_trials(workflow) or _result_of_steps(workflow, parameters)
+
+    result = without_slot(workflow) or _find_trial_failure(workflow) or _result_of_steps(workflow, parameters)
     if result is None or result.exit is Exit.DONE:
         result = _added_step_failure(workflow) or result
     if result is None:
@@ -86,16 +91,18 @@ def judge(workflow: Object, parameters: Parameters) -> Result | None:
     return with_after_rollout(workflow, as_stop(workflow, result))
 
 
-def _failed_trials(workflow: Object) -> Result | None:
-    """Return the result of a run that ended at its trials, or None."""
+def _find_trial_failure(workflow: Object) -> Result | None:
+    """Return the result of a run that failed while trying whether its hooks' pods can start, or None."""
     nodes = nodes_of(workflow)
     failed = [node for node in nodes if text(node, "templateName") == TRIALS and text(node, "phase") in FAILED]
     if not failed:
         return None
-    verdicts = (node for node in nodes if text(node, "templateName") == VERDICT)
-    pods = oldest_first(node for node in verdicts if text(node, "type") == "Pod")
+
+    verdict_nodes = (node for node in nodes if text(node, "templateName") == VERDICT)
+    pods = oldest_first(node for node in verdict_nodes if text(node, "type") == "Pod")
     if text(workflow, "spec", "shutdown"):
-        return _stop_result("the run was stopped before its first permit", _ANOTHER_RUN)
+        return _stop_result("the run was stopped before its first permit", _RESUBMIT_REMEDY)
+
     last_pod = pods[-1] if pods else None
     message = text(last_pod or failed[0], "message")
     if result := of_message(message, last_pod):
@@ -107,11 +114,12 @@ def with_after_rollout(workflow: Object, result: Result) -> Result:
     """Return the run's result, with a failure added if the `afterRollout` hooks failed or could not be started."""
     nodes = nodes_by_id(workflow)
     failures = [hooks.failure for hooks in hook_runs(nodes) if hooks.phase is Phase.AFTER_ROLLOUT and hooks.failure]
-    conclusions = (node for node in nodes.values() if template_of(node) == CONCLUDE)
-    if any(text(node, "type") == "Retry" and text(node, "phase") in FAILED for node in conclusions):
+    conclude_nodes = (node for node in nodes.values() if template_of(node) == CONCLUDE)
+    if any(text(node, "type") == "Retry" and text(node, "phase") in FAILED for node in conclude_nodes):
         failures.append(f"the {Phase.AFTER_ROLLOUT} hooks could not be started")
     if not failures:
         return result
+
     failure = Finding("hook", failures[0], remedies=(_logs_remedy(workflow),))
     if result.exit is Exit.DONE:
         failure = replace(failure, text=f"{result.sentence}; but {failure.text}", gist=failure.text)
@@ -133,6 +141,7 @@ def _stop_result(cause: str, remedy: Remedy) -> Result:
 
 
 def _added_step_failure(workflow: Object) -> Result | None:
+    """Return the result of a run that failed in a step which the user has added, or None."""
     node = failed_added_step(workflow)
     if node is None:
         return None
@@ -150,21 +159,25 @@ def without_slot(workflow: Object) -> Result | None:
         if text(node, "phase") not in FAILED or node.get("children"):  # with children, it had a slot
             continue
         if text(workflow, "spec", "shutdown"):
-            return _stop_result("the run was stopped in the queue, so the rollout stays held", _ANOTHER_RUN)
-        return _failure_result(Exit.CONTRACT, f"Argo gave the run no slot: {text(node, 'message')}", CHECK_INSTALLATION)
+            return _stop_result("the run was stopped in the queue, so the rollout stays held", _RESUBMIT_REMEDY)
+        cause = f"Argo gave the run no slot: {text(node, 'message')}"
+        return _failure_result(Exit.CONTRACT, cause, CHECK_INSTALLATION)
     return None
 
 
 def _result_of_steps(workflow: Object, parameters: Parameters) -> Result | None:
+    """Return the result according to the run's built-in steps, or None while any of them is unfinished."""
     steps = read_steps(workflow)
     if failed := next((step for step in steps if step.phase in FAILED), None):
         result = _step_failure(failed)
-        by_stop = text(workflow, "spec", "shutdown") and result.exit in (Exit.INTERRUPTED, Exit.BUG)
-        if failed.name == WAIT and by_stop:
+        was_stopped = text(workflow, "spec", "shutdown") and result.exit in (Exit.INTERRUPTED, Exit.BUG)
+        if failed.name == WAIT and was_stopped:
             return _stopped_while_waiting(parameters)
         return result
-    if not steps or any(step.phase not in _GOOD for step in steps):
+
+    if not steps or any(step.phase not in _SUCCESSFUL_PHASES for step in steps):
         return None
+
     superseded = any(step.decision == Decision.SUPERSEDED for step in steps)
     # A step that asked for a suspension runs again afterwards, unless the run is stopped first.
     if not superseded and any(output(step.node, SUSPEND) for step in steps):
@@ -189,6 +202,7 @@ def of_finished(steps: list[Step]) -> Result | None:
                 summaries = [finished.summary for finished in steps[: index + 1]]
                 return Result(Exit.DONE, sentences.success(summaries))
             return Result(Exit.DONE, step.summary, Decision(step.decision))
+
     if not steps or steps[-1].name == "preflight":
         return None
     return Result(Exit.DONE, sentences.success(step.summary for step in steps if step.name != "preflight"))
@@ -212,12 +226,19 @@ def of_message(message: str, node: Object | None = None) -> Result | None:
     same exit code, take the reason and the suggested commands from that event.
     """
     match = _EXIT_CODE.search(message)
-    if match is None or int(match[1]) not in set(Exit) or int(match[1]) == Exit.DONE:
+    if match is None:
         return None
-    code = Exit(int(match[1]))
-    end = end_of(node or {})
-    if end is not None and end.exit == code:
-        result = Result(code, end.message, commands=end.commands, causes=end.causes, label=end.label)
-        return result if end.causes else legacy.with_causes(result)
-    reason, commands = legacy.split_commands(match[2].strip() or f"ended with exit code {match[1]}")
+    digits, detail = match.groups()
+    if int(digits) not in set(Exit) or int(digits) == Exit.DONE:
+        return None
+    code = Exit(int(digits))
+
+    end_event = end_of(node or {})
+    if end_event is not None and end_event.exit == code:
+        result = Result(
+            code, end_event.message, commands=end_event.commands, causes=end_event.causes, label=end_event.label
+        )
+        return result if end_event.causes else legacy.with_causes(result)
+
+    reason, commands = legacy.split_commands(detail.strip() or f"ended with exit code {digits}")
     return legacy.with_causes(Result(code, reason, commands=commands))

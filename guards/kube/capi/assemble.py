@@ -40,7 +40,9 @@ class Rows:
     machine_sets: tuple[PoolRow, ...]
     machines: tuple[MachineRow, ...]
     talos_configs: Mapping[str, Fingerprints]
+    """The field hashes of each TalosConfig, by its name."""
     infrastructure: Mapping[Reference, Reference | None]
+    """The template that each infrastructure machine was cloned from, or None if it does not record one."""
     health_checks: tuple[HealthCheckRow, ...] = ()
     unknown: tuple[str, ...] = ()
     """The reasons why the templates of some control-plane machines cannot be determined."""
@@ -57,8 +59,8 @@ class _Owners:
 
     deployments: Mapping[str, PoolRow]
     sets: Mapping[str, PoolRow]
-    sets_of: Mapping[str, list[PoolRow]]
-    """UID of a MachineDeployment -> its MachineSets."""
+    sets_by_deployment: Mapping[str, list[PoolRow]]
+    """The MachineSets of each MachineDeployment, by the MachineDeployment's UID."""
     outdated: machine_sets.Reasons
     """The reasons why each MachineSet's machines are outdated, by MachineSet UID."""
     assessment: Assessment
@@ -74,45 +76,55 @@ class _Membership(NamedTuple):
 
 
 def assemble(rows: Rows, taken_at: datetime, server_ahead: timedelta = timedelta(0)) -> Snapshot:
-    owners = _owners(rows, taken_at + server_ahead)
+    """Build the Snapshot of one poll. `server_ahead` is how far the API server's clock is ahead of `taken_at`."""
+    owners = _index_owners(rows, taken_at + server_ahead)
     pools = []
     if rows.control_plane:
-        pools.append(_control_plane(rows.control_plane, rows, owners.assessment))
+        pools.append(_build_control_plane_pool(rows.control_plane, rows, owners.assessment))
     for deployment in owners.deployments.values():
-        pools.append(_deployment(deployment, owners, rows.cluster.topology))
+        pools.append(_build_worker_pool(deployment, owners, rows.cluster.topology))
 
     # Since 1.9, Cluster API writes v1beta2 conditions. One Machine without them may just be new.
     before_1_9 = not any(row.health for row in rows.machines)
-    machines = [_machine(row, rows, owners, before_1_9) for row in rows.machines]
+    machines = [_build_machine(row, rows, owners, before_1_9) for row in rows.machines]
+
     machine_labels = [(row.name, row.labels) for row in rows.machines]
     return Snapshot(
         taken_at=taken_at,
         cluster=rows.cluster,
         pools=tuple(sorted(pools, key=lambda pool: (pool.scope, pool.name))),
         machines=tuple(sorted(machines, key=lambda machine: machine.name)),
-        notes=(*_notes(rows, before_1_9), *owners.assessment.notes),
+        notes=(*_version_notes(rows, before_1_9), *owners.assessment.notes),
         health_checks=health_checks(rows.health_checks, rows.cluster.name, machine_labels),
         server_ahead=server_ahead,
     )
 
 
-def _owners(rows: Rows, now: datetime) -> _Owners:
+def _index_owners(rows: Rows, now: datetime) -> _Owners:
+    """Index the Cluster's MachineDeployments and MachineSets, and determine what is outdated."""
     deployments = {row.uid: row for row in rows.deployments if row.cluster == rows.cluster.name}
     sets = {row.uid: row for row in rows.machine_sets if _is_owned_by(row, "MachineDeployment", deployments)}
-    sets_of: dict[str, list[PoolRow]] = {uid: [] for uid in deployments}
+    sets_by_deployment: dict[str, list[PoolRow]] = {uid: [] for uid in deployments}
     for machine_set in sets.values():
-        sets_of[machine_set.owner.uid].append(machine_set)
+        sets_by_deployment[machine_set.owner.uid].append(machine_set)
+
     outdated: dict[str, tuple[str, ...]] = {}
     for uid, deployment in deployments.items():
-        outdated |= machine_sets.reasons(deployment, sets_of[uid], now)
-    return _Owners(deployments, sets, sets_of, outdated, _assessment(rows, now))
+        outdated |= machine_sets.reasons(deployment, sets_by_deployment[uid], now)
+    return _Owners(
+        deployments=deployments,
+        sets=sets,
+        sets_by_deployment=sets_by_deployment,
+        outdated=outdated,
+        assessment=_assess_control_plane(rows, now),
+    )
 
 
 def _is_owned_by(row: MachineRow | PoolRow, kind: str, owners: Mapping[str, PoolRow]) -> bool:
     return row.owner.kind == kind and row.owner.uid in owners
 
 
-def _notes(rows: Rows, before_1_9: bool) -> Iterator[str]:
+def _version_notes(rows: Rows, before_1_9: bool) -> Iterator[str]:
     if before_1_9 and any(row.legacy_health for row in rows.machines):
         yield (
             "Cluster API before 1.9 writes no v1beta2 conditions: NodeHealthy stands in for Ready, "
@@ -123,13 +135,14 @@ def _notes(rows: Rows, before_1_9: bool) -> Iterator[str]:
 # pools
 
 
-def _adapter(row: PoolRow) -> Adapter:
+def _adapter_for(row: PoolRow) -> Adapter:
     adapter = registry.of_version(row.kind, row.api_version)
     assert adapter is not None, "an adapter has read the row"
     return adapter
 
 
-def _assessment(rows: Rows, now: datetime) -> Assessment:
+def _assess_control_plane(rows: Rows, now: datetime) -> Assessment:
+    """Ask the provider's adapter which control-plane machines are outdated, and which is removed next."""
     pool = rows.control_plane
     if pool is None:
         return Assessment({})
@@ -146,18 +159,27 @@ def _assessment(rows: Rows, now: datetime) -> Assessment:
         paused = f"Cluster {rows.cluster.name}"
     elif pool.paused:
         paused = f"{pool.kind} {pool.name}"
-    domains = rows.cluster.failure_domains
-    control_plane = ControlPlane(pool.name, pool.state, members, now, domains, paused, rows.events)
-    return _adapter(pool).assess(control_plane)
+
+    control_plane = ControlPlane(
+        name=pool.name,
+        state=pool.state,
+        members=members,
+        now=now,
+        failure_domains=rows.cluster.failure_domains,
+        paused=paused,
+        events=rows.events,
+    )
+    return _adapter_for(pool).assess(control_plane)
 
 
-def _control_plane(row: PoolRow, rows: Rows, assessment: Assessment) -> Pool:
-    adapter = _adapter(row)
+def _build_control_plane_pool(row: PoolRow, rows: Rows, assessment: Assessment) -> Pool:
+    """Build the control plane's Pool from its parsed object and its adapter's assessment."""
+    adapter = _adapter_for(row)
     remediating = []
     if adapter.remediates_itself:
-        remediating = [machine.name for machine in rows.machines if _is_handed_over(machine, row)]
+        remediating = [machine.name for machine in rows.machines if _is_remediation_requested(machine, row)]
     return replace(
-        _pool(row, Scope.CONTROL_PLANE),
+        _build_base_pool(row, Scope.CONTROL_PLANE),
         unknown=(*rows.unknown, *assessment.unknown),
         version=row.state.version,
         held_up=row.state.held_up,
@@ -174,7 +196,7 @@ def _control_plane(row: PoolRow, rows: Rows, assessment: Assessment) -> Pool:
     )
 
 
-def _is_handed_over(row: MachineRow, control_plane: PoolRow) -> bool:
+def _is_remediation_requested(row: MachineRow, control_plane: PoolRow) -> bool:
     """Return whether a MachineHealthCheck has asked the control plane to replace this Machine."""
     if not row.member or not _is_member_of(row, control_plane):
         return False
@@ -183,15 +205,16 @@ def _is_handed_over(row: MachineRow, control_plane: PoolRow) -> bool:
     return health_check.status is Ready.FALSE and remediation.status is Ready.FALSE
 
 
-def _deployment(row: PoolRow, owners: _Owners, cluster_topology: Topology | None) -> Pool:
-    sets = owners.sets_of[row.uid]
+def _build_worker_pool(row: PoolRow, owners: _Owners, cluster_topology: Topology | None) -> Pool:
+    """Build a MachineDeployment's Pool, including any upgrade that a ClusterClass has yet to apply to it."""
+    sets = owners.sets_by_deployment[row.uid]
     pending = topology.pending_for_workers(cluster_topology, row.topology_name, row.template.version)
     pending_template = ""
     if cluster_topology and pending:
         upgraded = replace(row.template, version=cluster_topology.version)
         pending_template = template_fingerprint(upgraded, row.rollout_after)
     return replace(
-        _pool(row, Scope.WORKERS),
+        _build_base_pool(row, Scope.WORKERS),
         paused=_paused_objects(row, *sets),
         unfinished=machine_sets.unfinished(row, sets, owners.outdated),
         sets=tuple(_sets_oldest_first(row, owners)),
@@ -205,17 +228,26 @@ def _deployment(row: PoolRow, owners: _Owners, cluster_topology: Topology | None
 
 
 def _sets_oldest_first(deployment: PoolRow, owners: _Owners) -> Iterator[MachineSet]:
-    sets = owners.sets_of[deployment.uid]
+    sets = owners.sets_by_deployment[deployment.uid]
+
+    # For an in-place update, the current MachineSet lists the old sets whose Machines move to it. An outdated set
+    # may still have such a list from an earlier rollout.
     move_sources: set[str] = set()
     for row in sets:
-        if not owners.outdated[row.uid]:  # the sources of an outdated set are stale
+        if not owners.outdated[row.uid]:
             move_sources.update(row.move_sources)
 
     for row in sorted(sets, key=lambda row: (row.created_at, row.name)):
-        outdated = bool(owners.outdated[row.uid])
-        moves = row.name in move_sources
-        values = earlier_values(row.template, deployment.template)
-        yield MachineSet(row.name, row.uid, row.generation, row.replicas, outdated, moves, row.ready, values)
+        yield MachineSet(
+            name=row.name,
+            uid=row.uid,
+            generation=row.generation,
+            replicas=row.replicas,
+            outdated=bool(owners.outdated[row.uid]),
+            moves=row.name in move_sources,
+            ready=row.ready,
+            earlier_values=earlier_values(row.template, deployment.template),
+        )
 
 
 def _why_blocked(deployment: PoolRow, sets: list[PoolRow]) -> str:
@@ -230,7 +262,7 @@ def _paused_objects(*rows: PoolRow) -> tuple[str, ...]:
     return tuple(f"{row.kind} {row.name}" for row in rows if row.paused)
 
 
-def _pool(row: PoolRow, scope: Role) -> Pool:
+def _build_base_pool(row: PoolRow, scope: Role) -> Pool:
     """Return a Pool with the fields that are read alike for a control plane and a MachineDeployment."""
     return Pool(
         kind=row.kind,
@@ -256,17 +288,18 @@ def _pool(row: PoolRow, scope: Role) -> Pool:
 
 # machines
 
-_FACTS = tuple(fact.name for fact in fields(MachineFacts))
+_COPIED_FIELDS = tuple(fact.name for fact in fields(MachineFacts))
 
 
-def _machine(row: MachineRow, rows: Rows, owners: _Owners, before_1_9: bool) -> Machine:
-    membership = _membership(row, rows, owners)
+def _build_machine(row: MachineRow, rows: Rows, owners: _Owners, before_1_9: bool) -> Machine:
+    """Build a Machine with its pool and health. Legacy conditions are used only for Cluster API before 1.9."""
+    membership = _find_membership(row, rows, owners)
     reported_health = row.health
     if reported_health is None and before_1_9:
         reported_health = row.legacy_health
     health = reported_health or UNKNOWN_HEALTH
 
-    facts = {name: getattr(row, name) for name in _FACTS}
+    facts = {name: getattr(row, name) for name in _COPIED_FIELDS}
     facts["kubelet_silent"] = row.kubelet_silent and not health.stale
     return Machine(
         **facts,
@@ -285,7 +318,8 @@ def _machine(row: MachineRow, rows: Rows, owners: _Owners, before_1_9: bool) -> 
     )
 
 
-def _membership(row: MachineRow, rows: Rows, owners: _Owners) -> _Membership:
+def _find_membership(row: MachineRow, rows: Rows, owners: _Owners) -> _Membership:
+    """Follow a Machine's owner references to its pool."""
     if row.cluster != rows.cluster.name:
         return _Membership(why_orphaned=f"belongs to Cluster {row.cluster or '(none)'} by spec.clusterName")
     if rows.control_plane and _is_member_of(row, rows.control_plane):

@@ -1,4 +1,10 @@
-"""Extract failure reasons from Cluster API conditions as short single lines, redacting any Talos configuration."""
+"""Extract failure reasons from Cluster API conditions as short single lines, redacting any Talos configuration.
+
+The reasons end up in logs and notifications. A bootstrap provider's error can quote the machine configuration,
+which contains secrets, so such messages are redacted first.
+
+In all functions, `item` is the API object and `version` is the API version at which it was read.
+"""
 
 import re
 from collections.abc import Iterator
@@ -17,19 +23,19 @@ LONGEST_CAUSE = 320
 The longest MachineSet preflight message (version skew) has about 230.
 """
 
-_BOOTSTRAP = ("BootstrapConfigReady", "BootstrapReady")
+_BOOTSTRAP_CONDITIONS = ("BootstrapConfigReady", "BootstrapReady")
 _UNINFORMATIVE_REASONS = {"NotReady", "NoReasonReported", "WaitingForDataSecret", "WaitingForInfrastructure"}
 _FLAG_IS_FALSE = re.compile(r"\w+ status\.[\w.]+ is false")
 """The pattern of the placeholder message that Cluster API writes while a provider reports no condition."""
 _BULLET = re.compile(r"^ *\* ", re.MULTILINE)
 _SUMMARY_ENTRY = re.compile(r"^\* ([\w./-]+):", re.MULTILINE)
-_SCALING = re.compile(
+_SCALING_PREFIX = re.compile(
     r"^Scaling (up|down)( from \d+ to \d+ replicas| control plane to \d+ replicas \(actual \d+\))?"
     r"( (is|would be) blocked( because)?)?:?"
 )
 """The start of a scaling message, such as `Scaling up from 2 to 3 replicas is blocked because:`. The cause follows."""
 
-_LITERAL = re.compile(
+_SENSITIVE_TEXT = re.compile(
     r"""
       [`"].*[`"] | [`"].* | (?<!\w)'.* | [{\[].*                    # quoted values, and dumps of structures
     | (?<=://)\S+(?=@)                                              # credentials in a URL
@@ -37,6 +43,7 @@ _LITERAL = re.compile(
     """,
     re.VERBOSE | re.IGNORECASE,
 )
+"""The parts of an error that may be secret, including whatever follows a word such as `token=` or `password:`."""
 _LONG_WORD = re.compile(r"[\w+/=.-]{16,}")
 """A word that is long enough to be a key or a token. It is redacted unless it looks like a field path."""
 _FIELD_NAME = re.compile(r"|-|\d{1,3}|v1alpha1|[A-Za-z][a-z]{1,15}([A-Z][a-z]{2,15}){0,4}([A-Z]{2,4}s?)?")
@@ -50,7 +57,7 @@ def redacted(message: str) -> str:
     quote.
     """
     first, _, rest = message.strip().partition("\n")
-    line = _LITERAL.sub("…", first[: 2 * LONGEST_CAUSE])
+    line = _SENSITIVE_TEXT.sub("…", first[: 2 * LONGEST_CAUSE])
     line = _LONG_WORD.sub(lambda word: word[0] if _is_field_path(word[0]) else "…", line)
     return f"{line} …" if rest else line
 
@@ -66,11 +73,11 @@ def one_line(message: str, limit: int = LONGEST_CAUSE) -> str:
     return printable(line.replace(":; ", ": "), limit)
 
 
-def described(kind: str, reported: Condition, limit: int = LONGEST_CAUSE) -> str:
+def described(condition_type: str, reported: Condition, limit: int = LONGEST_CAUSE) -> str:
     """Return `reason: message` of a Machine's condition."""
-    if kind in _BOOTSTRAP:
+    if condition_type in _BOOTSTRAP_CONDITIONS:
         message = redacted(reported.message)
-    elif kind in ("Ready", "Available"):
+    elif condition_type in ("Ready", "Available"):
         message = "\n* ".join(_summary_lines(reported.message))
     else:
         message = reported.message
@@ -79,12 +86,12 @@ def described(kind: str, reported: Condition, limit: int = LONGEST_CAUSE) -> str
 
 def awaits_bootstrap_data(item: Object, version: str) -> bool:
     """Return whether the bootstrap provider has yet to generate the Machine's configuration."""
-    return _first_condition(item, version, *_BOOTSTRAP).status is Ready.FALSE
+    return _first_condition(item, version, *_BOOTSTRAP_CONDITIONS).status is Ready.FALSE
 
 
 def bootstrap_cause(item: Object, version: str) -> str:
     """Return why the Machine has no bootstrap data; empty if the provider gives no cause."""
-    reason, message = _provider_reason_and_message(item, version, *_BOOTSTRAP)
+    reason, message = _provider_reason_and_message(item, version, *_BOOTSTRAP_CONDITIONS)
     return one_line(f"{reason}: {redacted(message)}".strip(": "))
 
 
@@ -113,6 +120,7 @@ def not_ready_cause(item: Object, version: str, limit: int = LONGEST_CAUSE) -> s
     ready = condition(item, NEW[version], "Ready")
     if ready.status is Ready.TRUE:
         return ""
+
     node = _first_condition(item, version, "NodeHealthy")
     lines = list(_summary_lines(ready.message))
     if node.status is not Ready.TRUE and "NodeHealthy" not in _parse_summary(ready.message):
@@ -139,6 +147,7 @@ def control_plane_cause(item: Object) -> str:
 
 
 def _creation_failure(created: Condition) -> str:
+    """Return the cause in a MachinesCreated condition, or "" unless the condition is False."""
     if created.status is not Ready.FALSE:
         return ""
     quotes_configuration = created.reason.startswith("Bootstrap")
@@ -147,41 +156,42 @@ def _creation_failure(created: Condition) -> str:
 
 
 def _without_scaling_summary(message: str) -> str:
-    return one_line(_SCALING.sub("", message, count=1))
+    return one_line(_SCALING_PREFIX.sub("", message, count=1))
 
 
-def _first_condition(item: Object, version: str, *kinds: str) -> Condition:
-    """Look up the condition types in `kinds` in order, and return the first condition that the Machine has.
+def _first_condition(item: Object, version: str, *condition_types: str) -> Condition:
+    """Look up the `condition_types` in order, and return the first condition that the Machine has.
 
     The v1beta2 conditions are searched. If the Machine has none, its v1beta1 conditions are searched instead.
     """
-    where = NEW[version] if items(item, *NEW[version]) else OLD[version]
-    for kind in kinds:
-        candidate = condition(item, where, kind)
+    path = NEW[version] if items(item, *NEW[version]) else OLD[version]
+    for condition_type in condition_types:
+        candidate = condition(item, path, condition_type)
         if candidate.found:
             return candidate
     return MISSING
 
 
-def _provider_reason_and_message(item: Object, version: str, *kinds: str) -> tuple[str, str]:
+def _provider_reason_and_message(item: Object, version: str, *condition_types: str) -> tuple[str, str]:
     """Return the reason and message of a Machine condition that Cluster API copies from a provider's object.
 
     Generic texts that give no cause, such as `NoReasonReported`, are replaced by "".
     """
-    mirrored = _first_condition(item, version, *kinds)
+    mirrored = _first_condition(item, version, *condition_types)
     if mirrored.status is Ready.TRUE:
         return "", ""
-    message = mirrored.message or _summary_entry(item, version, kinds[0])
+
+    message = mirrored.message or _summary_entry(item, version, condition_types[0])
     if _FLAG_IS_FALSE.fullmatch(message):
         message = ""
     reason = "" if mirrored.reason in _UNINFORMATIVE_REASONS else mirrored.reason
     return reason, message
 
 
-def _summary_entry(item: Object, version: str, kind: str) -> str:
-    """Return what the message of the Machine's Ready condition says about the condition of type `kind`."""
+def _summary_entry(item: Object, version: str, condition_type: str) -> str:
+    """Return what the message of the Machine's Ready condition says about the condition of this type."""
     ready = condition(item, NEW[version], "Ready")
-    return _parse_summary(ready.message).get(kind, "")
+    return _parse_summary(ready.message).get(condition_type, "")
 
 
 def _parse_summary(message: str) -> dict[str, str]:
@@ -191,12 +201,13 @@ def _parse_summary(message: str) -> dict[str, str]:
     """
     parts = ["", *_SUMMARY_ENTRY.split(message)]  # types alternate with their details
     entries = zip(parts[::2], parts[1::2], strict=True)
-    return {kind: detail.strip().removeprefix("* ") for kind, detail in entries}
+    return {condition_type: detail.strip().removeprefix("* ") for condition_type, detail in entries}
 
 
 def _summary_lines(message: str) -> Iterator[str]:
-    for kind, detail in _parse_summary(message).items():
-        if kind in _BOOTSTRAP:
-            yield f"{kind}: {redacted(detail)}"
+    """Yield the entries in the message of a Ready condition, ending with a redacted bootstrap error if there is one."""
+    for condition_type, detail in _parse_summary(message).items():
+        if condition_type in _BOOTSTRAP_CONDITIONS:
+            yield f"{condition_type}: {redacted(detail)}"
             return  # what follows may be more lines of the quoted configuration
-        yield detail if kind in ("", "NodeHealthy") else f"{kind}: {detail}"
+        yield detail if condition_type in ("", "NodeHealthy") else f"{condition_type}: {detail}"

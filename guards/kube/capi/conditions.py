@@ -7,7 +7,7 @@ from guards.kube.fields import instant, items, text, whole
 from guards.kube.ports import Object
 from guards.shared.values import Ready
 
-_BADNESS = {Ready.TRUE: 0, Ready.UNKNOWN: 1, Ready.FALSE: 2}
+_SEVERITY = {Ready.TRUE: 0, Ready.UNKNOWN: 1, Ready.FALSE: 2}
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,19 +35,19 @@ The Ready condition in that list reflects neither the Node's health nor a deleti
 """
 
 
-def condition(item: Object, where: tuple[str, ...], kind: str) -> Condition:
-    """Return the condition of this type: the worst one if there are duplicates, or MISSING if there is none."""
-    candidates = [_read(entry) for entry in items(item, *where) if entry.get("type") == kind]
-    return max(candidates, key=lambda candidate: _BADNESS[candidate.status], default=MISSING)
+def condition(item: Object, path: tuple[str, ...], condition_type: str) -> Condition:
+    """Return the condition of this type: the worst one if there are duplicates, or `MISSING` if there is none."""
+    candidates = [_parse_condition(entry) for entry in items(item, *path) if entry.get("type") == condition_type]
+    return max(candidates, key=lambda candidate: _SEVERITY[candidate.status], default=MISSING)
 
 
-def by_type(item: Object, where: tuple[str, ...]) -> dict[str, Condition]:
-    """Return all conditions in the list at `where`, by type."""
-    kinds = (text(entry, "type") for entry in items(item, *where))
-    return {kind: condition(item, where, kind) for kind in kinds}
+def by_type(item: Object, path: tuple[str, ...]) -> dict[str, Condition]:
+    """Return all conditions in the list at `path`, by type."""
+    condition_types = (text(entry, "type") for entry in items(item, *path))
+    return {condition_type: condition(item, path, condition_type) for condition_type in condition_types}
 
 
-def _read(entry: Object) -> Condition:
+def _parse_condition(entry: Object) -> Condition:
     status = text(entry, "status")
     return Condition(
         status=Ready(status) if status in set(Ready) else Ready.UNKNOWN,

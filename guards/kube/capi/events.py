@@ -23,6 +23,7 @@ from guards.shared.text import cut, printable
 NOTE_LIMIT = 1_024
 """The maximum size in bytes of an Event's note that the API server accepts."""
 REPORTER = "capi-rollout"
+_MAX_INSTANCE_CHARS = 128
 
 
 class _Subject(NamedTuple):
@@ -35,6 +36,8 @@ class _Subject(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class _Content:
+    """The fields of an Event that say what has happened."""
+
     key: str
     """A stable identifier of what the Kubernetes Event reports.
 
@@ -47,17 +50,17 @@ class _Content:
 
 
 def announce(
-    cluster: ManagementCluster, clock: Clock, parameters: Parameters, snapshot: Snapshot, act: RemediationRecord
+    cluster: ManagementCluster, clock: Clock, parameters: Parameters, snapshot: Snapshot, remediation: RemediationRecord
 ) -> None:
     """Record a remediation action as an Event on both the Machine and the Cluster."""
     subjects = (
-        _Subject(MACHINE, act.machine, act.uid),
+        _Subject(MACHINE, remediation.machine, remediation.uid),
         _Subject(CLUSTER, snapshot.cluster.name, snapshot.cluster.uid),
     )
-    verb = act.action.capitalize()
+    verb = remediation.action.capitalize()
     for subject in subjects:
-        key = f"{act.action}-{act.uid[:8]}-{subject.kind.name.lower()}"
-        content = _Content(key, verb, f"Remediation{verb}", f"{act}: {act.why}")
+        key = f"{remediation.action}-{remediation.uid[:8]}-{subject.kind.name.lower()}"
+        content = _Content(key=key, action=verb, reason=f"Remediation{verb}", note=f"{remediation}: {remediation.why}")
         _create_event(cluster, clock, parameters, subject, content)
 
 
@@ -65,11 +68,13 @@ def announce_wait(cluster: ManagementCluster, clock: Clock, poll: Poll, message:
     """Record an Event on the Cluster with the reason why the run is waiting. Do nothing outside a Workflow."""
     if not poll.parameters.workflow_uid:
         return
+
     note = message.text
     if len(note.encode()) > NOTE_LIMIT:
         note = sentences.advised(message.cause, message.remedies, NOTE_LIMIT)
+
     subject = _Subject(CLUSTER, poll.snapshot.cluster.name, poll.snapshot.cluster.uid)
-    content = _Content(f"wait-{message.id}", "Watch", "RolloutWaits", note)
+    content = _Content(key=f"wait-{message.id}", action="Watch", reason="RolloutWaits", note=note)
     _create_event(cluster, clock, poll.parameters, subject, content)
 
 
@@ -79,27 +84,32 @@ def announce_end(cluster: ManagementCluster, clock: Clock, parameters: Parameter
     reason = "RolloutDone" if succeeded else "RolloutEnded"
     prefix = "" if succeeded else f"exit {int(result.exit)}: "
     note = prefix + result.text_within(NOTE_LIMIT - len(prefix))
+
     try:
         item = cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name)
         uid = required(item, "metadata", "uid")
     except KubeError:
         return
-    content = _Content(f"end-{parameters.workflow_uid}", "Watch", reason, note, warning=not succeeded)
+
+    content = _Content(
+        key=f"end-{parameters.workflow_uid}", action="Watch", reason=reason, note=note, warning=not succeeded
+    )
     _create_event(cluster, clock, parameters, _Subject(CLUSTER, parameters.cluster_name, uid), content)
 
 
 def _create_event(
     cluster: ManagementCluster, clock: Clock, parameters: Parameters, subject: _Subject, content: _Content
 ) -> None:
+    """Create an Event, and ignore any API error."""
     namespace = parameters.cluster_namespace
     try:
-        regarding = _reference(subject, cluster.served_version(subject.kind), namespace)
-        cluster.create(EVENT, namespace, _event(clock, parameters, regarding, content))
+        regarding = _build_reference(subject, cluster.served_version(subject.kind), namespace)
+        cluster.create(EVENT, namespace, _build_event(clock, parameters, regarding, content))
     except KubeError:
         return
 
 
-def _reference(subject: _Subject, version: str, namespace: str) -> Object:
+def _build_reference(subject: _Subject, version: str, namespace: str) -> Object:
     return {
         "apiVersion": f"{subject.kind.group}/{version}",
         "kind": subject.kind.name,
@@ -109,14 +119,14 @@ def _reference(subject: _Subject, version: str, namespace: str) -> Object:
     }
 
 
-def _event(clock: Clock, parameters: Parameters, regarding: Object, content: _Content) -> Object:
+def _build_event(clock: Clock, parameters: Parameters, regarding: Object, content: _Content) -> Object:
     return {
         "apiVersion": f"{EVENTS}/{EVENT.versions[0]}",
         "kind": EVENT.name,
         "metadata": {"name": f"capi-rollout-{content.key}", "namespace": parameters.cluster_namespace},
         "eventTime": clock.now().strftime("%Y-%m-%dT%H:%M:%S.%fZ"),
         "reportingController": REPORTER,
-        "reportingInstance": f"{parameters.workflow_namespace}/{parameters.workflow_name}"[:128],
+        "reportingInstance": f"{parameters.workflow_namespace}/{parameters.workflow_name}"[:_MAX_INSTANCE_CHARS],
         "action": content.action,
         "reason": content.reason,
         "type": "Warning" if content.warning else "Normal",

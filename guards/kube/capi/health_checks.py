@@ -12,17 +12,21 @@ from guards.shared.labels import Selector
 
 DEFAULT_STARTUP = timedelta(minutes=10)
 """Cluster API's default node startup timeout, which applies if the field is absent."""
-_LOST_IN_A_REBOOT = ("Ready", "NodeReady", "NodeHealthy")
+_READINESS_CONDITIONS = ("Ready", "NodeReady", "NodeHealthy")
 """The conditions that cease to be True while a machine reboots."""
 
 
 @dataclass(frozen=True, slots=True)
 class HealthCheckRow:
+    """A parsed MachineHealthCheck."""
+
     name: str
     cluster: str
     startup_timeout: timedelta | None
+    """How long a new Machine may lack a Node before it is remediated. None if there is no limit."""
     selector: Selector
     unhealthy_timeout: timedelta | None = None
+    """The shortest timeout among the conditions that a reboot would trigger. None if there is no such condition."""
 
 
 def health_check_row(item: Object, version: str) -> HealthCheckRow:
@@ -37,18 +41,21 @@ def health_check_row(item: Object, version: str) -> HealthCheckRow:
 
 def _unhealthy_timeouts(item: Object, version: str) -> Iterator[timedelta]:
     """Yield the timeout of each unhealthy Node or Machine condition that a reboot would trigger."""
-    checks = ("spec", "checks") if version == "v1beta2" else ("spec",)
+    checks_path = ("spec", "checks") if version == "v1beta2" else ("spec",)
     node_field = "unhealthyNodeConditions" if version == "v1beta2" else "unhealthyConditions"
-    conditions = items(item, *checks, node_field) + items(item, *checks, "unhealthyMachineConditions")
-    for row in conditions:
-        if text(row, "type") not in _LOST_IN_A_REBOOT or text(row, "status") == "True":
+    conditions = items(item, *checks_path, node_field) + items(item, *checks_path, "unhealthyMachineConditions")
+
+    for entry in conditions:
+        if text(entry, "type") not in _READINESS_CONDITIONS or text(entry, "status") == "True":
             continue
-        if duration := text(row, "timeout"):
-            yield go_duration(item, duration, (*checks, "timeout"))
+        if duration := text(entry, "timeout"):
+            yield go_duration(item, duration, (*checks_path, "timeout"))
         else:
-            yield seconds(row, "timeoutSeconds") or timedelta(0)
-    for row in items(item, *checks, "unhealthyExpressions"):  # not evaluated here, so assume that they match at once
-        if any(name in str(row) for name in _LOST_IN_A_REBOOT):
+            yield seconds(entry, "timeoutSeconds") or timedelta(0)
+
+    # Expressions are not evaluated here. If one mentions such a condition, assume that it matches without delay.
+    for entry in items(item, *checks_path, "unhealthyExpressions"):
+        if any(name in str(entry) for name in _READINESS_CONDITIONS):
             yield timedelta(0)
 
 
@@ -92,5 +99,11 @@ def health_checks(
     for row in sorted(rows, key=lambda row: row.name):
         if row.cluster == cluster:
             selected = tuple(name for name, labels in candidates if selects(row, labels))
-            checks.append(HealthCheck(row.name, row.startup_timeout, selected, row.unhealthy_timeout))
+            check = HealthCheck(
+                name=row.name,
+                startup_timeout=row.startup_timeout,
+                machines=selected,
+                unhealthy_timeout=row.unhealthy_timeout,
+            )
+            checks.append(check)
     return tuple(checks)

@@ -16,7 +16,7 @@ Origins = dict[Reference, Reference | None]
 """The template that each infrastructure machine was cloned from, or None if the machine does not record it."""
 
 
-class _Unreadable(Exception):
+class _UnreadableKind(Exception):
     """Raised if the objects of an infrastructure machine kind, such as MetalMachine, cannot be read.
 
     The message gives the reason.
@@ -31,12 +31,13 @@ class Infrastructure:
     """
 
     listings: Listings
-    _granted: set[Kind] = field(default_factory=set)
-    _denied: dict[Kind, str] = field(default_factory=dict)
+    _readable_kinds: set[Kind] = field(default_factory=set)
+    _denials: dict[Kind, str] = field(default_factory=dict)
+    """The error message for each kind that RBAC does not allow reading."""
 
     def ask_again(self) -> None:
         """Forget which kinds RBAC did not allow reading, because the Role may have been extended since."""
-        self._denied.clear()
+        self._denials.clear()
 
     def origins(self, references: Iterable[Reference]) -> tuple[Origins, tuple[str, ...]]:
         """Return the template that each infrastructure machine was cloned from, and the reasons for any failed lookups.
@@ -52,65 +53,67 @@ class Infrastructure:
         for machines in by_kind.values():
             try:
                 origins |= self._origins_of_one_kind(machines)
-            except _Unreadable as reason:
+            except _UnreadableKind as reason:
                 reasons.append(str(reason))
         return origins, tuple(reasons)
 
     def _origins_of_one_kind(self, machines: list[Reference]) -> Origins:
-        needed = {machine.name: machine for machine in machines if machine.name}
+        """Return the templates of machines that share a kind. Retry once if an upgrade has removed the API version."""
+        machines_by_name = {machine.name: machine for machine in machines if machine.name}
         sample = machines[0]
         kind = self._discover(sample)
         self._check_permissions(kind)
         try:
-            return self._list(kind, needed)
+            return self._list(kind, machines_by_name)
         except NotServed:
             kind = self._discover(sample)  # that version was removed, so discover the next one
         try:
-            return self._list(kind, needed)
+            return self._list(kind, machines_by_name)
         except NotServed as error:
-            raise _Unreadable(_not_served(kind, error)) from error
+            raise _UnreadableKind(_not_served_message(kind, error)) from error
 
-    def _list(self, kind: Kind, needed: dict[str, Reference]) -> Origins:
+    def _list(self, kind: Kind, machines_by_name: dict[str, Reference]) -> Origins:
         try:
-            return self.listings.named(kind, infrastructure_row, needed)
+            return self.listings.named(kind, infrastructure_row, machines_by_name)
         except Forbidden as error:
-            self._granted.discard(kind)
-            raise _Unreadable(_not_granted(kind, str(error))) from error
+            self._readable_kinds.discard(kind)
+            raise _UnreadableKind(_forbidden_message(kind, str(error))) from error
 
     def _discover(self, sample: Reference) -> Kind:
+        """Look up the kind of a reference on the server. Raise _UnreadableKind if it is invalid or not served."""
         if reason := no_infrastructure(sample.group, sample.kind):
-            raise _Unreadable(f"infrastructure {sample.kind_and_group} of {sample.name} is not read: {reason}")
+            raise _UnreadableKind(f"infrastructure {sample.kind_and_group} of {sample.name} is not read: {reason}")
         try:
             return self.listings.cluster.discovered(sample.group, sample.kind)
         except NotServed as error:
             kind = infrastructure_kind(sample.kind, sample.group, sample.version or "…")
-            raise _Unreadable(_not_served(kind, error)) from error
+            raise _UnreadableKind(_not_served_message(kind, error)) from error
 
     def _check_permissions(self, kind: Kind) -> None:
-        """Raise _Unreadable unless RBAC allows reading this kind.
+        """Raise _UnreadableKind unless RBAC allows reading this kind.
 
         A positive answer is cached until a read is denied. A denial is cached until the next periodic relist of all
         kinds.
         """
-        if kind in self._granted:
+        if kind in self._readable_kinds:
             return
-        if kind not in self._denied:
+        if kind not in self._denials:
             cluster = self.listings.cluster
             namespace = self.listings.namespace
             missing = [verb for verb in READ if not cluster.allowed(verb, kind.group, kind.plural, namespace)]
             if not missing:
-                self._granted.add(kind)
+                self._readable_kinds.add(kind)
                 return
-            self._denied[kind] = _not_granted(kind, f"not permitted: {', '.join(missing)} in {namespace}")
-        raise _Unreadable(self._denied[kind])
+            self._denials[kind] = _forbidden_message(kind, f"not permitted: {', '.join(missing)} in {namespace}")
+        raise _UnreadableKind(self._denials[kind])
 
 
-def _not_served(kind: Kind, error: NotServed) -> str:
+def _not_served_message(kind: Kind, error: NotServed) -> str:
     advice = f"install the infrastructure provider of {kind}; {_config_advice(kind)}"
     return f"{kind.resource} cannot be read ({error}): next: {advice}"
 
 
-def _not_granted(kind: Kind, why: str) -> str:
+def _forbidden_message(kind: Kind, why: str) -> str:
     return f"{kind.resource} cannot be read ({why}): next: {_config_advice(kind)}"
 
 

@@ -30,14 +30,14 @@ class _Revision(NamedTuple):
 class Listings:
     """A cache of one namespace's parsed Kubernetes objects, by kind.
 
-    Each list request is counted by the rate limiter `pace`. Not thread-safe; raises guards.kube.errors.
+    Each list request is counted by `rate_limiter`. Not thread-safe; raises guards.kube.errors.
     """
 
-    def __init__(self, cluster: ManagementCluster, namespace: str, labels: str, pace: Pace) -> None:
+    def __init__(self, cluster: ManagementCluster, namespace: str, labels: str, rate_limiter: Pace) -> None:
         self.cluster = cluster
         self.namespace = namespace
         self._labels = labels
-        self._pace = pace
+        self._rate_limiter = rate_limiter
         self._cache: dict[Kind, Any] = {}
         self._rows_by_revision: dict[Kind, dict[_Revision, Any]] = {}
 
@@ -50,52 +50,53 @@ class Listings:
         for kind in kinds:
             self._cache.pop(kind, None)
 
-    def once(self, kind: Kind, read: Callable[[], T]) -> T:
-        """Return the cached result for this Kubernetes kind. On a cache miss, call `read` and cache its result."""
+    def once(self, kind: Kind, load: Callable[[], T]) -> T:
+        """Return the cached result for this Kubernetes kind. On a cache miss, call `load` and cache its result."""
         if kind not in self._cache:
-            self._cache[kind] = read()
+            self._cache[kind] = load()
         value: T = self._cache[kind]
         return value
 
-    def one(self, kind: Kind, name: str, read: Read[T]) -> T:
+    def one(self, kind: Kind, name: str, parse: Read[T]) -> T:
         """Get and parse one object by name, bypassing the cache. Raise NotFound if it does not exist."""
         item = self.cluster.get(kind, self.namespace, name)
-        return _parse(read, item, served_at(item, kind))
+        return _parse_object(parse, item, served_at(item, kind))
 
-    def all(self, kind: Kind, read: Read[T], labels: str | None = None) -> list[T]:
+    def all(self, kind: Kind, parse: Read[T], labels: str | None = None) -> list[T]:
         """Return the parsed objects of a kind from the cache, listing them first if needed.
 
         If `labels` is None, use the Cluster's label selector.
         """
         selector = self._labels if labels is None else labels
-        return self.once(kind, lambda: self._list(kind, read, selector))
+        return self.once(kind, lambda: self._list(kind, parse, selector))
 
-    def complete(self, kind: Kind, read: Read[T], key: Callable[[T], str], needed: set[str]) -> list[T]:
+    def complete(self, kind: Kind, parse: Read[T], key: Callable[[T], str], needed: set[str]) -> list[T]:
         """Return all parsed objects of a kind. If the cache lacks a required object, fetch the list again, once.
 
         `needed` holds the keys of the required objects, and the function `key` returns an object's key.
         """
         was_cached = kind in self._cache
-        rows = self.all(kind, read)
+        rows = self.all(kind, parse)
         if was_cached and not needed <= {key(row) for row in rows}:
             self.forget([kind])
-            rows = self.all(kind, read)
+            rows = self.all(kind, parse)
         return rows
 
-    def named(self, kind: Kind, read: Read[tuple[T, Any]], needed: dict[str, T]) -> dict[T, Any]:
+    def named(self, kind: Kind, parse: Read[tuple[T, Any]], needed: dict[str, T]) -> dict[T, Any]:
         """Return the parsed objects of a kind. Any object in `needed` that the list response lacks is fetched by name.
 
         The list request selects by a label that an object may lack or lose, so an unlisted object may still exist.
         `needed` maps each object's name to its key in the returned dict.
         """
-        rows = self.all(kind, read)
+        rows = self.all(kind, parse)
         known = {key for key, _ in rows}
-        for name in sorted(name for name, key in needed.items() if key not in known):
+        unlisted_names = sorted(name for name, key in needed.items() if key not in known)
+        for name in unlisted_names:
             with suppress(NotFound):
-                rows.append(self.one(kind, name, read))
+                rows.append(self.one(kind, name, parse))
         return dict(rows)
 
-    def _list(self, kind: Kind, read: Read[T], labels: str) -> list[T]:
+    def _list(self, kind: Kind, parse: Read[T], labels: str) -> list[T]:
         """List the kind again, reusing the parsed row of each object whose resourceVersion is unchanged."""
         previous: dict[_Revision, T] = self._rows_by_revision.get(kind, {})
         current: dict[_Revision, T] = {}
@@ -107,18 +108,18 @@ class Listings:
             if revision in previous:
                 current[revision] = previous[revision]
             else:
-                current[revision] = _parse(read, item, version)
+                current[revision] = _parse_object(parse, item, version)
             return current[revision]
 
-        self._pace.count()
+        self._rate_limiter.count()
         rows = self.cluster.list(kind, self.namespace, labels, to_row)
         self._rows_by_revision[kind] = current
         return rows
 
 
-def _parse(read: Read[T], item: Object, version: str) -> T:
+def _parse_object(parse: Read[T], item: Object, version: str) -> T:
     try:
-        return read(item, version)
+        return parse(item, version)
     except Malformed as error:
         raise attributed(error, [item]) from None
 

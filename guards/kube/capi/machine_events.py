@@ -45,6 +45,7 @@ def machine_events(
 
 
 def _last_seen(event: Object) -> datetime:
+    """Return when an Event last occurred. Which field holds that time depends on the API that created the Event."""
     return (
         instant(event, "series", "lastObservedTime")
         or instant(event, "deprecatedLastTimestamp")

@@ -26,7 +26,7 @@ from guards.shared.naming import (
 UNSEEN_REASONS = {"ConnectionDown", "InternalError", "InspectionFailed"}
 """The reasons of NodeHealthy=Unknown which mean that Cluster API cannot inspect the Node, not that it is unhealthy."""
 
-_DELETION_HEALTH = ("NodeHealthy", "HealthCheckSucceeded")
+_HEALTH_CONDITIONS = ("NodeHealthy", "HealthCheckSucceeded")
 
 AT_ONCE = timedelta(seconds=10)
 """Two timestamps that are at most this far apart count as the same moment.
@@ -43,15 +43,17 @@ class Health:
     available: Ready = Ready.UNKNOWN
     stale: bool = False
     connection_down: bool = False
+    """Whether the status is stale because Cluster API has lost its connection to the workload cluster."""
 
 
-def read_health(item: Object, where: tuple[str, ...]) -> Health:
-    """Return the Machine's health according to its v1beta2-style conditions, which are at `where`."""
-    ready = condition(item, where, "Ready")
-    healthy = condition(item, where, "NodeHealthy")
-    health = _health(item, ready, healthy, condition(item, where, "Available").status)
-    only_gates = ready.status is Ready.UNKNOWN and healthy.status is Ready.TRUE
-    if only_gates and _gates_are_unseen(item, where):
+def read_health(item: Object, path: tuple[str, ...]) -> Health:
+    """Return the Machine's health according to its v1beta2-style conditions, which are at `path`."""
+    ready = condition(item, path, "Ready")
+    node_healthy = condition(item, path, "NodeHealthy")
+    health = _build_health(item, ready, node_healthy, condition(item, path, "Available").status)
+
+    is_unknown_with_healthy_node = ready.status is Ready.UNKNOWN and node_healthy.status is Ready.TRUE
+    if is_unknown_with_healthy_node and _gates_are_unseen(item, path):
         return replace(health, stale=True)
     return health
 
@@ -61,38 +63,40 @@ def read_legacy_health(item: Object) -> Health:
 
     This is needed for Cluster API before 1.9, where a Machine's Ready condition ignores the state of its Node.
     """
-    healthy = condition(item, OLD["v1beta1"], "NodeHealthy")
-    return _health(item, healthy, healthy, healthy.status)
+    node_healthy = condition(item, OLD["v1beta1"], "NodeHealthy")
+    return _build_health(item, node_healthy, node_healthy, node_healthy.status)
 
 
-def _health(item: Object, ready: Condition, healthy: Condition, available: Ready) -> Health:
-    unseen = set()
+def _build_health(item: Object, ready: Condition, node_healthy: Condition, available: Ready) -> Health:
+    """Combine a Machine's Ready and NodeHealthy conditions, and decide whether they are stale."""
+    unseen_reasons = set()
     if ready.status is Ready.UNKNOWN:
-        unseen = {ready.reason, healthy.reason} & UNSEEN_REASONS
+        unseen_reasons = {ready.reason, node_healthy.reason} & UNSEEN_REASONS
     if not text(item, "status", "nodeRef", "name"):
-        unseen.discard("InspectionFailed")  # there is no Node to inspect yet
+        unseen_reasons.discard("InspectionFailed")  # there is no Node to inspect yet
     return Health(
         ready=ready,
         available=available,
-        stale=bool(unseen) or (_is_stale(item) and ready.found),
-        connection_down="ConnectionDown" in unseen,
+        stale=bool(unseen_reasons) or (_is_unreconciled(item) and ready.found),
+        connection_down="ConnectionDown" in unseen_reasons,
     )
 
 
-def _gates_are_unseen(item: Object, where: tuple[str, ...]) -> bool:
+def _gates_are_unseen(item: Object, path: tuple[str, ...]) -> bool:
     """Return whether each readiness gate of a control-plane Machine is True, or Unknown for lack of a connection.
 
     One failed connection to etcd makes KubeadmControlPlane set a gate of every Machine to Unknown. Gates that are all
     True also count, because a different controller computes Ready and may leave it Unknown for a moment after they
     recover.
     """
-    gates = [condition(item, where, text(gate, "conditionType")) for gate in items(item, "spec", "readinessGates")]
-    unmet = (gate for gate in gates if gate.status is not Ready.TRUE)
-    unseen = all(gate.status is Ready.UNKNOWN and gate.reason in UNSEEN_REASONS for gate in unmet)
+    gates = [condition(item, path, text(gate, "conditionType")) for gate in items(item, "spec", "readinessGates")]
+    unmet_gates = (gate for gate in gates if gate.status is not Ready.TRUE)
+    unseen = all(gate.status is Ready.UNKNOWN and gate.reason in UNSEEN_REASONS for gate in unmet_gates)
     return bool(gates) and unseen and label(item, CONTROL_PLANE_LABEL) is not None
 
 
-def _is_stale(item: Object) -> bool:
+def _is_unreconciled(item: Object) -> bool:
+    """Return whether Cluster API has yet to reconcile the Machine's current generation."""
     observed = whole(item, "status", "observedGeneration")
     return observed is not None and observed < (whole(item, "metadata", "generation") or 0)
 
@@ -108,31 +112,33 @@ def node_ready_condition(item: Object, version: str) -> Condition:
     return condition(item, OLD[version], "NodeHealthy")
 
 
-def is_kubelet_silent(node: Condition) -> bool:
+def is_kubelet_silent(node_ready: Condition) -> bool:
     """Return whether the kubelet has stopped reporting or the Node was deleted. A missing condition is inconclusive."""
-    return node.found and (node.status is Ready.UNKNOWN or node.reason == "NodeDeleted")
+    return node_ready.found and (node_ready.status is Ready.UNKNOWN or node_ready.reason == "NodeDeleted")
 
 
-def is_failing(item: Object, where: tuple[str, ...]) -> bool:
-    return any(condition(item, where, kind).status is Ready.FALSE for kind in _DELETION_HEALTH)
+def is_failing(item: Object, path: tuple[str, ...]) -> bool:
+    """Return whether the Machine's Node is unhealthy, or the Machine has failed a MachineHealthCheck."""
+    return any(condition(item, path, kind).status is Ready.FALSE for kind in _HEALTH_CONDITIONS)
 
 
-def was_never_available(item: Object, where: tuple[str, ...]) -> bool:
+def was_never_available(item: Object, path: tuple[str, ...]) -> bool:
     """Return whether Available has been False since the Machine was created.
 
     Ready cannot show that, because it alternates between False and Unknown while a machine starts.
     """
-    available = condition(item, where, "Available")
+    available = condition(item, path, "Available")
     if available.status is not Ready.FALSE or available.since is None:
         return False
-    return abs(available.since - created(item)) <= AT_ONCE  # a restored status is older than its object
+    # After a restore from a backup, a condition can be much older than its Machine, which must not count.
+    return abs(available.since - created(item)) <= AT_ONCE
 
 
-def was_never_ready(item: Object, node: Condition) -> bool:
+def was_never_ready(item: Object, node_ready: Condition) -> bool:
     """Return whether the Node has not been Ready since the Machine was created, or since the Node appeared."""
     # A Machine enters the phase Running when its Node is found, and `lastUpdated` is when the phase last changed.
     is_running = text(item, "status", "phase") == "Running"
     found_at = instant(item, "status", "lastUpdated") if is_running else None
-    if node.status is Ready.TRUE or node.since is None:
+    if node_ready.status is Ready.TRUE or node_ready.since is None:
         return False
-    return any(abs(node.since - start) <= AT_ONCE for start in (created(item), found_at) if start)
+    return any(abs(node_ready.since - start) <= AT_ONCE for start in (created(item), found_at) if start)

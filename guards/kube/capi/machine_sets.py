@@ -11,7 +11,7 @@ from datetime import datetime
 from guards.kube.capi.rows import PoolRow
 from guards.kube.capi.templates import template_differences
 
-_INSTANT = "%Y-%m-%dT%H:%M:%SZ"
+_TIME_FORMAT = "%Y-%m-%dT%H:%M:%SZ"
 
 Reasons = Mapping[str, tuple[str, ...]]
 """The reasons why each MachineSet's machines are replaced, by MachineSet UID. Empty for the current set."""
@@ -22,12 +22,14 @@ def reasons(deployment: PoolRow, sets: Iterable[PoolRow], now: datetime) -> Reas
     after = deployment.rollout_after
     outdated: dict[str, tuple[str, ...]] = {}
     current: PoolRow | None = None
+
+    # Visit the sets in Cluster API's order of preference, so that the first one that qualifies is the current one.
     for row in sorted(sets, key=lambda row: (-row.replicas, row.created_at, row.name)):
         differences = template_differences(row.template, deployment.template)
         if differences:
             outdated[row.uid] = differences
         elif after is not None and row.created_at < after <= now:
-            outdated[row.uid] = (f"MachineSet {row.name} is older than rollout.after {after:{_INSTANT}}",)
+            outdated[row.uid] = (f"MachineSet {row.name} is older than rollout.after {after:{_TIME_FORMAT}}",)
         elif current is not None:
             duplicate = f"MachineSet {row.name} has the same template as {current.name}, which Cluster API prefers"
             outdated[row.uid] = (duplicate,)
@@ -55,6 +57,6 @@ def unfinished(deployment: PoolRow, sets: Collection[PoolRow], outdated: Reasons
     if all(outdated[row.uid] for row in sets):
         message = "there is no MachineSet for the current template yet"
         if any(row.template == deployment.template for row in sets):  # only its age can rule such a set out
-            message += f" that is not older than rollout.after {deployment.rollout_after:{_INSTANT}}"
+            message += f" that is not older than rollout.after {deployment.rollout_after:{_TIME_FORMAT}}"
         messages.append(message)
     return tuple(messages)

@@ -96,20 +96,24 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
     `required_conditions` lists the extra conditions that a machine must meet to count as available. Some may be only
     for control-plane machines or only for workers, and are skipped for a Machine of the other role.
     """
-    where = NEW[version]
-    has_new_conditions = bool(items(item, *where))
+    conditions_path = NEW[version]
+    has_new_conditions = bool(items(item, *conditions_path))
     # The legacy conditions stand in only for a Machine that has no v1beta2-style ones.
     only_old_conditions = bool(items(item, *OLD[version])) and not has_new_conditions
+
     deleting_since = instant(item, "metadata", "deletionTimestamp")
     node = text(item, "status", "nodeRef", "name")
     infrastructure_ready = _is_provisioned(item, version) and not causes.infrastructure_broke(item, version)
+
     control_plane = label(item, CONTROL_PLANE_LABEL) is not None
-    needed = required_of(required_conditions, Scope.CONTROL_PLANE if control_plane else Scope.WORKERS)
+    required_types = required_of(required_conditions, Scope.CONTROL_PLANE if control_plane else Scope.WORKERS)
     awaits_bootstrap_data = not node and causes.awaits_bootstrap_data(item, version)
-    update = read_update(item, where)
+
+    update = read_update(item, conditions_path)
     node_ready = node_ready_condition(item, version)
-    pause = condition(item, where, "Paused")
-    transitions = (pause.since, *(condition(item, where, kind).since for kind in needed))
+    pause = condition(item, conditions_path, "Paused")
+    transition_times = (pause.since, *(condition(item, conditions_path, kind).since for kind in required_types))
+
     return MachineRow(
         name=required(item, "metadata", "name"),
         uid=required(item, "metadata", "uid"),
@@ -119,16 +123,16 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         owner=owner(item),
         created_at=created(item),
         deleting_since=deleting_since,
-        deletion=_deletion(condition(item, where, "Deleting")) if deleting_since else "",
-        teardown=read_teardown(item, condition(item, where, "Deleting")) if deleting_since else None,
-        health=read_health(item, where) if has_new_conditions else None,
+        deletion=_describe_deletion(condition(item, conditions_path, "Deleting")) if deleting_since else "",
+        teardown=read_teardown(item, condition(item, conditions_path, "Deleting")) if deleting_since else None,
+        health=read_health(item, conditions_path) if has_new_conditions else None,
         legacy_health=read_legacy_health(item) if version == "v1beta1" and only_old_conditions else None,
         only_old_conditions=only_old_conditions,
         node=node,
         node_awaited="" if node else causes.missing_node_cause(item, version, LONGEST_REASON),
         infrastructure_ready=infrastructure_ready,
         awaits_bootstrap_data=awaits_bootstrap_data,
-        cause=_cause(item, version, bootstrap=awaits_bootstrap_data, infrastructure=not infrastructure_ready),
+        cause=_why_not_ready(item, version, bootstrap=awaits_bootstrap_data, infrastructure=not infrastructure_ready),
         version=text(item, "spec", "version"),
         bootstrap=text(item, "spec", "bootstrap", "configRef", "name"),
         infrastructure=reference(item, "spec", "infrastructureRef"),
@@ -136,28 +140,28 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         old_kubelet=old_kubelet(item) if update.changed_at else "",
         update_failed=update.failed,
         update_changed_at=update.changed_at,
-        unmet=tuple(_unmet_conditions(item, where, needed)),
+        unmet=tuple(_unmet_conditions(item, conditions_path, required_types)),
         paused=annotation(item, PAUSED_ANNOTATION) is not None,
-        addresses=tuple(_addresses(item)),
+        addresses=tuple(_ip_addresses(item)),
         hostnames=_hostnames(item),
         kubelet_silent=is_kubelet_silent(node_ready),
         node_ready=node_ready.status,
         node_ready_since=node_ready.since,
         has_host=_has_host(item, version),
         server=_sidero_server(item),
-        never_available=was_never_available(item, where),
+        never_available=was_never_available(item, conditions_path),
         node_never_ready=not node or (update.changed_at is None and was_never_ready(item, node_ready)),
         was_paused=_was_paused(item, pause),
         shows_pause=pause.status is Ready.TRUE,
-        requirements_since=max(filter(None, transitions), default=None),
+        requirements_since=max(filter(None, transition_times), default=None),
         certificates_expire_at=instant(item, "status", "certificatesExpiryDate"),
         remediation_blocked_by=tuple(_remediation_blockers(item, version)),
         skips_remediation=annotation(item, SKIP_REMEDIATION) is not None,
         goes_first=annotation(item, DELETE_MACHINE) is not None,
         leaving=annotation(item, ETCD_LEAVING) == "true",
-        failing=is_failing(item, where),
+        failing=is_failing(item, conditions_path),
         labels=string_map(item, "labels"),
-        member=_member(item, version) if control_plane else None,
+        member=_parse_member(item, version) if control_plane else None,
     )
 
 
@@ -168,6 +172,7 @@ def _is_provisioned(item: Object, version: str) -> bool:
 
 
 def _has_host(item: Object, version: str) -> bool:
+    """Return whether the infrastructure provider has assigned a host to the Machine."""
     if text(item, "spec", "providerID") or items(item, "status", "addresses"):
         return True
     return _is_provisioned(item, version)
@@ -178,12 +183,16 @@ def _hostnames(item: Object) -> tuple[str, ...]:
 
 
 def _sidero_server(item: Object) -> str:
-    """Return the Server in a Sidero providerID. That is free text, and the name ends up in printed commands."""
+    """Return the name of the Sidero Server in the Machine's providerID, or "".
+
+    Only a valid object name is accepted, because it ends up in commands that an operator will copy.
+    """
     match = re.fullmatch(r"sidero://([a-z0-9][a-z0-9.-]{0,252})", text(item, "spec", "providerID"))
     return match[1] if match else ""
 
 
-def _member(item: Object, version: str) -> Member:
+def _parse_member(item: Object, version: str) -> Member:
+    """Parse the fields of a control-plane Machine that the provider's adapter needs."""
     return Member(
         name=required(item, "metadata", "name"),
         created_at=created(item),
@@ -199,7 +208,7 @@ def _member(item: Object, version: str) -> Member:
     )
 
 
-def _cause(item: Object, version: str, *, bootstrap: bool, infrastructure: bool) -> str:
+def _why_not_ready(item: Object, version: str, *, bootstrap: bool, infrastructure: bool) -> str:
     """Return why the Machine is not Ready.
 
     `bootstrap` is true if the Machine is still waiting for its bootstrap data, and `infrastructure` if it is still
@@ -212,15 +221,15 @@ def _cause(item: Object, version: str, *, bootstrap: bool, infrastructure: bool)
     return causes.not_ready_cause(item, version)
 
 
-def _deletion(deleting: Condition) -> str:
+def _describe_deletion(deleting: Condition) -> str:
     """Return the deletion's state, such as `DrainingNode: …`. Empty until the controller has started the deletion."""
     return causes.described("Deleting", deleting, LONGEST_DELETION) if deleting.status is Ready.TRUE else ""
 
 
-def _unmet_conditions(item: Object, where: tuple[str, ...], kinds: tuple[str, ...]) -> Iterator[str]:
+def _unmet_conditions(item: Object, conditions_path: tuple[str, ...], kinds: tuple[str, ...]) -> Iterator[str]:
     """Yield the required conditions that are not True. A missing condition counts as unmet."""
     for kind in kinds:
-        requirement = condition(item, where, kind)
+        requirement = condition(item, conditions_path, kind)
         if not requirement.found:
             yield f"{kind} is missing"
         elif requirement.status is not Ready.TRUE:
@@ -228,7 +237,7 @@ def _unmet_conditions(item: Object, where: tuple[str, ...], kinds: tuple[str, ..
             yield f"{kind} is {requirement.status}: {why}".removesuffix(": ")
 
 
-def _addresses(item: Object) -> Iterator[str]:
+def _ip_addresses(item: Object) -> Iterator[str]:
     """Return the Machine's IP addresses, internal ones first.
 
     Entries that are not IPs are omitted, as they are never queried.
@@ -241,6 +250,7 @@ def _addresses_of_type(item: Object, kind: str) -> list[str]:
 
 
 def _was_paused(item: Object, paused: Condition) -> bool:
+    """Return whether the Machine is paused now, or its Paused condition has changed since its creation."""
     if paused.status is Ready.TRUE:
         return True
     return paused.since is not None and paused.since > created(item) + FIRST_RECONCILE
@@ -252,7 +262,7 @@ def _remediation_blockers(item: Object, version: str) -> Iterator[str]:
     For example, an operator or a MachineHealthCheck has marked it with an annotation or condition. A Ready Node is also
     a reason, because the problem is then elsewhere, such as a full disk or a readiness gate that waits for storage.
     """
-    where = NEW[version]
+    conditions_path = NEW[version]
     for key in (SKIP_REMEDIATION, REMEDIATE_MACHINE, DELETE_MACHINE):
         if annotation(item, key) is not None:
             yield f"it carries the annotation {key}"
@@ -261,11 +271,11 @@ def _remediation_blockers(item: Object, version: str) -> Iterator[str]:
     if owner(item).kind == "MachineSet":  # a TalosControlPlane ignores these conditions
         kinds = ["OwnerRemediated", "HealthCheckSucceeded", *kinds]
     for kind in kinds:
-        if condition(item, where, kind).status is Ready.FALSE:
+        if condition(item, conditions_path, kind).status is Ready.FALSE:
             yield f"its condition {kind} is False: a MachineHealthCheck is remediating it"
 
     node = node_ready_condition(item, version)
-    ready = condition(item, where, "Ready")
+    ready = condition(item, conditions_path, "Ready")
     if ready.status is Ready.TRUE:
         return
     if not node.found:

@@ -29,15 +29,17 @@ def why_not_now(cluster: ManagementCluster, parameters: Parameters, machine: Mac
     """
     namespace = parameters.cluster_namespace
     cluster_item = cluster.get(CLUSTER, namespace, parameters.cluster_name)
-    facts = rows.cluster_row(cluster_item, cluster.served_version(CLUSTER))
+    cluster_facts = rows.cluster_row(cluster_item, cluster.served_version(CLUSTER))
     pool_item = get_pool(cluster, namespace, pool)
     machine_item = cluster.get(MACHINE, namespace, machine.name)
-    if facts.hold is not None:
-        return f"Cluster {facts.name} is now held: {facts.hold!r}"
-    if facts.paused or facts.deleting:
-        return f"Cluster {facts.name} is now {'paused' if facts.paused else 'being deleted'}"
+
+    if cluster_facts.hold is not None:
+        return f"Cluster {cluster_facts.name} is now held: {cluster_facts.hold!r}"
+    if cluster_facts.paused or cluster_facts.deleting:
+        return f"Cluster {cluster_facts.name} is now {'paused' if cluster_facts.paused else 'being deleted'}"
     if flag(pool_item, "spec", "paused") or annotation(pool_item, PAUSED_ANNOTATION) is not None:
         return f"{pool.kind} {pool.name} is now paused"
+
     revision = (text(machine_item, "metadata", "uid"), text(machine_item, "metadata", "resourceVersion"))
     if revision != (machine.uid, machine.resource_version):
         return f"Machine {machine.name} has changed since the last poll"

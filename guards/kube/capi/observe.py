@@ -83,7 +83,7 @@ class Observer:
 
     When one of them starts deleting or disappears, the MachineSets and MachineDeployments are listed again.
     """
-    _denial: str = ""
+    _access_error: str = ""
     """The API error that prevents reading the pools outside this run's scope, as a note. Empty if there is none."""
     _adapter: Adapter | None = None
     """The adapter for the control-plane provider that was last detected. The next poll tries it first.
@@ -93,41 +93,46 @@ class Observer:
     _generation: int | None = None
     """The control plane's generation at the last poll."""
     _last_poll_failed: bool = False
-    _listings: Listings = field(init=False)
+    _cache: Listings = field(init=False)
     _infrastructure: Infrastructure = field(init=False)
 
     def __post_init__(self) -> None:
         self.pace = Pace(*LISTS, lambda: self.clock.now().timestamp())
-        self._listings = Listings(self.cluster, self.parameters.cluster_namespace, self._labels, self.pace)
-        self._infrastructure = Infrastructure(self._listings)
+        self._cache = Listings(self.cluster, self.parameters.cluster_namespace, self._label_selector, self.pace)
+        self._infrastructure = Infrastructure(self._cache)
 
     def poll(self, changed: Iterable[Kind] = ()) -> Snapshot:
         """Return a current Snapshot of the Cluster. `changed` holds the kinds with watch events since the last poll."""
         now = self.clock.now()
         after_failure = self._last_poll_failed
         self._last_poll_failed = True  # reset below, unless a request raises
+
         if self._relisted_at is None or now - self._relisted_at >= RELIST_ALL:
-            self._listings.forget(self.kinds)
+            self._cache.forget(self.kinds)
             self._infrastructure.ask_again()
             self._relisted_at = now
-        self._listings.forget((*changed, *EVERY_POLL))
-        whole = not self.kinds
-        if whole:
+        self._cache.forget((*changed, *EVERY_POLL))
+        is_full_relist = not self.kinds
+        if is_full_relist:
             self._adapter = None
 
         # Read the gate first, so that the lists show the effect of every permit that it no longer contains.
         gate = None
         if self.parameters.enforce:
             gate = read_gate(self.cluster, self.parameters.cluster_namespace, self.parameters.cluster_name)
-        snapshot = assemble(self._rows(), now, self.clock.server_ahead())
+
+        snapshot = assemble(self._read_objects(), now, self.clock.server_ahead())
         snapshot = with_provider(snapshot, self.parameters)
         snapshot = with_exemptions(snapshot, self.parameters)
-        if self._denial:
-            snapshot = replace(snapshot, notes=(*snapshot.notes, self._denial))
+        if self._access_error:
+            snapshot = replace(snapshot, notes=(*snapshot.notes, self._access_error))
         if after_failure:
             snapshot = replace(snapshot, after_failure=True)
+
         self._last_poll_failed = False
-        return replace(snapshot, whole=whole, restored=self.cluster.went_back(), gate=gate, readings=self.readings())
+        return replace(
+            snapshot, whole=is_full_relist, restored=self.cluster.went_back(), gate=gate, readings=self.readings()
+        )
 
     @property
     def kinds(self) -> frozenset[Kind]:
@@ -135,42 +140,45 @@ class Observer:
 
         Pass them to `poll` to force a fresh list of each one.
         """
-        return self._listings.kinds
+        return self._cache.kinds
 
-    def _rows(self) -> Rows:
+    def _read_objects(self) -> Rows:
         """Read the Cluster API objects of the pools that this run rolls out: the control plane, the workers or both.
 
         Once a machine in any other pool is deleting or not Ready, read all pools. No other run can monitor that
         machine, because a cluster has only one active run at a time.
         """
         scopes = [scope for scope in SCOPES if self.parameters.reads(scope)]
-        polled = self._rows_of(scopes)
-        for machine in polled.machines:
+        objects = self._read_scopes(scopes)
+        for machine in objects.machines:
             if _is_disrupted(machine):
                 self._disrupted_scopes |= {Scope.CONTROL_PLANE if machine.control_plane else Scope.WORKERS}
-        if self._denial or self._disrupted_scopes.issubset(scopes):
-            return polled
+
+        if self._access_error or self._disrupted_scopes.issubset(scopes):
+            return objects
         try:
-            return self._rows_of(SCOPES)
+            return self._read_scopes(SCOPES)
         except Unauthenticated:
             raise
         except (Forbidden, NotServed) as error:
-            self._denial = f"the budget outside scope {self.parameters.scope} is not checked: {error}"
-            return polled
+            self._access_error = f"the budget outside scope {self.parameters.scope} is not checked: {error}"
+            return objects
 
-    def _rows_of(self, scopes: Collection[Scope]) -> Rows:
-        facts = self._listings.once(CLUSTER, self._cluster)
+    def _read_scopes(self, scopes: Collection[Scope]) -> Rows:
+        """Read the Cluster, all its Machines and MachineHealthChecks, and the pools of the given scopes."""
+        facts = self._cache.once(CLUSTER, self._get_cluster)
         reference = facts.control_plane_ref
         control_plane = None
         if Scope.CONTROL_PLANE in scopes and reference and registry.of_kind(reference.kind):
-            control_plane = self._control_plane(reference)
-        machines = self._listings.all(MACHINE, self._machine)
+            control_plane = self._read_control_plane(reference)
+
+        machines = self._cache.all(MACHINE, self._parse_machine)
         if reference and control_plane and self._may_be_upgraded(control_plane, machines):
             self._adapter = None
-            control_plane = self._control_plane(reference)
+            control_plane = self._read_control_plane(reference)
         self._generation = control_plane.generation if control_plane else None
 
-        polled = Rows(
+        objects = Rows(
             cluster=facts,
             control_plane=control_plane,
             deployments=(),
@@ -181,28 +189,30 @@ class Observer:
         )
         if control_plane and self._adapter:
             events = machine_events(self.cluster, self.parameters.cluster_namespace, self._adapter, machines)
-            polled = self._with_origins(replace(polled, events=events), control_plane, self._adapter)
+            objects = self._with_origins(replace(objects, events=events), control_plane, self._adapter)
         if Scope.WORKERS in scopes:
-            polled = self._with_deployments(polled)
-        return replace(polled, health_checks=tuple(self._health_checks()))
+            objects = self._with_deployments(objects)
+        return replace(objects, health_checks=tuple(self._list_health_checks()))
 
-    def _health_checks(self) -> list[HealthCheckRow]:
+    def _list_health_checks(self) -> list[HealthCheckRow]:
         namespace = self.parameters.cluster_namespace
         cache = {} if self.shared_health_checks is None else self.shared_health_checks
         if namespace not in cache:
-            cache[namespace] = self._listings.all(MACHINE_HEALTH_CHECK, health_check_row, labels="")
+            cache[namespace] = self._cache.all(MACHINE_HEALTH_CHECK, health_check_row, labels="")
         return cache[namespace]
 
-    def _cluster(self) -> ClusterFacts:
+    def _get_cluster(self) -> ClusterFacts:
         try:
-            return self._listings.one(CLUSTER, self.parameters.cluster_name, rows.cluster_row)
+            return self._cache.one(CLUSTER, self.parameters.cluster_name, rows.cluster_row)
         except NotFound as error:
             remedy = inspection("list the Clusters", f"kubectl get {CLUSTERS} -A")
             raise NotFound(str(error)).advising(remedy) from error
 
-    def _control_plane(self, reference: Reference) -> rows.PoolRow | None:
+    def _read_control_plane(self, reference: Reference) -> rows.PoolRow | None:
+        """Read the control plane at the first API version that is served, and remember that version's adapter."""
+
         def read(adapter: Adapter) -> rows.PoolRow | None:
-            return self._listings.once(adapter.kind, lambda: self._get_control_plane(adapter, reference.name))
+            return self._cache.once(adapter.kind, lambda: self._get_control_plane(adapter, reference.name))
 
         last_used_first = sorted(registry.of_kind(reference.kind), key=lambda adapter: adapter is not self._adapter)
         row = first_served(last_used_first, read)
@@ -218,67 +228,76 @@ class Observer:
         preferred = registry.of_kind(control_plane.kind)[0]
         if self._adapter is None or self._adapter.provider == preferred.provider:
             return False
+
         hook = preferred.gate.hook if isinstance(preferred.gate, DeleteGate) else None
-        hooked = any(row.member and hook in row.member.annotations for row in machines)
-        return hooked or self._generation not in (None, control_plane.generation)
+        has_newer_hook = any(row.member and hook in row.member.annotations for row in machines)
+        return has_newer_hook or self._generation not in (None, control_plane.generation)
 
     def _get_control_plane(self, adapter: Adapter, name: str) -> rows.PoolRow | None:
         try:
             item = self.cluster.get(adapter.kind, self.parameters.cluster_namespace, name)
         except NotFound:
-            return None  # `has_pools` refuses a new run, and a running one ends
+            return None  # the rules report the missing control plane
         except Forbidden as error:
             if isinstance(error, Unauthenticated) or is_configured(adapter.kind.name, self.parameters):
                 raise
             return None  # the Role was exported for another provider, which the snapshot reports
         return rows.control_plane_row(item, served_at(item, registry.KINDS[adapter.kind.name]))
 
-    def _machine(self, item: Object, version: str) -> rows.MachineRow:
+    def _parse_machine(self, item: Object, version: str) -> rows.MachineRow:
         return rows.machine_row(item, version, self.parameters.required_conditions)
 
-    def _with_origins(self, polled: Rows, control_plane: rows.PoolRow, adapter: Adapter) -> Rows:
+    def _with_origins(self, objects: Rows, control_plane: rows.PoolRow, adapter: Adapter) -> Rows:
         """Add each control-plane machine's infrastructure template and bootstrap config to the polled objects.
 
         Machines that are being deleted are skipped.
         """
         if not adapter.compares_origins:
-            return polled
-        living = [row for row in polled.machines if row.control_plane and row.deleting_since is None]
+            return objects
+
+        members = [row for row in objects.machines if row.control_plane and row.deleting_since is None]
+
+        # The reference without a name checks that the kind of future machines can be read too.
         template = control_plane.state.infrastructure
         kind = replace(template, kind=template.kind.removesuffix("Template"), name="")
-        infrastructure, unknown = self._infrastructure.origins([kind, *(row.infrastructure for row in living)])
-        names = {row.bootstrap: row.bootstrap for row in living if row.bootstrap}
-        try:
-            configs = self._listings.named(adapter.bootstrap, rows.talos_config_row, names)
-        except NotServed as error:
-            if adapter is registry.of_kind(adapter.kind.name)[-1]:
-                raise
-            # Two API versions cannot be compared: the older one lacks fields.
-            mixed = f"the bootstrap provider is older than the control-plane provider; upgrade it too ({error})"
-            configs = {}
-            unknown = (*unknown, mixed)
-        return replace(polled, infrastructure=infrastructure, unknown=unknown, talos_configs=configs)
+        infrastructure, unknown = self._infrastructure.origins([kind, *(row.infrastructure for row in members)])
 
-    def _with_deployments(self, polled: Rows) -> Rows:
-        workers = frozenset(row.uid for row in polled.machines if not row.control_plane and row.deleting_since is None)
-        if self._worker_uids - workers:  # the watch may not have announced the write that caused this departure yet
-            self._listings.forget((MACHINE_SET, MACHINE_DEPLOYMENT))
+        names = {row.bootstrap: row.bootstrap for row in members if row.bootstrap}
+        try:
+            configs = self._cache.named(adapter.bootstrap, rows.talos_config_row, names)
+        except NotServed as error:
+            oldest_adapter = registry.of_kind(adapter.kind.name)[-1]
+            if adapter is oldest_adapter:
+                raise
+            # Do not fall back to the older API version: it lacks fields, so the configs could not be compared.
+            reason = f"the bootstrap provider is older than the control-plane provider; upgrade it too ({error})"
+            configs = {}
+            unknown = (*unknown, reason)
+        return replace(objects, infrastructure=infrastructure, unknown=unknown, talos_configs=configs)
+
+    def _with_deployments(self, objects: Rows) -> Rows:
+        """Add the MachineSets and MachineDeployments. List them again if the Machines show that the cache is stale."""
+        workers = frozenset(row.uid for row in objects.machines if not row.control_plane and row.deleting_since is None)
+        if self._worker_uids - workers:
+            # A worker has left, so its MachineSet may have been scaled down before the watch could report that.
+            self._cache.forget((MACHINE_SET, MACHINE_DEPLOYMENT))
         self._worker_uids = workers
-        set_uids = {row.owner.uid for row in polled.machines if row.owner.kind == MACHINE_SET.name}
-        sets = self._listings.complete(MACHINE_SET, rows.machine_set_row, _uid, set_uids)
+
+        set_uids = {row.owner.uid for row in objects.machines if row.owner.kind == MACHINE_SET.name}
+        sets = self._cache.complete(MACHINE_SET, rows.machine_set_row, _uid, set_uids)
         deployment_uids = {row.owner.uid for row in sets if row.owner.kind == MACHINE_DEPLOYMENT.name}
-        deployments = self._listings.complete(MACHINE_DEPLOYMENT, rows.deployment_row, _uid, deployment_uids)
-        return replace(polled, machine_sets=tuple(sets), deployments=tuple(deployments))
+        deployments = self._cache.complete(MACHINE_DEPLOYMENT, rows.deployment_row, _uid, deployment_uids)
+        return replace(objects, machine_sets=tuple(sets), deployments=tuple(deployments))
 
     @property
-    def _labels(self) -> str:
+    def _label_selector(self) -> str:
         return f"{CLUSTER_LABEL}={self.parameters.cluster_name}"
 
     def watch(self) -> None:
         """Watch the kinds that were read, so that the clock's `wait` returns early when one of them changes."""
         unwatched = self.kinds - self._watching - {CLUSTER, MACHINE_HEALTH_CHECK}
         if unwatched:
-            self.cluster.watch(unwatched, self.parameters.cluster_namespace, self._labels)
+            self.cluster.watch(unwatched, self.parameters.cluster_namespace, self._label_selector)
             self._watching |= unwatched
 
 

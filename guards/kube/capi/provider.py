@@ -5,6 +5,7 @@ from dataclasses import replace
 from guards.core.model import Pool, Snapshot
 from guards.kube.capi.control_planes import registry
 from guards.parameters import Parameters, Scope
+from guards.shared.values import Reference
 
 
 def is_configured(kind: str, parameters: Parameters) -> bool:
@@ -21,29 +22,20 @@ def with_provider(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
     reference = snapshot.cluster.control_plane_ref
     if reference is None:
         return snapshot
+
     adapters = registry.of_kind(reference.kind)
     if not adapters:
         why = registry.unsupported(reference.kind)
         notes = [f"{why}: its rollouts are not gated"] if parameters.enforce else []
         return replace(snapshot, unsupported_control_plane=why, notes=(*snapshot.notes, *notes))
 
-    providers = [pool.provider for pool in snapshot.pools_of(Scope.CONTROL_PLANE)]
-    if not providers:  # the control plane was not read, so any provider of its kind is possible
-        providers = [adapter.provider for adapter in adapters]
-    mismatch = ""
-    if parameters.control_plane_provider not in providers:
-        choices = " or ".join(dict.fromkeys(providers))
-        mismatch = (
-            f"controlPlaneProvider is {parameters.control_plane_provider}, so RBAC, trigger and gate do not cover "
-            f"{reference}; in rollout.yaml set controlPlaneProvider: {choices} for this cluster, "
-            "then capi-rollout export, and sync"
-        )
-
+    mismatch = _describe_provider_mismatch(snapshot, reference, parameters)
     pools = []
     for pool in snapshot.pools:
-        if pool.provider:
+        if pool.provider:  # only the control plane has one
             pool = replace(pool, ungated=_why_ungated(pool, mismatch, parameters))
         pools.append(pool)
+
     remediable = any(adapter.remediable for adapter in adapters)
     return replace(
         snapshot,
@@ -53,7 +45,24 @@ def with_provider(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
     )
 
 
+def _describe_provider_mismatch(snapshot: Snapshot, reference: Reference, parameters: Parameters) -> str:
+    """Return a message if the control plane at `reference` is not of the configured provider, or else ""."""
+    providers = [pool.provider for pool in snapshot.pools_of(Scope.CONTROL_PLANE)]
+    if not providers:  # the control plane was not read, so any provider of its kind is possible
+        providers = [adapter.provider for adapter in registry.of_kind(reference.kind)]
+    if parameters.control_plane_provider in providers:
+        return ""
+
+    choices = " or ".join(dict.fromkeys(providers))
+    return (
+        f"controlPlaneProvider is {parameters.control_plane_provider}, so RBAC, trigger and gate do not cover "
+        f"{reference}; in rollout.yaml set controlPlaneProvider: {choices} for this cluster, "
+        "then capi-rollout export, and sync"
+    )
+
+
 def _why_ungated(pool: Pool, mismatch: str, parameters: Parameters) -> str:
+    """Return why the gate cannot hold the control plane's removals. Empty if it can, and in watch mode."""
     if not parameters.enforce:
         return ""
     if mismatch:

@@ -19,11 +19,11 @@ def reference(item: Object, *path: str) -> Reference:
     )
 
 
-def unlike(have: Reference, want: Reference) -> str:
+def unlike(actual: Reference, desired: Reference) -> str:
     """Describe two differing references, as in `MetalMachineTemplate a, wanted MetalMachineTemplate b`.
 
     The API groups are included if nothing else differs.
     """
-    if (have.kind, have.name) != (want.kind, want.name):
-        return f"{have}, wanted {want}"
-    return f"{have.kind_and_group} {have.name}, wanted {want.kind_and_group} {want.name}"
+    if (actual.kind, actual.name) != (desired.kind, desired.name):
+        return f"{actual}, wanted {desired}"
+    return f"{actual.kind_and_group} {actual.name}, wanted {desired.kind_and_group} {desired.name}"

@@ -42,9 +42,10 @@ from guards.kube.fields import (
 from guards.kube.ports import Object
 from guards.shared.naming import MARK, PAUSED_ANNOTATION, SKIP_CHECKS
 
-NOTHING = Reference("", "", "")
-NO_TEMPLATE = Template("", NOTHING, None, NOTHING, "")
-NO_STATE = State("", NOTHING)
+NOTHING = Reference(group="", kind="", name="")
+NO_TEMPLATE = Template(version="", bootstrap=NOTHING, data_secret=None, infrastructure=NOTHING, failure_domain="")
+NO_STATE = State(version="", infrastructure=NOTHING)
+_NO_STRATEGY = Strategy(type="", max_surge=None, max_unavailable=None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +85,7 @@ class PoolRow:
     blocked: str = ""
     """The controller's reported reason for being unable to create or remove the next Machine."""
     topology_name: str = ""
-    """MachineDeployment: its name in the Cluster's topology."""
+    """For a MachineDeployment, the name of its entry in the Cluster's topology."""
     state: State = NO_STATE
     """For a control plane, the provider-specific state, as parsed by that provider's adapter."""
     api_version: str = ""
@@ -93,33 +94,40 @@ class PoolRow:
 
 def cluster_row(item: Object, version: str) -> ClusterFacts:
     """Parse the fields of a Cluster object that the rollout rules use."""
-    remote = condition(item, NEW[version], "RemoteConnectionProbe")
-    # v1beta1 may carry it in the older list only.
+    connection = condition(item, NEW[version], "RemoteConnectionProbe")
+    # At v1beta1, ControlPlaneInitialized may appear only among the legacy conditions.
     initialized = any(
-        condition(item, where, "ControlPlaneInitialized").status is Ready.TRUE for where in (NEW[version], OLD[version])
+        condition(item, path, "ControlPlaneInitialized").status is Ready.TRUE for path in (NEW[version], OLD[version])
     )
     control_plane = reference(item, "spec", "controlPlaneRef")
-    counters = (*NEW[version][:-1], "controlPlane")
+    counters_path = (*_status_path(version), "controlPlane")
+
     return ClusterFacts(
         name=required(item, "metadata", "name"),
         namespace=required(item, "metadata", "namespace"),
         uid=required(item, "metadata", "uid"),
-        paused=flag(item, "spec", "paused") or _annotated_paused(item),
+        paused=flag(item, "spec", "paused") or _has_paused_annotation(item),
         deleting=is_deleting(item),
         marks={key: value for key, value in string_map(item, "annotations").items() if key.startswith(MARK)},
         control_plane_ref=control_plane if control_plane.kind or control_plane.name else None,
         control_plane_initialized=flag(item, "status", "initialization", "controlPlaneInitialized") or initialized,
-        remote_connection=remote.status,
-        remote_connection_message=one_line(remote.message),
+        remote_connection=connection.status,
+        remote_connection_message=one_line(connection.message),
         failure_domains=_control_plane_domains(item, version),
         topology=read_topology(item, version),
-        remote_connection_since=remote.since,
-        control_plane_replicas=whole(item, *counters, "desiredReplicas"),
-        control_plane_up_to_date=whole(item, *counters, "upToDateReplicas"),
+        remote_connection_since=connection.since,
+        control_plane_replicas=whole(item, *counters_path, "desiredReplicas"),
+        control_plane_up_to_date=whole(item, *counters_path, "upToDateReplicas"),
     )
 
 
+def _status_path(version: str) -> tuple[str, ...]:
+    """Return the path of the v1beta2-style status fields, which v1beta1 nests under `status.v1beta2`."""
+    return NEW[version][:-1]
+
+
 def _control_plane_domains(item: Object, version: str) -> tuple[str, ...]:
+    """Return the failure domains that may host control-plane machines. v1beta2 has a list, and v1beta1 a map."""
     path = ("status", "failureDomains")
     if version == "v1beta2":
         return tuple(text(domain, "name") for domain in items(item, *path) if flag(domain, "controlPlane"))
@@ -127,7 +135,7 @@ def _control_plane_domains(item: Object, version: str) -> tuple[str, ...]:
 
 
 def deployment_row(item: Object, version: str) -> PoolRow:
-    row = _pool_row(item, strategy(item, *deployment_strategy_path(version)))
+    row = _parse_common_fields(item, strategy(item, *deployment_strategy_path(version)))
     return replace(
         row,
         paused=row.paused or flag(item, "spec", "paused"),
@@ -143,6 +151,7 @@ def deployment_row(item: Object, version: str) -> PoolRow:
 
 
 def skipped_checks(item: Object) -> tuple[str, ...]:
+    """Return the preflight checks that the object's annotation tells Cluster API to skip."""
     names = (annotation(item, SKIP_CHECKS) or "").split(",")
     return tuple(name.strip() for name in names if name)
 
@@ -168,21 +177,22 @@ def min_ready_path(version: str) -> tuple[str, ...]:
 
 
 def machine_set_row(item: Object, version: str) -> PoolRow:
-    row = _pool_row(item, Strategy("", None, None))
+    row = _parse_common_fields(item, _NO_STRATEGY)
     return replace(
         row,
         template=machine_template(item),
         blocked=scaling_cause(item, version),
         move_sources=sources(item),
-        ready=whole(item, *NEW[version][:-1], "readyReplicas") or 0,
+        ready=whole(item, *_status_path(version), "readyReplicas") or 0,
     )
 
 
 def control_plane_row(item: Object, version: str) -> PoolRow:
+    """Parse a control plane with the adapter for its kind and API version."""
     adapter = registry.of_version(required(item, "kind"), version)
     if adapter is None:
         raise Malformed(f"{describe(item)}: no adapter reads this kind at {version}")
-    row = _pool_row(item, strategy(item, *adapter.strategy_path))
+    row = _parse_common_fields(item, strategy(item, *adapter.strategy_path))
     state = adapter.read(item)
     return replace(
         row,
@@ -193,7 +203,7 @@ def control_plane_row(item: Object, version: str) -> PoolRow:
     )
 
 
-def _pool_row(item: Object, strategy: Strategy) -> PoolRow:
+def _parse_common_fields(item: Object, strategy: Strategy) -> PoolRow:
     """Parse the fields that a control plane, a MachineDeployment and a MachineSet have in common."""
     return PoolRow(
         kind=required(item, "kind"),
@@ -204,7 +214,7 @@ def _pool_row(item: Object, strategy: Strategy) -> PoolRow:
         generation=whole(item, "metadata", "generation") or 0,
         replicas=replicas(item, "spec", "replicas"),
         strategy=strategy,
-        paused=_annotated_paused(item),
+        paused=_has_paused_annotation(item),
         deleting=is_deleting(item),
         created_at=created(item),
         status_replicas=whole(item, "status", "replicas") or 0,
@@ -234,5 +244,5 @@ def strategy(item: Object, *root: str) -> Strategy:
     )
 
 
-def _annotated_paused(item: Object) -> bool:
+def _has_paused_annotation(item: Object) -> bool:
     return annotation(item, PAUSED_ANNOTATION) is not None

@@ -14,7 +14,7 @@ from guards.kube.fields import instant, string_map, text
 from guards.kube.ports import Object
 from guards.shared.values import Ready
 
-_HOOKS = {
+_HOOK_PREFIXES = {
     "WaitingForPreDrainHook": "pre-drain.delete.hook.machine.cluster.x-k8s.io",
     "WaitingForPreTerminateHook": "pre-terminate.delete.hook.machine.cluster.x-k8s.io",
 }
@@ -28,13 +28,16 @@ _PROVIDER_ID = re.compile(r"[a-z0-9]+://[a-z0-9][a-z0-9.-]*(/[a-z0-9][a-z0-9.-]*
 def read_teardown(item: Object, deleting: Condition) -> Teardown:
     """Return the state of the deletion of the Machine `item`, whose Deleting condition is `deleting`."""
     reason = deleting.reason if deleting.status is Ready.TRUE else ""
-    prefix = _HOOKS.get(reason)
+    hook_prefix = _HOOK_PREFIXES.get(reason)
     provider_id = text(item, "spec", "providerID")
-    starts = (instant(item, "status", "deletion", f"{stage}StartTime") for stage in _STAGES)
+    start_times = (instant(item, "status", "deletion", f"{stage}StartTime") for stage in _STAGES)
+    since = max(filter(None, start_times), default=None)
+    hooks = [key for key in string_map(item, "annotations") if hook_prefix and key.startswith(hook_prefix)]
+
     return Teardown(
         reason=reason,
-        since=max(filter(None, starts), default=None),
-        hooks=tuple(sorted(key for key in string_map(item, "annotations") if prefix and key.startswith(prefix))),
+        since=since,
+        hooks=tuple(sorted(hooks)),
         infrastructure=reference(item, "spec", "infrastructureRef"),
         bootstrap=reference(item, "spec", "bootstrap", "configRef"),
         provider_id=provider_id if _PROVIDER_ID.fullmatch(provider_id) else "",

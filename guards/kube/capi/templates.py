@@ -41,6 +41,7 @@ class Fingerprints:
 
 
 def talos_fingerprints(spec: Mapping[str, Any]) -> Fingerprints:
+    """Hash each top-level field of a TalosConfigSpec, and record which fields are present but empty."""
     hashes = {}
     empty_paths: set[str] = set()
     for key, value in sorted(spec.items()):
@@ -88,6 +89,11 @@ def _normalize_patch(entry: Any) -> Any:
 
 
 def _empty_paths(value: Any, path: str) -> Iterator[str]:
+    """Yield the paths of the empty values that the provider distinguishes from absent ones.
+
+    These are all empty lists, and the empty objects under `imageFactory`, which are pointers in the provider's Go
+    struct.
+    """
     if value == [] or (value == {} and path.partition(".")[0] == "imageFactory"):
         yield path
     elif isinstance(value, dict):
@@ -95,15 +101,15 @@ def _empty_paths(value: Any, path: str) -> Iterator[str]:
             yield from _empty_paths(entry, f"{path}.{key}")
 
 
-def talos_differences(have: Fingerprints, want: Fingerprints) -> list[str]:
+def talos_differences(actual: Fingerprints, desired: Fingerprints) -> list[str]:
     """Compare two Talos configs by the hashes of their fields, and describe each field that differs.
 
     Example: `controlPlaneConfig.configPatches 1a2b3c4d, wanted 5e6f7a8b`.
     """
     return [
-        f"controlPlaneConfig.{name} {_short_hash(have, name)}, wanted {_short_hash(want, name)}"
-        for name in sorted({*have.values, *want.values})
-        if have.values.get(name) != want.values.get(name)
+        f"controlPlaneConfig.{name} {_short_hash(actual, name)}, wanted {_short_hash(desired, name)}"
+        for name in sorted({*actual.values, *desired.values})
+        if actual.values.get(name) != desired.values.get(name)
     ]
 
 
@@ -111,14 +117,14 @@ def _short_hash(fingerprints: Fingerprints, name: str) -> str:
     return fingerprints.values.get(name, "absent")[:SHOWN]
 
 
-def only_empty_in_one(have: Fingerprints, want: Fingerprints) -> set[str]:
+def only_empty_in_one(actual: Fingerprints, desired: Fingerprints) -> set[str]:
     """Return the Talos config fields that are empty in one of the two configs and absent from the other.
 
-    The Talos provider treats an empty and an absent field as different. Comparing the fields' hashes in `have` and
-    `want` would miss that difference.
+    The Talos provider treats an empty and an absent field as different. Comparing the fields' hashes in `actual` and
+    `desired` would miss that difference.
     """
-    empty_in_one = have.empty ^ want.empty
-    return {path for path in empty_in_one if _field_hash(have, path) == _field_hash(want, path)}
+    empty_in_one = actual.empty ^ desired.empty
+    return {path for path in empty_in_one if _field_hash(actual, path) == _field_hash(desired, path)}
 
 
 def _field_hash(fingerprints: Fingerprints, path: str) -> str | None:
@@ -153,21 +159,21 @@ class Template:
     failure_domain: str
 
 
-_SPEC = ("spec", "template", "spec")
-_VERSION = (*_SPEC, "version")
-_FAILURE_DOMAIN = (*_SPEC, "failureDomain")
-_BOOTSTRAP = (*_SPEC, "bootstrap", "configRef")
-_DATA_SECRET = (*_SPEC, "bootstrap", "dataSecretName")
-_INFRASTRUCTURE = (*_SPEC, "infrastructureRef")
+_SPEC_PATH = ("spec", "template", "spec")
+_VERSION_PATH = (*_SPEC_PATH, "version")
+_FAILURE_DOMAIN_PATH = (*_SPEC_PATH, "failureDomain")
+_BOOTSTRAP_PATH = (*_SPEC_PATH, "bootstrap", "configRef")
+_DATA_SECRET_PATH = (*_SPEC_PATH, "bootstrap", "dataSecretName")
+_INFRASTRUCTURE_PATH = (*_SPEC_PATH, "infrastructureRef")
 
 
 def machine_template(item: Object) -> Template:
     return Template(
-        version=text(item, *_VERSION),
-        bootstrap=reference(item, *_BOOTSTRAP),
-        data_secret=None if at(item, *_DATA_SECRET) is None else text(item, *_DATA_SECRET),
-        infrastructure=reference(item, *_INFRASTRUCTURE),
-        failure_domain=text(item, *_FAILURE_DOMAIN),
+        version=text(item, *_VERSION_PATH),
+        bootstrap=reference(item, *_BOOTSTRAP_PATH),
+        data_secret=None if at(item, *_DATA_SECRET_PATH) is None else text(item, *_DATA_SECRET_PATH),
+        infrastructure=reference(item, *_INFRASTRUCTURE_PATH),
+        failure_domain=text(item, *_FAILURE_DOMAIN_PATH),
     )
 
 
@@ -177,22 +183,22 @@ def template_fingerprint(template: Template, rollout_after: datetime | None) -> 
     return _hash([template.version, template.data_secret, template.failure_domain, references, str(rollout_after)])
 
 
-def template_differences(have: Template, want: Template) -> tuple[str, ...]:
+def template_differences(actual: Template, desired: Template) -> tuple[str, ...]:
     """Return one entry per differing template field, such as `version v1.35.0, wanted v1.35.1`."""
-    return tuple(_template_differences(have, want))
+    return tuple(_template_differences(actual, desired))
 
 
-def _template_differences(have: Template, want: Template) -> Iterator[str]:
-    if have.version != want.version:
-        yield f"version {have.version or 'absent'}, wanted {want.version or 'absent'}"
-    if have.bootstrap != want.bootstrap:
-        yield f"bootstrap {unlike(have.bootstrap, want.bootstrap)}"
-    if have.data_secret != want.data_secret:
-        yield f"dataSecretName {_secret_name(have.data_secret)}, wanted {_secret_name(want.data_secret)}"
-    if have.infrastructure != want.infrastructure:
-        yield f"infrastructure {unlike(have.infrastructure, want.infrastructure)}"
-    if have.failure_domain != want.failure_domain:
-        yield f"failureDomain {have.failure_domain or 'absent'}, wanted {want.failure_domain or 'absent'}"
+def _template_differences(actual: Template, desired: Template) -> Iterator[str]:
+    if actual.version != desired.version:
+        yield f"version {actual.version or 'absent'}, wanted {desired.version or 'absent'}"
+    if actual.bootstrap != desired.bootstrap:
+        yield f"bootstrap {unlike(actual.bootstrap, desired.bootstrap)}"
+    if actual.data_secret != desired.data_secret:
+        yield f"dataSecretName {_secret_name(actual.data_secret)}, wanted {_secret_name(desired.data_secret)}"
+    if actual.infrastructure != desired.infrastructure:
+        yield f"infrastructure {unlike(actual.infrastructure, desired.infrastructure)}"
+    if actual.failure_domain != desired.failure_domain:
+        yield f"failureDomain {actual.failure_domain or 'absent'}, wanted {desired.failure_domain or 'absent'}"
 
 
 def earlier_values(earlier: Template, current: Template) -> tuple[str, ...]:
@@ -212,4 +218,7 @@ def earlier_values(earlier: Template, current: Template) -> tuple[str, ...]:
 
 
 def _secret_name(name: str | None) -> str:
-    return "absent" if name is None else name or '""'
+    """Format a `dataSecretName` for a message, keeping an absent name distinct from an empty one."""
+    if name is None:
+        return "absent"
+    return name or '""'

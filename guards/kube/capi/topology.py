@@ -1,6 +1,9 @@
-"""Clusters under a ClusterClass: changes that the topology controller has yet to write to a pool.
+"""Find the upgrades that Cluster API's topology controller has yet to apply to the pools of a Cluster.
 
-It upgrades the control plane first and the MachineDeployments afterwards, one at a time by default.
+With a ClusterClass, the user changes the version in the Cluster, and the controller copies it to the pools: to
+the control plane first, and then to the MachineDeployments, one at a time by default. A pool that matches its own
+spec may therefore still be waiting for its upgrade.
+
 Source: exp/topology/desiredstate in Cluster API.
 """
 
@@ -34,6 +37,7 @@ def read_topology(cluster: Object, version: str) -> Topology | None:
 
 
 def _deployments_to_upgrade(cluster: Object) -> Iterator[str]:
+    """Yield the topology names of the MachineDeployments whose upgrade no annotation postpones."""
     for deployment in items(cluster, "spec", "topology", "workers", "machineDeployments"):
         annotations = strings(deployment, "metadata", "annotations")
         if f"{_PREFIX}hold-upgrade-sequence" in annotations:
@@ -43,14 +47,16 @@ def _deployments_to_upgrade(cluster: Object) -> Iterator[str]:
 
 
 def _why_unapplied(cluster: Object, version: str) -> str:
+    """Return why the topology controller has not applied the Cluster's current spec, or "" if it has."""
     current = condition(cluster, NEW[version], "TopologyReconciled")
     legacy = condition(cluster, OLD[version], "TopologyReconciled")
     reconciled = current if current.found else legacy
+
     generation = whole(cluster, "metadata", "generation")
     if not reconciled.found or reconciled.generation not in (None, generation):
         return f"the topology controller has not applied generation {generation} yet"
     if reconciled.status is not Ready.TRUE and reconciled.reason in _NOT_APPLIED:
-        # The message of a failure may quote variables and bootstrap configuration.
+        # Show only the reason, because the message may quote secrets from variables or the bootstrap configuration.
         return f"TopologyReconciled is {reconciled.status} ({one_line(reconciled.reason)})"
     return ""
 

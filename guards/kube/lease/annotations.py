@@ -63,13 +63,14 @@ def _adapter(schema: Any) -> TypeAdapter[Any]:
 
 
 def annotations(lease_state: LeaseState) -> dict[str, str | None]:
-    """Return the Lease annotations that store this state, within LIMIT however large the cluster is.
+    """Return the Lease annotations that store this state, within `LIMIT` however large the cluster is.
 
     A value of None means that the annotation must be removed.
     """
     values = _essential_annotations(lease_state)
     if _size(values) > LIMIT and lease_state.progress is not None:
         values = _essential_annotations(replace(lease_state, progress=without_details(lease_state.progress)))
+
     values[PACE] = _dump(dict[str, Pace], lease_state.paces) if lease_state.paces else None
     if _size(values) > LIMIT:
         values[PACE] = None  # the estimates never displace other state
@@ -111,17 +112,20 @@ def without_details(run_state: RunState) -> RunState:
 
 
 def _essential_annotations(lease_state: LeaseState) -> dict[str, str | None]:
-    done = tuple(act for act in lease_state.acts if not act.open)
-    intent = tuple(act for act in lease_state.acts if act.open)
-    without_evidence = tuple(replace(act, why="") for act in done[:-WHY_KEPT])
-    done = without_evidence + done[-WHY_KEPT:]
+    """Serialize all state except the replacement durations, which are stored only if there is room."""
+    finished = tuple(record for record in lease_state.acts if not record.open)
+    unfinished = tuple(record for record in lease_state.acts if record.open)
+    without_evidence = tuple(replace(record, why="") for record in finished[:-WHY_KEPT])
+    finished = without_evidence + finished[-WHY_KEPT:]
+
     progress = None
     if lease_state.progress is not None:
         run_state = json.loads(_adapter(RunState).dump_json(lease_state.progress, exclude_defaults=True))
         progress = json.dumps({"run": lease_state.progress_run, "step": lease_state.progress_step, "memory": run_state})
+
     return {
-        BUDGET: _dump(tuple[RemediationRecord, ...], done) if done else None,
-        INTENT: _dump(tuple[RemediationRecord, ...], intent) if intent else None,
+        BUDGET: _dump(tuple[RemediationRecord, ...], finished) if finished else None,
+        INTENT: _dump(tuple[RemediationRecord, ...], unfinished) if unfinished else None,
         OUTCOME: _dump(LastRun, lease_state.outcome) if lease_state.outcome else None,
         PROGRESS: progress,
         LAST_COPIES: _dump(list[str], sorted(lease_state.last_copies)) if lease_state.last_copies else None,
@@ -138,29 +142,30 @@ def _dump(schema: Any, value: Any) -> str:
 
 def lease_state_of(lease: Object) -> LeaseState:
     """Parse the state from a Lease's annotations. Raise Malformed with the invalid annotation and how to fix it."""
-    intents: tuple[RemediationRecord, ...] = _remediation_records(lease, INTENT)
-    acts = (*_remediation_records(lease, BUDGET), *intents)
-    _require_unique(lease, INTENT, intents)
-    _require_unique(lease, BUDGET, acts)
+    unfinished: tuple[RemediationRecord, ...] = _load_remediations(lease, INTENT)
+    records = (*_load_remediations(lease, BUDGET), *unfinished)
+    _require_unique(lease, INTENT, unfinished)
+    _require_unique(lease, BUDGET, records)
+
     progress: dict[str, Any] = _load(lease, PROGRESS, dict[str, Any]) or {}
     return LeaseState(
-        acts=tuple(sorted(acts, key=lambda act: act.at)),
-        outcome=_outcome(lease),
-        progress_run=_text(lease, progress, "run"),
-        progress_step=_text(lease, progress, "step"),
-        progress=_run_state(lease, progress.get("memory")) if progress else None,
-        paces=_paces(lease),
+        acts=tuple(sorted(records, key=lambda record: record.at)),
+        outcome=_load_last_run(lease),
+        progress_run=_progress_field(lease, progress, "run"),
+        progress_step=_progress_field(lease, progress, "step"),
+        progress=_parse_run_state(lease, progress.get("memory")) if progress else None,
+        paces=_load_durations(lease),
         last_copies=frozenset(_load(lease, LAST_COPIES, list[str]) or ()),
     )
 
 
 def request_record_of(lease: Object) -> RequestRecord:
-    """Parse the record of what was asked for, which is no part of the holder's state. Raises Malformed."""
+    """Parse the record of what the last run was asked to do. Raises Malformed."""
     return _load(lease, REQUEST, RequestRecord) or RequestRecord()
 
 
 def differs_only_in_request(before: Object, after: Object) -> bool:
-    """Compare the spec and the annotations of two versions of a Lease."""
+    """Return whether the request annotation is the only difference in the spec and annotations of two Leases."""
     old = mapping(before, "metadata", "annotations")
     new = mapping(after, "metadata", "annotations")
     changed = {key for key in old | new if old.get(key) != new.get(key)}
@@ -171,7 +176,7 @@ def request_annotation(record: RequestRecord) -> dict[str, str]:
     return {REQUEST: _adapter(RequestRecord).dump_json(record, exclude_defaults=True).decode()}
 
 
-def _paces(lease: Object) -> dict[str, Pace]:
+def _load_durations(lease: Object) -> dict[str, Pace]:
     """Return the stored replacement durations. Empty if they are unreadable: a lost estimate must not fail a run."""
     try:
         return _load(lease, PACE, dict[str, Pace]) or {}
@@ -179,57 +184,61 @@ def _paces(lease: Object) -> dict[str, Pace]:
         return {}
 
 
-def _remediation_records(lease: Object, key: str) -> tuple[RemediationRecord, ...]:
+def _load_remediations(lease: Object, key: str) -> tuple[RemediationRecord, ...]:
     return _load(lease, key, tuple[RemediationRecord, ...]) or ()
 
 
-def _outcome(lease: Object) -> LastRun | None:
+def _load_last_run(lease: Object) -> LastRun | None:
+    """Parse the result of the last run, converting the formats of earlier releases. None if there is none."""
     last_run: LastRun | None = _load(lease, OUTCOME, LastRun)
     if last_run is None:
         return None
     if last_run.exit is not None and last_run.exit not in set(Exit):
-        raise _malformed(lease, OUTCOME, f"exit: {last_run.exit} is not an exit code of a run")
+        raise _annotation_error(lease, OUTCOME, f"exit: {last_run.exit} is not an exit code of a run")
     return legacy.last_run(last_run, json.loads(annotation(lease, OUTCOME) or ""))
 
 
-def _require_unique(lease: Object, key: str, acts: tuple[RemediationRecord, ...]) -> None:
+def _require_unique(lease: Object, key: str, records: tuple[RemediationRecord, ...]) -> None:
     """Raise Malformed if the Lease records two reboots, or two deletes, of the same Machine.
 
     Remediation never repeats an action on a Machine (invariant `once-only`), so such data is invalid.
     """
-    counted = [(act.uid, act.action) for act in acts if not act.given_back]
-    for act in acts:
-        if counted.count((act.uid, act.action)) > 1:
-            raise _malformed(lease, key, f"two {act.action} actions on Machine {act.machine}")
+    actions = [(record.uid, record.action) for record in records if not record.given_back]
+    for record in records:
+        if actions.count((record.uid, record.action)) > 1:
+            raise _annotation_error(lease, key, f"two {record.action} actions on Machine {record.machine}")
 
 
-def _run_state(lease: Object, stored: Any) -> RunState:
+def _parse_run_state(lease: Object, stored: Any) -> RunState:
     run_state: RunState = _parse(lease, PROGRESS, RunState, json.dumps(legacy.memory(stored)))
     return run_state
 
 
-def _text(lease: Object, progress: Mapping[str, Any], key: str) -> str:
+def _progress_field(lease: Object, progress: Mapping[str, Any], key: str) -> str:
     value = progress.get(key, "")
     if not isinstance(value, str):
-        raise _malformed(lease, PROGRESS, f"{key}: is {value!r:.40}, expected text")
+        raise _annotation_error(lease, PROGRESS, f"{key}: is {value!r:.40}, expected text")
     return value
 
 
 def _load(lease: Object, key: str, schema: Any) -> Any:
+    """Parse an annotation as the type `schema`, or return None if the Lease does not have it."""
     text = annotation(lease, key)
     return None if text is None else _parse(lease, key, schema, text)
 
 
 def _parse(lease: Object, key: str, schema: Any, text: str) -> Any:
+    """Strictly validate JSON text from the annotation `key`. Raise Malformed with the first error."""
     try:
         value = _adapter(schema).validate_json(text, strict=True)
     except ValidationError as error:
         problem = error.errors()[0]
-        where = ".".join(str(part) for part in problem["loc"]) or "all of it"
-        raise _malformed(lease, key, f"{where}: {problem['msg']}") from error
+        location = ".".join(str(part) for part in problem["loc"]) or "all of it"
+        raise _annotation_error(lease, key, f"{location}: {problem['msg']}") from error
+
     timestamp_error = next(_timestamp_errors(value, json.loads(text)), None)
     if timestamp_error:
-        raise _malformed(lease, key, timestamp_error)
+        raise _annotation_error(lease, key, timestamp_error)
     return value
 
 
@@ -239,7 +248,9 @@ def _timestamp_errors(value: Any, raw: Any) -> Iterator[str]:
     `value` is the parsed state, and `raw` is the JSON that it came from.
     """
     if isinstance(value, datetime):
-        if value.tzinfo is None or "T" not in str(raw) or not 2000 <= value.year < 3000:
+        is_well_formed = value.tzinfo is not None and "T" in str(raw)
+        is_plausible = 2000 <= value.year < 3000
+        if not (is_well_formed and is_plausible):
             yield f"{raw!r:.60} is not a timestamp like 2026-01-31T12:00:00Z"
     elif isinstance(value, Mapping):
         for key, entry in value.items():
@@ -253,11 +264,13 @@ def _timestamp_errors(value: Any, raw: Any) -> Iterator[str]:
                 yield from _timestamp_errors(getattr(value, field.name), raw[field.name])
 
 
-def _malformed(lease: Object, key: str, problem: str) -> Malformed:
+def _annotation_error(lease: Object, key: str, problem: str) -> Malformed:
+    """Return the error for an unreadable annotation, with advice on whether it may be removed or must be restored."""
     name = lease["metadata"]["name"]
     kubectl = f"kubectl -n {lease['metadata']['namespace']}"
     remove = f"{kubectl} annotate lease {name} {key}-"
     restore = f"restore it ({kubectl} get lease {name} -o yaml --show-managed-fields shows the writers)"
+
     if key == PROGRESS:
         advice = f"it holds a run's progress and can be removed: {remove}"
     elif key == REQUEST:

@@ -20,6 +20,7 @@ def publish_attention(cluster: ManagementCluster, parameters: Parameters, since:
     namespace = parameters.cluster_namespace
     name = attention_lease_name(parameters.cluster_name)
     spec: Object = {"renewTime": f"{since:%Y-%m-%dT%H:%M:%S.%fZ}"} if since else {}
+
     try:
         stored = cluster.get(LEASE, namespace, name)
     except NotFound:
@@ -32,5 +33,6 @@ def publish_attention(cluster: ManagementCluster, parameters: Parameters, since:
             }
             cluster.create(LEASE, namespace, lease)
         return
+
     if (stored.get("spec") or {}) != spec:
         cluster.update(LEASE, namespace, stored | {"spec": spec})

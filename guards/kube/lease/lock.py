@@ -45,7 +45,7 @@ class Unreadable(Exception):
 class LeaseLock:
     """This run's lock on the Cluster's Lease.
 
-    Methods raise the errors of guards.kube.errors if a request fails. They raise Lost if the run no longer holds the
+    Methods raise the errors of guards.kube.errors if a request fails. They raise `Lost` if the run no longer holds the
     Lease, and `lost` then stays set.
     """
 
@@ -94,26 +94,34 @@ class LeaseLock:
         """
         if self.held or self.lost:
             return self.lost
+
         lease = self._read()
         try:
             if lease is None and first_pod:
                 self._adopt(self._cluster.create(LEASE, self._namespace, self._new_lease()))
                 return None
-            if lease is None or not (first_pod or _has_holder_or_state(lease) or _is_new_for(lease, self.me)):
-                return self._lose("was deleted, along with the remediation history")
+            if lease is None or (not first_pod and self._was_recreated(lease)):
+                return self._mark_lost("was deleted, along with the remediation history")
             return self._acquire_existing(lease)
         except Conflict:
             return f"Lease {self._name} has just been taken or changed by another run"
 
+    def _was_recreated(self, lease: Object) -> bool:
+        """Return whether the Lease is blank, and is not the new one that this run's preflight created."""
+        return not _has_holder_or_state(lease) and not _is_new_for(lease, self.me)
+
     def _acquire_existing(self, lease: Object) -> str | None:
+        """Resume this run's Lease, or take a free or abandoned one. Return None on success, otherwise the reason."""
         holder = text(lease, "spec", "holderIdentity")
         if holder == str(self.me):
             self._renewed_at = instant(lease, "spec", "renewTime")
             self._adopt(lease)
             return None
+
         self.found = lease_state_of(lease)
         if self._has_held_before(self.found):
-            return self._lose(f"is no longer held by this run (holder: {holder or 'none'})")
+            return self._mark_lost(f"is no longer held by this run (holder: {holder or 'none'})")
+
         reason = self._why_no_takeover(lease, holder) if holder else None
         if not reason:
             self._adopt(self._cluster.update(LEASE, self._namespace, self._takeover_body(lease)))
@@ -121,13 +129,14 @@ class LeaseLock:
 
     def _has_held_before(self, lease_state: LeaseState) -> bool:
         """Return whether the state stored in the Lease has progress, a remediation action or a result from this run."""
-        runs = {lease_state.progress_run, *(act.run for act in lease_state.acts)}
+        runs = {lease_state.progress_run, *(remediation.run for remediation in lease_state.acts)}
         if lease_state.outcome:
             runs.add(lease_state.outcome.run)
         return self.me.uid in runs
 
-    def _lose(self, how: str) -> str:
-        self.lost = f"Lease {self._name} {how}"
+    def _mark_lost(self, what_happened: str) -> str:
+        """Record that this run has lost the Lease permanently, and return the reason."""
+        self.lost = f"Lease {self._name} {what_happened}"
         return self.lost
 
     def write(self, lease_state: LeaseState) -> None:
@@ -138,12 +147,14 @@ class LeaseLock:
         """
         if self._lease is None or self.lost:
             raise Lost(self.lost or f"Lease {self._name} is not held")
+
         body = self._renewal_body(self._lease)
-        due = lease_state.progress.suspended_until if lease_state.progress else None
-        if due:
+        suspended_until = lease_state.progress.suspended_until if lease_state.progress else None
+        if suspended_until:
             # An old renewTime fires the alert for an unattended rollout. A suspended run has no pod to renew the
             # Lease, so renewTime is set ahead to the end of the suspension.
-            body["spec"]["renewTime"] = f"{due.astimezone(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
+            body["spec"]["renewTime"] = f"{suspended_until.astimezone(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
+
         for key, value in annotations(lease_state).items():
             _set_annotation(body, key, value)
         try:
@@ -157,7 +168,7 @@ class LeaseLock:
         self._lease_state = lease_state
 
     def confirm(self) -> bool:
-        """Reread the Lease and return whether it is unchanged. Raise Lost if this run no longer holds it."""
+        """Reread the Lease and return whether it is unchanged. Raise `Lost` if this run no longer holds it."""
         before = text(self._lease or {}, "metadata", "resourceVersion")
         self._reread()
         return bool(before) and text(self._lease or {}, "metadata", "resourceVersion") == before
@@ -175,16 +186,25 @@ class LeaseLock:
         lease = self._read()
         if lease is None or text(lease, "spec", "holderIdentity") != str(self.me):
             return
+
         body = self._renewal_body(lease)
         body["spec"]["holderIdentity"] = ""
         stored = lease_state_of(lease).outcome
-        if outcome is not None and stored is not None and stored.run == self.me.uid and stored.exit is None:
+        if outcome is not None and stored is not None and self._awaits_own_result(stored):
             last_run = replace(outcome, generations=stored.generations, earlier=stored.earlier)
-            _set_annotation(body, OUTCOME, annotations(LeaseState(outcome=last_run))[OUTCOME])
+            encoded = annotations(LeaseState(outcome=last_run))
+            _set_annotation(body, OUTCOME, encoded[OUTCOME])
         self._cluster.update(LEASE, self._namespace, body)
 
+    def _awaits_own_result(self, last_run: LastRun) -> bool:
+        """Return whether the stored entry belongs to this run, and has no exit code yet."""
+        return last_run.run == self.me.uid and last_run.exit is None
+
     def peek(self) -> tuple[LeaseState, str | None]:
-        """Return the Lease state and, if another run must end first, the reason, without writing. Raises Unreadable."""
+        """Read the Lease without taking it. Return its state and, if another run must end first, the reason.
+
+        Raises `Unreadable`.
+        """
         lease = self._read()
         if lease is None:
             return LeaseState(), None
@@ -205,15 +225,17 @@ class LeaseLock:
         reason = why_still_held(self._cluster, holder, namespace=self._namespace, name=self._name)
         if reason:
             return reason
+
         # A pod can outlive its Workflow, so the Lease must also go without a renewal for its whole duration.
         version = text(lease, "metadata", "resourceVersion")
         now = self._clock.now()
         if self._abandoned_version != version:
             self._abandoned_version = version
             self._unchanged_since = now
-        left = self._unchanged_since + DURATION - now
-        if left > timedelta(0):
-            return f"Workflow {holder} has ended and left its Lease; it is taken over in {left.seconds}s"
+
+        time_left = self._unchanged_since + DURATION - now
+        if time_left > timedelta(0):
+            return f"Workflow {holder} has ended and left its Lease; it is taken over in {time_left.seconds}s"
         return None
 
     # -- the Lease object
@@ -225,19 +247,20 @@ class LeaseLock:
             return None
 
     def _adopt(self, lease: Object) -> None:
+        """Remember a Lease that this run holds, together with its parsed state."""
         self._lease_state = lease_state_of(lease)  # first, so that an unreadable Lease does not count as held
         self._lease = lease
 
     def _reread(self) -> None:
-        """Reread the Lease after a conflict or before an action. Raise Lost if this run no longer holds it."""
+        """Reread the Lease after a conflict or before an action. Raise `Lost` if this run no longer holds it."""
         lease = self._read()
         if lease is None:
-            raise Lost(self._lose("was deleted"))
+            raise Lost(self._mark_lost("was deleted"))
         holder = text(lease, "spec", "holderIdentity")
         if not holder:
-            raise Lost(self._lose("was released externally"))
+            raise Lost(self._mark_lost("was released externally"))
         if holder != str(self.me):
-            raise Lost(self._lose(f"was taken by {holder}"))
+            raise Lost(self._mark_lost(f"was taken by {holder}"))
         try:
             self._adopt(lease)
         except Malformed as error:
@@ -249,28 +272,29 @@ class LeaseLock:
             "apiVersion": f"{LEASE.group}/{LEASE.versions[0]}",
             "kind": LEASE.name,
             "metadata": {"name": self._name, "namespace": self._namespace},
-            "spec": {"leaseTransitions": 0, "acquireTime": self._now()},
+            "spec": {"leaseTransitions": 0, "acquireTime": self._current_timestamp()},
         }
         return self._renewal_body(body)
 
     def _takeover_body(self, lease: Object) -> Object:
         lease_state_of(lease)  # raises Malformed: never take over an unreadable Lease
         body = self._renewal_body(lease)
-        body["spec"]["acquireTime"] = self._now()
+        body["spec"]["acquireTime"] = self._current_timestamp()
         transitions = whole(lease, "spec", "leaseTransitions")  # None if it has never had a holder
         body["spec"]["leaseTransitions"] = 0 if transitions is None else transitions + 1
         return body
 
     def _renewal_body(self, lease: Object) -> Object:
+        """Return a copy of the Lease with this run as its holder, renewed now."""
         spec = {
             **mapping(lease, "spec"),  # absent if another client created the Lease
             "holderIdentity": str(self.me),
             "leaseDurationSeconds": int(DURATION.total_seconds()),
-            "renewTime": self._now(),
+            "renewTime": self._current_timestamp(),
         }
         return {**lease, "metadata": dict(lease["metadata"]), "spec": spec}
 
-    def _now(self) -> str:
+    def _current_timestamp(self) -> str:
         return self._clock.now().strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 

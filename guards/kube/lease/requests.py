@@ -23,7 +23,7 @@ Change = Callable[[RequestRecord], RequestRecord]
 
 
 def read_record(cluster: ManagementCluster, parameters: Parameters) -> RequestRecord:
-    """Return the record, which is empty if there is none. Raises KubeError and Unreadable."""
+    """Return the record, which is empty if there is none. Raises KubeError and `Unreadable`."""
     return _parse_record(_stored_or_new_lease(cluster, parameters))
 
 
@@ -36,18 +36,21 @@ def change_record(cluster: ManagementCluster, parameters: Parameters, change: Ch
 
 
 def _change_once(cluster: ManagementCluster, parameters: Parameters, change: Change) -> RequestRecord:
+    """Read, change and write the record, creating the Lease if necessary. Raise Conflict after a concurrent write."""
     lease = _stored_or_new_lease(cluster, parameters)
-    before = _parse_record(lease)
-    after = change(before)
-    if after == before:
-        return after
-    annotations = mapping(lease, "metadata", "annotations") | request_annotation(after)
+    old_record = _parse_record(lease)
+    new_record = change(old_record)
+    if new_record == old_record:
+        return new_record
+
+    annotations = mapping(lease, "metadata", "annotations") | request_annotation(new_record)
     body = lease | {"metadata": lease["metadata"] | {"annotations": annotations}}
-    if "resourceVersion" in lease["metadata"]:
+    lease_exists = "resourceVersion" in lease["metadata"]
+    if lease_exists:
         cluster.update(LEASE, parameters.cluster_namespace, body)
     else:
         cluster.create(LEASE, parameters.cluster_namespace, body)
-    return after
+    return new_record
 
 
 def _stored_or_new_lease(cluster: ManagementCluster, parameters: Parameters) -> Object:

@@ -40,7 +40,7 @@ def test_constant_changes_cause_at_most_two_reads_per_second(
         looks.append((time.at, len(server.asked())))
         eye.poll(changed)
         for kind in eye.kinds:
-            client._alarm.mark(kind)
+            client._changed_kinds.mark(kind)
         changed = client.wait(30)
         assert changed == eye.kinds, "what changed is read together, or facts of different moments would be joined"
     client.close()
@@ -55,7 +55,7 @@ def test_first_watch_event_after_startup_is_not_delayed_by_the_rate_limiter(serv
     eye = Observer(client, client, Parameters(cluster_name="homelab"))
     eye.poll()
     client.watch((), "default", "")
-    client._alarm.mark(MACHINE)
+    client._changed_kinds.mark(MACHINE)
     assert client.wait(30) == {MACHINE}
     assert time.slept == [watch.COALESCE], "for the rest of the burst alone"
     client.close()

@@ -69,7 +69,7 @@ def test_very_long_timeline_keeps_first_and_last_lines() -> None:
     found = timeline.text().splitlines()
 
     assert (found[0], found[-1]) == ("look 0", "look 99999")
-    assert len(timeline._first) + len(timeline._last) < 2_000, "what is left out is forgotten"
+    assert len(timeline._head) + len(timeline._tail) < 2_000, "what is left out is forgotten"
 
 
 def test_log_line_that_exceeds_the_size_limit_of_the_timeline_is_truncated() -> None:

@@ -131,4 +131,4 @@ def test_client_certificate_request_is_recognized_only_by_the_tls_alert_certific
 def test_reason_for_a_tls_failure_stays_unknown_if_the_servers_certificate_cannot_be_parsed(
     certificate: bytes | None,
 ) -> None:
-    assert _classify(certificate, asks_for_ours=False) is None
+    assert _classify(certificate, wants_client_cert=False) is None

@@ -62,7 +62,7 @@ def test_client_sends_no_certificate_when_it_inspects_an_unverified_server() -> 
 
 def test_error_for_a_server_outside_the_cluster_names_the_full_issuer_of_its_certificate() -> None:
     issuer = name(x509.NameAttribute(ROLE, "Example Inc."), x509.NameAttribute(NAME, "web"))
-    found = _classify(certificate(name(), issuer).public_bytes(Encoding.DER), asks_for_ours=True)
+    found = _classify(certificate(name(), issuer).public_bytes(Encoding.DER), wants_client_cert=True)
     assert found == (NoAnswer.FOREIGN, SERVER.replace("Inc.", "Inc.,CN=web"))
 
 

@@ -51,6 +51,6 @@ BUGS = (
     Bug("refused-unseen", "guards/steps/preflight.py", "if not awaited:", "if True:",
         "tests/rollouts/oracle/test_found.py::test_run_started_just_after_an_api_outage_succeeds_although_some_machine_statuses_are_still_stale"),
     Bug("write-tried-again", "guards/kube/api/calls.py",
-        "answer = self._exchange(method, path, body, self.budget())", "answer = self.read(path, action, body=body)",
+        "response = self._exchange(method, path, body, self.budget())", "response = self.read(path, action, body=body)",
         "tests/guards/kube/api/test_writes.py::test_a_write_with_unknown_outcome_is_sent_once"),
 )  # fmt: skip

@@ -81,7 +81,7 @@ BUGS = (
     Bug(
         "t-anybody-may-refuse-us",
         SILENCE,
-        "if doing == HANDSHAKE else",
+        "if operation == HANDSHAKE else",
         "if False else",
         STRANGERS + "tls_alert_from_an_unverified_server_counts_as_an_invalid_response_not_as_access_denied",
     ),
@@ -95,15 +95,15 @@ BUGS = (
     Bug(
         "t-all-of-talos-is-maintenance",
         AUTHORITY,
-        "issued_by_talos and asks_for_ours is False",
+        "issued_by_talos and wants_client_cert is False",
         "issued_by_talos",
         STRANGERS + "server_other_than_a_talos_machine_of_this_cluster_is_reported_as_foreign_with_details[cluster]",
     ),
     Bug(
         "t-all-that-asks-for-nothing-is-maintenance",
         AUTHORITY,
-        "issued_by_talos and asks_for_ours is False",
-        "asks_for_ours is False",
+        "issued_by_talos and wants_client_cert is False",
+        "wants_client_cert is False",
         STRANGERS + "server_other_than_a_talos_machine_of_this_cluster_is_reported_as_foreign_with_details[web-2]",
     ),
     Bug(

@@ -49,7 +49,7 @@ class Workflow(WatchedRun):
 
     def run_pod(self, verb, world):
         self._events = EventLog()
-        world.journal._keep = self._events.add
+        world.journal._store_event = self._events.add
         return super().run_pod(verb, world)
 
     def step(self, verb):

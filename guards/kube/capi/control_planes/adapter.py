@@ -12,7 +12,9 @@ from guards.kube.ports import Object
 from guards.shared.values import Deletion, Reference
 
 Path = tuple[str, ...]
+"""The keys that lead to a field of an API object, such as `("spec", "version")`."""
 Release = tuple[int, int, int]
+"""A provider's version as (major, minor, patch)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,7 +26,7 @@ class AnnotationGate:
     """
 
     releases: tuple[Release, Release]
-    """The provider releases that are known to begin every removal that way: from the first, to before the second."""
+    """The range of provider releases that are known to set the annotation first. The upper bound is exclusive."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,20 +130,21 @@ class ControlPlane:
 
 @dataclass(frozen=True, slots=True)
 class Assessment:
-    """A prediction of which Machines the control-plane provider will replace, and in which order.
-
-    Fields without a docstring here are documented in `guards.core.model.Pool`.
-    """
+    """A prediction of which Machines the control-plane provider will replace, and in which order."""
 
     outdated: Mapping[str, tuple[str, ...]]
     """Maps each Machine's name to the reasons why the control-plane provider will replace it."""
     notes: tuple[str, ...] = ()
     """Informational messages for the log."""
     unknown: tuple[str, ...] = ()
+    """The reasons why `outdated` may be incomplete or wrong."""
     removal_order: tuple[str, ...] = ()
+    """The names of the Machines in the order in which the provider removes them. Empty if it is not predicted."""
     expendable: tuple[str, ...] | None = None
+    """The names of the Machines that etcd can safely lose. None if the adapter does not determine them."""
     deletions: tuple[Deletion, ...] = ()
     ungated: str = ""
+    """The reason why the gate cannot hold this control plane's removals. Empty if it can."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -18,19 +18,19 @@ from guards.kube.ports import Object
 from guards.shared.naming import DELETE_MACHINE
 from guards.shared.values import Ready
 
-_ETCD = "EtcdClusterHealthy"
-_COMPONENTS = "ControlPlaneComponentsHealthy"
-_ETCD_MEMBER = "EtcdMemberHealthy"
+_ETCD_HEALTHY = "EtcdClusterHealthy"
+_COMPONENTS_HEALTHY = "ControlPlaneComponentsHealthy"
+_ETCD_MEMBER_HEALTHY = "EtcdMemberHealthy"
 _MACHINE_HEALTH = (
     "APIServerPodHealthy",
     "ControllerManagerPodHealthy",
     "SchedulerPodHealthy",
     "EtcdPodHealthy",
-    _ETCD_MEMBER,
+    _ETCD_MEMBER_HEALTHY,
 )
-_CONFIG = ("spec", "kubeadmConfigSpec")
-_EXTERNAL_ETCD = (*_CONFIG, "clusterConfiguration", "etcd", "external")
-_ROLLOUT_BEFORE = {"v1beta2": ("spec", "rollout", "before"), "v1beta1": ("spec", "rolloutBefore")}
+_CONFIG_PATH = ("spec", "kubeadmConfigSpec")
+_EXTERNAL_ETCD_PATH = (*_CONFIG_PATH, "clusterConfiguration", "etcd", "external")
+_ROLLOUT_BEFORE_PATH = {"v1beta2": ("spec", "rollout", "before"), "v1beta1": ("spec", "rolloutBefore")}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -39,31 +39,37 @@ class Kubeadm(Adapter):
 
     def read(self, item: Object) -> State:
         conditions = by_type(item, NEW[self.version])
-        external = bool(mapping(item, *_EXTERNAL_ETCD))
-        health_types = (_COMPONENTS,) if external else (_ETCD, _COMPONENTS)
-        needed = {name: conditions.get(name, MISSING) for name in health_types}
-        # KCP sets this condition right after UpToDate. status.observedGeneration stays behind while the gate holds.
+        external_etcd = bool(mapping(item, *_EXTERNAL_ETCD_PATH))
+        health_types = (_COMPONENTS_HEALTHY,) if external_etcd else (_ETCD_HEALTHY, _COMPONENTS_HEALTHY)
+        health = {name: conditions.get(name, MISSING) for name in health_types}
+
+        # Find out whether KCP has seen the current spec. status.observedGeneration cannot show that, because it lags
+        # while the gate holds a removal. Use the condition that KCP sets right after the Machines' UpToDate instead.
         generation = whole(item, "metadata", "generation")
-        current = needed[_COMPONENTS].generation == generation
-        days = whole(item, *_ROLLOUT_BEFORE[self.version], "certificatesExpiryDays") or 0
+        is_current = health[_COMPONENTS_HEALTHY].generation == generation
+        stale_reason = ""
+        if not is_current:
+            stale_reason = f"its controller has not compared the machines with generation {generation} yet"
+
+        expiry_days = whole(item, *_ROLLOUT_BEFORE_PATH[self.version], "certificatesExpiryDays") or 0
         return State(
             version=required(item, *self.version_path),
             infrastructure=reference(item, *self.infrastructure_path),
-            etcd_healthy=current and (external or needed[_ETCD].status is Ready.TRUE),
-            held_up=tuple(_health_problems(needed)),
+            etcd_healthy=is_current and (external_etcd or health[_ETCD_HEALTHY].status is Ready.TRUE),
+            held_up=tuple(_health_problems(health)),
             blocked=scaling_cause(item, self.version),
             rollout_after=instant(item, *self.rollout_after_path),
-            stale="" if current else f"its controller has not compared the machines with generation {generation} yet",
+            stale=stale_reason,
             rolling_out=conditions.get("RollingOut", MISSING).status is Ready.TRUE,
-            external_etcd=external,
-            rotates_before=timedelta(days=min(days, timedelta.max.days)),  # the API sets no maximum
+            external_etcd=external_etcd,
+            rotates_before=timedelta(days=min(expiry_days, timedelta.max.days)),  # the API sets no maximum
         )
 
     def assess(self, control_plane: ControlPlane) -> Assessment:
-        outdated = {member.name: _differences(member, control_plane) for member in control_plane.members}
+        outdated = {member.name: _why_outdated(member, control_plane) for member in control_plane.members}
         return Assessment(
             outdated,
-            unknown=tuple(_doubts(control_plane)),
+            unknown=tuple(_reasons_for_uncertainty(control_plane)),
             removal_order=tuple(_removal_order(control_plane, outdated)),
             expendable=tuple(member.name for member in control_plane.members if _is_expendable(member, control_plane)),
         )
@@ -80,24 +86,25 @@ def _status(member: Member, condition_type: str) -> Ready:
     return member.conditions.get(condition_type, MISSING).status
 
 
-def _differences(member: Member, control_plane: ControlPlane) -> tuple[str, ...]:
+def _why_outdated(member: Member, control_plane: ControlPlane) -> tuple[str, ...]:
     """Return why KCP will replace the Machine. Empty if it is up to date.
 
     The version and rollout.after are also compared here, because the UpToDate condition lags by one reconcile.
     """
-    wanted = control_plane.state
+    desired = control_plane.state
     up_to_date = member.conditions.get("UpToDate", MISSING)
-    if member.version != wanted.version:
-        return (f"version {member.version or 'absent'}, wanted {wanted.version}",)
-    if wanted.rollout_after and member.created_at < wanted.rollout_after < control_plane.now:
-        return (f"older than rollout.after {wanted.rollout_after:%Y-%m-%dT%H:%M:%SZ}",)
-    # Reason Updating: an in-place update, or a kubelet of another version. KCP replaces neither.
+    if member.version != desired.version:
+        return (f"version {member.version or 'absent'}, wanted {desired.version}",)
+    if desired.rollout_after and member.created_at < desired.rollout_after < control_plane.now:
+        return (f"older than rollout.after {desired.rollout_after:%Y-%m-%dT%H:%M:%SZ}",)
+
+    # The reason Updating means an in-place update or a kubelet of another version. Neither causes a replacement.
     if up_to_date.status is Ready.FALSE and up_to_date.reason != "Updating":
         return (one_line(up_to_date.message, LONGEST_REASON) or "UpToDate is False",)
     return ()
 
 
-def _doubts(control_plane: ControlPlane) -> Iterator[str]:
+def _reasons_for_uncertainty(control_plane: ControlPlane) -> Iterator[str]:
     """Yield the reasons why the UpToDate conditions may not show every outdated Machine."""
     up_to_date = {member.name: _status(member, "UpToDate") for member in control_plane.members}
     if control_plane.state.stale:
@@ -120,7 +127,7 @@ def _is_expendable(member: Member, control_plane: ControlPlane) -> bool:
         return False
     if control_plane.state.external_etcd:
         return True
-    return all(_status(peer, _ETCD_MEMBER) is Ready.TRUE for peer in peers)
+    return all(_status(peer, _ETCD_MEMBER_HEALTHY) is Ready.TRUE for peer in peers)
 
 
 def _removal_order(control_plane: ControlPlane, outdated: Mapping[str, tuple[str, ...]]) -> Iterator[str]:
@@ -131,12 +138,13 @@ def _removal_order(control_plane: ControlPlane, outdated: Mapping[str, tuple[str
     remaining = [member for member in control_plane.members if not member.deleting]
     remaining.sort(key=lambda member: (member.created_at, member.name))
     while remaining:
-        chosen = _in_fullest_domain(_eligible(remaining, outdated), remaining, tuple(control_plane.failure_domains))
+        candidates = _removal_candidates(remaining, outdated)
+        chosen = _pick_from_fullest_domain(candidates, remaining, tuple(control_plane.failure_domains))
         remaining.remove(chosen)
         yield chosen.name
 
 
-def _eligible(members: list[Member], outdated: Mapping[str, tuple[str, ...]]) -> list[Member]:
+def _removal_candidates(members: list[Member], outdated: Mapping[str, tuple[str, ...]]) -> list[Member]:
     """Return the group from which KCP picks: the first one, in its order of preference, that is not empty."""
     old = [member for member in members if outdated[member.name]]
     marked = [member for member in members if DELETE_MACHINE in member.annotations]
@@ -149,7 +157,7 @@ def _is_unhealthy(member: Member) -> bool:
     return any(_status(member, condition_type) is Ready.FALSE for condition_type in _MACHINE_HEALTH)
 
 
-def _in_fullest_domain(eligible: list[Member], members: Collection[Member], domains: tuple[str, ...]) -> Member:
+def _pick_from_fullest_domain(eligible: list[Member], members: Collection[Member], domains: tuple[str, ...]) -> Member:
     """Return the oldest eligible machine in the failure domain that KubeadmControlPlane (KCP) shrinks next.
 
     If several domains tie, choose the last one listed, which KCP picks most often. KCP picks at random (by Go's map
@@ -157,6 +165,7 @@ def _in_fullest_domain(eligible: list[Member], members: Collection[Member], doma
     """
     if outside := [member for member in eligible if member.failure_domain not in domains]:
         return outside[0]
+
     candidates = Counter(member.failure_domain for member in eligible)
     sizes = Counter(member.failure_domain for member in members)
     fullest = max(candidates, key=lambda name: (candidates[name], sizes[name], domains.index(name)))
@@ -174,7 +183,7 @@ KUBEADM = Kubeadm(
     strategy_path=("spec", "rollout", "strategy"),
     infrastructure_path=("spec", "machineTemplate", "spec", "infrastructureRef"),
     rollout_after_path=("spec", "rollout", "after"),
-    config_path=_CONFIG,
+    config_path=_CONFIG_PATH,
     image="kubeadm-control-plane-controller",
     gate=DeleteGate(
         hook="pre-terminate.delete.hook.machine.cluster.x-k8s.io/kcp-cleanup",

@@ -34,26 +34,28 @@ class Talos(Adapter):
         return State(
             version=required(item, *self.version_path),
             infrastructure=reference(item, *self.infrastructure_path),
-            etcd_healthy=_etcd_healthy(item),
+            etcd_healthy=_is_etcd_healthy(item),
             held_up=tuple(_health_problems(item)),
             blocked=control_plane_cause(item),
             config=talos_fingerprints(mapping(item, *CONFIG_PATH)),
         )
 
     def assess(self, control_plane: ControlPlane) -> Assessment:
-        outdated = {member.name: tuple(_differences(member, control_plane.state)) for member in control_plane.members}
-        fields = _empty_fields(control_plane)
+        outdated = {member.name: tuple(_why_outdated(member, control_plane.state)) for member in control_plane.members}
+        fields = _mismatched_empty_fields(control_plane)
         if not fields:
             return Assessment(outdated)
+
         note = (
             f"TalosControlPlane {control_plane.name}: {fields} is empty on one side and absent on the other (here "
             "and in the TalosConfigs of its machines): the provider treats this as a change and would replace "
             "every machine again and again; leave the field out of the TalosControlPlane"
         )
-        return Assessment(outdated, (note,), unknown=(f"the provider always treats an empty {fields} as a change",))
+        why_unknown = f"the provider always treats an empty {fields} as a change"
+        return Assessment(outdated, notes=(note,), unknown=(why_unknown,))
 
 
-def _etcd_healthy(item: Object) -> bool:
+def _is_etcd_healthy(item: Object) -> bool:
     """Return whether etcd's health is reported, and is True under each name that the condition has."""
     statuses = set()
     for name in ("EtcdClusterHealthy", "EtcdClusterHealthyCondition"):
@@ -76,30 +78,30 @@ def _health_problems(item: Object) -> Iterator[str]:
                 yield f"{name} is False: {printable(health.message or health.reason, LONGEST_REASON)}"
 
 
-def _differences(member: Member, wanted: State) -> Iterator[str]:
+def _why_outdated(member: Member, desired: State) -> Iterator[str]:
     """Yield how the Machine differs from the control plane's spec.
 
     As in the provider, a missing TalosConfig or infrastructure machine counts as equal.
     """
-    if member.version != wanted.version:
-        yield f"version {member.version or 'absent'}, wanted {wanted.version}"
-    if member.origin is not None and member.origin != wanted.infrastructure:
-        yield f"infrastructure {unlike(member.origin, wanted.infrastructure)}"
-    if member.config is not None and wanted.config is not None:
-        yield from talos_differences(member.config, wanted.config)
+    if member.version != desired.version:
+        yield f"version {member.version or 'absent'}, wanted {desired.version}"
+    if member.origin is not None and member.origin != desired.infrastructure:
+        yield f"infrastructure {unlike(member.origin, desired.infrastructure)}"
+    if member.config is not None and desired.config is not None:
+        yield from talos_differences(member.config, desired.config)
 
 
-def _empty_fields(control_plane: ControlPlane) -> str:
+def _mismatched_empty_fields(control_plane: ControlPlane) -> str:
     """Return the config fields that are empty in the control plane and absent in a TalosConfig, or vice versa.
 
     For example, one has `configPatches: []` and the other omits the key. The Talos provider treats that as a config
     change, while this tool treats the two as equal.
     """
     paths: set[str] = set()
-    wanted = control_plane.state.config
+    desired = control_plane.state.config
     for member in control_plane.members:
-        if not member.deleting and member.config is not None and wanted is not None:
-            paths |= only_empty_in_one(member.config, wanted)
+        if not member.deleting and member.config is not None and desired is not None:
+            paths |= only_empty_in_one(member.config, desired)
     return ", ".join(f"controlPlaneConfig.{path}" for path in sorted(paths))
 
 

@@ -16,23 +16,23 @@ from guards.kube.capi.control_planes.talos import TALOS, Talos
 from guards.shared.values import Deletion, DeletionStage
 
 HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
-_INFRASTRUCTURE = ("spec", "machineTemplate", "spec", "infrastructureRef")
-_CLEANUP_BEGUN = "controlplane.cluster.x-k8s.io/etcd-cleanup-observed-at"
+_INFRASTRUCTURE_PATH = ("spec", "machineTemplate", "spec", "infrastructureRef")
+_CLEANUP_STARTED_ANNOTATION = "controlplane.cluster.x-k8s.io/etcd-cleanup-observed-at"
 _HOOK_STAGE = "WaitingForPreTerminateHook"
 _DRAIN_STAGES = ("DrainingNode", "WaitingForVolumeDetach")
 
-_SERVED_WITHIN = timedelta(minutes=3)
+_MAX_HOOK_DURATION = timedelta(minutes=3)
 """The time within which the provider should remove its etcd pre-terminate hook from a Machine.
 
 This covers the 2 minutes that the provider needs, plus one retry. The provider takes longer if it waits to protect etcd
 quorum.
 """
-_DELETED_WITHIN = timedelta(minutes=15)
+_MAX_DELETION_DURATION = timedelta(minutes=15)
 """The expected maximum duration of a Machine's whole deletion.
 
 It is used if Cluster API does not record when the deletion reached the pre-terminate hook.
 """
-_EVENT_CURRENT = timedelta(minutes=36)
+_MAX_EVENT_AGE = timedelta(minutes=36)
 """How long after a Kubernetes Event was last written the problem that it reports is assumed to persist.
 
 This must exceed 30 minutes, because a recurring Event is rewritten only that often.
@@ -53,7 +53,7 @@ class TalosCommunity(Talos):
         return (*super().granted, EVENT)
 
     def assess(self, control_plane: ControlPlane) -> Assessment:
-        deletions = tuple(_deletion(member, control_plane) for member in control_plane.members)
+        deletions = tuple(_assess_deletion(member, control_plane) for member in control_plane.members)
         return replace(super().assess(control_plane), deletions=deletions, ungated=_why_ungated(control_plane))
 
     def explaining_event(self, member: Member) -> str:
@@ -61,8 +61,9 @@ class TalosCommunity(Talos):
 
 
 def _why_ungated(control_plane: ControlPlane) -> str:
-    living = [member for member in control_plane.members if not member.deleting]
-    unhooked = [member.name for member in living if HOOK not in member.annotations]
+    """Return why the gate cannot protect etcd, or "" if every remaining Machine has the pre-terminate hook."""
+    remaining = [member for member in control_plane.members if not member.deleting]
+    unhooked = [member.name for member in remaining if HOOK not in member.annotations]
     if not unhooked:
         return ""
     return (
@@ -71,17 +72,24 @@ def _why_ungated(control_plane: ControlPlane) -> str:
     )
 
 
-def _deletion(member: Member, control_plane: ControlPlane) -> Deletion:
-    stage, detail = _stage(member, control_plane)
-    unsafe = "; ".join(_deletion_risks(member, control_plane))
-    return Deletion(member.name, stage, detail, unsafe, endless_drain=member.has_node and not member.drain_limited)
+def _assess_deletion(member: Member, control_plane: ControlPlane) -> Deletion:
+    stage, detail = _deletion_stage(member, control_plane)
+    risks = "; ".join(_deletion_risks(member, control_plane))
+    return Deletion(
+        machine=member.name,
+        stage=stage,
+        detail=detail,
+        unsafe=risks,
+        endless_drain=member.has_node and not member.drain_limited,
+    )
 
 
 def _deletion_risks(member: Member, control_plane: ControlPlane) -> Iterator[str]:
+    """Yield the reasons why deleting this Machine now would not remove its etcd member safely."""
     if HOOK not in member.annotations:
         yield f"it lacks the annotation {HOOK}, so it would be wiped while it is still an etcd member"
     for peer in control_plane.members:
-        if peer is not member and _CLEANUP_BEGUN in peer.annotations:
+        if peer is not member and _CLEANUP_STARTED_ANNOTATION in peer.annotations:
             yield f"the provider is removing the etcd member of {peer.name}"
 
 
@@ -90,33 +98,35 @@ def _deletion_reason(member: Member) -> str:
 
 
 def _is_at_hook(member: Member) -> bool:
+    """Return whether the Machine's deletion is waiting for the provider's pre-terminate hook."""
     return _deletion_reason(member) == _HOOK_STAGE and HOOK in member.annotations
 
 
-def _stage(member: Member, control_plane: ControlPlane) -> tuple[DeletionStage | None, str]:
+def _deletion_stage(member: Member, control_plane: ControlPlane) -> tuple[DeletionStage | None, str]:
     """Return the stage that the Machine's deletion has reached, and an explanation if it is stuck there."""
     if _deletion_reason(member) in _DRAIN_STAGES:
         return "drain", ""
     if not _is_at_hook(member):
         return None, ""
-    if why := _why_not_served(member, control_plane):
+    if why := _why_hook_is_delayed(member, control_plane):
         return "unserved-hook", why
 
     events = control_plane.events
-    hold = events.get(member.name) if events else None
-    if hold and control_plane.now - hold.last_seen < _EVENT_CURRENT:
-        return "quorum-hold", hold.note
+    quorum_event = events.get(member.name) if events else None
+    if quorum_event and control_plane.now - quorum_event.last_seen < _MAX_EVENT_AGE:
+        return "quorum-hold", quorum_event.note
 
     # Without a current Event, only the elapsed time distinguishes a working provider from a stopped one.
     waited = control_plane.now - (member.hooks_since or member.deleting_since or control_plane.now)
-    if waited < (_SERVED_WITHIN if member.hooks_since else _DELETED_WITHIN):
+    expected_duration = _MAX_HOOK_DURATION if member.hooks_since else _MAX_DELETION_DURATION
+    if waited < expected_duration:
         return "etcd-hook", ""
     if events is None:
         return "etcd-hook", "it is overdue; without access to events, a quorum hold looks like a stopped provider"
     return "unserved-hook", "the provider has neither released the hook nor reported a quorum hold"
 
 
-def _why_not_served(member: Member, control_plane: ControlPlane) -> str:
+def _why_hook_is_delayed(member: Member, control_plane: ControlPlane) -> str:
     """Return why the provider does not run this deleting Machine's pre-terminate hook yet. Empty if it is its turn.
 
     The provider handles one deletion at a time, oldest first. If any deleting Machine lacks the hook, the provider
@@ -144,10 +154,10 @@ TALOS_COMMUNITY = TalosCommunity(
     bootstrap_template=_v1beta1(TALOS.bootstrap_template),
     compares_origins=True,
     strategy_path=TALOS.strategy_path,
-    infrastructure_path=_INFRASTRUCTURE,
+    infrastructure_path=_INFRASTRUCTURE_PATH,
     reference_fields=("apiGroup", "kind", "name"),
     config_path=TALOS.config_path,
-    immutable=((*_INFRASTRUCTURE, "apiGroup"), (*_INFRASTRUCTURE, "kind")),
+    immutable=((*_INFRASTRUCTURE_PATH, "apiGroup"), (*_INFRASTRUCTURE_PATH, "kind")),
     immutable_bootstrap=True,
     image=TALOS.image,
     gate=DeleteGate(hook=HOOK, service_account="cacppt-system/default"),

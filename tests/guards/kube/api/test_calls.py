@@ -134,7 +134,7 @@ def test_http_error_status_is_returned_instead_of_raised_if_the_caller_lists_it_
     calls: Calls, server: Faulty
 ) -> None:
     server.script = [failure(404, "none")]
-    assert calls.read("/version", "get it", passes=frozenset({404})).status == 404
+    assert calls.read("/version", "get it", allowed_statuses=frozenset({404})).status == 404
     with pytest.raises(NotFound, match=r"^get it: HTTP 404: none$"):
         get(calls)
 
@@ -170,10 +170,10 @@ def test_calls_that_share_a_time_budget_fail_once_it_is_used_up(
 ) -> None:
     server.script, budget = [DONE], calls.budget()
     fake_time.at += 29
-    assert calls.read("/version", "get it", budget=budget).status == 200
+    assert calls.read("/version", "get it", deadline=budget).status == 200
     fake_time.at += 1
     with pytest.raises(Unreachable) as caught:
-        calls.read("/version", "get it", budget=budget)
+        calls.read("/version", "get it", deadline=budget)
     assert str(caught.value) == f"get it: {server.url}: no answer within 30s"
     assert len(server.seen) == 1
 

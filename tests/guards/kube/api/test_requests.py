@@ -80,7 +80,7 @@ def test_rate_limit_delay_counts_towards_the_timeout_when_waiting_for_watch_even
     client.wait(0)
     assert fake_time.slept == []
     names(client)
-    client._alarm.mark(MACHINE)
+    client._changed_kinds.mark(MACHINE)
     assert client.wait(0.6) == {MACHINE}
     assert fake_time.slept == pytest.approx([0.5, 0.1]), "and a burst is waited for in what is left"
     names(client)
