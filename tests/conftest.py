@@ -55,7 +55,7 @@ def watched_failures(monkeypatch: pytest.MonkeyPatch) -> None:
 
     Otherwise a short run grants no permit, whatever the rule under test.
     """
-    monkeypatch.setattr("guards.core.gate.conditions.downtime.LONGEST_WATCH", timedelta(0))
+    monkeypatch.setattr("guards.core.gate.conditions.downtime.MAX_CONFIRMATION_TIME", timedelta(0))
 
 
 _folders: Counter[str] = Counter()

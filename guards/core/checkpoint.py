@@ -25,7 +25,7 @@ Such a suspension has no end time, so this length is assumed.
 """
 
 
-_LASTING_FIELDS = [field for field in fields(RunState) if field.metadata["lasting"]]
+_PERSISTED_FIELDS = [field for field in fields(RunState) if field.metadata["persisted"]]
 
 
 def suspended(run_state: RunState, wait: Wait, now: datetime) -> RunState:
@@ -33,16 +33,15 @@ def suspended(run_state: RunState, wait: Wait, now: datetime) -> RunState:
 
     The pod that starts after the suspension evaluates the machines from scratch.
     """
-    kept = (
+    kept_fields = (
         "started_at", "cluster_uid", "restored", "forgetful", "pinned", "waits", "waiting_since", "waited", "told",
         "held_since", "replaced", "updated_machines", "update_seen_at", "sizes", "arriving", "most_down",
         "replacement_times", "passed", "control_plane_size", "rounds", "rounds_ended", "preparations", "blamed",
         "connected", "clock", "downtimes", "damage", "last_copies", "freed_hosts", "host_awaited_at",
     )  # fmt: skip
-    carried = {name: getattr(run_state, name) for name in kept}
-    return RunState(
-        **carried, suspensions=run_state.suspensions + 1, suspended_until=wait.until or now + OPEN_ENDED_SUSPENSION
-    )
+    kept_values = {name: getattr(run_state, name) for name in kept_fields}
+    resumes_at = wait.until or now + OPEN_ENDED_SUSPENSION
+    return RunState(**kept_values, suspensions=run_state.suspensions + 1, suspended_until=resumes_at)
 
 
 def handed_back(run_state: RunState, now: datetime) -> RunState:
@@ -50,7 +49,8 @@ def handed_back(run_state: RunState, now: datetime) -> RunState:
 
     The run's next pod restores this state, even if that pod is a retry of the `wait` step.
     """
-    kept = suspended(run_state, Wait("next", "", until=now), now)
+    # Keep the same fields as for a suspension that ends now, but do not count a further suspension.
+    kept = suspended(run_state, Wait("next", reason="", until=now), now)
     return replace(kept, suspensions=run_state.suspensions, suspended_approval=run_state.suspended_approval)
 
 
@@ -59,7 +59,7 @@ def lasting_part(run_state: RunState) -> RunState:
 
     A machine's lifecycle stage is included only while the machine is starting, deleting or down.
     """
-    values: dict[str, Any] = {field.name: getattr(run_state, field.name) for field in _LASTING_FIELDS}
+    values: dict[str, Any] = {field.name: getattr(run_state, field.name) for field in _PERSISTED_FIELDS}
     values["milestones"] = {}
     for uid, milestone in run_state.milestones.items():
         if milestone.rank != Rank.READY or uid in run_state.down_since:
@@ -69,7 +69,7 @@ def lasting_part(run_state: RunState) -> RunState:
 
 def same(one: RunState, other: RunState) -> bool:
     """Return whether two persisted run states are equal, ignoring the fields that change at every poll."""
-    names = [field.name for field in _LASTING_FIELDS if not field.metadata["moves"]]
+    names = [field.name for field in _PERSISTED_FIELDS if not field.metadata["volatile"]]
     return all(getattr(one, name) == getattr(other, name) for name in names)
 
 
@@ -82,25 +82,31 @@ def resumed(run_state: RunState, renewed_at: datetime, now: datetime) -> RunStat
     """
     if run_state.suspended_until is not None:
         return replace(run_state, suspended_until=None)
+
     gap = now - renewed_at
-    counted = min(max(gap, timedelta(0)), LONGEST_GAP)
-    if gap == counted:
+    capped_gap = min(max(gap, timedelta(0)), LONGEST_GAP)
+    if gap == capped_gap:
         return run_state
-    shifted = _shift_pod_times(run_state, gap - counted)
+
+    shifted = _shift_pod_times(run_state, gap - capped_gap)
     may_have_jumped = gap > LONGEST_GAP or gap < -SHARPEST
     return replace(shifted, ages_since=now, silent_since={}) if may_have_jumped else shifted
 
 
-def _shift_pod_times(run_state: RunState, by: timedelta) -> RunState:
-    names = [field.name for field in _LASTING_FIELDS if not field.metadata["server_time"]]
-    return replace(run_state, **{name: _shift(getattr(run_state, name), by) for name in names})
+def _shift_pod_times(run_state: RunState, offset: timedelta) -> RunState:
+    """Add `offset` to the saved timestamps that use the pod's clock. Those of the API server stay as they are."""
+    names = [field.name for field in _PERSISTED_FIELDS if not field.metadata["server_time"]]
+    return replace(run_state, **{name: _shift_timestamps(getattr(run_state, name), offset) for name in names})
 
 
-def _shift(value: Any, by: timedelta) -> Any:
+def _shift_timestamps(value: Any, offset: timedelta) -> Any:
+    """Return `value` with `offset` added to each timestamp, also inside mappings and dataclasses."""
     if isinstance(value, datetime):
-        return value + by
+        return value + offset
     if isinstance(value, Mapping):
-        return {key: _shift(entry, by) for key, entry in value.items()}
+        return {key: _shift_timestamps(entry, offset) for key, entry in value.items()}
     if is_dataclass(value) and not isinstance(value, type):
-        return replace(value, **{field.name: _shift(getattr(value, field.name), by) for field in fields(value)})
+        return replace(
+            value, **{field.name: _shift_timestamps(getattr(value, field.name), offset) for field in fields(value)}
+        )
     return value

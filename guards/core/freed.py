@@ -27,6 +27,7 @@ class HostStage(StrEnum):
     RETURNED = "returned"
     """The host has rebooted into its old installation."""
     WIPING = "wiping"
+    """Sidero's agent is erasing the host's disks."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +35,7 @@ class DataRisk:
     """A reason why a freed host may have the last copy of some data. Field names are stored: never rename one."""
 
     name: str
-    """A user accepts it with the waiver `last-copy/NAME`. Empty if there is no waiver."""
+    """The NAME in the waiver `last-copy/NAME`, which accepts this risk. Empty if the risk cannot be waived."""
     text: str
     remedies: tuple[Remedy, ...] = ()
 
@@ -53,24 +54,31 @@ class FreedHost:
     since: datetime
     """When the host reached this stage."""
     installation: str = ""
-    """The ID of the installation that answered before the permit. Empty if none did, and then no run reboots it."""
+    """The ID of the Talos installation that ran on the host before the permit.
+
+    Empty if the host did not answer. A run never reboots a host that it could not identify.
+    """
     down_before: tuple[str, ...] = ()
     """The other Machines that were down when the checks allowed this one to go."""
     serving: tuple[str, ...] | None = ()
-    """The Machines that served then, and have not left in good health with a permit. None if there were too many."""
+    """The Machines whose Node was Ready at the permit, and which may therefore have the other copies of the data.
+
+    A healthy Machine that later leaves with a permit is dropped. None if there were too many names to store.
+    """
     storage_risks: tuple[DataRisk, ...] | None = None
-    """What the latest read of the `storage` systems has found. None before the first."""
+    """The risks that the configured storage systems reported last. None until they have been read."""
     permitted: bool | None = None
     """Whether its Machine has left with a permit. None until it has begun to leave."""
     marked: bool = False
     """Whether its Machine was marked for maintenance when a run last saw it."""
     reboots: int = 0
+    """The number of reboot requests recorded for this host."""
     rebooted_at: datetime | None = None
     """When the latest reboot request was recorded."""
     boot_time: int = 0
-    """The boot to which the requests went."""
+    """The host's boot time at the reboot requests. A different boot time shows that it has rebooted."""
     obstacle: str = ""
-    """Why the run's latest attempt sent no request."""
+    """Why the run's latest attempt to reboot the host sent no request. Empty if nothing prevented it."""
 
     def __str__(self) -> str:
         known_as = ", ".join(filter(None, (self.node, *self.addresses[:3])))

@@ -1,7 +1,8 @@
-"""What successive reads of the Node Leases show about each kubelet.
+"""Decide from successive reads of the Node Leases whether each kubelet is alive.
 
-A heartbeat counts only if it was seen as a change between two reads. That depends neither on the kubelet's clock nor on
-an API server's, and a Lease that an earlier Node of the same name left behind never changes. Times are the pod's.
+A kubelet renews its Lease about every ten seconds. A renewal counts as a heartbeat only if the run sees the Lease
+change between two reads. This test needs no synchronized clocks, and ignores a Lease that an earlier Node of the
+same name has left behind. All times are on the pod's clock.
 """
 
 from collections.abc import Iterable, Mapping
@@ -14,7 +15,10 @@ INTERVAL = timedelta(seconds=2)
 TIMEOUT = timedelta(seconds=5)
 """The longest time that one read may take."""
 GAP = 2 * TIMEOUT + INTERVAL + timedelta(seconds=1)
-"""The longest time that two successive reads can span. A change over a longer time may be old."""
+"""The longest time that two successive reads can span.
+
+If a Lease changes during a longer gap, the renewal may be old, so it does not count as a heartbeat.
+"""
 OVERDUE = 0.3
 """The part of `leaseDurationSeconds` after which a renewal is overdue. A kubelet renews after 0.25 to 0.26."""
 SKEW = timedelta(seconds=8)
@@ -37,10 +41,13 @@ class Pulse(Enum):
     """Whether a Node's kubelet is renewing its Lease."""
 
     FRESH = auto()
+    """The run has seen a renewal, and the next one is not overdue."""
     AWAITED = auto()
     """No renewal has been seen yet, and none is overdue."""
     STALE = auto()
+    """The next renewal is overdue."""
     MISSING = auto()
+    """The Node has no Lease."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,9 +56,9 @@ class Beat:
 
     lease: NodeLease
     seen_at: datetime
-    """The end of the first read that showed it."""
+    """The end of the first read that returned this renewal."""
     witnessed: bool
-    """Whether the read just before showed another renewal."""
+    """Whether the run saw the Lease change to this renewal, which proves that the renewal was recent."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +68,7 @@ class Heartbeats:
     read_at: datetime | None = None
     """The start of the latest successful read. None before the first."""
     beats: Mapping[str, Beat] = field(default_factory=dict)
+    """The latest renewal of each Lease, by Node name."""
     error: str = ""
     """Why the latest read failed. Empty if it succeeded."""
 
@@ -68,6 +76,7 @@ class Heartbeats:
         """Return the Node's state at the latest successful read."""
         if self.read_at is None:
             return Pulse.AWAITED
+
         beat = self.beats.get(node)
         if beat is None:
             return Pulse.MISSING
@@ -76,19 +85,22 @@ class Heartbeats:
         return Pulse.FRESH if beat.witnessed else Pulse.AWAITED
 
     def is_outdated(self, now: datetime) -> bool:
+        """Return whether the latest successful read is too old to rely on."""
         return self.read_at is not None and now - self.read_at > GAP
 
 
 def after_read(before: Heartbeats, leases: Iterable[NodeLease], started: datetime, ended: datetime) -> Heartbeats:
-    """Return the heartbeats after a successful read."""
+    """Return the heartbeats updated with a successful read, which lasted from `started` to `ended`."""
 
-    def beat(lease: NodeLease) -> Beat:
-        last = before.beats.get(lease.node)
-        if last and last.lease.renewal == lease.renewal:
-            return replace(last, lease=lease)
-        return Beat(lease, ended, witnessed=last is not None and not before.is_outdated(ended))
-
-    return Heartbeats(started, {lease.node: beat(lease) for lease in leases})
+    beats = {}
+    for lease in leases:
+        previous = before.beats.get(lease.node)
+        if previous and previous.lease.renewal == lease.renewal:
+            beats[lease.node] = replace(previous, lease=lease)
+        else:
+            witnessed = previous is not None and not before.is_outdated(ended)
+            beats[lease.node] = Beat(lease, seen_at=ended, witnessed=witnessed)
+    return Heartbeats(read_at=started, beats=beats)
 
 
 def estimated(leases: Iterable[NodeLease], now: datetime) -> Heartbeats:

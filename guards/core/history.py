@@ -52,6 +52,7 @@ class MachineChanged:
     earlier events were lost.
     """
     ready: datetime | None = None
+    """When the Machine became Ready."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,10 +93,11 @@ class PermitChanged:
     kind: str
     name: str
     floor: int | None = None
+    """The replica count to which a MachineSet may be lowered. None in a permit for a Machine."""
 
     @property
     def finding(self) -> Finding:
-        permit = Permit(self.kind, self.name, "", floor=self.floor)
+        permit = Permit(self.kind, self.name, uid="", floor=self.floor)
         return Finding("permit", f"{'granted' if self.granted else 'revoked'}: {permit}")
 
 
@@ -106,6 +108,7 @@ class ReplacementChanged:
     type: ClassVar[str] = "replacement"
     at: datetime
     open: bool
+    """True if the replacement has started, False if it has finished."""
     name: str
     pool: str
     cause: str
@@ -113,9 +116,9 @@ class ReplacementChanged:
 
     @property
     def finding(self) -> Finding:
-        by = f" by {self.successor}" if self.successor not in ("", self.name) else ""
+        by_successor = f" by {self.successor}" if self.successor not in ("", self.name) else ""
         state = f"opened ({self.cause})" if self.open else "closed"
-        return Finding("replacement", f"{state}: replacement of {self.name}{by}")
+        return Finding("replacement", f"{state}: replacement of {self.name}{by_successor}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,6 +128,7 @@ class Dropped:
     type: ClassVar[str] = "dropped"
     at: datetime
     of: str
+    """The `type` of the dropped events."""
     count: int
 
 
@@ -152,6 +156,7 @@ class Ended:
     causes: tuple[Finding, ...] = field(default=(), compare=False)
     """The findings for which the step failed, with their remedies. Earlier releases recorded none."""
     label: str = field(default="", compare=False)
+    """The kind of failure with which the message begins, such as `refused`. Often empty."""
 
 
 Event = Started | MachineChanged | Waiting | Reported | PermitChanged | ReplacementChanged | Dropped | Ended

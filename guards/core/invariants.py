@@ -3,7 +3,7 @@
 This is a second opinion. It reads only the listed objects and the parameters, and shares no logic with the gate's
 holds, which are stricter. So a violation is a bug in the holds, and never a reason to wait.
 
-Each invariant, such as `_quorum`, states its rule in its docstring, and returns how it is violated or "" if it holds. A
+Each `_check_*` function states its rule in its docstring, and returns how it is violated or "" if it holds. A
 permit "takes" the available machines that it would remove. Its "cost" is the number of replicas that are then left
 without an available machine, so taking a surplus machine costs nothing.
 """
@@ -33,50 +33,58 @@ SAME_AGE = timedelta(days=380)
 
 @dataclass(frozen=True, slots=True)
 class Violation:
+    """The name of an invariant that a permit would violate, and a description of how."""
+
     invariant: str
     text: str
 
 
 def violations(snapshot: Snapshot, parameters: Parameters, gate: Gate, permit: Permit) -> list[Violation]:
     """Return what `permit` violates. `gate` is the RolloutPermit as it is about to be written, with that permit."""
-    pool = _pool_of(snapshot, permit)
+    pool = _find_pool(snapshot, permit)
     if pool is None:
         return [Violation("target", "no pool has that Machine, or that generation of the MachineSet")]
+
     usable = _usable_permits(snapshot, gate)
     taken = _count_taken(snapshot, pool, [permit])
     # Two permits can each take a surplus machine, and together one that the pool needs.
-    others = [other for other in usable if other != permit]
-    cost = max(_cost(snapshot, pool, permit, []), _cost(snapshot, pool, permit, others))
-    # A retry is the one case in which an available machine goes out of turn, and beside its own open replacement.
-    named = {record.successor for record in gate.records.replacements}.intersection(parameters.repair_machines)
-    going = _may_take(snapshot, pool, permit)
-    is_retry = taken == 1 and not named.isdisjoint(going)
-    # A successor that goes before it has been available continues its replacement, and counts only as a going machine.
-    continued = [
-        record for record in gate.records.replacements if record.successor in going and not record.available_at
-    ]
-    records = [record for record in gate.records.replacements if record not in continued[:taken]]
+    other_permits = [other for other in usable if other != permit]
+    cost_alone = _count_cost(snapshot, pool, permit, earlier=[])
+    cost = max(cost_alone, _count_cost(snapshot, pool, permit, earlier=other_permits))
 
-    worst = _with_reboots(snapshot, parameters)
+    # In a retry, an operator has named a failed successor. It is the only available machine that may go out of turn,
+    # and while its own replacement is open.
+    all_records = gate.records.replacements
+    named_successors = {record.successor for record in all_records}.intersection(parameters.repair_machines)
+    at_risk = _names_at_risk(snapshot, pool, permit)
+    is_retry = taken == 1 and not named_successors.isdisjoint(at_risk)
+
+    # Removing a successor that has not become available continues its replacement. Leave that record out, or the
+    # replacement would count twice: as a record, and as a machine that the permit takes.
+    continued = [record for record in all_records if record.successor in at_risk and not record.available_at]
+    records = [record for record in all_records if record not in continued[:taken]]
+
+    worst_case = _assume_reboots(snapshot, parameters)
     problems = {}
     if pool.scope is Scope.CONTROL_PLANE:
-        problems["quorum"] = _quorum(worst, pool, permit, usable)
+        problems["quorum"] = _check_quorum(worst_case, pool, permit, usable)
     if cost > 1 or (taken > 0 and parameters.repair):
         problems["cost"] = f"it takes {taken} available machines"
     if cost > 0:
-        problems["budget"] = _budget(worst, parameters, pool, usable)
+        problems["budget"] = _check_budget(worst_case, parameters, pool, usable)
     if cost > 0 and pool.scope is Scope.WORKERS:
-        problems["order"] = _order(worst, usable, is_retry=is_retry)
+        problems["order"] = _check_order(worst_case, usable, is_retry=is_retry)
     if taken > 0 and not is_retry:
-        problems["replacement"] = _replacements(snapshot, parameters, pool, usable, records)
+        problems["replacement"] = _check_replacements(snapshot, parameters, pool, usable, records)
     return [Violation(invariant, text) for invariant, text in problems.items() if text]
 
 
-def _quorum(snapshot: Snapshot, pool: Pool, permit: Permit, usable: Sequence[Permit]) -> str:
+def _check_quorum(snapshot: Snapshot, pool: Pool, permit: Permit, usable: Sequence[Permit]) -> str:
     """A control-plane machine goes only while all the others exist, are up, and have no permit."""
     machines = snapshot.machines_in(pool)
     if len(machines) < pool.replicas:
         return f"only {len(machines)} of {pool.replicas} control-plane machines exist"
+
     for other in snapshot.machines_of(Scope.CONTROL_PLANE):
         if other.name == permit.name:
             continue
@@ -87,7 +95,7 @@ def _quorum(snapshot: Snapshot, pool: Pool, permit: Permit, usable: Sequence[Per
     return ""
 
 
-def _budget(snapshot: Snapshot, parameters: Parameters, pool: Pool, usable: Sequence[Permit]) -> str:
+def _check_budget(snapshot: Snapshot, parameters: Parameters, pool: Pool, usable: Sequence[Permit]) -> str:
     """If every usable permit were used, no more replicas would be missing than the budget allows."""
     missing = 0
     for peer in snapshot.pools:
@@ -98,7 +106,7 @@ def _budget(snapshot: Snapshot, parameters: Parameters, pool: Pool, usable: Sequ
     return ""
 
 
-def _order(snapshot: Snapshot, usable: Sequence[Permit], *, is_retry: bool) -> str:
+def _check_order(snapshot: Snapshot, usable: Sequence[Permit], *, is_retry: bool) -> str:
     """A worker that the pool needs goes only once the control plane is complete, up to date and at rest."""
     for pool in snapshot.pools_of(Scope.CONTROL_PLANE):
         if _count_missing(snapshot, pool, usable) > 0:
@@ -111,12 +119,12 @@ def _order(snapshot: Snapshot, usable: Sequence[Permit], *, is_retry: bool) -> s
     return ""
 
 
-def _replacements(
+def _check_replacements(
     snapshot: Snapshot, parameters: Parameters, pool: Pool, usable: Sequence[Permit], records: Sequence[Replacement]
 ) -> str:
     """Where data is guarded, an available machine goes only if fewer replacements are open than the budget allows."""
-    is_guarded = _is_guarded(parameters, pool_key(pool.scope, pool.name))
-    count = 0
+    is_guarded = _has_data_safeguards(parameters, pool_key(pool.scope, pool.name))
+    open_count = 0
     for record in records:
         if record.departed_at is None:
             continue  # its machine is counted below
@@ -126,23 +134,33 @@ def _replacements(
         lacks_a_worker = record.scope is Scope.WORKERS and record.gone_at and not is_filled
         if lacks_a_worker and pool.scope is Scope.CONTROL_PLANE and _awaits_upgrade(snapshot, pool, record):
             continue  # Cluster API creates that worker only after the control plane's upgrade
-        if is_guarded or _is_guarded(parameters, record.pool):
-            count += 1
+        if is_guarded or _has_data_safeguards(parameters, record.pool):
+            open_count += 1
+
     successors = {record.successor for record in records}
-    for peer in snapshot.pools:
-        if peer is pool:
-            going = max(_count_taken(snapshot, peer, usable), _count_announced(snapshot, peer, records))
+    for any_pool in snapshot.pools:
+        if any_pool is pool:
+            removal_count = max(
+                _count_taken(snapshot, any_pool, usable), _count_recorded_removals(snapshot, any_pool, records)
+            )
             # Where nothing guards the data, a scale-down may take several machines in one write.
-            count += going if is_guarded else min(going, 1)
-        elif is_guarded or _is_guarded(parameters, pool_key(peer.scope, peer.name)):
-            count += max(_count_opened(snapshot, peer, usable, successors), _count_announced(snapshot, peer, records))
-    if count > parameters.max_concurrent_unavailable:
-        return f"{count} replacements would be open, and the budget is {parameters.max_concurrent_unavailable}"
+            open_count += removal_count if is_guarded else min(removal_count, 1)
+        elif is_guarded or _has_data_safeguards(parameters, pool_key(any_pool.scope, any_pool.name)):
+            open_count += max(
+                _count_opened(snapshot, any_pool, usable, successors),
+                _count_recorded_removals(snapshot, any_pool, records),
+            )
+
+    if open_count > parameters.max_concurrent_unavailable:
+        return f"{open_count} replacements would be open, and the budget is {parameters.max_concurrent_unavailable}"
     return ""
 
 
-def _count_announced(snapshot: Snapshot, pool: Pool, records: Sequence[Replacement]) -> int:
-    """Count the available machines that have a record. Between a permitted write and the deletion, only that shows."""
+def _count_recorded_removals(snapshot: Snapshot, pool: Pool, records: Sequence[Replacement]) -> int:
+    """Count the available machines whose upcoming removal has a record.
+
+    After the controller has used a permit, and until the Machine is deleted, the record is the only sign of it.
+    """
     names = {record.name for record in records if record.departed_at is None}
     return sum(_is_up(machine) and machine.name in names for machine in snapshot.machines_in(pool))
 
@@ -152,7 +170,7 @@ def _count_opened(snapshot: Snapshot, pool: Pool, usable: Sequence[Permit], succ
     candidates: set[str] = set()
     without_successor = []
     for permit in usable:
-        if at_risk := successors.intersection(_may_take(snapshot, pool, permit)):
+        if at_risk := successors.intersection(_names_at_risk(snapshot, pool, permit)):
             candidates |= at_risk
         else:
             without_successor.append(permit)
@@ -160,7 +178,7 @@ def _count_opened(snapshot: Snapshot, pool: Pool, usable: Sequence[Permit], succ
     return max(_count_taken(snapshot, pool, usable) - len(candidates), _count_taken(snapshot, pool, without_successor))
 
 
-def _is_guarded(parameters: Parameters, key: str) -> bool:
+def _has_data_safeguards(parameters: Parameters, key: str) -> bool:
     """Return whether the pool has a soak time, a check, or a hook for each machine."""
     canaries = parse_canary(parameters.canary)
     canary = canaries.get(key) or canaries.get("")
@@ -173,13 +191,15 @@ def _is_guarded(parameters: Parameters, key: str) -> bool:
 
 
 def _awaits_upgrade(snapshot: Snapshot, control_plane: Pool, record: Replacement) -> bool:
+    """Return whether Cluster API creates the record's new worker only after the control plane's upgrade."""
     for pool in snapshot.pools:
-        if pool_key(pool.scope, pool.name) == record.pool and {STABLE_CONTROL_PLANE, "All"} & set(pool.skipped_checks):
+        skips_the_wait = STABLE_CONTROL_PLANE in pool.skipped_checks or "All" in pool.skipped_checks
+        if pool_key(pool.scope, pool.name) == record.pool and skips_the_wait:
             return False
     return any(machine.version != control_plane.version for machine in snapshot.machines_in(control_plane))
 
 
-def _with_reboots(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
+def _assume_reboots(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
     """Return the snapshot as if each machine that has just been updated in place had begun to reboot."""
     # A run attributes nothing to an update that is older than its timeout.
     limit = min(LATE_REBOOT, parameters.control_plane_timeout, parameters.workers_timeout)
@@ -195,12 +215,13 @@ def _is_up(machine: Machine) -> bool:
     return machine.ready is Ready.TRUE and not machine.unmet and not is_going
 
 
-def _pool_of(snapshot: Snapshot, permit: Permit) -> Pool | None:
+def _find_pool(snapshot: Snapshot, permit: Permit) -> Pool | None:
+    """Return the pool that has the permit's Machine or MachineSet, or None."""
     for pool in snapshot.pools:
         # A permit for a later generation would seem to take nothing now, and become usable afterwards.
         sets = [machine_set for machine_set in pool.sets if machine_set.generation == permit.generation]
         targets = snapshot.machines_in(pool) if pool.scope is Scope.CONTROL_PLANE else sets
-        if any(target.uid == permit.uid and _is_for(permit, target) for target in targets):
+        if any(target.uid == permit.uid and _is_permit_for(permit, target) for target in targets):
             return pool
     return None
 
@@ -211,6 +232,7 @@ def _usable_permits(snapshot: Snapshot, gate: Gate) -> list[Permit]:
     revoked_since = earliest - LATE_REVOCATION
     # A write that drops a stored permit does not end it at once, so that permit still counts.
     dropped = [permit for permit in (snapshot.gate or gate).permits if permit not in gate.permits]
+
     usable = []
     for permit in (*gate.permits, *dropped):
         if permit.revoked_at is None or permit.revoked_at > revoked_since:
@@ -221,84 +243,102 @@ def _usable_permits(snapshot: Snapshot, gate: Gate) -> list[Permit]:
     for pool in snapshot.pools:
         if pool.name not in gate.held_pools:
             current_sets += [machine_set for machine_set in pool.sets if not machine_set.outdated]
+
     for override in gate.overrides:
         is_in_effect = override.expires_at is None or override.expires_at > earliest
-        if is_in_effect and not any(_is_for(override.as_permit, machine_set) for machine_set in current_sets):
+        if is_in_effect and not any(_is_permit_for(override.as_permit, machine_set) for machine_set in current_sets):
             usable.append(override.as_permit)
     return usable
 
 
-def _is_for(permit: Permit, target: Machine | MachineSet) -> bool:
+def _is_permit_for(permit: Permit, target: Machine | MachineSet) -> bool:
     kind = MACHINE if isinstance(target, Machine) else MACHINE_SET
     return (permit.kind, permit.name) == (kind, target.name) and permit.uid in ("", target.uid)
 
 
 def _has_permit(machine: Machine, permits: Sequence[Permit]) -> bool:
+    """Return whether one of the permits names this machine and is still unused."""
     for permit in permits:
         # A Machine outlives its in-place update, which spends the permit.
         updated_at = machine.update_changed_at
         is_spent = updated_at and permit.granted_at and updated_at >= permit.granted_at
-        if _is_for(permit, machine) and not is_spent:
+        if _is_permit_for(permit, machine) and not is_spent:
             return True
     return False
 
 
-def _cost(snapshot: Snapshot, pool: Pool, permit: Permit, earlier: Sequence[Permit]) -> int:
+def _count_cost(snapshot: Snapshot, pool: Pool, permit: Permit, earlier: Sequence[Permit]) -> int:
     """Count the pool's replicas that would lose their available machine if `permit` were used after the `earlier`."""
     return _count_missing(snapshot, pool, [*earlier, permit]) - _count_missing(snapshot, pool, earlier)
 
 
 def _count_missing(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
     """Count the pool's replicas that would have no available machine after these permits were used."""
-    return max(pool.replicas - _count_left(snapshot, pool, permits), 0)
+    return max(pool.replicas - _count_remaining(snapshot, pool, permits), 0)
 
 
 def _count_taken(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
     """Count the pool's available machines that these permits would remove."""
-    return _count_left(snapshot, pool, []) - _count_left(snapshot, pool, permits)
+    return _count_remaining(snapshot, pool, []) - _count_remaining(snapshot, pool, permits)
 
 
-def _count_left(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
+def _count_remaining(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
     """Count the pool's available machines that would remain after these permits were used."""
     if pool.scope is Scope.CONTROL_PLANE:
         return sum(_is_up(machine) and not _has_permit(machine, permits) for machine in snapshot.machines_in(pool))
+
     count = 0
     for machine_set in pool.sets:
         floor = machine_set.replicas  # it may have been lowered already, although no machine is deleting yet
         for permit in permits:
             # The permitted write raises the generation, so a permit for another generation is spent.
-            if _is_for(permit, machine_set) and permit.generation == machine_set.generation:
+            if _is_permit_for(permit, machine_set) and permit.generation == machine_set.generation:
                 floor = min(floor, permit.floor or 0)
         # Among machines of the same rank, assume that those that are up go first.
-        machines = _members(snapshot, pool, machine_set.uid)
-        machines.sort(key=lambda machine: (_rank(snapshot, pool, machine), _is_up(machine)))
+        machines = _set_members(snapshot, pool, machine_set.uid)
+        machines.sort(key=lambda machine: (_deletion_rank(snapshot, pool, machine), _is_up(machine)))
         count += sum(_is_up(machine) for machine in machines[:floor])
     return count
 
 
-def _may_take(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
+def _names_at_risk(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
     """Return the names of the available machines that the controller could pick under this permit."""
     if pool.scope is Scope.CONTROL_PLANE:
-        return [machine.name for machine in snapshot.machines_in(pool) if _is_up(machine) and _is_for(permit, machine)]
-    machine_set = next((candidate for candidate in pool.sets if _is_for(permit, candidate)), None)
+        return [
+            machine.name
+            for machine in snapshot.machines_in(pool)
+            if _is_up(machine) and _is_permit_for(permit, machine)
+        ]
+
+    machine_set = next((candidate for candidate in pool.sets if _is_permit_for(permit, candidate)), None)
     if machine_set is None:
         return []
-    members = _members(snapshot, pool, machine_set.uid)
-    ranks = sorted(_rank(snapshot, pool, machine) for machine in members)
-    # Those beyond the replicas go without this permit. Any machine that ties with one of the rest may go instead.
-    going = set(ranks[permit.floor : machine_set.replicas])
-    return [machine.name for machine in members if _is_up(machine) and _rank(snapshot, pool, machine) in going]
+
+    members = _set_members(snapshot, pool, machine_set.uid)
+    ranks = sorted(_deletion_rank(snapshot, pool, machine) for machine in members)
+    # The machines beyond `replicas` are deleted even without this permit, which adds those down to its floor. Any
+    # machine of the same rank may be picked in their place.
+    removed_ranks = set(ranks[permit.floor : machine_set.replicas])
+    return [
+        machine.name
+        for machine in members
+        if _is_up(machine) and _deletion_rank(snapshot, pool, machine) in removed_ranks
+    ]
 
 
-def _members(snapshot: Snapshot, pool: Pool, machine_set: str) -> list[Machine]:
+def _set_members(snapshot: Snapshot, pool: Pool, set_uid: str) -> list[Machine]:
+    """Return the MachineSet's machines that are not being deleted."""
     machines = snapshot.machines_in(pool)
-    return [machine for machine in machines if machine.machine_set == machine_set and not machine.deleting_since]
+    return [machine for machine in machines if machine.machine_set == set_uid and not machine.deleting_since]
 
 
-def _rank(snapshot: Snapshot, pool: Pool, machine: Machine) -> tuple[int, float]:
-    """A MachineSet deletes the machine with the highest rank first (machineset_deletion_order.go, 1.14)."""
-    moves = any(machine_set.moves and machine_set.uid == machine.machine_set for machine_set in pool.sets)
-    if moves and (machine.updating or not machine.node):
+def _deletion_rank(snapshot: Snapshot, pool: Pool, machine: Machine) -> tuple[int, float]:
+    """Return a priority class and a tie-breaker. A MachineSet deletes the machine with the highest rank first.
+
+    Source: machineset_deletion_order.go in Cluster API 1.14.
+    """
+    updates_in_place = any(machine_set.moves and machine_set.uid == machine.machine_set for machine_set in pool.sets)
+    if updates_in_place and (machine.updating or not machine.node):
         return -1, 0  # an in-place update passes it over
     if machine.goes_first:  # these go by name, and no change of health can alter that
         return 2, sum(other.name > machine.name for other in snapshot.machines_in(pool))

@@ -15,6 +15,7 @@ from guards.exits import Exit
 from guards.shared.text import all_or_none
 
 BUDGET_PERIOD = timedelta(hours=24)
+"""The minimum time for which a reboot or delete counts against `maxRemediations`."""
 
 # The bytes that the Lease has for a run's status message, the commands that pause the rollout, and its findings.
 LONGEST_SENTENCE = 4_000
@@ -23,6 +24,8 @@ LONGEST_CAUSES = 6_000
 
 
 class Action(StrEnum):
+    """What remediation can do to a stuck machine."""
+
     REBOOT = "reboot"
     DELETE = "delete"
 
@@ -98,6 +101,7 @@ class LastRun:
     """The recorded result of a run. `exit` is None if the run started but has recorded no result."""
 
     run: str
+    """The Workflow's UID."""
     workflow: str
     """The Workflow's name, for messages."""
     generations: Mapping[str, int]
@@ -121,7 +125,7 @@ class LastRun:
 
     @property
     def result(self) -> Result:
-        """The result as far as it is stored. If none is, the outcome counts as not established."""
+        """The stored parts of the run's result. A run that has stored no exit code gets `Exit.BUG`."""
         code = Exit.BUG if self.exit is None else Exit(self.exit)
         return Result(code, self.sentence, commands=self.commands, causes=self.causes, label=self.label)
 
@@ -188,8 +192,9 @@ def with_history(run_state: RunState, lease_state: LeaseState) -> RunState:
     for pool, pace in lease_state.paces.items():
         if pace.turn:
             typical_times[pool] = (max(pace.turn, pace.starting or pace.turn),)
+
     if lease_state.progress:
-        run_state = _inherit(run_state, lease_state.progress)
+        run_state = _inherit_from_earlier_run(run_state, lease_state.progress)
     return replace(
         run_state,
         replacement_times={**typical_times, **run_state.replacement_times},
@@ -197,8 +202,10 @@ def with_history(run_state: RunState, lease_state: LeaseState) -> RunState:
     )
 
 
-def _inherit(run_state: RunState, earlier: RunState) -> RunState:
-    if run_state.looked_at is None:
+def _inherit_from_earlier_run(run_state: RunState, earlier: RunState) -> RunState:
+    """Return the run state with the fields that a new run takes over from the `earlier` one."""
+    has_polled = run_state.looked_at is not None
+    if not has_polled:
         run_state = replace(run_state, clock=earlier.clock, downtimes=earlier.downtimes)
     if not run_state.freed_hosts:
         run_state = replace(run_state, freed_hosts=earlier.freed_hosts, host_awaited_at=earlier.host_awaited_at)
@@ -221,6 +228,7 @@ def unseen(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | 
         return None
     if last.run == run:
         return last.earlier
+
     for outcome in filter(None, (last, last.earlier)):
         has_failed = outcome.exit not in (None, Exit.DONE)
         if has_failed and any(uid not in pools for uid in outcome.generations):
@@ -260,11 +268,11 @@ def with_act(lease_state: LeaseState, act: RemediationRecord) -> LeaseState:
 
 def settled(lease_state: LeaseState, act: RemediationRecord, state: State) -> LeaseState:
     """Return the Lease state with this action's state changed."""
-    changed = tuple(replace(other, state=state) if _is_same_act(other, act) else other for other in lease_state.acts)
+    changed = tuple(replace(other, state=state) if _is_same_action(other, act) else other for other in lease_state.acts)
     return replace(lease_state, acts=changed)
 
 
-def _is_same_act(one: RemediationRecord, other: RemediationRecord) -> bool:
+def _is_same_action(one: RemediationRecord, other: RemediationRecord) -> bool:
     return (one.uid, one.action, one.at) == (other.uid, other.action, other.at)
 
 
@@ -285,6 +293,7 @@ def refusals(lease_state: LeaseState, uid: str) -> tuple[RemediationRecord, ...]
 
 
 def open_act(lease_state: LeaseState) -> RemediationRecord | None:
+    """Return the reboot or delete whose effect is not confirmed yet, or None."""
     return next((act for act in lease_state.acts if act.open), None)
 
 
@@ -293,10 +302,16 @@ def spent(lease_state: LeaseState, snapshot: Snapshot) -> tuple[RemediationRecor
 
     An action counts if it is less than 24 h old, or if its pool's `metadata.generation` has not changed since.
     """
-    live = {pool.uid: pool.generation for pool in snapshot.pools}
-    since = snapshot.taken_at - BUDGET_PERIOD
-    counted = (act for act in lease_state.acts if not act.given_back)
-    return tuple(act for act in counted if act.at > since or live.get(act.pool) == act.generation)
+    current_generations = {pool.uid: pool.generation for pool in snapshot.pools}
+    period_start = snapshot.taken_at - BUDGET_PERIOD
+
+    actions = []
+    for action in lease_state.acts:
+        if action.given_back:
+            continue
+        if action.at > period_start or current_generations.get(action.pool) == action.generation:
+            actions.append(action)
+    return tuple(actions)
 
 
 def pruned(lease_state: LeaseState, snapshot: Snapshot, gone: Collection[str]) -> LeaseState:
@@ -306,17 +321,23 @@ def pruned(lease_state: LeaseState, snapshot: Snapshot, gone: Collection[str]) -
     the UIDs of machines that were absent in several polls in a row. One absence is not enough, because it may only mean
     that a label was edited.
     """
-    since = snapshot.taken_at - BUDGET_PERIOD
-    counted = spent(lease_state, snapshot)
-    acts = tuple(act for act in lease_state.acts if act.open or act in counted or act.at > since or act.uid not in gone)
-    return replace(lease_state, acts=acts)
+    period_start = snapshot.taken_at - BUDGET_PERIOD
+    budgeted = spent(lease_state, snapshot)
+
+    kept = []
+    for action in lease_state.acts:
+        is_obsolete = action.uid in gone and action.at <= period_start and action not in budgeted
+        if action.open or not is_obsolete:
+            kept.append(action)
+    return replace(lease_state, acts=tuple(kept))
 
 
 def withdrawn(lease_state: LeaseState, act: RemediationRecord) -> LeaseState:
     """Return the Lease state without the record of a reboot or delete that was definitely never sent."""
     assert act.state is State.INTENDED
-    return replace(lease_state, acts=tuple(other for other in lease_state.acts if not _is_same_act(other, act)))
+    return replace(lease_state, acts=tuple(other for other in lease_state.acts if not _is_same_action(other, act)))
 
 
 def generations(snapshot: Snapshot) -> dict[str, int]:
+    """Return each pool's `metadata.generation`, by pool UID."""
     return {pool.uid: pool.generation for pool in snapshot.pools}

@@ -92,9 +92,7 @@ class MachineFacts:
     It then counts as unavailable, even if Ready.
     """
     failing: bool = False
-    """Whether NodeHealthy or HealthCheckSucceeded is False, so that its MachineSet deletes it
-    before healthy machines.
-    """
+    """Whether NodeHealthy or HealthCheckSucceeded is False. A MachineSet deletes such a Machine before healthy ones."""
     update_failed: bool = False
     """Whether the last attempt of the Machine's running in-place update failed."""
     update_changed_at: datetime | None = None
@@ -193,8 +191,9 @@ class MachineSet:
     replicas: int
     outdated: bool
     moves: bool = False
-    """Whether this MachineSet scales down by moving its Machines to the up-to-date MachineSet, which updates them in
-    place.
+    """Whether its Machines are updated in place.
+
+    The MachineSet then scales down by moving them to the up-to-date MachineSet.
     """
     ready: int | None = None
     """The MachineSet's `status.readyReplicas`."""
@@ -245,14 +244,13 @@ class Pool:
     unfinished: tuple[str, ...]
     """The reasons why the rollout is unfinished even if the Machines look done ("MachineSet x still has 1 replica")."""
     unknown: tuple[str, ...]
-    """The problems that prevent telling whether the Machines are up to date, such as no permission to read
-    MetalMachines.
-    """
+    """Why it is unknown whether the Machines are up to date, such as no permission to read MetalMachines."""
     min_ready: timedelta
     """The pool's `minReadySeconds`: how long a Machine must be Ready before it is Available."""
     gated: bool
-    """Whether the pool sets readiness gates or `minReadySeconds`, so that a Machine needs more than a Ready Node to be
-    Available.
+    """Whether the pool sets readiness gates or `minReadySeconds`. This is unrelated to the rollout's gate.
+
+    Its Machines then need more than a Ready Node to be Available.
     """
     held_up: tuple[str, ...] = ()
     """The failing health conditions that must recover before the control-plane provider continues its rollout.
@@ -400,15 +398,16 @@ class ClusterFacts:
 class Facts:
     """A base class for immutable data that caches derived results, which are slow for thousands of machines."""
 
-    def once(self, conclusion: Callable[[Self], T]) -> T:
-        """Return `conclusion(self)`, computing it only on the first call."""
-        if conclusion not in self.worked_out:
-            self.worked_out[conclusion] = conclusion(self)
-        result: T = self.worked_out[conclusion]
+    def once(self, compute: Callable[[Self], T]) -> T:
+        """Return `compute(self)`, calling it only the first time."""
+        if compute not in self.worked_out:
+            self.worked_out[compute] = compute(self)
+        result: T = self.worked_out[compute]
         return result
 
     @cached_property
     def worked_out(self) -> dict[Any, Any]:
+        """The cached results, keyed by the function that computed them."""
         return {}
 
 
@@ -469,17 +468,17 @@ class Snapshot(Facts):
 
     @cached_property
     def _by_scope(self) -> dict[Scope, tuple[Machine, ...]]:
-        return _grouped(self.machines, attrgetter("scope"))
+        return _group_machines(self.machines, attrgetter("scope"))
 
     @cached_property
     def _by_pool(self) -> dict[tuple[Scope, str], tuple[Machine, ...]]:
-        return _grouped(self.machines, attrgetter("scope", "pool"))
+        return _group_machines(self.machines, attrgetter("scope", "pool"))
 
 
 Key = TypeVar("Key")
 
 
-def _grouped(machines: Iterable[Machine], key: Callable[[Machine], Key]) -> dict[Key, tuple[Machine, ...]]:
+def _group_machines(machines: Iterable[Machine], key: Callable[[Machine], Key]) -> dict[Key, tuple[Machine, ...]]:
     groups: dict[Key, list[Machine]] = {}
     for value, adjacent in groupby(machines, key):  # sorted by name, so a pool's machines are mostly adjacent
         groups.setdefault(value, []).extend(adjacent)

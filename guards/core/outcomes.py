@@ -12,6 +12,8 @@ from guards.shared.values import Installation
 
 
 class Status(StrEnum):
+    """Why a precondition has not passed. A precondition that passes has no `Outcome`."""
+
     FAILED = "failed"
     UNKNOWN = "unknown"
     """The probe applies, but could not be evaluated. A run withholds permits, as for a failure."""
@@ -37,7 +39,7 @@ class Outcome:
     machine: str = ""
     """The name of the affected Machine. Empty if the outcome affects every replacement in the pool."""
     is_warning: bool = False
-    """With SKIPPED: the rule was evaluated, but its result is only a guess."""
+    """Whether a SKIPPED precondition was in fact evaluated, with a result that is too uncertain to block."""
     remedies: tuple[Remedy, ...] = ()
     """How to remove the cause. The waiver is added later."""
 
@@ -54,4 +56,4 @@ class Probed:
     A probe with no outcomes has passed, and a missing one was not evaluated.
     """
     installations: Mapping[str, Installation] = field(default_factory=dict)
-    """With `hosts.rebootFreed`, what answers on the host of each outdated Machine, by the Machine's name."""
+    """The Talos installation on each outdated Machine's host, by Machine name. Read only with `hosts.rebootFreed`."""

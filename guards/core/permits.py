@@ -36,15 +36,16 @@ class Permit:
     granted_at: datetime | None = field(default=None, compare=False)
     revoked_at: datetime | None = field(default=None, compare=False)
     ready: int | None = None
-    """The number of Ready replicas that the MachineSet must have for this permit to be valid. None if the permit is for
-    a single Machine.
+    """The number of Ready replicas that the MachineSet must have. None in a permit for a Machine.
 
-    A different Ready count means that a machine has failed or recovered since the permit was granted. Scaling down
+    A different count means that a machine has failed or recovered since the permit was granted. Scaling down
     might then remove the wrong machine.
     """
     expires_at: datetime | None = field(default=None, compare=False)
-    """When the admission policy stops accepting the permit. It still counts as usable until it is revoked, because a
-    gated DELETE and the policy of an earlier release ignore the expiry.
+    """When the admission policy stops accepting the permit.
+
+    A run still counts an expired permit as usable until it is revoked. The policy ignores the expiry for a
+    DELETE, and the policy of an earlier release always does.
     """
 
     def has_expired(self, now: datetime) -> bool:
@@ -64,6 +65,7 @@ class Override:
     kind: str
     name: str
     by: str
+    """Who has created the override."""
     reason: str
     at: datetime | None = None
     uid: str = ""
@@ -79,7 +81,8 @@ class Override:
 
     @property
     def as_permit(self) -> Permit:
-        return Permit(self.kind, self.name, self.uid, self.generation, self.floor, self.at)
+        """A permit for the same target, so that overrides and permits can be counted alike."""
+        return Permit(self.kind, self.name, self.uid, generation=self.generation, floor=self.floor, granted_at=self.at)
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,6 +110,7 @@ class Gate:
     current_sets_expire_at: datetime | None = None
     """From this time on, `current_sets` applies only while a permit is neither expired nor revoked."""
     held_pools: HeldPools = field(default_factory=HeldPools)
+    """The MachineDeployments in which `protect: strict` makes even a scale-down need a permit."""
     stored: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
     """The RolloutPermit object as read, used as the base of a compare-and-swap. No decision depends on it."""
 

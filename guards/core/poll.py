@@ -81,11 +81,11 @@ class Poll(Facts):
         If such a pool needs a rollout, it is skipped only while other pools can make progress. After that, it blocks
         the run.
         """
-        busy = [pool for pool in self.pools if _is_busy(self.snapshot, pool)]
-        stuck = [pool for pool in self.pools if pool.is_paused or pool.wrong_strategy]
-        others_go_on = any(pool not in stuck for pool in busy)
-        workers = (pool for pool in stuck if pool.scope is Scope.WORKERS)
-        return tuple(pool for pool in workers if others_go_on or pool not in busy)
+        unfinished = [pool for pool in self.pools if _has_work_left(self.snapshot, pool)]
+        blocked = [pool for pool in self.pools if pool.is_paused or pool.wrong_strategy]
+        another_can_progress = any(pool not in blocked for pool in unfinished)
+        blocked_workers = (pool for pool in blocked if pool.scope is Scope.WORKERS)
+        return tuple(pool for pool in blocked_workers if another_can_progress or pool not in unfinished)
 
     @cached_property
     def blocking_pauses(self) -> tuple[str, ...]:
@@ -116,7 +116,8 @@ class Poll(Facts):
         return poll
 
 
-def _is_busy(snapshot: Snapshot, pool: Pool) -> bool:
+def _has_work_left(snapshot: Snapshot, pool: Pool) -> bool:
+    """Return whether the pool has the wrong number of machines, or one that is outdated or not yet available."""
     machines = snapshot.machines_in(pool)
     if len(machines) != pool.replicas:
         return True
@@ -133,7 +134,8 @@ def budget_of(poll: Poll, *scopes: Scope) -> int:
     if scopes != (Scope.CONTROL_PLANE,):
         return limit
     members = sum(pool.replicas for pool in poll.snapshot.pools if pool.scope is Scope.CONTROL_PLANE)
-    return min(limit, max(1, (members - 1) // 2))
+    tolerated_failures = (members - 1) // 2
+    return min(limit, max(1, tolerated_failures))
 
 
 def age(instant: datetime, poll: Poll) -> timedelta:
@@ -198,14 +200,17 @@ def is_settling(machine: Machine, poll: Poll) -> bool:
     It is stable once it runs its new version and has been Ready for 90 s (AFTER_UPDATE). Each change of its Ready
     condition restarts the 90 s. Changes later than one progress timeout after the update are ignored.
     """
-    ended = updated_at(machine)
-    if ended is None:
+    update_ended_at = updated_at(machine)
+    if update_ended_at is None:
         return False
-    if machine.old_kubelet and age(ended, poll) < KUBELET_LIMIT:
+    if machine.old_kubelet and age(update_ended_at, poll) < KUBELET_LIMIT:
         return True
-    since = max(ended, machine.ready_since or ended)
-    related = since - ended < poll.progress_timeout(machine.scope)
-    return related and not (machine.ready is Ready.TRUE and age(since, poll) >= AFTER_UPDATE)
+
+    last_change_at = max(update_ended_at, machine.ready_since or update_ended_at)
+    is_caused_by_update = last_change_at - update_ended_at < poll.progress_timeout(machine.scope)
+    if not is_caused_by_update:
+        return False
+    return machine.ready is not Ready.TRUE or age(last_change_at, poll) < AFTER_UPDATE
 
 
 def is_in_update(machine: Machine, poll: Poll) -> bool:
@@ -221,8 +226,10 @@ def may_serve(machine: Machine) -> bool:
 
     It must belong to a pool, meet the required conditions, and not be in the middle of a removal or an in-place update.
     """
-    unmet = machine.unmet and not is_hidden(machine)  # stale conditions do not count
-    return machine.deleting_since is None and not (machine.foreign or machine.updating or unmet or machine.leaving)
+    is_being_removed = machine.deleting_since is not None or machine.leaving
+    if is_being_removed or machine.updating or machine.foreign:
+        return False
+    return not machine.unmet or is_hidden(machine)  # stale conditions do not count
 
 
 def seen_available(snapshot: Snapshot) -> frozenset[str]:
@@ -230,18 +237,18 @@ def seen_available(snapshot: Snapshot) -> frozenset[str]:
 
     Usually that is nearly all of them, so callers save time by checking only the others for problems.
     """
-    return snapshot.once(_available)
+    return snapshot.once(_compute_available_uids)
 
 
-def _available(snapshot: Snapshot) -> frozenset[str]:
+def _compute_available_uids(snapshot: Snapshot) -> frozenset[str]:
     return frozenset(machine.uid for machine in snapshot.machines if is_available(machine))
 
 
 def others(snapshot: Snapshot) -> tuple[Machine, ...]:
     """Return the snapshot's unavailable machines."""
-    return snapshot.once(_others)
+    return snapshot.once(_compute_unavailable_machines)
 
 
-def _others(snapshot: Snapshot) -> tuple[Machine, ...]:
+def _compute_unavailable_machines(snapshot: Snapshot) -> tuple[Machine, ...]:
     available = seen_available(snapshot)
     return tuple(machine for machine in snapshot.machines if machine.uid not in available)

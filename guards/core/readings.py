@@ -17,15 +17,14 @@ This covers two evaluations that both time out, the pause between them, and a ma
 
 @dataclass(frozen=True, slots=True)
 class Reading:
+    """The latest result of one health check."""
+
     started_at: datetime
     """The time at which the latest evaluation of the health check began. Its result is no older than this."""
     seen: str
+    """What the evaluation observed, for status messages."""
     passing_since: datetime | None = None
-    """The time since which the health check has passed without interruption. None if its latest evaluation did not
-    pass.
-
-    The period starts when the first passing evaluation finished.
-    """
+    """When the first of an unbroken series of passing evaluations finished. None if the latest did not pass."""
     server_ahead: timedelta = timedelta(0)
     """How far the API server's clock was ahead of the pod's when the health check began to pass.
 

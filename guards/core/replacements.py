@@ -85,7 +85,10 @@ class Replacement:
     pending: tuple[Departure, ...] = ()
     """The removed Machines whose `afterMachine` hooks have yet to succeed."""
     baseline: Baseline | None = None
-    """What worked on the first machine that this replacement has removed. None if that was not read, or is given up."""
+    """The workloads that were Ready on the original machine's Node.
+
+    None if they were not read, or if an operator has ended the wait for them.
+    """
     checked: bool = False
     """Whether the hooks, the soak time and the checks have passed, while the baseline does not work yet."""
     waiting_for: str = ""
@@ -93,7 +96,7 @@ class Replacement:
 
     @property
     def awaits_only_workloads(self) -> bool:
-        """Whether it would be complete without its baseline. The rules about data then treat it as closed."""
+        """Whether only the baseline is left to wait for. The data is safe by then."""
         return self.checked and self.available_at is not None
 
     @property
@@ -102,9 +105,10 @@ class Replacement:
 
     @property
     def since(self) -> str:
-        """When the record's latest removal or update began, or else when it was opened.
+        """The time at which the latest removal or update began, or else the record was opened, in RFC 3339.
 
-        A retry or a later update reuses the record's name, so a printed command also quotes this.
+        A retry reuses the record's name. A suggested `gate skip` command includes this time, so that it cannot
+        affect the retry if an operator runs it late.
         """
         return f"{self.departed_at or self.opened_at:%Y-%m-%dT%H:%M:%SZ}"
 

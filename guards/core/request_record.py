@@ -15,7 +15,7 @@ from enum import StrEnum
 from guards.core.model import Pool, Snapshot
 from guards.parameters import Scope
 
-# The topics in `RequestRecord.notified` that concern one request, and are news again after the next.
+# The notification topics that concern one request. A new request clears them from `RequestRecord.notified`.
 ENDED = "ended"
 RECOVERED = "recovered"
 HELD = "held"
@@ -29,6 +29,7 @@ class Origin(StrEnum):
     """The Sensor, or the backstop in its place."""
     BACKSTOP = "backstop"
     OWN_WORKFLOW = "own-workflow"
+    """A user's own Workflow that includes the rollout."""
 
     @property
     def is_automatic(self) -> bool:
@@ -36,7 +37,7 @@ class Origin(StrEnum):
 
     @classmethod
     def _missing_(cls, _value: object) -> "Origin":
-        return cls.OWN_WORKFLOW  # a later release has stored it, so nothing continues that run
+        return cls.OWN_WORKFLOW  # an unknown value from a later release; the backstop never continues this origin
 
 
 class Ending(StrEnum):
@@ -50,15 +51,17 @@ class Ending(StrEnum):
     """It has left a later commit to the next run."""
     LOST_POD = "lost-pod"
     FULL = "full"
+    """The Workflow object has grown too large for another machine."""
     HOLD = "hold"
+    """The Cluster had the hold annotation."""
 
     @classmethod
     def _missing_(cls, _value: object) -> "Ending":
-        return cls.FAILED  # a later release has stored it
+        return cls.FAILED  # an unknown value from a later release
 
 
 HARMLESS = (Ending.LOST_POD, Ending.FULL, Ending.HOLD)
-"""The endings that say nothing against the rollout. The backstop continues after no other."""
+"""The endings that show no fault in the rollout itself. The backstop continues a run only after these."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +74,7 @@ class Specs:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Submission:
-    """How a run's Workflow came about."""
+    """A run's Workflow: who created it, when, and with which arguments."""
 
     name: str
     uid: str
@@ -96,23 +99,31 @@ class RolloutRequest:
     outdated: int = 0
     """The number of outdated machines when it began."""
     fruitless: int = 0
-    """How many runs of the backstop in a row had replaced nothing before it."""
+    """The number of consecutive backstop runs before this one that replaced no machine."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RequestRecord:
+    """A Cluster's latest rollout request, how its run ended, and which notifications were sent about it."""
+
     cluster_uid: str = ""
     control_plane_uid: str = ""
     generation: int = 0
-    """The latest generation of the control plane that has had its run, or its stop. 0 if none is known."""
+    """The latest control-plane generation for which a run was started or stopped. 0 if none is known."""
     request: RolloutRequest | None = None
     """None once the backstop has seen that nothing is left to do."""
     ending: Ending | None = None
-    """None while the run is active, and until somebody notices an end that skipped its `report` step."""
+    """How the request's run ended. None while it is active.
+
+    If the run ends without its `report` step, this stays None until the end is noticed.
+    """
     stopped_at: datetime | None = None
     """The time of the latest stop. It outlasts later requests, because triggered runs can be queued behind those."""
     started: str = ""
-    """The name of the backstop's run, until that reaches its preflight. The backstop creates no other meanwhile."""
+    """The name of a run that the backstop has created, and that has not reached its preflight yet.
+
+    The backstop creates no other run while this is set.
+    """
     waiting_since: datetime | None = None
     """When the backstop first saw work without a run."""
     notified: Mapping[str, datetime] = field(default_factory=dict)
@@ -141,17 +152,17 @@ def fingerprint(*parts: str) -> str:
 
 
 def known_generation(record: RequestRecord, snapshot: Snapshot) -> int:
-    """Return the recorded generation, or 0 if it is that of another object, as after a restore."""
+    """Return the recorded generation. Return 0 if the control plane has a new UID, as after a restore."""
     pool = control_plane_of(snapshot)
     return record.generation if pool and pool.uid == record.control_plane_uid else 0
 
 
 def with_generation(record: RequestRecord, snapshot: Snapshot, generation: int | None = None) -> RequestRecord:
-    """Record that the event of this generation, by default the current one, must start nothing any more."""
+    """Mark a generation (by default the current one) as handled, so that its trigger event starts no run."""
     pool = control_plane_of(snapshot)
     if pool is None:
         return record
-    # A person can pass any number, which must not use up the commits to come.
+    # A person can submit any number. A number that is too high must not mark future commits as handled.
     reached = pool.generation if generation is None else min(generation, pool.generation)
     return replace(record, control_plane_uid=pool.uid, generation=max(reached, known_generation(record, snapshot)))
 
@@ -186,6 +197,7 @@ def with_ending(record: RequestRecord, run: str, ending: Ending, at: datetime) -
 
 
 def is_of_run(record: RequestRecord, run: str) -> bool:
+    """Return whether the recorded request belongs to the Workflow with the UID `run`."""
     return record.request is not None and record.request.submission.uid == run
 
 

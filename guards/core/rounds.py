@@ -1,7 +1,7 @@
-"""Data types for rounds (see docs/how-it-works.md).
+"""Data types for rounds: the groups of Argo steps that show one machine's replacement and run its hooks.
 
-The `control-plane` or `workers` step requests rounds by listing them in the Lease. It reads their progress from the
-Workflow's status.
+The `control-plane` or `workers` step requests rounds by listing them in the Lease. It reads their progress from
+the Workflow's status.
 """
 
 from collections.abc import Mapping
@@ -17,8 +17,12 @@ from guards.shared.stages import Stage
 LONGEST_HOLD = timedelta(minutes=10)
 """How long a machine may be held after its `beforeMachine` hooks before they must run again."""
 MOST_REPEATS = 2
+"""How often a run repeats a machine's before hooks until it asks an operator."""
 SIDE_EFFECTS = timedelta(minutes=3)
-"""How long after the end of before hooks a new hold is attributed to them. A check may be slow to notice a change."""
+"""How long after the before hooks a new hold still counts as their side effect.
+
+A hook that stops a daemon may make a health check fail only minutes later.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,9 +59,10 @@ class Round:
     Each value is one string with the names and inputs of that phase's hooks (see `guards.shared.hooks.encode_call`).
     """
     update: str = ""
-    """The machine's `roster.update_of` when the latest hooks were called. Their result counts until that changes.
+    """The state of the machine's in-place updates (`update_of`) when the latest hooks were called.
 
-    This does not depend on the RolloutPermit, because a pod can die between writing that and the Lease.
+    Their result counts only while that state is unchanged. It is stored here, because a pod can die between
+    writing the RolloutPermit and writing the Lease.
     """
     abandoned: str = ""
     """Why the round ended before its replacement was complete, such as that another machine goes first."""
@@ -77,11 +82,12 @@ class HookRun:
     failure: str = ""
     """The hook that failed, and how; empty if all succeeded."""
     results: Mapping[str, str] = field(default_factory=dict)
+    """Each hook's output, by hook name."""
     machine: str = ""
     successor: str = ""
     """This and `machine` are the values that the hooks were called with."""
     remedies: tuple[Remedy, ...] = ()
-    """What the hook that failed advises. Only a storage step does."""
+    """The remedies that the failed hook suggests. Only the built-in storage steps suggest any."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,13 +106,14 @@ class Preparation:
     counts_from: datetime
     """The time from which the next poll adds to `held`. It lies ahead while the machine is not held."""
     held: timedelta = timedelta(0)
+    """The total time for which the machine has been held since these hooks."""
     repeats: int = 0
     """How often the hooks have run again because they had become stale."""
     ended_at: datetime | None = None
     disturbed: bool = False
     """Whether a hold began while the hooks ran, or within SIDE_EFFECTS."""
     stable_at: datetime | None = None
-    """The end of the `stableFor` period that this disturbance restarted."""
+    """If the hooks have disturbed a health check, when its restarted `stableFor` period ends."""
     needs_a_person: bool = False
     """Whether the repeats are used up, and nothing else holds the machine."""
     baseline: Baseline | None = None
@@ -122,7 +129,9 @@ class Preparation:
 
     def is_recent(self, now: datetime) -> bool:
         """Return whether a hold that begins now may be an effect of the hooks."""
-        return self.ended_at is None or now <= max(self.ended_at + SIDE_EFFECTS, self.stable_at or self.ended_at)
+        if self.ended_at is None:
+            return True  # the hooks are still running
+        return now <= max(self.ended_at + SIDE_EFFECTS, self.stable_at or self.ended_at)
 
     @property
     def question(self) -> str:

@@ -22,7 +22,7 @@ CONTINUE = "continue the rollout"
 
 
 def undone_steps(parameters: Parameters, replacements: Iterable[Replacement], hosts: Sequence[FreedHost]) -> list[str]:
-    """Return what the replacements that have begun still need."""
+    """Describe each step that the started replacements still need, such as a host's reboot or a hook."""
     storage_steps = step_values(parameters.storage, {})
     steps = []
     for record in replacements:
@@ -49,8 +49,8 @@ def unused_preparations(preparations: Mapping[str, Preparation]) -> list[str]:
 
 
 def with_undone(stop: Result, undone: Sequence[str], remedies: Iterable[Remedy]) -> Result:
-    """Return a stop's result with what is undone, and with these remedies in place of its own."""
-    cause, *others = stop.findings
+    """Return the result of a stopped run, with the `undone` steps added to its message and its remedies replaced."""
+    cause, *other_findings = stop.findings
     gist = cause.brief.text
     cause = replace(cause, text="; ".join((gist, *undone)), gist=gist, remedies=tuple(remedies))
-    return replace(Result.failed(stop.exit, cause, *others), commands=stop.commands)
+    return replace(Result.failed(stop.exit, cause, *other_findings), commands=stop.commands)

@@ -14,6 +14,11 @@ from guards.shared.rules import RuleId, StoredRuleId
 from guards.shared.suspension import RULE_KEY
 from guards.shared.text import cut, printable
 
+# The limits that apply to findings that are too large to store.
+_MAX_TEXT_LENGTH = 400
+_MAX_FINDINGS = 20
+_LEADING_FINDINGS = 3  # these are kept in preference to any remedy
+
 
 class Decision(StrEnum):
     """The outcome of the `preflight` or `wait` step, which determines what the Workflow does next.
@@ -81,9 +86,10 @@ def storable(findings: Iterable[Finding], limit: int) -> tuple[Finding, ...]:
     """
     kept = list(findings)
     if _json_size(kept) > limit:
-        kept = [replace(finding, text=cut(finding.text, 400), gist=cut(finding.gist, 400)) for finding in kept[:20]]
+        kept = [_shorten(finding) for finding in kept[:_MAX_FINDINGS]]
+
     while kept and _json_size(kept) > limit:
-        dispensable = [finding for finding in kept[3:] if not finding.remedies]
+        dispensable = [finding for finding in kept[_LEADING_FINDINGS:] if not finding.remedies]
         remedies = remedies_in(kept)
         if dispensable:
             kept.remove(dispensable[-1])
@@ -92,6 +98,10 @@ def storable(findings: Iterable[Finding], limit: int) -> tuple[Finding, ...]:
         else:
             kept.remove(kept[-1])
     return tuple(kept)
+
+
+def _shorten(finding: Finding) -> Finding:
+    return replace(finding, text=cut(finding.text, _MAX_TEXT_LENGTH), gist=cut(finding.gist, _MAX_TEXT_LENGTH))
 
 
 def _json_size(findings: list[Finding]) -> int:
@@ -103,9 +113,10 @@ def _without_remedy(finding: Finding, dropped: Remedy) -> Finding:
 
 
 def led_by(remedies: Iterable[Remedy], findings: Iterable[Finding]) -> tuple[Finding, ...]:
-    """Return the findings, with remedies that concern them all ahead of their own. There must be a finding."""
-    first, *others = findings
-    return replace(first, remedies=tuple(dict.fromkeys((*remedies, *first.remedies)))), *others
+    """Return the findings with `remedies` put before those of the first finding. `findings` must not be empty."""
+    first, *rest = findings
+    distinct_remedies = tuple(dict.fromkeys((*remedies, *first.remedies)))
+    return replace(first, remedies=distinct_remedies), *rest
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,6 +174,7 @@ class Wait:
 
     @property
     def finding(self) -> Finding:
+        """The wait as a finding that names the machines which it delays."""
         verb = "are" if ", " in self.before else "is"
         held = f"{self.before} {verb} held" if self.before else "not finished yet"
         return Finding(self.rule, f"{held}: {self.text}", self.pool, remedies=self.remedies, key=self.key)
@@ -223,7 +235,8 @@ class Verdict:
     def failed(
         cls, code: Exit, causes: Iterable[Finding], findings: tuple[Finding, ...] = (), commands: tuple[str, ...] = ()
     ) -> "Verdict":
-        return cls(None, "", findings, commands=commands).failing(code, *causes)
+        """Return a verdict that fails the step with this exit code. `findings` are only logged."""
+        return cls(exit=None, sentence="", findings=findings, commands=commands).failing(code, *causes)
 
     def failing(self, code: Exit, *causes: Finding) -> "Verdict":
         """Return the verdict changed to fail for these causes alone."""
@@ -323,6 +336,7 @@ class Result:
         The message is shortened first, but not below half of `limit`. If the commands that pause the rollout still do
         not fit, they are all left out.
         """
-        brake = sentences.brake(self.commands, limit - min(len(self.reason.encode()), limit // 2))
-        reason = self.reason_within(limit - len(brake.encode()))
-        return reason.removesuffix(".") + printable(brake, limit) if brake else reason
+        reserved_for_reason = min(len(self.reason.encode()), limit // 2)
+        pause_commands = sentences.brake(self.commands, limit - reserved_for_reason)
+        reason = self.reason_within(limit - len(pause_commands.encode()))
+        return reason.removesuffix(".") + printable(pause_commands, limit) if pause_commands else reason

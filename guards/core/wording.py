@@ -19,7 +19,7 @@ def plural(number: int, noun: str) -> str:
 
 def names(machines: Iterable[Machine]) -> str:
     """Return the machines' names as `a, b, c`, or "none". Machines beyond the first 8 are only counted."""
-    return few((machine.name for machine in machines), 8) or "none"
+    return few((machine.name for machine in machines), most=8) or "none"
 
 
 def are(machines: Collection[Machine]) -> str:

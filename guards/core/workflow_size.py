@@ -14,15 +14,15 @@ FULL = 900_000
 Argo fails a Workflow at 1 MiB, so the rest is reserved for the run's final steps.
 """
 NO_ROOM = "no-room"
-"""The key of the finding with which a run ends at that size."""
-ROOM = FULL - 160_000
-"""What the templates and the other steps leave for the rounds."""
+"""The key of the finding with which a run ends when its Workflow is full."""
+MAX_ROUNDS_BYTES = FULL - 160_000
+"""The bytes that are left for the rounds, after the templates and the other steps."""
 _BYTES_PER_ROUND = 850
 _BYTES_PER_PHASE = {Phase.BEFORE_MACHINE: 350, Phase.AFTER_MACHINE: 600}
 _BYTES_PER_HOOK = 700
-"""For a hook that returns little. Each byte of a `beforeMachine` result is stored several times."""
+"""The size of a hook with a short result. Each byte of a `beforeMachine` result is stored several times."""
 _BYTES_PER_STORAGE_STEP = 2_200
-"""For a record like that of Rook with four OSDs."""
+"""The size of a built-in storage step with a typical result, such as that of Rook with four OSDs."""
 
 
 def bytes_per_machine(parameters: Parameters, pool_key: str) -> int:

@@ -15,7 +15,7 @@ from guards.shared.remedies import Remedy
 STABLE_FOR = timedelta(seconds=30)
 """How long a comparison must pass. A container without a readiness probe is Ready between its crashes."""
 FRESH = timedelta(seconds=50)
-"""How long the result of a read counts. That covers the longest pause, and a next read that takes all its time."""
+"""How long a reading stays valid: the longest pause between reads, plus the timeout of a read and a margin."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -35,9 +35,9 @@ class Workload:
     resources: tuple[str, ...] = ()
     """The extended resources and huge pages that it requests."""
     template: str = ""
-    """A digest of how its pod template selects Nodes. Empty for an owner whose object is not read."""
+    """A digest of how its pod template selects Nodes. Set only for a DaemonSet, Deployment or StatefulSet."""
     selector: str = ""
-    """For an owner whose object is not read, a label that narrows the list of its pods."""
+    """A label selector that narrows the search for its pods. Set only for other kinds, such as an operator's."""
 
     def __str__(self) -> str:
         return f"{self.kind} {self.namespace}/{self.name}"
@@ -53,18 +53,21 @@ class Baseline:
     read_at: datetime
     workloads: tuple[Workload, ...] = ()
     omitted: int = 0
-    """How many further workloads did not fit."""
+    """How many workloads were left out to keep the stored baseline small."""
 
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """The question whether a baseline works again, now that the successor has become available."""
+    """A request to check whether a baseline works again, now that the successor is available."""
 
     baseline: Baseline
     node: str
     """The successor's Node."""
     available_at: datetime
-    """A successor that becomes available again makes it a new question, so no earlier answer counts."""
+    """When the successor became available.
+
+    If it fails and recovers, this changes, so earlier readings no longer count.
+    """
 
 
 @dataclass(frozen=True, slots=True)

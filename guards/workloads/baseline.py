@@ -1,4 +1,8 @@
-"""Decide what works on a Node, and so has to work again after its replacement."""
+"""Read a Node's baseline: the workloads that work on it now, and so must work again after its replacement.
+
+Pods do not survive a drain, so the baseline lists their owners. For each owner it records how many pods are
+Ready, and which of the Node's labels and resources they need.
+"""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -10,25 +14,27 @@ from guards.workloads.pods import Pod
 from guards.workloads.view import View, pods_of_controller, pods_of_controller_on, pods_of_owner
 
 MOST_WORKLOADS = 250
-"""A baseline is stored in the Lease and in the RolloutPermit, whose sizes are limited."""
+"""The most workloads in one baseline. It is stored in the Lease and the RolloutPermit, whose sizes are limited."""
 FEW_REPLICAS = 50
-"""The pods of a workload with no more replicas than this fit into one response."""
+"""The largest workload whose pods are all listed. That many pods fit into one response."""
 JUST_STARTED = timedelta(seconds=10)
-"""A pod that has been Ready for less time may be on the way to its first crash."""
+"""How long a pod must have been Ready to count as working. A newer pod may be about to crash."""
 
 
 def baseline_of(view: View, node_name: str) -> Baseline:
+    """Return the Node's baseline, with the DaemonSets first."""
     node = view.node(node_name)
     pods_by_owner: dict[tuple[str, str, str], list[Pod]] = {}
     for pod in view.pods_on(node_name):
-        if _has_worked(pod):
+        if _is_reliably_ready(pod):
             pods_by_owner.setdefault((pod.namespace, pod.owner_kind, pod.owner_name), []).append(pod)
 
     # During an update, a Deployment has pods of two ReplicaSets.
     by_name: dict[str, Workload] = {}
     for pods in pods_by_owner.values():
-        if workload := _workload_of(view, node, pods):
+        if workload := _build_workload(view, node, pods):
             by_name[str(workload)] = workload
+
     workloads = sorted(by_name.values(), key=lambda workload: (workload.kind != DAEMON_SET, str(workload)))
     return Baseline(
         node=node_name,
@@ -39,41 +45,48 @@ def baseline_of(view: View, node_name: str) -> Baseline:
     )
 
 
-def _has_worked(pod: Pod) -> bool:
+def _is_reliably_ready(pod: Pod) -> bool:
     # A time far in the future shows only that the Node's clock is wrong.
     return pod.works and (pod.ready_for is None or abs(pod.ready_for) >= JUST_STARTED)
 
 
-def _workload_of(view: View, node: NodeOffer, pods: list[Pod]) -> Workload | None:
+def _build_workload(view: View, node: NodeOffer, pods: list[Pod]) -> Workload | None:
     """Return what is expected of the owner of these pods, or None if nothing is."""
     needs = Needs()
     for pod in pods:
         needs |= pod.needs
-    pod = max(pods, key=lambda pod: pod.is_recreated)
-    owner = _with_needs(Workload(kind=pod.owner_kind, namespace=pod.namespace, name=pod.owner_name), needs, node)
+
+    pod = max(pods, key=lambda pod: pod.is_recreated)  # prefer a long-running pod to one that only does a job
+    owner = Workload(kind=pod.owner_kind, namespace=pod.namespace, name=pod.owner_name)
+    owner = _with_needs(owner, needs, node)
     if not pod.is_recreated:
         return owner if owner.labels or owner.resources else None
 
     kind, name = controller_of(pod)
     controller = view.controller(kind, pod.namespace, name) if kind in CONTROLLER_KINDS else None
     if controller and controller.owns(pod):
-        return _of_controller(view, node, controller, needs)
+        return _build_controller_workload(view, node, controller, needs)
     if pod.owner_kind in CONTROLLER_KINDS:
         return None  # its controller has been deleted
-    selector = _owner_label(pod)
+
+    # The run cannot read any other kind of owner, such as an operator's resource, so it counts the pods.
+    selector = _owner_selector(pod)
     peers = pods_of_owner(view, owner.kind, owner.namespace, owner.name, selector)
-    ready = sum(map(_has_worked, peers))
+    ready = sum(map(_is_reliably_ready, peers))
     return replace(owner, ready=ready, broken=len(peers) - ready, selector=selector)
 
 
-def _of_controller(view: View, node: NodeOffer, controller: Controller, needs: Needs) -> Workload:
+def _build_controller_workload(view: View, node: NodeOffer, controller: Controller, needs: Needs) -> Workload:
+    """Return the baseline entry for a DaemonSet, Deployment or StatefulSet."""
     if controller.kind == DAEMON_SET:
         needs |= controller.needs  # in its pods, the name of the Node has replaced the template's node affinity
-        ready = 0 if controller.needs.names_node(node.name) or _is_tied_to(node, needs) else 1
+        is_for_this_node_only = controller.needs.names_node(node.name) or _is_tied_to_node(node, needs)
+        ready = 0 if is_for_this_node_only else 1
         broken = 0
     else:
-        ready = _working_replicas(view, node, controller)
+        ready = _count_working_replicas(view, node, controller)
         broken = max(controller.replicas - ready, 0)
+
     workload = Workload(
         kind=controller.kind,
         namespace=controller.namespace,
@@ -85,21 +98,26 @@ def _of_controller(view: View, node: NodeOffer, controller: Controller, needs: N
     return _with_needs(workload, needs, node)
 
 
-def _working_replicas(view: View, node: NodeOffer, controller: Controller) -> int:
-    """The status counts a pod between two crashes as Ready, so the pods are read unless there are too many."""
+def _count_working_replicas(view: View, node: NodeOffer, controller: Controller) -> int:
+    """Count the controller's replicas that work now. The result is at least 1.
+
+    The controller's status counts a pod as Ready between two crashes, so such pods are subtracted. For a large
+    workload, only the pods on this Node are examined.
+    """
     if 1 < controller.replicas <= FEW_REPLICAS:
         pods = pods_of_controller(view, controller)
     else:
         pods = pods_of_controller_on(view, controller, node.name)
+
     ready = controller.ready
     for pod in pods:
-        if pod.ready_for is not None and not _has_worked(pod):
+        if pod.ready_for is not None and not _is_reliably_ready(pod):
             ready -= 1
-    ready = min(ready, controller.replicas)  # the surge of a rolling update is not owed
+    ready = min(ready, controller.replicas)  # the extra pods of a rolling update need not come back
     return max(ready, 1)  # the pod on this Node works, even if the status lags
 
 
-def _is_tied_to(node: NodeOffer, needs: Needs) -> bool:
+def _is_tied_to_node(node: NodeOffer, needs: Needs) -> bool:
     """Return whether these needs select the Node by a value that its successor is not expected to have."""
     for requirement in needs.labels:
         if "=" in requirement and node.has_label(requirement) and node.is_volatile(label_key(requirement)):
@@ -108,7 +126,10 @@ def _is_tied_to(node: NodeOffer, needs: Needs) -> bool:
 
 
 def _with_needs(workload: Workload, needs: Needs, node: NodeOffer) -> Workload:
-    """Add the needs that the Node meets. Of a label whose value always changes, only the key is expected again."""
+    """Return the workload with the labels and resources that it needs and that the Node has.
+
+    If a label's value changes with every replacement, as a serial number does, only its key is recorded.
+    """
     labels = set()
     for requirement in needs.labels:
         key = label_key(requirement)
@@ -117,7 +138,7 @@ def _with_needs(workload: Workload, needs: Needs, node: NodeOffer) -> Workload:
     return replace(workload, labels=tuple(sorted(labels)), resources=tuple(sorted(needs.resources & node.resources)))
 
 
-def _owner_label(pod: Pod) -> str:
+def _owner_selector(pod: Pod) -> str:
     """Return a selector for the label that names the pod's owner, or "". Operators usually set one."""
     for key, value in sorted(pod.labels.items()):
         if value == pod.owner_name:

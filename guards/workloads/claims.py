@@ -1,4 +1,8 @@
-"""Find the claims that keep a pod from starting, because their volumes were on the replaced machine."""
+"""Find the PersistentVolumeClaims that keep a pod from starting, because their volumes were on the old machine.
+
+A local volume is pinned to one Node. After that Node has been replaced, the claim is still bound to the volume,
+and its pod stays Pending. Such a claim is "stranded".
+"""
 
 from dataclasses import dataclass
 
@@ -13,20 +17,24 @@ from guards.workloads.view import View
 
 @dataclass(frozen=True, slots=True)
 class StrandedClaim:
+    """A PersistentVolumeClaim that is bound to a local volume of the replaced Node."""
+
     name: str
     node: str
     """The replaced Node."""
     may_be_deleted: bool
     """Whether the config file declares its data disposable, or waives its loss."""
     may_be_intact: bool = False
-    """Whether a Node has the old one's name, as after an in-place update. The pod may then wait for something else."""
+    """Whether the volume may still exist, because a Node has the old name, as after an in-place update."""
 
 
 def stranded_claims(
     view: View, baseline: Baseline, successor: NodeOffer, pod: Pod, policy: Policy
 ) -> list[StrandedClaim]:
+    """Return the Pending pod's claims whose volumes are pinned to the baseline's Node."""
     if not pod.awaits_volumes:
         return []
+
     # The scheduler places a pod only on a Node that its volumes select.
     may_be_intact = successor.name == baseline.node or bool(pod.node)
     stranded = []
@@ -38,16 +46,21 @@ def stranded_claims(
         if not all(_selects_only_the_old_node(term, baseline) for term in volume.terms):
             continue
         if not pod.node and successor.meets_any(volume.terms):
-            continue  # the successor has the old name, so the scheduler has another objection
+            continue  # the volume fits the successor, so the pod is unscheduled for another reason
         backend = backend_of(volume.source, set(), Cephs())
         if backend.place is Place.EXTERNAL:
-            continue  # its zone is only named like the Node
+            continue  # the data is on external storage, in a zone that happens to have the Node's name
         bound = BoundVolume(volume, backend, frozenset({baseline.node}), is_located=True)
-        stranded.append(StrandedClaim(claim, baseline.node, may_be_lost(bound, policy), may_be_intact))
+        stranded.append(
+            StrandedClaim(
+                name=claim, node=baseline.node, may_be_deleted=may_be_lost(bound, policy), may_be_intact=may_be_intact
+            )
+        )
     return stranded
 
 
 def _selects_only_the_old_node(term: Term, baseline: Baseline) -> bool:
+    """Return whether a term of a volume's node affinity requires the old Node's name or hostname."""
     for _, operator, values in (*term.labels, *term.fields):
         if operator == "In" and values in ((baseline.node,), (baseline.hostname,)):
             return True

@@ -19,20 +19,24 @@ _PLACEMENT_FIELDS = ("nodeName", "nodeSelector", "affinity", "tolerations")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Controller:
+    """The parts of a DaemonSet, Deployment or StatefulSet that a baseline and a comparison need."""
+
     kind: str
     namespace: str
     name: str
     created_at: datetime | None
     is_deleting: bool
     replicas: int
-    """This and `ready` have no meaning for a DaemonSet."""
+    """`spec.replicas`. Not meaningful for a DaemonSet."""
     ready: int
+    """`status.readyReplicas`. Not meaningful for a DaemonSet."""
     has_all_pods: bool
     """For a DaemonSet, whether every Node that its current spec selects has a pod."""
     selector: Selector
     template: str
     """A digest of the fields of the pod template that select its Nodes."""
     needs: Needs
+    """What the pod template requires of a Node."""
     failure: str
     """Why it cannot create a pod, if its status has a reason."""
 
@@ -53,12 +57,15 @@ def controller_of(pod: Pod) -> tuple[str, str]:
 
 
 def read_controller(item: Object, kind: str) -> Controller:
+    """Parse a DaemonSet, Deployment or StatefulSet from its API object."""
     pod_spec = mapping(item, "spec", "template", "spec")
     placement = [pod_spec.get(field) for field in _PLACEMENT_FIELDS]
+    placement_digest = hashlib.sha256(json.dumps(placement, sort_keys=True).encode()).hexdigest()[:8]
+
     status = mapping(item, "status")
     is_observed = whole(status, "observedGeneration") == whole(item, "metadata", "generation")
     has_all_pods = whole(status, "currentNumberScheduled") == whole(status, "desiredNumberScheduled")
-    failures = [row for row in items(status, "conditions") if text(row, "type") == "ReplicaFailure"]
+    failures = [condition for condition in items(status, "conditions") if text(condition, "type") == "ReplicaFailure"]
     return Controller(
         kind=kind,
         namespace=required(item, "metadata", "namespace"),
@@ -69,7 +76,7 @@ def read_controller(item: Object, kind: str) -> Controller:
         ready=whole(status, "readyReplicas") or 0,
         has_all_pods=is_observed and has_all_pods,
         selector=selector(item, "spec", "selector"),
-        template=hashlib.sha256(json.dumps(placement, sort_keys=True).encode()).hexdigest()[:8],
+        template=placement_digest,
         needs=read_needs(pod_spec),
         failure=text(failures[0], "message") if failures else "",
     )

@@ -67,12 +67,15 @@ class WorkloadMonitor:
     _comparisons: dict[Comparison, ComparisonReading] = field(default_factory=dict)
 
     def ask(self, queries: WorkloadQueries) -> None:
+        """Replace the queries that the background thread answers."""
         self._queries = queries
 
     def readings(self) -> WorkloadReadings:
         return WorkloadReadings(self._baselines.copy(), self._comparisons.copy())
 
     def start(self, stop: threading.Event) -> None:
+        """Start the background thread, which runs until `stop` is set."""
+
         def repeat() -> None:
             while not stop.wait(TICK.total_seconds()):
                 self.refresh()
@@ -84,6 +87,7 @@ class WorkloadMonitor:
         queries = self._queries
         for comparison in self._comparisons.keys() - set(queries.comparisons):
             del self._comparisons[comparison]
+
         for node in self._baselines.keys() - set(queries.nodes):
             del self._baselines[node]
         for comparison in queries.comparisons:
@@ -92,45 +96,52 @@ class WorkloadMonitor:
             self._refresh_baseline(node)
 
     def _refresh_comparison(self, comparison: Comparison) -> None:
-        before = self._comparisons.get(comparison)
-        if before and self.clock.now() < _next_read(before):
+        """Repeat the comparison if it is due, and wake the step if the result has changed."""
+        previous = self._comparisons.get(comparison)
+        if previous and self.clock.now() < _next_read_time(previous):
             return
+
         result = self._read(partial(regressions, comparison=comparison, policy=Policy.of(self.parameters)))
         now = self.clock.now()
         if isinstance(result, str):
             reading = ComparisonReading(read_at=now, since=now, error=result)
         else:
             reading = ComparisonReading(read_at=now, since=now, regressions=result)
-        reading = reading.following(before)
+
+        reading = reading.following(previous)
         self._comparisons[comparison] = reading
-        if before is None or _state(before) != _state(reading):
+        if previous is None or _decision_inputs(previous) != _decision_inputs(reading):
             self.wake()
 
     def _refresh_baseline(self, node: str) -> None:
-        before = self._baselines.get(node)
-        if before and self.clock.now() < before.read_at + (SHORT_PAUSE if before.error else LONG_PAUSE):
+        """Read the Node's baseline if that is due. Wake the step unless it has a recent result of the same kind."""
+        previous = self._baselines.get(node)
+        if previous and self.clock.now() < previous.read_at + (SHORT_PAUSE if previous.error else LONG_PAUSE):
             return
+
         result = self._read(partial(baseline_of, node_name=node))
         now = self.clock.now()
         if isinstance(result, str):
             reading = BaselineReading(read_at=now, error=result)
         else:
             reading = BaselineReading(read_at=now, baseline=result)
+
         self._baselines[node] = reading
-        if before is None or bool(before.error) != bool(reading.error) or now - before.read_at > FRESH:
+        if previous is None or bool(previous.error) != bool(reading.error) or now - previous.read_at > FRESH:
             self.wake()
 
-    def _read(self, decide: Callable[[View], T]) -> T | str:
-        """Return the result, or why there is none."""
+    def _read(self, evaluate: Callable[[View], T]) -> T | str:
+        """Call `evaluate` with a fresh view of the cluster. Return its result, or an error message."""
         try:
             with self.sessions() as client:
-                return decide(Reader(client, self.clock.now() + self.clock.server_ahead()))
+                return evaluate(Reader(client, self.clock.now() + self.clock.server_ahead()))
         except Exception as error:  # a bug must hold the rollout, not end the thread unnoticed
             cause = str(error) if isinstance(error, UNREADABLE) else ""
             return printable(cause or f"internal error: {error!r}", SEEN_LIMIT)
 
 
-def _next_read(reading: ComparisonReading) -> datetime:
+def _next_read_time(reading: ComparisonReading) -> datetime:
+    """Return when to repeat a comparison: soon after a change, and as soon as it can count as stable."""
     if reading.read_at - reading.since >= SETTLED:
         return reading.read_at + LONG_PAUSE
     if reading.passes and not reading.is_stable:
@@ -138,5 +149,6 @@ def _next_read(reading: ComparisonReading) -> datetime:
     return reading.read_at + SHORT_PAUSE
 
 
-def _state(reading: ComparisonReading) -> object:
+def _decision_inputs(reading: ComparisonReading) -> object:
+    """Return the parts of a reading whose change can alter the gate's decision."""
     return reading.since, reading.is_stable, [regression.name for regression in reading.regressions]

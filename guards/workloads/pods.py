@@ -26,12 +26,17 @@ LOOPING_RESTARTS = 3
 LONGER_RUN = timedelta(seconds=20)
 """By how much a container must outlast its last run to have left a crash loop."""
 JUST_RESTARTED = timedelta(seconds=10)
-"""How long an early crash counts. The kubelet's first restart is immediate, so it can fall between two reads."""
+"""How long a container counts as crashing after one of its first restarts.
+
+The kubelet's first restart is immediate, so two reads could otherwise miss the crash.
+"""
 VIRTUAL_MACHINE = "VirtualMachineInstance.kubevirt.io"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pod:
+    """The parts of a pod that a baseline and a comparison need."""
+
     namespace: str
     name: str
     node: str
@@ -44,27 +49,33 @@ class Pod:
     has_ended: bool
     """Whether it has finished, or is being deleted."""
     works: bool
+    """Whether it is Ready, has not ended, and has no container in a crash loop."""
     ready_for: timedelta | None
-    """None unless it is Ready, since a known time."""
+    """How long it has been Ready. None if it is not Ready, or the time is unknown."""
     awaits_volumes: bool
-    """Whether it is at a stage where an unusable volume would keep it: unscheduled, or before its first container."""
+    """Whether it may be waiting for a volume: it is unscheduled, or has not started a container yet."""
     reason: str
+    """Kubernetes' explanation of why it does not work, for messages."""
     needs: Needs
     claims: tuple[str, ...]
+    """The names of its PersistentVolumeClaims."""
 
 
 def read_pod(pod: Object, now: datetime) -> Pod:
+    """Parse a pod from its API object, and decide whether it works at the time `now`."""
     name = required(pod, "metadata", "name")
     phase = text(pod, "status", "phase")
     owner_kind, owner_name = _owner_of(pod)
     # KubeVirt never restarts the container of a virtual machine, but starts the machine in another pod.
     keeps_running = text(pod, "spec", "restartPolicy") in ("", "Always") or owner_kind == VIRTUAL_MACHINE
     has_ended = phase in ("Succeeded", "Failed") or is_deleting(pod)
-    ready = _condition(pod, "Ready")
-    is_ready = text(ready, "status") == "True"
-    ready_since = instant(ready, "lastTransitionTime") if is_ready else None
+
+    ready_condition = _find_condition(pod, "Ready")
+    is_ready = text(ready_condition, "status") == "True"
+    ready_since = instant(ready_condition, "lastTransitionTime") if is_ready else None
+
     containers = _container_statuses(pod)
-    waiting_for = {text(container, "state", "waiting", "reason") for container in containers}
+    waiting_reasons = {text(container, "state", "waiting", "reason") for container in containers}
     claims = (text(volume, "persistentVolumeClaim", "claimName") for volume in items(pod, "spec", "volumes"))
     return Pod(
         namespace=required(pod, "metadata", "namespace"),
@@ -75,21 +86,25 @@ def read_pod(pod: Object, now: datetime) -> Pod:
         owner_name=owner_name,
         is_recreated=keeps_running and owner_kind not in ("Pod", "Node", "Job"),
         has_ended=has_ended,
-        works=is_ready and not has_ended and not any(_is_looping(container, now) for container in containers),
+        works=is_ready and not has_ended and not any(_is_crash_looping(container, now) for container in containers),
         ready_for=now - ready_since if ready_since else None,
-        awaits_volumes=phase == "Pending" and waiting_for <= {"ContainerCreating", "PodInitializing"},
-        reason=_reason(pod, now),
+        awaits_volumes=phase == "Pending" and waiting_reasons <= {"ContainerCreating", "PodInitializing"},
+        reason=_explain_status(pod, now),
         needs=read_needs(mapping(pod, "spec")),
         claims=tuple(filter(None, claims)),
     )
 
 
 def _owner_of(pod: Object) -> tuple[str, str]:
-    """Return the kind and name. An Argo Rollout stands for its ReplicaSets, because each update creates another."""
+    """Return the kind and name of the pod's owner.
+
+    For a ReplicaSet of an Argo Rollout, return the Rollout, because each update creates another ReplicaSet.
+    """
     owner = controller(pod)
     if not owner:
         return "Pod", text(pod, "metadata", "name")
-    kind = _kind_of(owner)
+
+    kind = _qualified_kind(owner)
     name = text(owner, "name")
     revision = string_map(pod, "labels").get("rollouts-pod-template-hash")
     if kind == "ReplicaSet" and revision:
@@ -97,14 +112,17 @@ def _owner_of(pod: Object) -> tuple[str, str]:
     return kind, name
 
 
-def _kind_of(owner: Object) -> str:
-    """Other projects have kinds named DaemonSet or StatefulSet too, so the group tells them apart."""
+def _qualified_kind(owner: Object) -> str:
+    """Return the owner's kind, with its API group unless it is built in.
+
+    Other projects also have kinds named DaemonSet or StatefulSet.
+    """
     group = text(owner, "apiVersion").rpartition("/")[0]
     kind = text(owner, "kind")
     return kind if group in ("", "apps", "batch") else f"{kind}.{group}"
 
 
-def _condition(pod: Object, name: str) -> Object:
+def _find_condition(pod: Object, name: str) -> Object:
     for condition in items(pod, "status", "conditions"):
         if text(condition, "type") == name:
             return condition
@@ -115,50 +133,57 @@ def _container_statuses(pod: Object) -> list[Object]:
     return [*items(pod, "status", "initContainerStatuses"), *items(pod, "status", "containerStatuses")]
 
 
-def _is_looping(container: Object, now: datetime) -> bool:
+def _is_crash_looping(container: Object, now: datetime) -> bool:
     """Return whether a running container has just crashed, or did so repeatedly and has not outlasted its last run."""
     started_at = instant(container, "state", "running", "startedAt")
     last_start = instant(container, "lastState", "terminated", "startedAt")
     last_end = instant(container, "lastState", "terminated", "finishedAt")
     if not (started_at and last_start and last_end):
         return False
-    last_run = last_end - last_start
-    if last_run >= BACK_OFF_RESET:
+
+    last_uptime = last_end - last_start
+    if last_uptime >= BACK_OFF_RESET:
         return False
     if (whole(container, "restartCount") or 0) < LOOPING_RESTARTS:
         return abs(now - started_at) < JUST_RESTARTED
-    return now - started_at < last_run + LONGER_RUN
+    return now - started_at < last_uptime + LONGER_RUN
 
 
-def _reason(pod: Object, now: datetime) -> str:
+def _explain_status(pod: Object, now: datetime) -> str:
     """Return the most specific reason in the pod's status. A termination message is left out, as it can quote a log."""
-    scheduled = _condition(pod, "PodScheduled")
+    scheduled = _find_condition(pod, "PodScheduled")
     if text(scheduled, "status") == "False":
-        return _with_message(scheduled)
+        return _format_reason(scheduled)
+
     for container in _container_statuses(pod):
         if problem := _container_problem(container, now):
             return f"container {text(container, 'name')}: {problem}"
+
     status = mapping(pod, "status")
-    return _with_message(status) or _with_message(_condition(pod, "Ready")) or text(status, "phase") or "no status"
+    return (
+        _format_reason(status) or _format_reason(_find_condition(pod, "Ready")) or text(status, "phase") or "no status"
+    )
 
 
 def _container_problem(container: Object, now: datetime) -> str:
-    if _is_looping(container, now):
+    """Return why the container does not work, or "" if its status shows no problem."""
+    if _is_crash_looping(container, now):
         return "it keeps restarting"
     if flag(container, "ready"):
         return ""
+
     waiting = mapping(container, "state", "waiting")
     if text(waiting, "reason") == "CrashLoopBackOff":  # its message has only the delay, which keeps changing
         last_run = mapping(container, "lastState", "terminated")
-        return f"CrashLoopBackOff after {_ending(last_run)}" if last_run else "CrashLoopBackOff"
+        return f"CrashLoopBackOff after {_describe_termination(last_run)}" if last_run else "CrashLoopBackOff"
     if terminated := mapping(container, "state", "terminated"):
-        return _ending(terminated)
-    return _with_message(waiting)
+        return _describe_termination(terminated)
+    return _format_reason(waiting)
 
 
-def _ending(terminated: Object) -> str:
+def _describe_termination(terminated: Object) -> str:
     return f"{text(terminated, 'reason') or 'Error'}, exit code {whole(terminated, 'exitCode') or 0}"
 
 
-def _with_message(status: Object) -> str:
+def _format_reason(status: Object) -> str:
     return ": ".join(filter(None, (text(status, "reason"), text(status, "message"))))

@@ -1,4 +1,7 @@
-"""The requests of one read of a workload cluster. They grow with the pods of one Node, and not with the cluster."""
+"""Read the objects for a baseline or a comparison from the workload cluster's API.
+
+The number of requests depends on the pods of one Node, and not on the size of the cluster.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -23,29 +26,30 @@ KINDS = {name: Kind(name, "apps", f"{name.lower()}s", ("v1",)) for name in CONTR
 
 @dataclass
 class Reader:
-    """Implements `view.View` with the rights of `workload_access.WORKLOADS`. It lists the same pods only once."""
+    """A `View` that queries the API. It caches its pod lists, so use a new instance for each baseline or comparison."""
 
     client: Client
     now: datetime
     _pods: dict[tuple[Kind, str, str], list[Pod]] = field(default_factory=dict)
 
     def node(self, name: str) -> NodeOffer:
-        node = self._named(NODE, "", name, read_offer)
+        node = self._get_by_name(NODE, namespace="", name=name, read=read_offer)
         if node is None:
             raise NotFound(f"Node {name} does not exist")
         return node
 
     def pods_on(self, node: str) -> list[Pod]:
-        return [pod for pod in self._list_pods(POD.where("spec.nodeName", node), "", "") if pod.node == node]
+        pods = self._list_pods(POD.where("spec.nodeName", node), namespace="", selector="")
+        return [pod for pod in pods if pod.node == node]
 
     def unscheduled_pods(self, namespace: str) -> list[Pod]:
-        return self._list_pods(POD.where("spec.nodeName", ""), namespace, "")
+        return self._list_pods(POD.where("spec.nodeName", ""), namespace, selector="")
 
     def pods_in(self, namespace: str, selector: str) -> list[Pod]:
         return self._list_pods(POD, namespace, selector)
 
     def controller(self, kind: str, namespace: str, name: str) -> Controller | None:
-        controller = self._named(KINDS[kind], namespace, name, partial(read_controller, kind=kind))
+        controller = self._get_by_name(KINDS[kind], namespace, name, partial(read_controller, kind=kind))
         return controller if controller and not controller.is_deleting else None
 
     def controllers(self, kind: str, namespace: str) -> list[Controller]:
@@ -53,11 +57,12 @@ class Reader:
         return [controller for controller in controllers if not controller.is_deleting]
 
     def volume_of(self, namespace: str, claim: str, created_before: datetime) -> Volume | None:
-        item = self._named(CLAIM, namespace, claim, dict) or {}
+        item = self._get_by_name(CLAIM, namespace, claim, dict) or {}
         created_at = instant(item, "metadata", "creationTimestamp")
         if created_at and created_at > created_before:
             return None
-        return self._named(VOLUME, "", text(item, "spec", "volumeName"), read_volume)
+        volume_name = text(item, "spec", "volumeName")
+        return self._get_by_name(VOLUME, namespace="", name=volume_name, read=read_volume)
 
     def _list_pods(self, kind: Kind, namespace: str, selector: str) -> list[Pod]:
         key = kind, namespace, selector
@@ -65,8 +70,11 @@ class Reader:
             self._pods[key] = self.client.list(kind, namespace, selector, partial(read_pod, now=self.now))
         return self._pods[key]
 
-    def _named(self, kind: Kind, namespace: str, name: str, read: Callable[[Object], T]) -> T | None:
-        """Return one object, or None. A list by name costs the API server no more than a `get`, and saves that verb."""
+    def _get_by_name(self, kind: Kind, namespace: str, name: str, read: Callable[[Object], T]) -> T | None:
+        """Return the object parsed by `read`, or None if it does not exist.
+
+        It lists by name, which is as cheap as a `get`, so that the run needs only the `list` permission.
+        """
         if not name:
             return None
         for item in self.client.list(kind.where("metadata.name", name), namespace, "", dict):
@@ -76,6 +84,9 @@ class Reader:
 
 
 def require_access(client: Client) -> None:
-    """Make one cheap request for each kind that a `Reader` lists. Raises KubeError."""
+    """Raise KubeError unless the client may list every kind that a `Reader` needs.
+
+    Each request selects an arbitrary name, which keeps the response small.
+    """
     for kind in (NODE, POD, CLAIM, VOLUME, *KINDS.values()):
         client.list(kind.where("metadata.name", "capi-rollout-drill"), "", "", bool)

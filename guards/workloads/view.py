@@ -1,4 +1,4 @@
-"""What the decisions about workloads may look up. `reader.Reader` implements it."""
+"""The read-only interface through which baselines and comparisons look up objects in the workload cluster."""
 
 from datetime import datetime
 from typing import Protocol
@@ -34,19 +34,22 @@ class View(Protocol):
 
 
 def pods_of_controller(view: View, controller: Controller) -> list[Pod]:
+    """Return the controller's pods on all Nodes, except those that have finished or are being deleted."""
     selector = ",".join(f"{key}={value}" for key, value in controller.selector.labels.items())
     pods = view.pods_in(controller.namespace, selector)
     return [pod for pod in pods if controller.owns(pod) and not pod.has_ended]
 
 
 def pods_of_controller_on(view: View, controller: Controller, node: str) -> list[Pod]:
+    """Return the controller's pods on one Node, except those that have finished or are being deleted."""
     return [pod for pod in view.pods_on(node) if controller.owns(pod) and not pod.has_ended]
 
 
 def pods_of_owner(view: View, kind: str, namespace: str, name: str, selector: str) -> list[Pod]:
-    """Return the pods of an owner whose object is not read, without those that only do a job for it."""
+    """Return the long-running pods of an owner that is no `Controller`, such as an operator's custom resource."""
     pods = []
     for pod in view.pods_in(namespace, selector):
-        if (pod.owner_kind, pod.owner_name) == (kind, name) and pod.is_recreated and not pod.has_ended:
+        is_owned = (pod.owner_kind, pod.owner_name) == (kind, name)
+        if is_owned and pod.is_recreated and not pod.has_ended:
             pods.append(pod)
     return pods

@@ -1,4 +1,7 @@
-"""The commands that the gate offers to the operator, and the remedies that several rules share."""
+"""Build the shell commands that messages suggest to an operator, and the remedies that several rules share.
+
+Nothing here runs a command. A function returns either a command line, or a `Remedy` that adds an explanation.
+"""
 
 import json
 import shlex
@@ -39,7 +42,8 @@ def _namespace_flag(parameters: Parameters) -> str:
 
 def submit(poll: Poll, flags: str = "", *, scope: Scope | None = None, acknowledge: bool = False) -> str:
     """Return the command for another run, which has this run's scope unless `scope` is given."""
-    return cli(poll, "submit", f"{flags} {repeated(poll.parameters, scope, acknowledge=acknowledge)}".strip())
+    rerun_flags = repeated(poll.parameters, scope, acknowledge=acknowledge)
+    return cli(poll, "submit", f"{flags} {rerun_flags}".strip())
 
 
 def submit_without_a_poll(parameters: Parameters, scope: Scope) -> str:
@@ -62,13 +66,14 @@ def submit_named(poll: Poll) -> str:
 
 def submit_for(poll: Poll, pool: Pool, *, acknowledge: bool = False) -> str:
     """Return the command for another run, with a wider scope if this run's does not cover the pool."""
-    return submit(poll, scope=None if poll.parameters.covers(pool.scope) else Scope.ALL, acknowledge=acknowledge)
+    wider_scope = None if poll.parameters.covers(pool.scope) else Scope.ALL
+    return submit(poll, scope=wider_scope, acknowledge=acknowledge)
 
 
 def repeated(parameters: Parameters, scope: Scope | None = None, *, acknowledge: bool = False) -> str:
-    """Return the flags that repeat a run: its scope, and `--repair` or `--acknowledge`, which `last-run` needs.
+    """Return the `submit` flags that repeat a run: its `--scope`, and its `--repair` or `--acknowledge`.
 
-    It names no machine. A remedy that does can lose data, and must say so.
+    `--machine` is never repeated. Naming a machine can lose data, so a remedy that does so must warn of it.
 
     Set `acknowledge` to add `--acknowledge` even if this run was started without it.
     """
@@ -108,14 +113,17 @@ def override(poll: Poll, machine: Machine) -> str:
 
 
 def overriding(poll: Poll, machine: Machine, text: str) -> Remedy:
-    """Return the remedy that overrides the gate for one machine. `text` must say what that skips."""
+    """Return the remedy that overrides the gate for one machine. `text` must say which safeguards are skipped.
+
+    For a machine under maintenance, return the remedy that ends the maintenance instead.
+    """
     if machine.maintenance_marks:
         return end_maintenance(poll, machine)
     return Remedy(text, override(poll, machine), loss_of_removing(machine))
 
 
 def loss_of_removing(machine: Machine) -> Risk:
-    """Return what it can lose to remove the machine without the gate's rules."""
+    """Return what is at risk if the machine is removed without the gate's rules."""
     return Risk.QUORUM if machine.scope is Scope.CONTROL_PLANE else Risk.DATA
 
 
@@ -137,7 +145,10 @@ def lift_hold(poll: Poll) -> Remedy:
 
 
 def end_maintenance(poll: Poll, machine: Machine) -> Remedy:
-    """Return the remedy that removes a Machine's marks. Without them, a machine that is still down counts as broken."""
+    """Return the remedy that removes a Machine's maintenance annotations.
+
+    The operator should wait for a Ready Node, because a machine that is still down then counts as broken.
+    """
     marks = " ".join(f"{annotation}-" for annotation in machine.maintenance_marks)
     text = f"end the maintenance of {machine.name} once the work is done and its Node is Ready"
     return safe(text, kubectl(poll, f"annotate {MACHINES} {machine.name} {marks}"))
@@ -160,7 +171,8 @@ def unmark(poll: Poll, machine: str) -> str:
 
 def creating_during_the_upgrade(poll: Poll, workers: Pool) -> Remedy:
     """Return the remedy that makes Cluster API create this pool's machines before the control plane is upgraded."""
-    value = shlex.quote(",".join(filter(None, (*workers.skipped_checks, STABLE_CONTROL_PLANE))))
+    skipped_checks = filter(None, (*workers.skipped_checks, STABLE_CONTROL_PLANE))
+    value = shlex.quote(",".join(skipped_checks))
     annotate = f"annotate {MACHINE_DEPLOYMENTS} {workers.name} {SKIP_CHECKS}={value} --overwrite {KEPT_BY_FLUX}"
     text = f"let Cluster API create the machines of {workers} during the control plane's upgrade (undo that afterwards)"
     return Remedy(text, kubectl(poll, annotate), Risk.SAFEGUARDS)
@@ -173,7 +185,8 @@ def resource(target: Reference) -> str:
 
 def drop_finalizers(poll: Poll, target: Reference) -> str:
     """Return the kubectl command that removes all finalizers of an object."""
-    return kubectl(poll, f"""patch {resource(target)} --type merge -p '{{"metadata":{{"finalizers":null}}}}'""")
+    patch = '{"metadata":{"finalizers":null}}'
+    return kubectl(poll, f"patch {resource(target)} --type merge -p '{patch}'")
 
 
 def resume(poll: Poll) -> str:
@@ -182,7 +195,10 @@ def resume(poll: Poll) -> str:
 
 
 def unmark_connected(poll: Poll) -> str:
-    """Return the kubectl command that removes the mark of `connect`. It needs no workload API, and keeps the access."""
+    """Return the kubectl command that makes later runs treat the cluster as not connected.
+
+    It works while the workload cluster is unreachable, and keeps the stored kubeconfig.
+    """
     cluster = poll.snapshot.cluster
     patch = json.dumps({"data": {connected_key(cluster.namespace, cluster.name): None}}, separators=(",", ":"))
     secret = f"-n {poll.parameters.workflow_namespace} patch secret {KUBECONFIGS}"
@@ -202,5 +218,5 @@ def how_to_close(record: Replacement) -> str:
 
 
 def skip_hooks(poll: Poll, record: Replacement, machine: str) -> str:
-    """Return the command that drops one machine's pending hooks. Typed late or twice, it changes nothing."""
+    """Return the command that drops one machine's pending hooks. It has no effect if it is run late or twice."""
     return cli(poll, "gate skip", f"--replacement {record.name} --hooks-of {machine} --since {record.since}")

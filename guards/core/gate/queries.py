@@ -15,8 +15,9 @@ from guards.core.poll import Poll
 from guards.core.workloads import WorkloadQueries
 
 MOST_RIVALS = 2
-"""For how many machines that the controller might pick instead of the expected one a baseline is read."""
+"""How many further baselines are read in case the controller picks another machine than the expected one."""
 SOON = timedelta(minutes=5)
+"""How long before the end of a removal's waits the run begins to read its baseline."""
 
 
 def workload_queries(poll: Poll) -> WorkloadQueries:
@@ -26,15 +27,17 @@ def workload_queries(poll: Poll) -> WorkloadQueries:
     for record in tracked(poll).replacements:
         if comparison := comparison_of(poll, with_pending_hooks(poll, record)):
             comparisons.append(comparison)
-    return WorkloadQueries(tuple(_nodes_without_a_baseline(poll)), tuple(comparisons))
+    return WorkloadQueries(nodes=tuple(_nodes_without_a_baseline(poll)), comparisons=tuple(comparisons))
 
 
 def _nodes_without_a_baseline(poll: Poll) -> Iterator[str]:
+    """Yield the Nodes of the machines that may be removed soon, and have no stored baseline yet."""
     for turn in plan(poll):
         for removal in turn.removals:
             if not _may_go_soon(poll, turn, removal):
                 continue
-            for machine in could_go(poll, turn.pool, removal)[: len(removal.machines) + MOST_RIVALS]:
+            limit = len(removal.machines) + MOST_RIVALS
+            for machine in could_go(poll, turn.pool, removal)[:limit]:
                 if needs_a_baseline(poll, removal, machine) and not kept_baseline(poll, machine.name):
                     yield machine.node
 
@@ -44,7 +47,9 @@ def _may_go_soon(poll: Poll, turn: Turn, removal: Removal) -> bool:
     waits = [wait for wait in turn.waits if wait.before == removal.key]
     if not waits:
         return removal in turn.allowed
+
     for wait in waits:
-        if wait.suspends or is_failing(wait) or (wait.until and wait.until > poll.snapshot.server_time + SOON):
+        ends_late = wait.until is not None and wait.until > poll.snapshot.server_time + SOON
+        if wait.suspends or is_failing(wait) or ends_late:
             return False
     return True

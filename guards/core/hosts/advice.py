@@ -1,7 +1,7 @@
 """Tell an operator which freed host needs them, and why.
 
 A freed host needs an operator if no run may reboot it, if its reboot or wipe has not worked, or if it may hold a last
-copy (`_problem`). If a new Machine is waiting for the host, the run reports an urgent wait. Otherwise the host is
+copy. If a new Machine is waiting for the host, the run reports an urgent wait. Otherwise the host is
 "spare", and the run normally only logs a note.
 """
 
@@ -28,17 +28,25 @@ def host_waits(poll: Poll) -> list[Wait]:
     """Return an urgent wait for each host that needs an operator, as long as a Machine waits for it."""
     waits = []
     for host in left_hosts(poll):
-        if _is_awaited(poll, host) and (problem := _problem(poll, host)):
-            remedies = _remedies(poll, host)
-            waits.append(Wait("freed-host", f"{host} {problem}", key=_key(poll, host), remedies=remedies, urgent=True))
+        if not _is_awaited(poll, host):
+            continue
+        problem = _describe_problem(poll, host)
+        if problem:
+            remedies = _build_remedies(poll, host)
+            key = _notification_key(poll, host)
+            waits.append(Wait("freed-host", f"{host} {problem}", key=key, remedies=remedies, urgent=True))
     return waits
 
 
 def spare_host_findings(poll: Poll) -> Iterator[Finding]:
     """Yield a note for each host that needs an operator although no Machine waits for it, as after a scale-down."""
     for host in left_hosts(poll):
-        if not _is_awaited(poll, host) and (problem := _problem(poll, host)):
-            yield Finding("freed-host", f"{host} {problem}", remedies=_remedies(poll, host), key=_key(poll, host))
+        if _is_awaited(poll, host):
+            continue
+        problem = _describe_problem(poll, host)
+        if problem:
+            remedies = _build_remedies(poll, host)
+            yield Finding("freed-host", f"{host} {problem}", remedies=remedies, key=_notification_key(poll, host))
 
 
 def urgent_spare_hosts(poll: Poll) -> list[Finding]:
@@ -50,8 +58,8 @@ def urgent_spare_hosts(poll: Poll) -> list[Finding]:
     """
     urgent = set()
     for host in left_hosts(poll):
-        if host.stage is HostStage.RETURNED or _risks(poll, host):
-            urgent.add(_key(poll, host))
+        if host.stage is HostStage.RETURNED or _blocking_data_risks(poll, host):
+            urgent.add(_notification_key(poll, host))
     return [finding for finding in spare_host_findings(poll) if finding.key in urgent]
 
 
@@ -67,41 +75,46 @@ def hosts_to_keep(poll: Poll) -> Iterator[Finding]:
             awaits_reboot = bool(host.installation) or reboots_by_hand
         else:
             awaits_reboot = host.stage is HostStage.RELEASED
-        if awaits_reboot and is_needed(poll, host) and (risks := data_risks(poll, host)):
-            yield Finding("freed-host", f"{host} {_must_stay(risks)}", remedies=(_rescue(host),))
+        if not awaits_reboot or not is_needed(poll, host):
+            continue
+
+        risks = data_risks(poll, host)
+        if risks:
+            yield Finding("freed-host", f"{host} {_describe_risks(risks)}", remedies=(_rescue_remedy(host),))
 
 
-def _must_stay(risks: tuple[DataRisk, ...]) -> str:
+def _describe_risks(risks: tuple[DataRisk, ...]) -> str:
     causes = "; ".join(risk.text for risk in risks)
     return f"must not be rebooted yet, because its disks may hold the last copy of some data: {causes}"
 
 
-def _rescue(host: FreedHost) -> Remedy:
+def _rescue_remedy(host: FreedHost) -> Remedy:
     return safe(f"if no other copy returns, rescue the data from {host} (docs/hosts.md#a-withheld-reboot)")
 
 
-def _risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
+def _blocking_data_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
     """Return the risks to the data, if they are what keeps the host from its successor."""
     still_runs = host.stage is HostStage.RELEASED or (host.stage is HostStage.REBOOTED and host.obstacle)
     return data_risks(poll, host) if still_runs and is_needed(poll, host) else ()
 
 
-def _silent_peers(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
+def _blocking_heartbeat_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
     """Return the missing heartbeats, if they are what has withheld the run's reboot."""
     return heartbeat_risks(poll, host) if host.stage is HostStage.RELEASED and host.obstacle else ()
 
 
 def _is_awaited(poll: Poll, host: FreedHost) -> bool:
+    """Return whether the host is needed for a successor, and a Machine is waiting for a host."""
     return is_needed(poll, host) and is_any_host_awaited(poll)
 
 
-def _key(poll: Poll, host: FreedHost) -> str:
+def _notification_key(poll: Poll, host: FreedHost) -> str:
     """Return the key that identifies the host's problem in notifications.
 
     It includes any risk to the data, so that an operator who was already asked to reboot the host is notified again.
     """
     key = f"{host.server} {host.machine} {host.stage}"
-    risks = _risks(poll, host)
+    risks = _blocking_data_risks(poll, host)
     return f"{key} last-copy/{risks[0].name}" if risks else key
 
 
@@ -111,12 +124,12 @@ def host_remedies(poll: Poll) -> list[Remedy]:
         return []
     remedies: list[Remedy] = []
     for host in left_hosts(poll):
-        if _problem(poll, host) or age(host.since, poll) >= poll.parameters.repair_after:
-            remedies += _remedies(poll, host)
+        if _describe_problem(poll, host) or age(host.since, poll) >= poll.parameters.repair_after:
+            remedies += _build_remedies(poll, host)
     return remedies
 
 
-def _problem(poll: Poll, host: FreedHost) -> str:
+def _describe_problem(poll: Poll, host: FreedHost) -> str:
     """Return why the host needs an operator, as the end of a sentence about it. Empty if it does not, or not yet."""
     waited = age(host.since, poll)
     if host.stage is HostStage.RETURNED:
@@ -124,20 +137,21 @@ def _problem(poll: Poll, host: FreedHost) -> str:
     if host.stage is HostStage.WIPING:
         limit = poll.parameters.stuck_after
         return f"is not wiped after {format_duration(limit)}" if waited >= limit else ""
-    if risks := _risks(poll, host):
-        return _must_stay(risks)
+    if risks := _blocking_data_risks(poll, host):
+        return _describe_risks(risks)
     if host.stage is HostStage.REBOOTED:
-        return _after_reboot(poll, host, waited)
+        return _describe_failed_reboot(poll, host, waited)
     if host.stage is HostStage.RELEASED and (reason := why_by_hand(poll, host)):
-        if needs_storage_read(poll, host) and host.storage_risks is None and waited < RESEND_AFTER:
+        is_storage_unread = needs_storage_read(poll, host) and host.storage_risks is None
+        if is_storage_unread and waited < RESEND_AFTER:
             return ""  # nobody is asked to wipe it before the run has looked at the data
         return f"is free and has no BMC, so it must be rebooted by hand ({reason})"
-    if host.obstacle and (waited >= RESEND_AFTER or _silent_peers(poll, host)):
+    if host.obstacle and (waited >= RESEND_AFTER or _blocking_heartbeat_risks(poll, host)):
         return f"has no BMC, and the run cannot reboot it: {host.obstacle}"
     return ""
 
 
-def _after_reboot(poll: Poll, host: FreedHost, waited: timedelta) -> str:
+def _describe_failed_reboot(poll: Poll, host: FreedHost, waited: timedelta) -> str:
     """Return the problem of a host whose wipe has not begun after a reboot request. Empty while it still has time."""
     limit = poll.parameters.repair_after
     if waited < limit:
@@ -147,25 +161,27 @@ def _after_reboot(poll: Poll, host: FreedHost, waited: timedelta) -> str:
     return f"has not reached Sidero's agent {format_duration(limit)} after the run asked it to reboot"
 
 
-def _remedies(poll: Poll, host: FreedHost) -> tuple[Remedy, ...]:
+def _build_remedies(poll: Poll, host: FreedHost) -> tuple[Remedy, ...]:
+    """Return what an operator can do about the host at its current stage."""
     describe = f"kubectl describe {SERVER} {host.server}"
     if host.stage is HostStage.WIPING:
         return (inspection(f"read the errors of Sidero's agent on the console of {host}, and its events", describe),)
     if host.stage is HostStage.RETURNED:
-        return (_after_its_return(poll, host),)
+        return (_old_installation_remedy(poll, host),)
     if host.stage is HostStage.REBOOTED and not host.obstacle:
         check = f"check the power, console and network link of {host}, and that it boots from the network first"
         return (safe(check, describe),)
-    return (*_for_the_data(poll, host), _rebooting(poll, host))
+    return (*_data_risk_remedies(poll, host), _manual_reboot_remedy(poll, host))
 
 
-def _for_the_data(poll: Poll, host: FreedHost) -> list[Remedy]:
+def _data_risk_remedies(poll: Poll, host: FreedHost) -> list[Remedy]:
     """Return how to end the risks to the data, and how to accept them."""
-    risks = _risks(poll, host) or _silent_peers(poll, host)
+    risks = _blocking_data_risks(poll, host) or _blocking_heartbeat_risks(poll, host)
     if not risks:
         return []
+
     remedies = [remedy for risk in risks for remedy in risk.remedies]
-    remedies.append(_rescue(host))
+    remedies.append(_rescue_remedy(host))
     if all(risk.name for risk in risks) and not why_by_hand(poll, host):
         waivers = [Step(how_to_waive("last-copy", risk.name)) for risk in risks]
         stop = Step("stop the run", commands.cli(poll, "stop"))
@@ -173,8 +189,8 @@ def _for_the_data(poll: Poll, host: FreedHost) -> list[Remedy]:
     return remedies
 
 
-def _rebooting(poll: Poll, host: FreedHost, *first: Step) -> Remedy:
-    """Return how to reboot the host by hand. Only a permitted removal has passed the checks of the host's data."""
+def _manual_reboot_remedy(poll: Poll, host: FreedHost, *earlier_steps: Step) -> Remedy:
+    """Return the remedy that reboots the host by hand. Its text lists what the operator must verify first."""
     is_safe = is_expendable(poll, host)
     conditions = [] if is_safe else [f"the data of {host.machine} exists elsewhere"]
     loss = Risk.NOTHING if is_safe else Risk.DATA
@@ -185,14 +201,19 @@ def _rebooting(poll: Poll, host: FreedHost, *first: Step) -> Remedy:
         conditions.append("the work on the host is done")
     if host.stage is HostStage.LEFT:
         conditions.append("its Server has no BMC and is not in use")
+
     text = f"reset or reboot {host}, which lets Sidero erase all its disks"
     if conditions:
         text = f"if {' and '.join(conditions)}, {text}"
-    return Remedy(text, _reboot_command(host), loss, first)
+    return Remedy(text, _reboot_command(host), loss, earlier_steps)
 
 
 def _reboot_command(host: FreedHost) -> str:
-    """Return a command that does nothing if it is run late, when the successor or another host has the address."""
+    """Return a shell command that reboots the host, or "" if it has no known address.
+
+    The command first checks that the Server is still free and still has this address. If an operator runs it
+    late, it must not reboot the successor or another host.
+    """
     if not host.addresses:
         return ""
     address = shlex.quote(host.addresses[0])
@@ -202,11 +223,11 @@ def _reboot_command(host: FreedHost) -> str:
     return f"{is_free} && {is_this_host} && {talosctl} reboot --mode powercycle --wait=false"
 
 
-def _after_its_return(poll: Poll, host: FreedHost) -> Remedy:
+def _old_installation_remedy(poll: Poll, host: FreedHost) -> Remedy:
     """Return the remedy for a host that has booted its old installation instead of booting from the network."""
     steps = [Step(f"make {host} boot from the network first, and check that Sidero's DHCP and iPXE answer it")]
     if host.scope is Scope.CONTROL_PLANE:
         steps.append(Step(f"if {host.node or 'it'} has joined etcd again, remove that member"))
     if host.node:
         steps.append(Step(f"if Node {host.node} has registered again in the workload cluster, drain and delete it"))
-    return _rebooting(poll, host, *steps)
+    return _manual_reboot_remedy(poll, host, *steps)

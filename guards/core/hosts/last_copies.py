@@ -26,7 +26,7 @@ def data_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
 
     Reduced redundancy alone is not a reason: only the successor can restore it, and the successor needs this host.
     """
-    risks = _lost_peers(poll, host)
+    risks = _lost_peer_risks(poll, host)
     if poll.parameters.storage:  # without `storage` entries, any stored risks are left over from an earlier run
         risks += host.storage_risks or ()
     return unwaived(poll, risks)
@@ -42,44 +42,50 @@ def _is_accepted(poll: Poll, name: str) -> bool:
     return is_waived(poll.parameters.waive, "last-copy", name)
 
 
-def _lost_peers(poll: Poll, host: FreedHost) -> list[DataRisk]:
+def _lost_peer_risks(poll: Poll, host: FreedHost) -> list[DataRisk]:
     """Return the risks from other machines that have failed or disappeared since the permit.
 
     They apply even if the `storage` systems report no risk, because those need not cover all the data.
     """
     if not host.permitted:
         return []  # there is no earlier state to compare with, and no run reboots it
+
     risks = []
     failed = [name for name in machines_that_are_down(poll) if name not in host.down_before]
     if failed:
         fix = safe(f"bring {few(failed)} back with its disks; deleting a Machine restores no data")
-        risks.append(DataRisk("", f"{few(failed)} has failed or was paused since the permit", (fix,)))
+        risks.append(
+            DataRisk(name="", text=f"{few(failed)} has failed or was paused since the permit", remedies=(fix,))
+        )
     if host.serving is None:
         cause = "the Lease had no room for the names of the Machines that served at the permit"
-        return [*risks, DataRisk(pool_name(poll, host), cause)] if host.installation else risks
+        return [*risks, DataRisk(name=pool_name(poll, host), text=cause)] if host.installation else risks
 
     accounted_for = {host.machine, *failed, *serving_machines(poll)}
     for name in host.serving:
         if name not in accounted_for:
-            risks.append(DataRisk(name, f"{name} was deleted or has lost its Node since the permit"))
+            risks.append(DataRisk(name=name, text=f"{name} was deleted or has lost its Node since the permit"))
     return risks
 
 
 def why_peers_may_be_dead(poll: Poll, host: FreedHost) -> str:
-    """Return which heartbeat is missing, or "" if none is. A dead machine's Node stays Ready for most of a minute."""
+    """Return a message about a missing heartbeat, or "" if none is missing.
+
+    The Ready condition is not enough, because a dead machine's Node stays Ready for most of a minute.
+    """
     if _is_accepted(poll, pool_name(poll, host)):
         return ""
     return next((wait.reason for wait in missing_heartbeats(poll)), "")
 
 
 def heartbeat_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
-    """Return the missing heartbeats that need an operator. Only a run reads them."""
+    """Return a risk if a Node's heartbeat is stale or unreadable. Empty in a CLI command, which reads none."""
     if poll.run_state.observes:
         return ()
     risks = []
     for wait in filter(lacks_heartbeat, missing_heartbeats(poll)):
         fixes = tuple(remedy for remedy in wait.remedies if remedy.loss is Risk.NOTHING)
-        risks.append(DataRisk(pool_name(poll, host), wait.reason, fixes))
+        risks.append(DataRisk(name=pool_name(poll, host), text=wait.reason, remedies=fixes))
     return unwaived(poll, risks)
 
 
@@ -89,15 +95,20 @@ def awaits_first_heartbeats(poll: Poll) -> bool:
 
 
 def pool_name(poll: Poll, host: FreedHost) -> str:
-    """Return the name under which a user accepts that the state of the data is unknown, as for a permit."""
+    """Return the NAME for the waiver `last-copy/NAME`, with which a user accepts an unknown state of the data.
+
+    This is the name of the host's pool, or of its Machine if the pool is unknown.
+    """
     record = replacement_of(poll, host)
     pool = pool_of(poll, record) if record else None
     return pool.name if pool else host.machine
 
 
 def needs_storage_read(poll: Poll, host: FreedHost) -> bool:
-    """Return whether a run keeps asking the `storage` systems about this host, which somebody is yet to reboot."""
-    if not poll.parameters.storage or not host.node or not is_needed(poll, host):
+    """Return whether the host still needs a reboot, and the storage systems must be asked about its data."""
+    if not poll.parameters.storage:
+        return False
+    if not host.node or not is_needed(poll, host):
         return False
     if host.stage is HostStage.REBOOTED:
         return bool(host.obstacle)
@@ -115,7 +126,10 @@ def is_expendable(poll: Poll, host: FreedHost) -> bool:
 
 
 def leaving_nodes(poll: Poll) -> frozenset[str]:
-    """Return the Nodes whose copies do not count. Two freed hosts that still run must not vouch for each other."""
+    """Return the Nodes that are about to be wiped, so that their copies of the data do not count.
+
+    Otherwise two freed hosts that still run could each be wiped because the other one has a copy.
+    """
     nodes = {host.node for host in left_hosts(poll)}
     nodes -= {machine.node for machine in poll.snapshot.machines}  # another host has taken the name
     nodes |= {machine.node for machine in poll.snapshot.machines if is_departing(machine)}

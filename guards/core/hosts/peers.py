@@ -14,7 +14,7 @@ from guards.core.model import Machine, Ready
 from guards.core.poll import Poll
 
 MOST_PEERS = 20
-"""In a larger cluster, the names are worth their room in the Lease only for a host that a run is to reboot."""
+"""The most peers whose names are stored in the Lease. The limit does not apply to a host that a run will reboot."""
 
 
 def machines_that_are_down(poll: Poll) -> list[str]:
@@ -37,10 +37,14 @@ def _is_up(machine: Machine) -> bool:
 
 
 def with_peers(poll: Poll, host: FreedHost) -> FreedHost:
-    """Return the host with the present state of all Machines."""
+    """Return the host with the names of the Machines that are serving now, and of those that are down."""
     serving = tuple(serving_machines(poll))
     is_worth_storing = bool(host.installation) or len(serving) <= MOST_PEERS
-    return replace(host, down_before=tuple(machines_that_are_down(poll)), serving=serving if is_worth_storing else None)
+    return replace(
+        host,
+        down_before=tuple(machines_that_are_down(poll)),
+        serving=serving if is_worth_storing else None,
+    )
 
 
 def without_permitted_peers(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[str, FreedHost]:
@@ -49,14 +53,22 @@ def without_permitted_peers(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[
     With a budget above one, a second machine may go before the first host is wiped, and that is not a failure. A peer
     that was removed because it was broken stays listed: its copies were lost before it got its permit.
     """
-    excused = {host.machine for host in hosts.values() if host.permitted and host.machine in (host.serving or ())}
+    safely_removed = set()
+    for host in hosts.values():
+        was_healthy_at_permit = host.machine in (host.serving or ())
+        if host.permitted and was_healthy_at_permit:
+            safely_removed.add(host.machine)
+
+    # A machine for which no peers were recorded is judged by its current state.
     recorded = {host.machine for host in hosts.values() if host.serving}
     for machine in poll.snapshot.machines:
-        if machine.name not in recorded and is_departing(machine) and _is_up(machine) and has_permit(poll, machine):
-            excused.add(machine.name)
+        if machine.name in recorded or not is_departing(machine):
+            continue
+        if _is_up(machine) and has_permit(poll, machine):
+            safely_removed.add(machine.name)
 
     updated = dict(hosts)
     for server, host in hosts.items():
         if host.serving:
-            updated[server] = replace(host, serving=tuple(name for name in host.serving if name not in excused))
+            updated[server] = replace(host, serving=tuple(name for name in host.serving if name not in safely_removed))
     return updated

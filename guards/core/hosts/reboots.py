@@ -19,7 +19,7 @@ from guards.parameters import Scope
 from guards.shared.values import Installation
 
 RESEND_AFTER = timedelta(minutes=2)
-"""Talos answers a reboot request before it acts, and may drop it. A host that runs on for this long gets another."""
+"""How long to wait before repeating a reboot request. Talos acknowledges a request first, and may then drop it."""
 MOST_REBOOTS = 3
 
 
@@ -46,28 +46,29 @@ def due_hosts(poll: Poll) -> list[FreedHost]:
     for host in left_hosts(poll):
         needs_request = host.stage is HostStage.RELEASED and not why_by_hand(poll, host)
         # Even if a spare host has ended the replacement, the old installation must not return unnoticed.
-        needs_look = host.stage is HostStage.REBOOTED and age(host.rebooted_at or host.since, poll) >= RESEND_AFTER
-        if needs_request or needs_look:
+        needs_follow_up = host.stage is HostStage.REBOOTED and age(host.rebooted_at or host.since, poll) >= RESEND_AFTER
+        if needs_request or needs_follow_up:
             due.append(host)
     return due
 
 
 def old_installation(host: FreedHost, answers: Iterable[Installation | Unanswered]) -> Installation | str:
-    """Return the answer of the installation that was recorded before the permit, or else what answers in its place.
+    """Return the answer from the Talos installation that was recorded before the permit.
 
-    The UUID alone proves nothing, because the successor has the same one.
+    If it has not answered, return a message that says what answered at each address. The host's UUID alone is not
+    enough, because the successor runs on the same host.
     """
-    seen = []
+    mismatches = []
     for answer in answers:
         if isinstance(answer, Unanswered):
-            seen.append(answer.text)
+            mismatches.append(answer.text)
         elif not answer.runs_on(host.server):
-            seen.append(f"{answer.address}: another host answers")
+            mismatches.append(f"{answer.address}: another host answers")
         elif answer.id != host.installation:
-            seen.append(f"{answer.address}: another installation answers")
+            mismatches.append(f"{answer.address}: another installation answers")
         else:
             return answer
-    return "; ".join(seen) or "it has no IP address"
+    return "; ".join(mismatches) or "it has no IP address"
 
 
 def has_booted_again(host: FreedHost, answer: Installation) -> bool:
@@ -113,8 +114,10 @@ def why_still_needed(poll: Poll, host: FreedHost, sidero_nodes: Collection[str] 
     if host.node and host.node == poll.parameters.node_name:
         return "this run's pod is on it"
     if sidero_nodes is None:
-        return ""  # that Sidero has released the Server is then the only sign of life
-    if not set(sidero_nodes) - {host.node}:
+        return ""  # Sidero cannot be checked, but it was running when it released the Server
+
+    other_sidero_nodes = set(sidero_nodes) - {host.node}
+    if not other_sidero_nodes:
         return "Sidero's controller is not ready on another Node, so the host would start its old installation"
     return ""
 
@@ -124,7 +127,11 @@ def etcd_peers(poll: Poll, host: FreedHost) -> list[Target]:
     if host.scope is not Scope.CONTROL_PLANE:
         return []
     peers = living(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
-    return [Target(peer.uid, peer.name, peer.node, peer.addresses, control_plane=True) for peer in peers if peer.node]
+    return [
+        Target(uid=peer.uid, name=peer.name, node=peer.node, addresses=peer.addresses, control_plane=True)
+        for peer in peers
+        if peer.node
+    ]
 
 
 def why_etcd_needs_it(answers: Round) -> str:
@@ -132,15 +139,17 @@ def why_etcd_needs_it(answers: Round) -> str:
 
     The provider deletes a Machine even if its member could not leave, so the host may still vote.
     """
-    healthy, voters = set(), 0
+    healthy_ids = set()
+    voter_count = 0
     for view in answers.etcd.values():
         if not isinstance(view, EtcdView):
             continue
-        voters = max(voters, sum(not member.learner for member in view.members))
+        voter_count = max(voter_count, sum(not member.learner for member in view.members))
         if view.leader and not view.learner and not view.errors:
-            healthy.add(view.member_id)
-    if not voters:
+            healthy_ids.add(view.member_id)
+
+    if not voter_count:
         return "no other control-plane machine reports etcd's members"
-    if 2 * len(healthy) <= voters:
-        return f"the other machines have only {len(healthy)} healthy of etcd's {voters} voting members"
+    if 2 * len(healthy_ids) <= voter_count:
+        return f"the other machines have only {len(healthy_ids)} healthy of etcd's {voter_count} voting members"
     return ""

@@ -30,7 +30,7 @@ from guards.core.run_state import Progress, RunState
 from guards.shared.preconditions import Probe, parse_probes
 
 MOST_HOSTS = 20
-"""The Lease keeps this many hosts whose Machine is gone. Those that nobody wipes would otherwise add up."""
+"""The most hosts without a Machine that the Lease keeps. Hosts that nobody wipes would otherwise pile up."""
 
 
 def left_hosts(poll: Poll) -> list[FreedHost]:
@@ -59,11 +59,15 @@ def reads_servers(poll: Poll) -> bool:
 
 
 def is_any_host_awaited(poll: Poll) -> bool:
+    """Return whether any Machine is waiting for a host."""
     return any(not machine.has_host for machine in living(others(poll.snapshot)))
 
 
 def note_awaited_hosts(poll: Poll) -> RunState:
-    """Note that a Machine waits for a freed host. It has not failed, however long ago the last run left it waiting."""
+    """Record the current time if a Machine is waiting for a freed host.
+
+    The Machine's startup time counts from then, so that a long wait for a host does not make it look failed.
+    """
     machines = {machine.name for machine in poll.snapshot.machines}
     is_any_freed = any(host.machine not in machines for host in poll.run_state.freed_hosts.values())
     if is_any_freed and reads_servers(poll) and is_any_host_awaited(poll):
@@ -75,21 +79,22 @@ def with_departures(poll: Poll) -> Poll:
     """Return the poll with the host of each departing Machine recorded, and those of vanished Machines marked."""
     if not poll.parameters.enforce:
         return poll
+
     hosts = dict(poll.run_state.freed_hosts)
     for machine in others(poll.snapshot):
         if machine.server and is_departing(machine) and not _is_recorded(hosts, machine):
-            hosts[machine.server] = _in_use(poll, machine)
+            hosts[machine.server] = _new_host_entry(poll, machine)
     if not hosts:
         return poll
 
-    hosts = without_permitted_peers(poll, _following_their_machines(poll, hosts))
-    left = [host for host in hosts.values() if host.stage is not HostStage.IN_USE]
-    for host in left[:-MOST_HOSTS]:
+    hosts = without_permitted_peers(poll, _update_from_machines(poll, hosts))
+    vacated = [host for host in hosts.values() if host.stage is not HostStage.IN_USE]
+    for host in vacated[:-MOST_HOSTS]:
         del hosts[host.server]
     return poll.remembering(freed_hosts=hosts)
 
 
-def _following_their_machines(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[str, FreedHost]:
+def _update_from_machines(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[str, FreedHost]:
     """Return the hosts that are still to be tracked, updated with what has become of their Machines."""
     machines = {machine.name: machine for machine in poll.snapshot.machines}
     occupied = {machine.server for machine in poll.snapshot.machines}
@@ -99,12 +104,12 @@ def _following_their_machines(poll: Poll, hosts: Mapping[str, FreedHost]) -> dic
         if host.permitted is None and (owner is None or is_departing(owner)):
             host = replace(host, permitted=_left_with_a_permit(poll, host, owner))
 
-        if owner is not None:  # a mark cannot stop a deletion that has begun, but it can still save the disks
+        if owner is not None:  # a maintenance annotation cannot stop a deletion, but still prevents the reboot
             host = replace(host, marked=bool(owner.maintenance_marks))
         elif server in occupied:
             continue  # another Machine has the host now
         elif host.stage is HostStage.IN_USE:
-            host = _reaching(poll, host, HostStage.LEFT)
+            host = _advance_to_stage(poll, host, HostStage.LEFT)
         elif not reads_servers(poll) and replacement_of(poll, host) is None:
             continue  # nothing shows that this host lacks a BMC, and no Machine waits for it
         tracked[server] = host
@@ -132,14 +137,15 @@ def _left_after_revocation(poll: Poll, host: FreedHost, record: Replacement, mac
     snapshot = poll.snapshot
     left_at = (machine and machine.deleting_since) or snapshot.server_time
     pool = pool_of(poll, record)
-    lapsed = []
+
+    permits_lapsed = []
     for permit in gate_of(snapshot).permits:
         had_ended = permit.revoked_at is not None and left_at - permit.revoked_at >= REVOCATION_GRACE
         if (permit.kind, permit.name) == (MACHINE, host.machine):
-            lapsed.append(had_ended)
+            permits_lapsed.append(had_ended)
         elif pool and any(is_for(permit, machine_set) for machine_set in pool.sets):
-            lapsed.append(had_ended and usable_by(permit, snapshot) is not None)
-    return bool(lapsed) and all(lapsed)
+            permits_lapsed.append(had_ended and usable_by(permit, snapshot) is not None)
+    return bool(permits_lapsed) and all(permits_lapsed)
 
 
 def with_next_hosts(poll: Poll) -> Poll:
@@ -148,17 +154,20 @@ def with_next_hosts(poll: Poll) -> Poll:
     An installation is recorded only while its Machine is in service. Later, the successor could be the one that
     answers, at the same address and with the same UUID.
     """
-    staying = {machine.name for machine in poll.snapshot.machines if not is_departing(machine)}
-    earlier = poll.run_state.freed_hosts
-    hosts = {server: host for server, host in earlier.items() if host.machine not in staying}
+    staying_names = {machine.name for machine in poll.snapshot.machines if not is_departing(machine)}
+    recorded_hosts = poll.run_state.freed_hosts
+    hosts = {server: host for server, host in recorded_hosts.items() if host.machine not in staying_names}
     allowed = _allowed_machines(poll)
     next_machines = list(allowed)
     for pool in poll.snapshot.pools:
         next_machines += expected_to_go(poll, pool)
+
     for machine in next_machines:
         if not machine.server or is_departing(machine):
             continue
-        host = earlier[machine.server] if _is_recorded(earlier, machine) else _in_use(poll, machine)
+        host = (
+            recorded_hosts[machine.server] if _is_recorded(recorded_hosts, machine) else _new_host_entry(poll, machine)
+        )
         if answer := poll.snapshot.probed.installations.get(machine.name):
             addresses = tuple(dict.fromkeys((answer.address, *host.addresses)))
             host = replace(host, installation=answer.id, addresses=addresses)
@@ -180,7 +189,8 @@ def _allowed_machines(poll: Poll) -> list[Machine]:
 
 def with_servers(poll: Poll, servers: Mapping[str, ServerState]) -> Poll:
     """Return the poll with each host whose Machine is gone at the stage that Sidero reports."""
-    hosts, progress = dict(poll.run_state.freed_hosts), dict(poll.run_state.progress)
+    hosts = dict(poll.run_state.freed_hosts)
+    progress = dict(poll.run_state.progress)
     for host in left_hosts(poll):
         server = servers.get(host.server)
         if server is None or not server.accepted or server.has_power_management:
@@ -189,12 +199,12 @@ def with_servers(poll: Poll, servers: Mapping[str, ServerState]) -> Poll:
             del hosts[host.server]
             progress[host.scope] = Progress(poll.now, f"Server {host.server} is clean or bound again")
         elif server.wiping and host.stage is not HostStage.WIPING:
-            hosts[host.server] = _reaching(poll, host, HostStage.WIPING)
+            hosts[host.server] = _advance_to_stage(poll, host, HostStage.WIPING)
             progress[host.scope] = Progress(poll.now, f"the wipe of Server {host.server} began")
         elif host.stage is HostStage.LEFT and server.in_use:
             hosts[host.server] = replace(host, obstacle="Sidero still reports it as in use")
         elif host.stage is HostStage.LEFT:
-            hosts[host.server] = _reaching(poll, host, HostStage.RELEASED)
+            hosts[host.server] = _advance_to_stage(poll, host, HostStage.RELEASED)
     return poll.remembering(freed_hosts=hosts, progress=progress)
 
 
@@ -206,7 +216,7 @@ def _is_recorded(hosts: Mapping[str, FreedHost], machine: Machine) -> bool:
     return machine.server in hosts and hosts[machine.server].machine == machine.name
 
 
-def _in_use(poll: Poll, machine: Machine) -> FreedHost:
+def _new_host_entry(poll: Poll, machine: Machine) -> FreedHost:
     """Return a new entry for the machine's host. Addresses that another Machine lists too come last."""
     # A virtual IP is listed on the Machine that holds it, and moves to another one.
     shared: set[str] = set()
@@ -224,6 +234,6 @@ def _in_use(poll: Poll, machine: Machine) -> FreedHost:
     )
 
 
-def _reaching(poll: Poll, host: FreedHost, stage: HostStage) -> FreedHost:
+def _advance_to_stage(poll: Poll, host: FreedHost, stage: HostStage) -> FreedHost:
     """Return the host moved to this stage."""
     return replace(host, stage=stage, since=poll.snapshot.server_time, obstacle="")

@@ -15,7 +15,7 @@ from guards.shared.labels import Selector
 from guards.shared.remedies import Remedy, in_workload_cluster, inspection, safe
 
 DRAIN_LABEL = "cluster.x-k8s.io/drain"
-_FINISHED = ("Succeeded", "Failed")
+_FINISHED_PHASES = ("Succeeded", "Failed")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -53,6 +53,8 @@ class Budget:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pod:
+    """The properties of a pod that decide whether a drain can evict it."""
+
     namespace: str
     node: str
     labels: Mapping[str, str]
@@ -74,8 +76,11 @@ class Obstacle:
     fix: Remedy
 
 
-_Index = Mapping[tuple[str, ...], list[Pod]]
-"""The pods by namespace, and by namespace, label and value. Longhorn has a budget for each Node."""
+_PodIndex = Mapping[tuple[str, ...], list[Pod]]
+"""The pods, keyed both by `(namespace,)` and by `(namespace, label, value)`.
+
+Longhorn creates a budget for each Node, so testing every budget against every pod would be slow.
+"""
 
 
 def namespaces_to_inspect(budgets: Iterable[Budget]) -> list[str]:
@@ -88,8 +93,9 @@ def namespaces_to_inspect(budgets: Iterable[Budget]) -> list[str]:
     for budget in budgets:
         if budget.selector is not None:
             selectors.setdefault(budget.namespace, []).append(budget.selector)
-            if not _allows_now(budget):
+            if not _allows_eviction_now(budget):
                 namespaces.add(budget.namespace)
+
     for namespace, in_namespace in selectors.items():
         if any(first.may_overlap(second) for first, second in combinations(in_namespace, 2)):
             namespaces.add(namespace)
@@ -103,31 +109,33 @@ def obstacles(budgets: Sequence[Budget], pods: Sequence[Pod]) -> dict[Obstacle, 
     selects.
     """
     blocked_nodes: dict[Obstacle, set[str]] = {}
-    index = _index(pods)
+    index = _index_pods(pods)
     refusals = {}
-    budgets_of: dict[int, dict[str, Budget]] = {}
+
+    budgets_by_pod: dict[int, dict[str, Budget]] = {}
     for budget in sorted(budgets, key=str):
-        selected = [pod for pod in _candidates(budget, index) if budget.selects(pod)]
-        refusals[str(budget)] = _refusal(budget, selected, index)
+        selected = [pod for pod in _candidate_pods(budget, index) if budget.selects(pod)]
+        refusals[str(budget)] = _find_permanent_refusal(budget, selected, index)
         for pod in selected:
-            budgets_of.setdefault(id(pod), {})[str(budget)] = budget
-    for pod in filter(_needs_a_budget, pods):
-        selecting = budgets_of.get(id(pod))
-        if not selecting:
+            budgets_by_pod.setdefault(id(pod), {})[str(budget)] = budget
+
+    for pod in filter(_is_subject_to_budgets, pods):
+        pod_budgets = budgets_by_pod.get(id(pod))
+        if not pod_budgets:
             continue
-        budget, *others = selecting.values()
+        budget, *overlapping = pod_budgets.values()
         refusal = refusals[str(budget)]
-        if others:
-            cause = f"selects a pod that {others[0]} selects too, and the Eviction API refuses such a pod"
-            fix = safe(f"delete {budget} or {others[0]}, or narrow its selector")
-            overlap = Obstacle(str(budget), Status.FAILED, cause, fix)
+        if overlapping:
+            cause = f"selects a pod that {overlapping[0]} selects too, and the Eviction API refuses such a pod"
+            fix = safe(f"delete {budget} or {overlapping[0]}, or narrow its selector")
+            overlap = Obstacle(str(budget), Status.FAILED, cause=cause, fix=fix)
             blocked_nodes.setdefault(overlap, set()).add(pod.node)
         elif refusal and (pod.ready or not budget.evicts_unhealthy):
             blocked_nodes.setdefault(refusal, set()).add(pod.node)
     return blocked_nodes
 
 
-def _index(pods: Iterable[Pod]) -> _Index:
+def _index_pods(pods: Iterable[Pod]) -> _PodIndex:
     index: dict[tuple[str, ...], list[Pod]] = {}
     for pod in pods:
         index.setdefault((pod.namespace,), []).append(pod)
@@ -136,7 +144,7 @@ def _index(pods: Iterable[Pod]) -> _Index:
     return index
 
 
-def _candidates(budget: Budget, index: _Index) -> list[Pod]:
+def _candidate_pods(budget: Budget, index: _PodIndex) -> list[Pod]:
     """Return the pods that have the rarest of the budget's labels."""
     labels = budget.selector.labels if budget.selector else {}
     groups = [index.get((budget.namespace, *label), []) for label in labels.items()]
@@ -160,29 +168,30 @@ def budget_outcomes(
             yield Outcome(
                 "disruption-budget",
                 obstacle.status,
-                pool.reference,
-                obstacle.budget,
-                text,
-                machine.name,
+                pool=pool.reference,
+                name=obstacle.budget,
+                text=text,
+                machine=machine.name,
                 remedies=(obstacle.fix,),
             )
 
 
-def _needs_a_budget(pod: Pod) -> bool:
+def _is_subject_to_budgets(pod: Pod) -> bool:
     """Return whether a PodDisruptionBudget applies to this pod during a drain.
 
     It does if Cluster API evicts the pod, and the Eviction API checks budgets for a pod in this state.
     """
     behavior = pod.labels.get(DRAIN_LABEL, "").lower()
-    skipped = pod.mirror or pod.controller == "DaemonSet" or behavior in ("skip", "wait-completed", "waitcompleted")
-    return not (skipped or pod.terminating or pod.phase in ("Pending", *_FINISHED))
+    opts_out = behavior in ("skip", "wait-completed", "waitcompleted")
+    skipped = pod.mirror or pod.controller == "DaemonSet" or opts_out
+    return not (skipped or pod.terminating or pod.phase in ("Pending", *_FINISHED_PHASES))
 
 
-def _allows_now(budget: Budget) -> bool:
+def _allows_eviction_now(budget: Budget) -> bool:
     return budget.observed and budget.allowed > 0
 
 
-def _refusal(budget: Budget, selected: Sequence[Pod], index: _Index) -> Obstacle | None:
+def _find_permanent_refusal(budget: Budget, selected: Sequence[Pod], index: _PodIndex) -> Obstacle | None:
     """Return why the PodDisruptionBudget would allow no eviction even if all its pods were healthy.
 
     None if it would allow one.
@@ -190,29 +199,32 @@ def _refusal(budget: Budget, selected: Sequence[Pod], index: _Index) -> Obstacle
     name = str(budget)
     command = f"kubectl -n {budget.namespace} describe pdb {budget.name}"
     describe = in_workload_cluster(inspection(f"check {name}", command))
-    if _allows_now(budget):
+    if _allows_eviction_now(budget):
         return None
     if budget.sync_failed:  # the controller then leaves observedGeneration as it was
-        return Obstacle(name, Status.FAILED, "cannot be computed by its controller (SyncFailed)", describe)
+        return Obstacle(name, Status.FAILED, cause="cannot be computed by its controller (SyncFailed)", fix=describe)
     if not budget.observed:
-        return Obstacle(name, Status.UNKNOWN, "has no status for its current spec yet", describe)
+        return Obstacle(name, Status.UNKNOWN, cause="has no status for its current spec yet", fix=describe)
     if not budget.expected:
         return Obstacle(
             name,
             Status.FAILED,
-            "expects no pods and allows no eviction",
-            safe(f"set minAvailable of {name} to a number"),
+            cause="expects no pods and allows no eviction",
+            fix=safe(f"set minAvailable of {name} to a number"),
         )
-    alive = [pod for pod in selected if pod.phase not in _FINISHED]
-    at_best = len(alive) if budget.counts_pods else budget.expected + sum(not pod.controller for pod in alive)
-    if at_best > budget.desired:
+
+    alive = [pod for pod in selected if pod.phase not in _FINISHED_PHASES]
+    unmanaged = sum(not pod.controller for pod in alive)  # replica counts do not include these
+    max_healthy = len(alive) if budget.counts_pods else budget.expected + unmanaged
+    if max_healthy > budget.desired:
         return None
-    cause = f"requires {budget.desired} of {at_best} pods to stay healthy"
+
+    cause = f"requires {budget.desired} of {max_healthy} pods to stay healthy"
     advice = _advice_for_managed_budget(budget, alive, index) or f"add a replica, or relax the budget {name}"
-    return Obstacle(name, Status.FAILED, cause, safe(advice))
+    return Obstacle(name, Status.FAILED, cause=cause, fix=safe(advice))
 
 
-def _advice_for_managed_budget(budget: Budget, selected: Sequence[Pod], index: _Index) -> str:
+def _advice_for_managed_budget(budget: Budget, selected: Sequence[Pod], index: _PodIndex) -> str:
     """Return the advice for a budget that Longhorn or CloudNativePG manages. Empty for any other."""
     owners = {pod.controller for pod in selected}
     waiver = f"disruption-budget/{budget.namespace}"

@@ -6,6 +6,8 @@ from enum import Enum, auto
 
 
 class HostState(Enum):
+    """Whether a new machine could use a host."""
+
     FREE = auto()
     """The host is available for a new machine."""
     RELEASING = auto()
@@ -16,6 +18,8 @@ class HostState(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Problem:
+    """A reason why a new machine cannot use a host, and how to fix it."""
+
     cause: str
     """The problem as a phrase that follows the host's name in a message, such as "is cordoned"."""
     fix: str
@@ -29,6 +33,8 @@ class Problem:
 
 @dataclass(frozen=True, slots=True)
 class Host:
+    """A physical server, such as a Metal3 BareMetalHost or a Sidero Server."""
+
     kind: str
     name: str
     state: HostState
@@ -49,6 +55,7 @@ class Claim:
     """A machine, in any cluster, that is waiting for a bare-metal host."""
 
     name: str
+    """The waiting machine's description for messages. Empty if it is never reported as a competitor."""
     hosts: frozenset[str]
     """The names of the hosts that this machine could use once they are free, excluding those reserved for others."""
     machine: str = ""

@@ -7,14 +7,15 @@ from urllib.parse import urlsplit
 
 from guards.core.outcomes import Status
 
-_PART = r"[a-z0-9]+(?:[._-]+[a-z0-9]+)*"
+_PATH_COMPONENT = r"[a-z0-9]+(?:[._-]+[a-z0-9]+)*"
 # A container image reference: [HOST/]REPOSITORY[:TAG][@DIGEST].
-_REFERENCE = re.compile(
+_IMAGE_REFERENCE = re.compile(
     r"(?:(?P<host>(?:[-A-Za-z0-9.]+|\[[0-9A-Fa-f:]+\]):\d{1,5}|localhost|[-A-Za-z0-9]+(?:\.[-A-Za-z0-9]+)+)/)?"
-    rf"(?P<repository>{_PART}(?:/{_PART})*)(?::(?P<tag>\w[-\w.]{{0,127}}))?(?:@(?P<digest>[a-z0-9]+:[0-9a-f]{{32,}}))?",
+    rf"(?P<repository>{_PATH_COMPONENT}(?:/{_PATH_COMPONENT})*)"
+    rf"(?::(?P<tag>\w[-\w.]{{0,127}}))?(?:@(?P<digest>[a-z0-9]+:[0-9a-f]{{32,}}))?",
     re.ASCII,
 )
-_OF_A_FACTORY = re.compile(r"/(image|[-a-z]*installer[-a-z]*)/[0-9a-f]{64}/")
+_IMAGE_FACTORY_PATH = re.compile(r"/(image|[-a-z]*installer[-a-z]*)/[0-9a-f]{64}/")
 """The path of an image that a Talos Image Factory builds from a schematic."""
 
 
@@ -56,9 +57,12 @@ class Image:
 
 @dataclass(frozen=True, slots=True)
 class Mirror:
+    """The mirrors that a machine's configuration sets for one registry."""
+
     endpoints: tuple[tuple[str, bool], ...]
     """The registry mirror's URLs, each with its `overridePath` flag (true if `/v2` is not appended)."""
     skip_fallback: bool
+    """Whether the registry itself is not tried after its mirrors."""
 
 
 def host_of(url: str) -> str:
@@ -73,20 +77,26 @@ def host_of(url: str) -> str:
 
 def public(url: str) -> str:
     """Return an http(s) URL without user information, query and fragment."""
-    return f"{urlsplit(url).scheme}://{host_of(url)}{urlsplit(url).path}" if host_of(url) else "(URL not shown)"
+    host = host_of(url)
+    if not host:
+        return "(URL not shown)"
+    parts = urlsplit(url)
+    return f"{parts.scheme}://{host}{parts.path}"
 
 
 def source(url: str) -> str | Problem:
     """Return the URL if it can be requested anonymously, otherwise a Problem with the reason."""
     if not host_of(url):
         return Problem(Status.SKIPPED, "the address is not a valid http or https URL")
-    return Problem(Status.SKIPPED, f"{host_of(url)} needs credentials") if "@" in urlsplit(url).netloc else url
+    if "@" in urlsplit(url).netloc:
+        return Problem(Status.SKIPPED, f"{host_of(url)} needs credentials")
+    return url
 
 
 def at_url(url: str) -> Image:
     """Return the machine image that an http(s):// or oci:// URL points to."""
     if url.startswith("oci://"):
-        return in_registry(url.removeprefix("oci://"), {}, ())
+        return in_registry(url.removeprefix("oci://"), mirrors={}, private=())
     return Image(public(url), (source(url),))
 
 
@@ -95,15 +105,18 @@ def in_registry(reference: str, mirrors: Mapping[str, Mirror], private: Iterable
 
     `private` lists the hosts that need credentials or special TLS settings. The lookup skips them.
     """
-    match = _REFERENCE.fullmatch(reference)
+    match = _IMAGE_REFERENCE.fullmatch(reference)
     if not match:
         invalid = Problem(Status.FAILED, "it is not a valid image reference", "correct it in git")
         return Image("(reference not shown)", (invalid,))
+
     host = match["host"] or "docker.io"
     repository = match["repository"]
     if host == "docker.io" and "/" not in repository:
         repository = f"library/{repository}"
-    path = f"/{repository}/manifests/{match['digest'] or match['tag'] or 'latest'}"
+    version = match["digest"] or match["tag"] or "latest"
+    path = f"/{repository}/manifests/{version}"
+
     mirror = mirrors.get(host) or mirrors.get("*") or Mirror((), skip_fallback=False)
     urls = [f"{_api_root(url, overrides)}{path}?ns={host}" for url, overrides in mirror.endpoints]
     if not (urls and mirror.skip_fallback):
@@ -134,8 +147,9 @@ def judge(url: str, code: int) -> Problem | None:
         return None
     if code in (401, 403):
         return Problem(Status.SKIPPED, f"{host_of(url)} needs credentials (HTTP {code})")
+
     cause = f"{host_of(url)} returns HTTP {code}"
-    if code == 400 and _OF_A_FACTORY.search(url):
+    if code == 400 and _IMAGE_FACTORY_PATH.search(url):
         fix = (
             "the Image Factory cannot build the schematic; remove the extensions that this Talos version lacks, in git"
         )
@@ -144,9 +158,9 @@ def judge(url: str, code: int) -> Problem | None:
 
 
 def unanswered(url: str, cause: str) -> Problem:
-    """Return the Problem of a lookup that got neither a yes nor a no."""
+    """Return the problem for a lookup that does not show whether the image exists, such as a timeout."""
     fix = "the Image Factory builds an image on its first request, so wait, or make it reachable from the step pods"
-    return Problem(Status.UNKNOWN, cause, fix if _OF_A_FACTORY.search(url) else "")
+    return Problem(Status.UNKNOWN, cause, fix if _IMAGE_FACTORY_PATH.search(url) else "")
 
 
 def unlisted(checksums: bytes, name: str) -> Problem | None:

@@ -47,10 +47,10 @@ NOTHING = Advice()
 
 def suspects(snapshot: Snapshot, scope: Scope) -> tuple[Machine, ...]:
     """Return the scope's machines that are confirmed not Ready and are neither deleting nor updating."""
-    return tuple(machine for machine in snapshot.machines_of(scope) if _is_suspect(machine))
+    return tuple(machine for machine in snapshot.machines_of(scope) if _is_unexpectedly_down(machine))
 
 
-def _is_suspect(machine: Machine) -> bool:
+def _is_unexpectedly_down(machine: Machine) -> bool:
     if machine.deleting_since is not None or machine.updating:
         return False  # it is expected to be down
     return machine.ready is not Ready.TRUE and not is_hidden(machine)
@@ -62,7 +62,15 @@ def targets(poll: Poll, scope: Scope) -> tuple[Target, ...]:
     for peer_scope in beside(poll, scope):
         for machine in poll.snapshot.machines_of(peer_scope):
             is_control_plane = machine.scope is Scope.CONTROL_PLANE
-            to_query.append(Target(machine.uid, machine.name, machine.node, machine.addresses, is_control_plane))
+            to_query.append(
+                Target(
+                    uid=machine.uid,
+                    name=machine.name,
+                    node=machine.node,
+                    addresses=machine.addresses,
+                    control_plane=is_control_plane,
+                )
+            )
     return tuple(to_query)
 
 
@@ -106,14 +114,18 @@ def advise(poll: Poll, lease_state: LeaseState, scope: Scope, answers: Round) ->
     is_tolerated = stuck.uid in poll.run_state.down_before and _makes_progress(poll, scope)
     next_action = rung(stuck, poll, lease_state, answers)
     if isinstance(next_action, Finding):
-        return Advice(findings=_not_remediated(stuck, poll, lease_state, [next_action]), exhausted=not is_tolerated)
+        findings = _explain_inaction(stuck, poll, lease_state, [next_action])
+        return Advice(findings=findings, exhausted=not is_tolerated)
+
     case = Case(stuck, next_action, poll, lease_state, answers)
-    over_budget = list(_budget(poll, lease_state))
+    over_budget = list(_check_remediation_budget(poll, lease_state))
     if over_budget and not may_come_up(case):
-        return Advice(findings=_not_remediated(stuck, poll, lease_state, over_budget), exhausted=not is_tolerated)
+        findings = _explain_inaction(stuck, poll, lease_state, over_budget)
+        return Advice(findings=findings, exhausted=not is_tolerated)
+
     reasons_to_wait = list(objections(case)) or over_budget
     if reasons_to_wait:
-        return Advice(findings=_not_remediated(stuck, poll, lease_state, reasons_to_wait))
+        return Advice(findings=_explain_inaction(stuck, poll, lease_state, reasons_to_wait))
     return Advice(Order(next_action, stuck, evidence(case)))
 
 
@@ -125,7 +137,7 @@ def _makes_progress(poll: Poll, scope: Scope) -> bool:
     return poll.now - poll.run_state.progress[scope].at < poll.parameters.stuck_after
 
 
-def _budget(poll: Poll, lease_state: LeaseState) -> Iterator[Finding]:
+def _check_remediation_budget(poll: Poll, lease_state: LeaseState) -> Iterator[Finding]:
     """Yield a finding if `maxRemediations` is used up."""
     done = spent(lease_state, poll.snapshot)
     allowed = poll.parameters.max_remediations
@@ -135,7 +147,7 @@ def _budget(poll: Poll, lease_state: LeaseState) -> Iterator[Finding]:
         yield Finding("R-budget", text, remedies=(safe("repair the stuck machine manually"),))
 
 
-def _not_remediated(
+def _explain_inaction(
     machine: Machine, poll: Poll, lease_state: LeaseState, reasons: list[Finding]
 ) -> tuple[Finding, ...]:
     """Return the reasons, each introduced by which machine is stuck and since when."""
@@ -155,27 +167,32 @@ def evidence(case: Case) -> str:
     It gives how long the machine has been stuck, how it and its peers responded, its UID and resourceVersion, and the
     time of the poll.
     """
-    machine, poll = case.machine, case.poll
+    machine = case.machine
+    poll = case.poll
+
     facts = []
     if case.rung.reason:
         facts.append(case.rung.reason)
     if case.deletion and case.deletion.endless_drain:
         facts.append("its drain has no timeout (nodeDrainTimeoutSeconds)")
+
     stuck_for = format_duration(poll.now - stuck_since(machine, poll, case.lease_state))
-    facts.append(f"no progress for {stuck_for} (last: {_last_milestone(machine, poll)}), Talos: {_talos_status(case)}")
-    facts.append(_peer_status(case))
+    milestone = _last_milestone(machine, poll)
+    facts.append(f"no progress for {stuck_for} (last: {milestone}), Talos: {_describe_talos_status(case)}")
+    facts.append(_describe_peers(case))
     facts.append(f"UID {machine.uid}, resourceVersion {machine.resource_version}, seen at {poll.now:%H:%M:%S} UTC")
     return "; ".join(facts)
 
 
-def _talos_status(case: Case) -> str:
+def _describe_talos_status(case: Case) -> str:
     if not isinstance(case.answer, Answer):
         return "no answer"
     booted_at = datetime.fromtimestamp(case.answer.boot_time, UTC)
     return f"stage {case.answer.stage}, booted at {booted_at:%Y-%m-%d %H:%M:%S} UTC"
 
 
-def _peer_status(case: Case) -> str:
+def _describe_peers(case: Case) -> str:
+    """Say how many other machines and etcd members have answered."""
     stuck_uid = case.machine.uid
     peers = sum(isinstance(answer, Answer) for uid, answer in case.answers.machines.items() if uid != stuck_uid)
     members = sum(not isinstance(view, Unanswered) for uid, view in case.answers.etcd.items() if uid != stuck_uid)

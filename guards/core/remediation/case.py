@@ -64,7 +64,7 @@ def beside(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
     """Return the scopes that must be healthy before a stuck machine in `scope` is rebooted or deleted.
 
     A stuck worker needs a healthy control plane, or no replacement would be created. A stuck control-plane machine
-    needs healthy workers only if both parts share one unavailability budget. Otherwise the workers are ignored, because
+    needs healthy workers only if both scopes share one budget. Otherwise the workers are ignored, because
     the stuck machine may be the reason why one is missing.
     """
     return poll.scopes if poll.parameters.budget_scope is BudgetScope.CLUSTER else poll.up_to(scope)

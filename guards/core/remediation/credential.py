@@ -22,6 +22,7 @@ def unusable(credential: Credential, now: datetime, parameters: Parameters) -> s
         )
     if ADMIN not in credential.roles and OPERATOR not in credential.roles:
         return f"the Talos credential has {roles}, a reboot needs {OPERATOR}: talosctl config new --roles {OPERATOR}"
+
     remaining = credential.not_after - now
     if remaining < VALID_FOR:
         expiry = f"expires in {format_duration(remaining)}" if remaining > timedelta(0) else "has expired"

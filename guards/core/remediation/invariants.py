@@ -15,6 +15,7 @@ from guards.core.remediation.advice import Order
 from guards.parameters import BudgetScope, Remediate, Scope
 
 EVIDENCE_AGE = timedelta(seconds=10)
+"""How old the snapshot and the Talos responses may be when a reboot or delete is sent."""
 
 
 class Violated(AssertionError):
@@ -27,9 +28,9 @@ def assert_before_act(order: Order, poll: Poll, answers: Round, lease_state: Lea
     The action must already be recorded in the Lease as intended.
     """
     violated = [
-        *_violated_by_the_cluster(order, poll, answers),
-        *_violated_by_the_records(order, poll, lease_state),
-        *_violated_by_the_order(order, poll, answers),
+        *_check_cluster(order, poll, answers),
+        *_check_recorded_actions(order, poll, lease_state),
+        *_check_order(order, poll, answers),
     ]
     if violated:
         raise Violated(f"{order.rung.action} of Machine {order.machine.name} would violate {'; '.join(violated)}")
@@ -47,9 +48,10 @@ def too_old(snapshot: Snapshot, answers: Round, now: datetime, server_ahead: tim
     return max(age_on_the_pod, age_on_the_server) > EVIDENCE_AGE
 
 
-def _violated_by_the_cluster(order: Order, poll: Poll, answers: Round) -> Iterator[str]:
+def _check_cluster(order: Order, poll: Poll, answers: Round) -> Iterator[str]:
     """Yield the invariants that fail because the cluster cannot spare the machine."""
-    machine, snapshot = order.machine, poll.snapshot
+    machine = order.machine
+    snapshot = poll.snapshot
     scopes = [scope for scope in Scope if poll.parameters.covers(scope)]
     if machine.scope is Scope.CONTROL_PLANE and poll.parameters.budget_scope is BudgetScope.SCOPE:
         scopes = [machine.scope]  # workers depend on the control plane, but not the reverse
@@ -64,26 +66,27 @@ def _violated_by_the_cluster(order: Order, poll: Poll, answers: Round) -> Iterat
         yield "etcd-quorum (the provider's hook would not remove its etcd member)"
 
 
-def _violated_by_the_records(order: Order, poll: Poll, lease_state: LeaseState) -> Iterator[str]:
+def _check_recorded_actions(order: Order, poll: Poll, lease_state: LeaseState) -> Iterator[str]:
     """Yield the invariants that the reboots and deletes in the Lease violate. They include the planned action."""
     planned = (order.machine.uid, order.rung.action)
-    counted = []
+    actions = []
     for record in lease_state.acts:
         if record.action is Action.REBOOT and record.state is State.REFUSED:
             continue  # it has done nothing to the machine
-        counted.append(record)
+        actions.append(record)
 
-    recent = [record for record in counted if poll.snapshot.taken_at - record.at < timedelta(hours=24)]
+    recent = [record for record in actions if poll.snapshot.taken_at - record.at < timedelta(hours=24)]
     if len(recent) > poll.parameters.max_remediations:
         yield "action-limit (more actions than maxRemediations)"
-    if sum((record.uid, record.action) == planned for record in counted) != 1:
+    if sum((record.uid, record.action) == planned for record in actions) != 1:
         yield "once-only (not exactly one action of this kind on this Machine)"
+
     intended = [(record.uid, record.action) for record in lease_state.acts if record.state is State.INTENDED]
     if intended != [planned]:
         yield "recorded-intent (no recorded intent, or more than this one)"
 
 
-def _violated_by_the_order(order: Order, poll: Poll, answers: Round) -> Iterator[str]:
+def _check_order(order: Order, poll: Poll, answers: Round) -> Iterator[str]:
     """Yield the invariants that fail because the order has the wrong machine, the wrong action or no evidence."""
     machine = order.machine
     if not _is_in_acting_scope(machine, poll):
@@ -101,12 +104,14 @@ def _violated_by_the_order(order: Order, poll: Poll, answers: Round) -> Iterator
 
 
 def _is_confirmed_available(machine: Machine, answers: Round) -> bool:
+    """Return whether both Cluster API and the machine's own Talos API show that it is up."""
     if machine.ready is not Ready.TRUE or machine.stale or machine.unread:
         return False
     if machine.deleting_since is not None or machine.updating:
         return False
     if machine.unmet or machine.foreign:
         return False
+
     # A worker must also have been Ready for `minReadySeconds`.
     if machine.scope is not Scope.CONTROL_PLANE and machine.available is not Ready.TRUE:
         return False
@@ -120,6 +125,7 @@ def _have_quorum(peers: list[Machine], answers: Round) -> bool:
     views = [response for response in responses if isinstance(response, EtcdView)]
     if len(views) < 2 or len(views) != len(responses):
         return False
+
     # Every listed member has a vote, but only those that have responded count as alive.
     voters = set()
     for view in views:
@@ -127,6 +133,7 @@ def _have_quorum(peers: list[Machine], answers: Round) -> bool:
             if member.learner:
                 return False  # the membership is changing
             voters.add(member.id)
+
     alive = {view.member_id for view in views} & voters
     if len(voters - alive) > 1:
         return False  # the machine to remediate explains only one silent member
@@ -142,12 +149,14 @@ def _is_unsafe_to_delete(machine: Machine, snapshot: Snapshot) -> bool:
 
 
 def _is_in_acting_scope(machine: Machine, poll: Poll) -> bool:
+    """Return whether the machine belongs to a pool of this run's Cluster, and is neither paused nor deleting."""
     if machine.foreign or machine.paused or machine.deleting_since:
         return False
     return poll.snapshot.cluster.uid == poll.run_state.cluster_uid  # another Cluster may have taken the name
 
 
 def _is_confirmed_down(machine: Machine, answers: Round) -> bool:
+    """Return whether Cluster API currently reports the machine as not Ready, and Talos does not contradict it."""
     answer = answers.machines.get(machine.uid)
     if isinstance(answer, Answer) and answer.ready:
         return False  # Talos contradicts Cluster API

@@ -31,19 +31,21 @@ def rung(machine: Machine, poll: Poll, lease_state: LeaseState, answers: Round) 
 
     If this run has nothing left to try, return a Finding that explains why.
     """
-    deleted = act_on(lease_state, machine.uid, Action.DELETE)
-    if deleted is not None:
-        return _exhausted(machine, poll, f"{deleted}: it is not repeated")
-    rebooted = act_on(lease_state, machine.uid, Action.REBOOT)
-    if rebooted is None:
-        return _reboot(machine, poll, lease_state, answers)
+    earlier_delete = act_on(lease_state, machine.uid, Action.DELETE)
+    if earlier_delete is not None:
+        return _no_action_left(machine, poll, f"{earlier_delete}: it is not repeated")
+
+    earlier_reboot = act_on(lease_state, machine.uid, Action.REBOOT)
+    if earlier_reboot is None:
+        return _choose_first_action(machine, poll, lease_state, answers)
+
     # A reboot that may never have happened is no reason to escalate.
-    if rebooted.state not in (State.PROVEN, State.NOT_BACK):
-        return _exhausted(machine, poll, f"{rebooted}: it is not repeated")
-    return _delete(machine, poll, answers, f"{rebooted} did not fix it")
+    if earlier_reboot.state not in (State.PROVEN, State.NOT_BACK):
+        return _no_action_left(machine, poll, f"{earlier_reboot}: it is not repeated")
+    return _escalate_to_delete(machine, poll, answers, f"{earlier_reboot} did not fix it")
 
 
-def _reboot(machine: Machine, poll: Poll, lease_state: LeaseState, answers: Round) -> Rung | Finding:
+def _choose_first_action(machine: Machine, poll: Poll, lease_state: LeaseState, answers: Round) -> Rung | Finding:
     """Return the remediation action for a stuck machine that has not been rebooted yet.
 
     This is normally a reboot. If the machine's Talos API has stayed unreachable, escalate to deleting it, if allowed.
@@ -51,14 +53,16 @@ def _reboot(machine: Machine, poll: Poll, lease_state: LeaseState, answers: Roun
     refused = refusals(lease_state, machine.uid)
     if len(refused) >= REFUSALS:
         reason = f"Talos has refused {len(refused)} reboots (the last at {refused[-1].at:%H:%M:%S} UTC)"
-        return _exhausted(machine, poll, reason)
+        return _no_action_left(machine, poll, reason)
+
     answer = answers.machines.get(machine.uid)
     if isinstance(answer, Answer):
-        return Rung(Action.REBOOT, "", answer.boot_time)
+        return Rung(Action.REBOOT, reason="", boot_time=answer.boot_time)
     if is_unreachable(answer) and has_stayed_silent(machine, poll):
         silent_for = format_duration(poll.now - poll.run_state.silent_since[machine.uid])
-        return _delete(machine, poll, answers, f"cannot be rebooted: unreachable for {silent_for}")
-    return Rung(Action.REBOOT, "")  # the objections forbid it, and report why the machine does not answer
+        return _escalate_to_delete(machine, poll, answers, f"cannot be rebooted: unreachable for {silent_for}")
+    # A machine that does not answer cannot be rebooted. Propose it anyway, so that the rules say why it is forbidden.
+    return Rung(Action.REBOOT, reason="")
 
 
 def has_stayed_silent(machine: Machine, poll: Poll) -> bool:
@@ -71,19 +75,20 @@ def has_stayed_silent(machine: Machine, poll: Poll) -> bool:
     return since is not None and poll.now - since >= poll.parameters.stuck_after
 
 
-def _delete(machine: Machine, poll: Poll, answers: Round, reason: str) -> Rung | Finding:
+def _escalate_to_delete(machine: Machine, poll: Poll, answers: Round, reason: str) -> Rung | Finding:
     """Return the delete of a machine that a reboot cannot help, or why it is not deleted."""
     if poll.parameters.remediate is Remediate.REBOOT:
-        return _exhausted(machine, poll, f"{reason}, and remediate is reboot, so it is not deleted")
+        return _no_action_left(machine, poll, f"{reason}, and remediate is reboot, so it is not deleted")
+
     # A machine that is not known to be up to date counts as outdated.
-    outdated = [*machine.outdated, *_doubts_about_its_spec(machine, poll.snapshot)]
+    outdated = [*machine.outdated, *_why_spec_is_unknown(machine, poll.snapshot)]
     if outdated and not left_etcd(machine, poll.snapshot, answers):
         risk = "its replacement might be built from the old template again, so its controller must replace it"
-        return _exhausted(machine, poll, f"{reason}, and it is outdated ({outdated[0]}): {risk}")
+        return _no_action_left(machine, poll, f"{reason}, and it is outdated ({outdated[0]}): {risk}")
     return Rung(Action.DELETE, reason)
 
 
-def _doubts_about_its_spec(machine: Machine, snapshot: Snapshot) -> tuple[str, ...]:
+def _why_spec_is_unknown(machine: Machine, snapshot: Snapshot) -> tuple[str, ...]:
     """Return the reasons why the run cannot determine whether the machine is up to date."""
     for pool in snapshot.pools_of(machine.scope):
         if pool.name == machine.pool:
@@ -102,7 +107,8 @@ def left_etcd(machine: Machine, snapshot: Snapshot, answers: Round) -> bool:
     return is_member(machine, peers, answers.etcd, answers.machines) is False  # None means that it is unknown
 
 
-def _exhausted(machine: Machine, poll: Poll, why: str) -> Finding:
+def _no_action_left(machine: Machine, poll: Poll, why: str) -> Finding:
+    """Return the finding that remediation has nothing more to try, so that an operator must check the machine."""
     check = inspection(f"check {machine.name}", commands.describe_machines(poll, machine))
     return Finding("R-ladder", why, remedies=(check,))
 

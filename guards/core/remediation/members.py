@@ -49,34 +49,34 @@ class _Identity:
 
 def match(
     target: Machine,
-    others: Sequence[Machine],
+    other_machines: Sequence[Machine],
     members: Sequence[Member],
     reported_ids: Mapping[str, int],
     answers: Mapping[str, Answer | Unanswered],
 ) -> Matches:
     """Work out which etcd member belongs to which Machine.
 
-    `target` is the stuck machine, which may have no member. `others` are the other control-plane machines, which must
-    each have one. `reported_ids` maps the UID of each of them to the member ID that it reported for itself.
+    `target` is the stuck machine, which may have no member. `other_machines` are the rest of the control plane,
+    and must each have one. `reported_ids` maps their UIDs to the member ID that each has reported for itself.
     """
-    identities = [_identify(machine, answers.get(machine.uid)) for machine in (target, *others)]
+    identities = [_identify(machine, answers.get(machine.uid)) for machine in (target, *other_machines)]
     target_identity, *peers = identities
-    doubts = list(_shared_names(identities))
+    doubts = list(_find_shared_hostnames(identities))
 
     members_by_id = {member.id: member for member in members}
     matched: dict[str, Member] = {}
     for peer in peers:
         member = members_by_id[reported_ids[peer.machine.uid]]
         matched[peer.machine.uid] = member
-        doubts += _contradictions(peer, member, identities)
+        doubts += _find_contradictions(peer, member, identities)
 
     # The target may be unable to report its member, so it gets the one that is left over.
     unclaimed = [member for member in members if member.id not in reported_ids.values()]
     if len(unclaimed) == 1:
         matched[target.uid] = unclaimed[0]
-        doubts += _contradictions(target_identity, unclaimed[0], identities)
+        doubts += _find_contradictions(target_identity, unclaimed[0], identities)
     elif unclaimed:
-        listed = ", ".join(_describe(member) for member in unclaimed)
+        listed = ", ".join(_describe_member(member) for member in unclaimed)
         doubts.append(f"{listed} belong to no machine but {target.name}, which has one at most")
     voters = sum(not member.learner for member in members)
     return Matches(matched, voters, tuple(doubts))
@@ -90,27 +90,27 @@ def _identify(machine: Machine, answer: Answer | Unanswered | None) -> _Identity
     return _Identity(machine, frozenset(hostnames))
 
 
-def _shared_names(identities: Sequence[_Identity]) -> Iterator[str]:
+def _find_shared_hostnames(identities: Sequence[_Identity]) -> Iterator[str]:
     for first, second in combinations(identities, 2):
         if any(first.has_name(name) for name in second.hostnames):
             yield f"{first.machine.name} and {second.machine.name} have the same host name"
 
 
-def _contradictions(owner: _Identity, member: Member, identities: Sequence[_Identity]) -> Iterator[str]:
+def _find_contradictions(owner: _Identity, member: Member, identities: Sequence[_Identity]) -> Iterator[str]:
     """Yield the reasons to doubt that the member belongs to its supposed owner."""
     machine = owner.machine
     if not owner.has_name(member.hostname):
         hostnames = ", ".join(sorted(owner.hostnames)) or "no name yet"
-        yield f"{_describe(member)} cannot be matched to {machine.name} ({hostnames})"
+        yield f"{_describe_member(member)} cannot be matched to {machine.name} ({hostnames})"
 
     # A peer URL that fits another machine too, as a virtual IP can, identifies neither.
-    rivals = [other.machine.name for other in identities if other is not owner and other.has_peer_url_of(member)]
-    if rivals or not owner.has_peer_url_of(member):
+    other_owners = [other.machine.name for other in identities if other is not owner and other.has_peer_url_of(member)]
+    if other_owners or not owner.has_peer_url_of(member):
         urls = ", ".join(member.peer_urls) or "no peer URL"
-        if rivals:
-            urls += f", which is {' and '.join(rivals)}'s"
+        if other_owners:
+            urls += f", which is {' and '.join(other_owners)}'s"
         addresses = ", ".join(machine.addresses) or "no address"
-        yield f"{_describe(member)} is reached at {urls}, and {machine.name} at {addresses}"
+        yield f"{_describe_member(member)} is reached at {urls}, and {machine.name} at {addresses}"
 
 
 def _peer_hosts(member: Member) -> Iterator[str]:
@@ -121,5 +121,5 @@ def _peer_hosts(member: Member) -> Iterator[str]:
                 yield host
 
 
-def _describe(member: Member) -> str:
+def _describe_member(member: Member) -> str:
     return f"member {member.hostname or '(not started)'} ({member.id:x})"

@@ -14,9 +14,7 @@ PROOF_PERIOD = timedelta(minutes=5)
 After that, the request is assumed not to have been carried out.
 """
 BOOT_TOLERANCE = timedelta(seconds=30)
-"""The clock tolerance for confirming a reboot: a boot that began this long before the action may
-still be its effect.
-"""
+"""The tolerated clock error: a boot that seems to precede the request by this much still confirms it."""
 
 
 def proof_of(record: RemediationRecord, poll: Poll, answers: Round) -> State:
@@ -28,6 +26,7 @@ def proof_of(record: RemediationRecord, poll: Poll, answers: Round) -> State:
 
 
 def _state_of_delete(record: RemediationRecord, machine: Machine | None, poll: Poll) -> State:
+    """Confirm a delete once the Machine is deleting or gone, and give up after `PROOF_PERIOD`."""
     if machine is None or machine.deleting_since is not None:
         return State.PROVEN
     if poll.now - record.at >= PROOF_PERIOD:
@@ -36,8 +35,10 @@ def _state_of_delete(record: RemediationRecord, machine: Machine | None, poll: P
 
 
 def _state_of_reboot(record: RemediationRecord, machine: Machine | None, poll: Poll, answers: Round) -> State:
+    """Confirm a reboot once the machine reports a new boot. Give up if it keeps running, or stays unreachable."""
     if machine is None:
         return State.UNPROVEN
+
     answer = answers.machines.get(record.uid)
     # Another host may have taken over the address, and its boot time proves nothing.
     if isinstance(answer, Answer) and is_itself(machine, answer, poll.snapshot.machines):

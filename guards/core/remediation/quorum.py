@@ -23,22 +23,24 @@ def quorum(voters: int) -> int:
     return voters // 2 + 1
 
 
-def why_not_lose(target: Machine, others: Sequence[Machine], etcd: Views, answers: Answers = NOBODY) -> list[Finding]:
+def why_not_lose(target: Machine, peers: Sequence[Machine], etcd: Views, answers: Answers = NOBODY) -> list[Finding]:
     """Return the reasons why rebooting or deleting `target` could cost etcd its quorum. Empty if it is safe.
 
-    `others` are all other control-plane machines. `answers` are their Talos API responses, which supply their host
+    `peers` are all other control-plane machines. `answers` are their Talos API responses, which supply their host
     names.
 
     The same test works for a reboot and for a delete. A delete also removes the etcd member, but a smaller etcd cluster
     never needs a larger quorum.
     """
-    if not others:
+    if not peers:
         return [Finding("Q-others", f"etcd: {target.name} is the only control-plane machine")]
-    if problems := list(_peer_problems(others, etcd)):
+    if problems := list(_peer_problems(peers, etcd)):
         return problems
-    matches = _matches(target, others, etcd, answers)
+
+    matches = _match_reported_members(target, peers, etcd, answers)
     if matches.doubts:
         return [Finding("Q-unmatched", f"etcd: {doubt}") for doubt in matches.doubts]
+
     # By now, every member except the target's is known to be healthy.
     voters = matches.voters
     remaining = voters - 1 if target.uid in matches.members else voters
@@ -47,28 +49,28 @@ def why_not_lose(target: Machine, others: Sequence[Machine], etcd: Views, answer
     return []
 
 
-def is_member(target: Machine, others: Sequence[Machine], etcd: Views, answers: Answers = NOBODY) -> bool | None:
+def is_member(target: Machine, peers: Sequence[Machine], etcd: Views, answers: Answers = NOBODY) -> bool | None:
     """Return whether the target is an etcd member, or None if the member lists are inconclusive."""
-    if not others or any(_peer_problems(others, etcd)):
+    if not peers or any(_peer_problems(peers, etcd)):
         return None
-    matches = _matches(target, others, etcd, answers)
+    matches = _match_reported_members(target, peers, etcd, answers)
     if matches.doubts:
         return None
     return target.uid in matches.members
 
 
-def _matches(target: Machine, others: Sequence[Machine], etcd: Views, answers: Answers) -> Matches:
-    """Match the members to the machines. All of `others` must have reported the same member list."""
+def _match_reported_members(target: Machine, peers: Sequence[Machine], etcd: Views, answers: Answers) -> Matches:
+    """Match the members to the machines. All of `peers` must have reported the same member list."""
     views = {uid: view for uid, view in etcd.items() if isinstance(view, EtcdView)}
-    reported_ids = {machine.uid: views[machine.uid].member_id for machine in others}
-    members = views[others[0].uid].members
-    return match(target, others, members, reported_ids, answers)
+    reported_ids = {machine.uid: views[machine.uid].member_id for machine in peers}
+    members = views[peers[0].uid].members
+    return match(target, peers, members, reported_ids, answers)
 
 
-def _peer_problems(others: Sequence[Machine], etcd: Views) -> Iterator[Finding]:
+def _peer_problems(peers: Sequence[Machine], etcd: Views) -> Iterator[Finding]:
     """Yield findings unless all these machines are healthy etcd voters that agree on the members and the leader."""
     views = []
-    for machine in others:
+    for machine in peers:
         view = etcd.get(machine.uid)
         subject = f"etcd on {machine.name}"
         if isinstance(view, EtcdView):
@@ -76,17 +78,20 @@ def _peer_problems(others: Sequence[Machine], etcd: Views) -> Iterator[Finding]:
             yield from _member_problems(subject, view)
         else:
             yield Finding("Q-silent", f"{subject} does not answer: {view.text if view else 'it was not queried'}")
+
     if len({view.members for view in views}) > 1:
-        yield Finding("Q-lists", f"etcd: the members of {names(others)} report different member lists")
+        yield Finding("Q-lists", f"etcd: the members of {names(peers)} report different member lists")
     if len({view.leader for view in views}) > 1:
-        yield Finding("Q-leader", f"etcd: the members of {names(others)} follow different leaders")
+        yield Finding("Q-leader", f"etcd: the members of {names(peers)} follow different leaders")
 
 
 def _member_problems(subject: str, view: EtcdView) -> Iterator[Finding]:
+    """Yield what is wrong in one member's view of etcd: a learner, no leader, an alarm or an error."""
     for member in view.members:
         if member.learner or not member.hostname:  # a member has no name until it has started
             name = member.hostname or hex(member.id)
             yield Finding("Q-learner", f"{subject}: member {name} is not a voting member yet")
+
     member_ids = {member.id for member in view.members}
     if view.learner or view.member_id not in member_ids:
         yield Finding("Q-member", f"{subject}: it is not a voting member in its own member list")

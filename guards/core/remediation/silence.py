@@ -25,13 +25,14 @@ def note_answers(run_state: RunState, answers: Round, watched: tuple[Machine, ..
 
     `answers` holds the latest Talos responses.
     """
-    earlier = run_state.silent_since
+    previous_times = run_state.silent_since
     if run_state.asked_at is not None and now - run_state.asked_at > UNASKED:
-        earlier = {}  # the machines may have been reachable in between
+        previous_times = {}  # the machines may have been reachable in between
+
     silent_since = {}
     for machine in watched:
         if _is_silent(machine, answers):
-            silent_since[machine.uid] = earlier.get(machine.uid, now)
+            silent_since[machine.uid] = previous_times.get(machine.uid, now)
     return replace(run_state, silent_since=silent_since, asked_at=now)
 
 
@@ -52,5 +53,6 @@ def _others_answer(machine: Machine, answers: Round) -> bool:
 
     If they are silent too, the fault may be in this pod's network and not in `machine`.
     """
-    others = [answer for uid, answer in answers.machines.items() if uid != machine.uid]
-    return 2 * sum(isinstance(answer, Answer) for answer in others) > len(others)
+    peer_answers = [answer for uid, answer in answers.machines.items() if uid != machine.uid]
+    responding = sum(isinstance(answer, Answer) for answer in peer_answers)
+    return 2 * responding > len(peer_answers)

@@ -36,7 +36,8 @@ def check_peer_answers(case: Case) -> Iterator[Finding]:
     for machine in case.peers:
         answer = case.answers.machines.get(machine.uid)
         if not isinstance(answer, Answer):
-            yield Finding("R-silence", f"{machine.name} does not answer: {answer.text if answer else 'not queried'}")
+            reason = answer.text if answer else "not queried"
+            yield Finding("R-silence", f"{machine.name} does not answer: {reason}")
         elif not same_host(machine.node, answer.hostname):
             yield Finding(
                 "R-identity",
@@ -69,9 +70,11 @@ def check_target_answer(case: Case) -> Iterator[Finding]:
 
 
 def _explain_silence(case: Case) -> str:
+    """Say when the machine's silence will count as a failed reboot, or why it does not count."""
     since = case.poll.run_state.silent_since.get(case.machine.uid)
     if since is not None:
-        return f"counts as a failed reboot at {since + case.poll.parameters.stuck_after:%H:%M:%S} UTC"
+        deadline = since + case.poll.parameters.stuck_after
+        return f"counts as a failed reboot at {deadline:%H:%M:%S} UTC"
     if not case.machine.kubelet_silent:
         return "its kubelet still reports: only the connection from this pod is broken (route, firewall, apid)"
     return "inconclusive while most other machines are unreachable too, or none is queried"

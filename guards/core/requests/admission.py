@@ -4,7 +4,7 @@ A run that a person submits is always admitted. A triggered run may stem from an
 and must not restart a rollout that has failed or was stopped. So each generation of the control plane gets at most one
 triggered run. A run of the backstop is admitted only if nothing has changed since it was created.
 
-`declined` makes the decision. `after_declining` and `after_admitting` update the request record with it.
+The request record is updated with the decision, whether the run is admitted or declined.
 """
 
 from dataclasses import replace
@@ -43,24 +43,40 @@ def declined(poll: Poll, record: RequestRecord, run: Submission, last: LastRun |
     if is_of_run(record, run.uid):
         return None  # preflight runs again after a lost pod and after each wait
     if run.origin is Origin.BACKSTOP and run.name != next_run_name(poll.snapshot, record):
-        return _superseded(poll, "a commit, a stop or another run came after the backstop had created this run")
+        return _superseded_result(poll, "a commit, a stop or another run came after the backstop had created this run")
+
     pool = control_plane_of(poll.snapshot)
     if run.origin is not Origin.TRIGGER or pool is None:
         return None
 
-    if record.generation and record.request and record.request.is_repair:
+    return _decline_triggered_run(poll, pool, record, run, last)
+
+
+def _decline_triggered_run(
+    poll: Poll, pool: Pool, record: RequestRecord, run: Submission, last: LastRun | None
+) -> Result | None:
+    """Return the result of a triggered run whose event is repeated or predates a stop, or None if it is new."""
+    was_repair = record.request is not None and record.request.is_repair
+    if record.generation and was_repair:
         last = None  # a repair stores the generations that it saw, but does not roll them out
+
     generation = int(poll.parameters.tcp_generation)
     if generation <= known_generation(record, poll.snapshot) or _has_had_a_run(pool, generation, run, last):
-        return _superseded(poll, f"generation {generation} has had its run or its stop, so this event starts nothing")
-    if not (poll.parameters.enforce or poll.parameters.max_remediations):
-        return None  # it only watches
+        reason = f"generation {generation} has had its run or its stop, so this event starts nothing"
+        return _superseded_result(poll, reason)
+
+    # A run that cannot change anything is harmless, even if its event is an old one.
+    only_watches = not (poll.parameters.enforce or poll.parameters.max_remediations)
+    if only_watches:
+        return None
     if not poll.snapshot.cluster.control_plane_initialized or not has_work_left(poll):
-        return None  # it finds nothing to do, and says so
+        return None
+
     if _predates_a_stop(pool, record, run):
-        return _refused(poll, "stopped", f"the rollout was stopped after {pool} had changed, so it stays held")
+        return _refused_result(poll, "stopped", f"the rollout was stopped after {pool} had changed, so it stays held")
     if doubt := _why_possibly_repeated(poll, pool, record, run):
-        return _refused(poll, "not-requested", f"this event may be a repeated one, so the rollout stays held: {doubt}")
+        reason = f"this event may be a repeated one, so the rollout stays held: {doubt}"
+        return _refused_result(poll, "not-requested", reason)
     return None
 
 
@@ -95,7 +111,7 @@ def _why_possibly_repeated(poll: Poll, pool: Pool, record: RequestRecord, run: S
         return ""
     if record.control_plane_uid:  # a restore makes an old change look new
         return f"{pool} was restored or recreated after the last run"
-    if pool.generation == 1:  # its timestamp is that of a move, which leaves the Lease behind
+    if pool.generation == 1:  # `clusterctl move` renews the timestamp, and does not move the Lease
         return f"no earlier run is recorded, and {pool} has not changed since it was created or moved"
     if pool.changed_at is None:
         return f"no earlier run is recorded, and neither is the time at which {pool} changed"
@@ -109,40 +125,46 @@ def overtaken(poll: Poll, record: RequestRecord) -> Result | None:
     request = record.request
     if request is None or not is_of_run(record, poll.parameters.workflow_uid):
         return None
-    if request.submission.origin is not Origin.BACKSTOP or _has_its_specs(request, poll.snapshot):
+    if request.submission.origin is not Origin.BACKSTOP or _are_specs_unchanged(request, poll.snapshot):
         return None
-    return _refused(poll, "new-run", "the specs have changed since the backstop started this run")
+    return _refused_result(poll, "new-run", "the specs have changed since the backstop started this run")
 
 
-def _has_its_specs(request: RolloutRequest, snapshot: Snapshot) -> bool:
+def _are_specs_unchanged(request: RolloutRequest, snapshot: Snapshot) -> bool:
+    """Return whether the pools in the request's scope still have the specs that it was made for."""
     specs = specs_of(snapshot)
     if request.scope is not Scope.WORKERS and specs.control_plane != request.specs.control_plane:
         return False
     return request.scope is Scope.CONTROL_PLANE or specs.workers == request.specs.workers
 
 
-def _superseded(poll: Poll, why: str) -> Result:
+def _superseded_result(poll: Poll, why: str) -> Result:
     cluster = poll.snapshot.cluster
     return Result(Exit.DONE, f"superseded: Cluster {cluster.namespace}/{cluster.name}: {why}", Decision.SUPERSEDED)
 
 
-def _refused(poll: Poll, rule: RuleId, why: str) -> Result:
+def _refused_result(poll: Poll, rule: RuleId, why: str) -> Result:
     start = new_run(commands.submit(poll), text="start a run if you want the rollout")
     result = Result.failed(Exit.REFUSED, Finding(rule, why, remedies=(start,)), label=Decision.REFUSED.value)
     return replace(result, decision=Decision.REFUSED)
 
 
 def after_declining(poll: Poll, record: RequestRecord, run: Submission) -> RequestRecord:
-    """Return the record in which the run's event is used up. The earlier request and its ending stay."""
+    """Return the record with the declined run's event marked as handled. The earlier request is kept."""
     if run.origin is not Origin.TRIGGER:
         # Nobody has terminated this run of the backstop, so another may follow it.
         return replace(record, started="") if record.started == run.name else record
+
     generation = int(poll.parameters.tcp_generation)
     is_new = generation > known_generation(record, poll.snapshot)
-    # An event that has outdated no control-plane machine says nothing against an interrupted run of the workers.
-    stands = record.ending in HARMLESS and scopes_with_work(poll) == {Scope.WORKERS}
-    if is_new and record.ending is not Ending.STOPPED and has_work_left(poll) and not stands:
-        record = replace(record, ending=Ending.FAILED)  # or `backstop: all` would start what was declined
+    is_stopped = record.ending is Ending.STOPPED
+
+    # If only workers are left to roll, the backstop may still continue their interrupted run.
+    may_continue = record.ending in HARMLESS and scopes_with_work(poll) == {Scope.WORKERS}
+    keeps_ending = is_stopped or may_continue
+    if is_new and not keeps_ending and has_work_left(poll):
+        # Record a failure, because `backstop: all` would otherwise start the rollout that was just declined.
+        record = replace(record, ending=Ending.FAILED)
     return with_generation(record, poll.snapshot, generation)
 
 
@@ -150,14 +172,19 @@ def after_admitting(poll: Poll, record: RequestRecord, run: Submission) -> Reque
     """Return the record with this run's request."""
     if is_of_run(record, run.uid):
         return record
-    snapshot, parameters = poll.snapshot, poll.parameters
+
+    snapshot = poll.snapshot
+    parameters = poll.parameters
     if run.origin is Origin.TRIGGER and not snapshot.cluster.control_plane_initialized:
         # A restored Cluster has no status at first. A request would lift its stop, and let the backstop follow.
         return with_generation(record, snapshot, int(parameters.tcp_generation))
-    asked_scope, fruitless = parameters.scope, 0
+
+    asked_scope = parameters.scope
+    runs_without_progress = 0
     if run.origin is Origin.BACKSTOP:
         asked_scope = record.request.asked_scope if record.request else Scope.ALL
-        fruitless = fruitless_runs(snapshot, record)
+        runs_without_progress = fruitless_runs(snapshot, record)
+
     request = RolloutRequest(
         submission=run,
         began_at=snapshot.server_time,
@@ -166,11 +193,14 @@ def after_admitting(poll: Poll, record: RequestRecord, run: Submission) -> Reque
         specs=specs_of(snapshot),
         is_repair=parameters.repair or bool(parameters.repair_machines),
         outdated=count_outdated(snapshot),
-        fruitless=fruitless,
+        fruitless=runs_without_progress,
     )
     record = with_request(record, snapshot, request)
-    if parameters.tcp_generation:  # a later generation has a run of its own, to which this one may yield
+
+    if parameters.tcp_generation:
+        # Mark only the event's own generation as handled. A later generation gets a run of its own.
         return with_generation(record, snapshot, int(parameters.tcp_generation))
-    if request.scope is not Scope.WORKERS and not request.is_repair:  # a late event must not lift a person's limits
+    if request.scope is not Scope.WORKERS and not request.is_repair:
+        # Mark the current generation, or its late event would start a run without the limits that a person has set.
         return with_generation(record, snapshot)
     return record

@@ -35,13 +35,19 @@ from guards.parameters import BackstopStarts, Scope
 from guards.shared.naming import name_prefix
 
 REST = timedelta(minutes=10)
-"""How long a change must be left alone before it counts as complete. A later sync wave may change the control plane."""
+"""How long the specs must be unchanged before a commit counts as fully applied.
+
+Argo CD may apply the workers first, and change the control plane in a later sync wave.
+"""
 MOST_FRUITLESS = 2
 """The backstop gives up after this many of its runs in a row have replaced nothing."""
 
 
 def after_a_pass(poll: Poll, record: RequestRecord) -> RequestRecord:
-    """Note since when work has waited. If there is none, close the request, so that it covers no later work."""
+    """Return the record updated with the time since which work has been waiting for a run.
+
+    Once the rollout is complete, the request is dropped, so that it cannot justify a run for a later change.
+    """
     snapshot = poll.snapshot
     if has_work_left(poll):
         return replace(record, waiting_since=record.waiting_since or snapshot.server_time)
@@ -54,36 +60,43 @@ def arguments_of_next_run(
     poll: Poll, record: RequestRecord, lease_state: LeaseState, starts: BackstopStarts
 ) -> dict[str, str] | None:
     """Return the arguments of the run that has been asked for, or None. Preflight must still agree to it."""
-    snapshot, request = poll.snapshot, record.request
+    snapshot = poll.snapshot
+    request = record.request
     if starts is BackstopStarts.LOST_EVENTS:
         return None
     if record.cluster_uid != snapshot.cluster.uid or snapshot.restored:
         return None  # there is no record, or it may be older than a stop
     if record.started:
-        return None  # that run has ended before its preflight, so a person may have terminated it
-    if request and not _may_be_followed(request, record, snapshot, lease_state):
+        return None  # the backstop's last run ended before its preflight, so a person may have terminated it
+    if request and not _allows_another_run(request, record, snapshot, lease_state):
         return None
 
-    if starts is BackstopStarts.ALL and _is_a_new_change(poll, record) and _is_calm(poll):
+    if starts is BackstopStarts.ALL and _is_a_new_change(poll, record) and _can_start_unattended(poll):
         return _arguments_for_a_change(poll, record)
-    if request and record.ending in HARMLESS and (scope := _recorded_scope(poll, request)):
-        return {**request.submission.arguments, "scope": scope.value}
+    if request and record.ending in HARMLESS:
+        scope = _scope_to_continue(poll, request)
+        if scope:
+            return {**request.submission.arguments, "scope": scope.value}
     return None
 
 
-def _may_be_followed(
+def _allows_another_run(
     request: RolloutRequest, record: RequestRecord, snapshot: Snapshot, lease_state: LeaseState
 ) -> bool:
     """Return whether the backstop may start any run after the run of this request."""
     if request.is_repair or request.submission.origin is Origin.OWN_WORKFLOW:
         return False
-    if lease_state.progress_run == request.submission.uid and lease_state.progress and lease_state.progress.restored:
+    run_state = lease_state.progress if lease_state.progress_run == request.submission.uid else None
+    if run_state and run_state.restored:
         return False
     return fruitless_runs(snapshot, record) < MOST_FRUITLESS
 
 
-def _recorded_scope(poll: Poll, request: RolloutRequest) -> Scope | None:
-    """Return the part of the request that still has its specs, if that has work left."""
+def _scope_to_continue(poll: Poll, request: RolloutRequest) -> Scope | None:
+    """Return the part of the request's scope whose specs are unchanged, or None if that part has no work left.
+
+    For example, if the workers have changed since a run of the whole cluster, only the control plane continues.
+    """
     specs = specs_of(poll.snapshot)
     scope = request.scope
     if scope is not Scope.WORKERS and specs.control_plane != request.specs.control_plane:
@@ -96,12 +109,18 @@ def _recorded_scope(poll: Poll, request: RolloutRequest) -> Scope | None:
 
 
 def _is_a_new_change(poll: Poll, record: RequestRecord) -> bool:
-    """Return whether the work is a commit to workers or a rotation, and not what a person or a failure has left."""
+    """Return whether the work left comes from a commit to the workers, or from a certificate rotation.
+
+    False for the work that a stopped or failed run has left, and for machines outside the scope that a person
+    chose.
+    """
     if record.ending in (Ending.STOPPED, Ending.FAILED):
         return False
+
     pool = control_plane_of(poll.snapshot)
     if pool and pool.generation > known_generation(record, poll.snapshot):
-        return False  # that is for the trigger
+        return False  # a change of the control plane gets its run from the trigger
+
     request = record.request
     if request is None or request.asked_scope is Scope.ALL:
         return True
@@ -109,6 +128,7 @@ def _is_a_new_change(poll: Poll, record: RequestRecord) -> bool:
 
 
 def _arguments_for_a_change(poll: Poll, record: RequestRecord) -> dict[str, str]:
+    """Return the arguments of a run for a new change, within any scope that a person has asked for."""
     request = record.request
     if request is None:
         return {"scope": next_scope(poll).value}
@@ -118,7 +138,7 @@ def _arguments_for_a_change(poll: Poll, record: RequestRecord) -> dict[str, str]
     return {**limits, "scope": scope.value}
 
 
-def _is_calm(poll: Poll) -> bool:
+def _can_start_unattended(poll: Poll) -> bool:
     """Return whether a new rollout may start unattended: the specs have rested, and all machines are available."""
     snapshot = poll.snapshot
     if poll.parameters.enforce and not plan(poll):
@@ -154,5 +174,5 @@ def next_run_name(snapshot: Snapshot, record: RequestRecord) -> str:
     """
     earlier_run = record.request.submission.uid if record.request else ""
     specs = specs_of(snapshot)
-    grounds = [snapshot.cluster.uid, earlier_run, str(record.ending), str(record.waiting_since)]
-    return name_prefix(snapshot.cluster.name) + fingerprint(*grounds, specs.control_plane, specs.workers)
+    facts = [snapshot.cluster.uid, earlier_run, str(record.ending), str(record.waiting_since)]
+    return name_prefix(snapshot.cluster.name) + fingerprint(*facts, specs.control_plane, specs.workers)

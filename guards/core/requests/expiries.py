@@ -13,62 +13,81 @@ from guards.shared.remedies import Remedy, Step, new_run, safe
 from guards.shared.workload_access import KUBECONFIGS
 
 NOTICE = timedelta(days=14)
+"""How long before its expiry a credential or certificate is reported."""
 
 
 @dataclass(frozen=True, slots=True)
 class ExpiryDates:
-    """The known dates of one cluster. Those of credentials are keyed by the name of their Secret."""
+    """The expiry dates of one cluster's credentials, each keyed by the name of its Secret."""
 
     talosconfigs: Mapping[str, datetime] = field(default_factory=dict)
     kubeconfig_clients: Mapping[str, datetime] = field(default_factory=dict)
     kubeconfig_authorities: Mapping[str, datetime] = field(default_factory=dict)
     machines: Mapping[str, datetime] = field(default_factory=dict)
-    """By the name of each control-plane Machine that is not being deleted."""
+    """When each control-plane Machine's certificates expire, by name. Deleting Machines are left out."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Expiry:
+    """A credential or certificate that expires, and how to renew it."""
+
+    key: str
+    """Identifies its finding from one day to the next."""
+    subject: str
+    at: datetime
+    remedy: Remedy
 
 
 def expiring(dates: ExpiryDates, parameters: Parameters, now: datetime) -> Iterator[Finding]:
-    """Yield a finding for each date that is near or past. Its key is the same from one day to the next."""
-    for key, subject, expires_at, remedy in _candidates(dates, parameters):
-        if expires_at - now <= NOTICE:
-            verb = "expired" if expires_at <= now else "will expire"
-            yield Finding(
-                "expiring", f"{subject} {verb} at {expires_at:%Y-%m-%d %H:%M} UTC", remedies=(remedy,), key=key
-            )
+    """Yield a finding for each credential or certificate that has expired, or will soon."""
+    for expiry in _list_expiries(dates, parameters):
+        if expiry.at - now <= NOTICE:
+            verb = "expired" if expiry.at <= now else "will expire"
+            text = f"{expiry.subject} {verb} at {expiry.at:%Y-%m-%d %H:%M} UTC"
+            yield Finding("expiring", text, remedies=(expiry.remedy,), key=expiry.key)
 
 
-def _candidates(dates: ExpiryDates, parameters: Parameters) -> Iterator[tuple[str, str, datetime, Remedy]]:
-    """Yield the finding's key, a description, the expiry date and the remedy for everything that can expire."""
+def _list_expiries(dates: ExpiryDates, parameters: Parameters) -> Iterator[_Expiry]:
+    """Yield every credential, and the control-plane certificates that expire first."""
     file = talosconfig_key(parameters.cluster_namespace, parameters.cluster_name)
     for secret, expires_at in dates.talosconfigs.items():
+        subject = f"the Talos credential {file} in Secret {secret}"
         issue = f"talosctl -n CONTROL_PLANE_ADDRESS config new --roles=os:operator --crt-ttl=720h {file}"
-        remedy = _storing(parameters, secret, file, Step("issue another", issue))
-        yield f"talos {secret}", f"the Talos credential {file} in Secret {secret}", expires_at, remedy
+        remedy = _store_secret_remedy(parameters, secret, file, Step("issue another", issue))
+        yield _Expiry(key=f"talos {secret}", subject=subject, at=expires_at, remedy=remedy)
+
     for secret, expires_at in dates.kubeconfig_clients.items():
         subject = f"the client certificate of kubeconfig {file} in Secret {secret}"
-        yield f"client {secret}", subject, expires_at, _new_kubeconfig(parameters, secret, file)
+        remedy = _new_kubeconfig_remedy(parameters, secret, file)
+        yield _Expiry(key=f"client {secret}", subject=subject, at=expires_at, remedy=remedy)
+
     for secret, expires_at in dates.kubeconfig_authorities.items():
-        remedy = _new_kubeconfig(parameters, secret, file, Step("rotate the workload cluster's CA"))
-        yield f"ca {secret}", f"the CA of kubeconfig {file} in Secret {secret}", expires_at, remedy
+        subject = f"the CA of kubeconfig {file} in Secret {secret}"
+        remedy = _new_kubeconfig_remedy(parameters, secret, file, Step("rotate the workload cluster's CA"))
+        yield _Expiry(key=f"ca {secret}", subject=subject, at=expires_at, remedy=remedy)
+
     if dates.machines:
         expires_at, machine = min((expires_at, name) for name, expires_at in dates.machines.items())
-        yield "control-plane", f"the certificates of Machine {machine}", expires_at, _rotation(parameters)
+        subject = f"the certificates of Machine {machine}"
+        yield _Expiry(key="control-plane", subject=subject, at=expires_at, remedy=_rotation_remedy(parameters))
 
 
-def _new_kubeconfig(parameters: Parameters, secret: str, file: str, *first: Step) -> Remedy:
+def _new_kubeconfig_remedy(parameters: Parameters, secret: str, file: str, *earlier_steps: Step) -> Remedy:
+    """Return the remedy that replaces the kubeconfig in this Secret."""
     if secret != KUBECONFIGS:  # `connect` does not write a user's own Secret
-        return _storing(parameters, secret, file, *first, Step(f"save a new kubeconfig as {file}"))
+        return _store_secret_remedy(parameters, secret, file, *earlier_steps, Step(f"save a new kubeconfig as {file}"))
     connect = cli_hint("connect", f"{parameters.cluster_namespace}/{parameters.cluster_name}")
-    return safe("connect the cluster again", connect, *first)
+    return safe("connect the cluster again", connect, *earlier_steps)
 
 
-def _storing(parameters: Parameters, secret: str, file: str, *first: Step) -> Remedy:
+def _store_secret_remedy(parameters: Parameters, secret: str, file: str, *earlier_steps: Step) -> Remedy:
     """Return the remedy that stores `file` in the Secret. It uses a patch, to keep the keys of the other clusters."""
     kubectl = f"kubectl -n {parameters.workflow_namespace}"
     content = f"{kubectl} create secret generic {secret} --from-file={file} --dry-run=client -o json"
-    return safe("store it", f"{content} | {kubectl} patch secret {secret} --patch-file /dev/stdin", *first)
+    return safe("store it", f"{content} | {kubectl} patch secret {secret} --patch-file /dev/stdin", *earlier_steps)
 
 
-def _rotation(parameters: Parameters) -> Remedy:
+def _rotation_remedy(parameters: Parameters) -> Remedy:
     """Return the remedy that renews the control plane's certificates by replacing its machines."""
     commit = Step("unless the control plane is outdated already, set its certificatesExpiryDays to 21 or more")
     submit = submit_without_a_poll(parameters, Scope.CONTROL_PLANE)

@@ -15,6 +15,8 @@ from guards.shared.naming import CLUSTER_LABEL, RUN_KEPT, triggered_workflow
 
 
 class Need(StrEnum):
+    """Whether a control plane needs a run."""
+
     START = "start"
     NOTHING = "nothing to do"
     UNKNOWN = "unknown"
@@ -46,9 +48,7 @@ class ControlPlaneGeneration:
 
     @property
     def run(self) -> str:
-        """Return the name of the Workflow that the control plane's current `metadata.generation`
-        should have triggered.
-        """
+        """The name of the Workflow that this generation should have triggered."""
         return triggered_workflow(self.name, self.uid, self.generation)
 
     def is_in(self, record: RequestRecord) -> bool:
@@ -61,8 +61,11 @@ class ControlPlaneGeneration:
 
 @dataclass(frozen=True, slots=True)
 class StartDecision:
+    """Whether to start a run for a control plane, and why."""
+
     need: Need
     why: str
+    """The reason, as a phrase that follows the control plane's name, such as "is being deleted"."""
 
 
 def judge(generation: ControlPlaneGeneration, has_run: bool, now: datetime) -> StartDecision:
@@ -73,8 +76,8 @@ def judge(generation: ControlPlaneGeneration, has_run: bool, now: datetime) -> S
     if generation.deleting:
         return StartDecision(Need.NOTHING, "is being deleted")
     if not generation.cluster:
-        lacks = f"label {CLUSTER_LABEL}" if generation.labelled else "owner reference"
-        return StartDecision(Need.NOTHING, f"has no {lacks}, so no Cluster to supervise")
+        missing_link = f"label {CLUSTER_LABEL}" if generation.labelled else "owner reference"
+        return StartDecision(Need.NOTHING, f"has no {missing_link}, so no Cluster to supervise")
     if has_run:
         return StartDecision(Need.NOTHING, f"already has run {generation.run}")
     if generation.changed_at is None:

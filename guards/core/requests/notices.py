@@ -27,12 +27,15 @@ from guards.exits import Exit
 from guards.shared.remedies import Remedy, Step, new_run, safe
 
 SILENCE = timedelta(minutes=15)
-"""How long a run may leave its Lease unchanged. It writes it every 15 seconds."""
+"""How long a run may leave its Lease unchanged before it is reported. A live run writes it every 15 seconds."""
 START = timedelta(minutes=40)
-"""How long a run may take to its first poll, and commits may keep coming. Two more passes still fit into the hour."""
+"""How long a run may take to reach its first poll, and how long a series of commits may delay a notice.
+
+The value leaves room for two more passes of the backstop within an hour.
+"""
 WEEKLY = timedelta(days=7)
 
-_HOW_IT_ENDED = {
+_ENDING_TEXTS = {
     Ending.FAILED: "the last run failed",
     Ending.STOPPED: "the rollout was stopped",
     Ending.CHANGED: "the last run left a later change to the next one",
@@ -44,8 +47,10 @@ _HOW_IT_ENDED = {
 
 @dataclass(frozen=True, slots=True)
 class Notice:
+    """A notification that the backstop may send."""
+
     topic: str
-    """What identifies it from one pass to the next."""
+    """The key under which the request record stores when this notice was last sent."""
     findings: tuple[Finding, ...]
     is_deliberate: bool = False
     """Whether a person has chosen this state. It then pages nobody, and is repeated only weekly."""
@@ -59,6 +64,7 @@ class UnfinishedRun:
     uid: str
     is_pending: bool
     is_in_the_fleets_queue: bool
+    """Whether it is waiting for its turn under `maxConcurrentClusters`."""
     moved_at: datetime
     """When its latest step began, or else when it was created."""
 
@@ -66,73 +72,95 @@ class UnfinishedRun:
 def is_due(notice: Notice, record: RequestRecord, now: datetime) -> bool:
     """Return whether the notice has never been sent, or was sent long enough ago for a reminder."""
     sent_at = record.notified.get(notice.topic)
-    # After the clock was set back, the time can be far in the future.
-    return sent_at is None or abs(now - sent_at) >= (WEEKLY if notice.is_deliberate else REMINDER_INTERVAL)
+    interval = WEEKLY if notice.is_deliberate else REMINDER_INTERVAL
+    # If the clock has been set back, `sent_at` can be far in the future.
+    return sent_at is None or abs(now - sent_at) >= interval
 
 
 def without_old_topics(record: RequestRecord, now: datetime) -> RequestRecord:
-    return replace(record, notified={topic: at for topic, at in record.notified.items() if abs(now - at) < WEEKLY})
+    """Return the record without the notifications that were sent a week ago or earlier."""
+    recent = {topic: sent_at for topic, sent_at in record.notified.items() if abs(now - sent_at) < WEEKLY}
+    return replace(record, notified=recent)
 
 
 def of_unfinished_runs(poll: Poll, runs: list[UnfinishedRun], lease_state: LeaseState) -> Notice | None:
-    """Report the foremost run if it shows no sign of life. A run that polls sends its own notifications."""
+    """Return a notice if the run at the head of the Cluster's queue shows no sign of life, or None."""
     run = min(runs, key=lambda run: (run.is_pending, run.moved_at))
     if run.is_in_the_fleets_queue:
         return None
-    last = lease_state.outcome
-    has_polled = last is not None and last.run == run.uid
+
+    last_result = lease_state.outcome
+    has_polled = last_result is not None and last_result.run == run.uid
     # A run that was queued has had its turn only since the last poll of the run before it.
-    since = max(run.moved_at, last.at) if last else run.moved_at
-    is_supervising = has_polled and last is not None and last.exit is None
-    if poll.snapshot.server_time - since < (SILENCE if is_supervising else START):
+    idle_since = max(run.moved_at, last_result.at) if last_result else run.moved_at
+    is_supervising = has_polled and last_result is not None and last_result.exit is None
+    timeout = SILENCE if is_supervising else START
+    if poll.snapshot.server_time - idle_since < timeout:
         return None
+
     state = "has stopped polling" if has_polled else "has not begun to supervise the rollout"
-    text = f"run {run.name} {state}, and has blocked every other run since {since:%Y-%m-%d %H:%M} UTC"
+    text = f"run {run.name} {state}, and has blocked every other run since {idle_since:%Y-%m-%d %H:%M} UTC"
     stop = Step("if it cannot go on, stop it", commands.cli(poll, "stop"))
     remedies = (commands.see_explain(poll), new_run(commands.submit(poll), stop))
     return Notice(f"stalled {run.uid}", (Finding("stalled-run", text, remedies=remedies),))
 
 
 def of_waiting_work(poll: Poll, record: RequestRecord, lease_state: LeaseState) -> Notice | None:
-    """Report work that no run is going to do, with the next command."""
+    """Return a notice about work that no run is going to do, or None if a run may be about to start."""
     snapshot = poll.snapshot
-    if not has_rested(snapshot) and snapshot.server_time - (record.waiting_since or snapshot.server_time) < START:
+    waiting_time = snapshot.server_time - (record.waiting_since or snapshot.server_time)
+    if not has_rested(snapshot) and waiting_time < START:
         return None  # the sync, the trigger or a person may be about to follow
 
+    # Try the preflight of the run that the notice would suggest.
     needs_acknowledgement = any(last_run(poll, lease_state))
-    asked = {"scope": next_scope(poll), "acknowledge": needs_acknowledgement}
-    next_run = replace(poll, parameters=poll.parameters.model_copy(update=asked))
+    arguments = {"scope": next_scope(poll), "acknowledge": needs_acknowledgement}
+    next_run = replace(poll, parameters=poll.parameters.model_copy(update=arguments))
     verdict = preflight(next_run, lease_state, None, None)
     is_healthy = all(is_available(machine) for machine in snapshot.machines)
     can_start = verdict.exit is Exit.DONE
 
-    topic, state = HELD, "a change waits for a run" if poll.parameters.enforce else "no run watches the rollout"
-    if record.ending in _HOW_IT_ENDED:
-        state = _HOW_IT_ENDED[record.ending]
-        has_changed = record.request is not None and record.request.specs != specs_of(snapshot)
-        if not has_changed or record.ending is Ending.CHANGED:
-            topic = ENDED  # the run has announced that itself
-    if needs_acknowledgement and is_healthy and can_start:
-        topic, state = RECOVERED, "the last run failed, and all machines are available again"
-    elif record.ending is Ending.HOLD and snapshot.cluster.hold is None:
-        topic, state = RECOVERED, "the hold annotation is gone, and no run continues the rollout"
+    has_recovered = needs_acknowledgement and is_healthy and can_start
+    topic, state = _describe_idle_state(poll, record, has_recovered=has_recovered)
 
     is_stopped = record.ending is Ending.STOPPED
-    undone = _undone_replacements(poll, is_healthy=is_healthy)
-    left = "; ".join(filter(None, (undone, *work_left(poll, poll.scopes_with_pools), expiry_note(poll))))
+    undone = _describe_open_replacements(poll, is_healthy=is_healthy)
+    details = (undone, *work_left(poll, poll.scopes_with_pools), expiry_note(poll))
+    summary = "; ".join(filter(None, details))
+
     remedies: list[Remedy] = []
     if is_stopped and undone and can_start:
         remedies.append(safe("finish the current machine only", commands.cli(poll, "stop", "--after-machine")))
+
     # A slow host looks like a bad commit, so nobody is asked to acknowledge while a machine is down.
     if can_start and (is_healthy or not needs_acknowledgement):
         remedies.append(new_run(commands.submit(next_run)))
     remedies.append(commands.see_explain(poll))
-    finding = Finding("stopped" if is_stopped else "no-run", f"{state}: {left}", remedies=tuple(remedies))
-    is_chosen = is_stopped or snapshot.cluster.hold is not None
-    return Notice(topic, (finding, *verdict.findings), is_deliberate=is_chosen and is_healthy and not undone)
+
+    finding = Finding("stopped" if is_stopped else "no-run", f"{state}: {summary}", remedies=tuple(remedies))
+    is_halted_by_operator = is_stopped or snapshot.cluster.hold is not None
+    is_deliberate = is_halted_by_operator and is_healthy and not undone
+    return Notice(topic, (finding, *verdict.findings), is_deliberate=is_deliberate)
 
 
-def _undone_replacements(poll: Poll, *, is_healthy: bool) -> str:
+def _describe_idle_state(poll: Poll, record: RequestRecord, *, has_recovered: bool) -> tuple[str, str]:
+    """Return the notice's topic, and a phrase that says why no run is active."""
+    if has_recovered:
+        return RECOVERED, "the last run failed, and all machines are available again"
+    if record.ending is Ending.HOLD and poll.snapshot.cluster.hold is None:
+        return RECOVERED, "the hold annotation is gone, and no run continues the rollout"
+
+    if record.ending in _ENDING_TEXTS:
+        has_changed = record.request is not None and record.request.specs != specs_of(poll.snapshot)
+        is_announced_by_run = not has_changed or record.ending is Ending.CHANGED
+        topic = ENDED if is_announced_by_run else HELD
+        return topic, _ENDING_TEXTS[record.ending]
+
+    state = "a change waits for a run" if poll.parameters.enforce else "no run watches the rollout"
+    return HELD, state
+
+
+def _describe_open_replacements(poll: Poll, *, is_healthy: bool) -> str:
     """Describe the open replacements that may not complete without a run. Empty if there are none."""
     undone = []
     for record in replacements_to_finish(poll):

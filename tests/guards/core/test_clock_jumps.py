@@ -194,7 +194,7 @@ def test_run_timers_advance_by_at_most_five_minutes_while_no_pod_is_running(gap:
     kept, now = lasting_part(remembered()), after(gap)
     again = resumed(kept, NOON, now)
     credit = timedelta(seconds=min(max(gap, 0), 300))
-    own = [f.name for f in fields(RunState) if f.metadata["lasting"] and not f.metadata["server_time"]]
+    own = [f.name for f in fields(RunState) if f.metadata["persisted"] and not f.metadata["server_time"]]
     own.remove("ages_since")  # the origin of object ages, which may always move later
     own.remove("silent_since")  # no machine was queried meanwhile: see below
     assert again.ages_since is not None

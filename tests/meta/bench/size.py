@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import closing
 
-from guards.core.workflow_size import ROOM, bytes_per_machine
+from guards.core.workflow_size import MAX_ROUNDS_BYTES, bytes_per_machine
 from guards.parameters import Parameters
 from guards.probes.workload_reads import WORKLOAD_READ_SECONDS
 from guards.shared.storage import encode_storage
@@ -55,8 +55,8 @@ def workflow_room() -> Iterator[Row]:
     for what, (before, after) in HOOKS.items():
         hooks = json.dumps({"": {"beforeMachine": before, "afterMachine": after}})
         parameters = Parameters.model_validate({"clusterName": "a", "hooks": hooks, "storage": encode_storage([ROOK])})
-        expected = ROOM // bytes_per_machine(parameters, "workers/a")
-        fitting = expected * ROOM // len(packed(LongRun(before, after).of(expected)))
+        expected = MAX_ROUNDS_BYTES // bytes_per_machine(parameters, "workers/a")
+        fitting = expected * MAX_ROUNDS_BYTES // len(packed(LongRun(before, after).of(expected)))
         yield Row(f"room in a Workflow with {what}", f"{fitting} machines", f"a run expects {expected}")
 
 

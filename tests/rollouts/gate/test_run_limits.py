@@ -86,7 +86,7 @@ def test_run_that_fits_announces_nothing():
 
 @pytest.mark.thorough
 def test_run_announces_a_full_workflow(monkeypatch):
-    monkeypatch.setattr("guards.core.rollout.messages.forecast.ROOM", 7000)
+    monkeypatch.setattr("guards.core.rollout.messages.forecast.MAX_ROUNDS_BYTES", 7000)
     (forecast,) = forecasts_before_the_first_permit(Hooked("cp"))
     assert "about 2 of the 3 machines" in forecast.text
 

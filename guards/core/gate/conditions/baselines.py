@@ -16,10 +16,14 @@ from guards.core.workloads import FRESH, Baseline
 def kept_baseline(poll: Poll, machine_name: str) -> Baseline | None:
     """Return the baseline that was stored with the machine's permit, or before its hooks, which may drain the Node."""
     stored = _stored_record(poll, machine_name)
-    # A stopped run leaves the record of an unused permit behind, and that baseline can be of any age.
-    is_current = any(record.name == machine_name for record in tracked(poll).replacements)
-    if stored and stored.departed_at is None and stored.baseline and is_current:
-        return stored.baseline
+    # A stopped run leaves the record of an unused permit behind. Its baseline can be of any age, so it counts only
+    # if this poll still tracks the record.
+    is_tracked = any(record.name == machine_name for record in tracked(poll).replacements)
+    if stored and stored.baseline:
+        is_permit_unused = stored.departed_at is None
+        if is_permit_unused and is_tracked:
+            return stored.baseline
+
     preparation = poll.run_state.preparations.get(machine_name)
     return preparation.baseline if preparation else None
 
@@ -28,9 +32,12 @@ def known_baseline(poll: Poll, machine_name: str) -> Baseline | None:
     """Return the machine's kept baseline, or else one that has just been read."""
     if baseline := kept_baseline(poll, machine_name):
         return baseline
+
     for machine in poll.snapshot.machines:
+        if machine.name != machine_name:
+            continue
         reading = poll.snapshot.workloads.baselines.get(machine.node)
-        if machine.name == machine_name and reading and poll.now - reading.read_at <= FRESH:
+        if reading and poll.now - reading.read_at <= FRESH:
             return reading.baseline
     return None
 
@@ -43,7 +50,8 @@ def with_baseline(poll: Poll, record: Replacement) -> Replacement:
     if record.baseline or not poll.parameters.compares_workloads:
         return record
     if record.departed_at is not None:
-        # The controller may have picked another machine than the expected one, and that has had no record so far.
+        # After the removal has begun, only a new record may still get a baseline. A record is opened this late if
+        # the controller has picked another machine than the expected one.
         is_new = _stored_record(poll, record.name) is None and record.departed == record.name
         if not is_new:
             return record
@@ -51,4 +59,5 @@ def with_baseline(poll: Poll, record: Replacement) -> Replacement:
 
 
 def _stored_record(poll: Poll, name: str) -> Replacement | None:
-    return next((record for record in gate_of(poll.snapshot).records.replacements if record.name == name), None)
+    stored_records = gate_of(poll.snapshot).records.replacements
+    return next((record for record in stored_records if record.name == name), None)

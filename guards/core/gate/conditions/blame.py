@@ -18,21 +18,26 @@ from guards.shared.rules import traits
 def with_blame(poll: Poll, wait: Wait, machines: Iterable[Machine] = ()) -> Wait:
     """Return the wait, with a remark that names the before hooks which may have caused it.
 
-    For example, a hook that stops a storage daemon can make a health check fail. The remark affects only messages.
+    Hooks that an earlier poll has suspected take precedence over those that have just run for `machines`.
     """
-    subject = subject_of(wait)
-    hooks = poll.run_state.blamed.get(subject, _recent_hooks(poll, machines)) if subject else ""
-    return replace(wait, seen="; ".join(filter(None, (blame(hooks), wait.seen))))
+    key = subject_of(wait)
+    suspected_hooks = ""
+    if key:
+        suspected_hooks = poll.run_state.blamed.get(key, _describe_recent_hooks(poll, machines))
+
+    details = [text for text in (blame(suspected_hooks), wait.seen) if text]
+    return replace(wait, seen="; ".join(details))
 
 
 def subject_of(wait: Wait) -> str:
     """Return the key of this wait in `RunState.blamed`, or "" if no hook can be its cause."""
     if wait.rule == "check":
-        return f"check {wait.key.partition(' ')[0]}" if is_failing(wait) else ""
+        check_key, _, _occasion = wait.key.partition(" ")
+        return f"check {check_key}" if is_failing(wait) else ""
     return wait.rule if traits(wait.rule).blames_hooks else ""
 
 
-def _recent_hooks(poll: Poll, machines: Iterable[Machine]) -> str:
+def _describe_recent_hooks(poll: Poll, machines: Iterable[Machine]) -> str:
     """Describe the before hooks that are running or have just ended for one of the machines. Empty if none are."""
     for machine in machines:
         preparation = poll.run_state.preparations.get(machine.name)

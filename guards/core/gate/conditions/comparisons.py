@@ -20,7 +20,10 @@ from guards.shared.preconditions import how_to_waive
 from guards.shared.remedies import Remedy, Risk, Step, new_run, safe
 
 REVERTING = safe("if a commit has broken the workload, revert it, and commit a correction only once that is rolled out")
-"""For a correction, Cluster API would remove another machine that works, before the successor that does not."""
+"""The revert must come first, because it replaces the broken successor.
+
+A corrected commit would make Cluster API remove another working machine before that successor.
+"""
 
 
 def owes_workloads(poll: Poll, record: Replacement) -> bool:
@@ -40,12 +43,13 @@ def comparison_of(poll: Poll, record: Replacement) -> Comparison | None:
         return None
     if record.baseline is None or record.available_at is None:
         return None
-    return Comparison(record.baseline, successor.node, record.available_at.replace(microsecond=0))  # as it is stored
+    available_at = record.available_at.replace(microsecond=0)  # the RolloutPermit stores whole seconds
+    return Comparison(record.baseline, successor.node, available_at)
 
 
 def regressions_of(poll: Poll, record: Replacement) -> tuple[Regression, ...]:
     """Return what worked before the replacement, and did not work at the latest comparison."""
-    reading = _reading_of(poll, record)
+    reading = _latest_reading(poll, record)
     return reading.regressions if reading else ()
 
 
@@ -53,17 +57,18 @@ def comparison_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
     """Yield a reason to wait until the record's baseline has worked for STABLE_FOR."""
     if record.baseline is None or not owes_workloads(poll, record):
         return
-    about = f"the workloads of Node {record.baseline.node}"
-    reading = _reading_of(poll, record)
+
+    subject = f"the workloads of Node {record.baseline.node}"
+    reading = _latest_reading(poll, record)
     if reading is None:
-        yield Wait("workload", f"{about} have not been compared yet", key=ROUTINE, about=about)
+        yield Wait("workload", f"{subject} have not been compared yet", key=ROUTINE, about=subject)
     elif not reading.passes:
-        yield _failure(poll, record, reading, about)
+        yield _failed_comparison_wait(poll, record, reading, subject)
     elif poll.now - reading.read_at > FRESH:
-        yield Wait("workload", f"{about} have no current result", key=record.name, about=about)
+        yield Wait("workload", f"{subject} have no current result", key=record.name, about=subject)
     elif not reading.is_stable:
-        reason = f"{about} work again, and must do so for {format_duration(STABLE_FOR)}"
-        yield Wait("workload", reason, key=ROUTINE, about=about)
+        reason = f"{subject} work again, and must do so for {format_duration(STABLE_FOR)}"
+        yield Wait("workload", reason, key=ROUTINE, about=subject)
 
 
 def connecting(poll: Poll) -> Remedy:
@@ -77,31 +82,33 @@ def accepting_the_loss(poll: Poll, record: Replacement) -> Remedy:
     return Remedy(text, f"{commands.close(poll, record)} --workloads", Risk.SAFEGUARDS)
 
 
-def _reading_of(poll: Poll, record: Replacement) -> ComparisonReading | None:
+def _latest_reading(poll: Poll, record: Replacement) -> ComparisonReading | None:
     comparison = comparison_of(poll, record)
     return poll.snapshot.workloads.comparisons.get(comparison) if comparison else None
 
 
-def _failure(poll: Poll, record: Replacement, reading: ComparisonReading, about: str) -> Wait:
+def _failed_comparison_wait(poll: Poll, record: Replacement, reading: ComparisonReading, about: str) -> Wait:
     """Return the wait for a comparison that has found regressions, or could not read the cluster."""
-    # Every new Node fails at first, while it pulls its images.
+    # A comparison fails at first on every new Node, which must pull its images. So page only after `stuckAfter`.
     is_stuck = poll.now - reading.since >= poll.parameters.stuck_after
     wait = Wait("workload", "", key=record.name, urgent=is_stuck, about=about)
-    accepting = accepting_the_loss(poll, record)
+    stop_waiting = accepting_the_loss(poll, record)
     if reading.error:
         reason = f"{about} cannot be compared"
-        return replace(wait, reason=reason, seen=reading.error, remedies=(connecting(poll), accepting))
+        return replace(wait, reason=reason, seen=reading.error, remedies=(connecting(poll), stop_waiting))
 
-    first, *others = reading.regressions
+    first, *further_regressions = reading.regressions
     remedies = list(first.remedies)
-    for regression in others:
-        remedies += regression.remedies[1:]  # one inspection is enough, but each stranded claim needs its command
-    remedies += [REVERTING, accepting, _waiving(poll, first)]
+    for regression in further_regressions:
+        # The first remedy of each regression is a `kubectl describe`, and one of those is enough. The rest fix claims.
+        remedies += regression.remedies[1:]
+    remedies += [REVERTING, stop_waiting, _waiver_remedy(poll, first)]
     reason = "; ".join(regression.text for regression in reading.regressions)
     return replace(wait, reason=reason, remedies=tuple(remedies))
 
 
-def _waiving(poll: Poll, regression: Regression) -> Remedy:
+def _waiver_remedy(poll: Poll, regression: Regression) -> Remedy:
     """Return the remedy that waives a regression. It starts a new run, because a run never rereads its settings."""
-    steps = Step(how_to_waive("workload", regression.name)), Step("stop the run", commands.cli(poll, "stop"))
-    return new_run(commands.submit(poll), *steps, loss=Risk.SAFEGUARDS)
+    waive = Step(how_to_waive("workload", regression.name))
+    stop = Step("stop the run", commands.cli(poll, "stop"))
+    return new_run(commands.submit(poll), waive, stop, loss=Risk.SAFEGUARDS)

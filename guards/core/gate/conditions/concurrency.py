@@ -1,4 +1,4 @@
-"""How many machines an enforced run really replaces at once. It serves estimates; the holds decide on permits."""
+"""Estimate how many pools a run rolls in parallel, and how long it takes. No permit depends on these estimates."""
 
 from collections.abc import Mapping
 from datetime import timedelta
@@ -27,13 +27,14 @@ def total_time(poll: Poll, times: Mapping[Pool, timedelta]) -> timedelta:
     Pools that must roll alone add up. The others roll in parallel, in as many lanes as the budget allows, and each
     takes the lane that is free first.
     """
-    alone = timedelta(0)
+    sequential_time = timedelta(0)
     lanes = [timedelta(0)] * min(len(times), budget_of(poll, Scope.WORKERS))
     for pool in pools_in_order(poll):
         if pool not in times:
             continue
         if pools_at_once(poll, pool) == 1:
-            alone += times[pool]
+            sequential_time += times[pool]
         else:
-            lanes[lanes.index(min(lanes))] += times[pool]
-    return alone + max(lanes, default=timedelta(0))
+            first_free_lane = lanes.index(min(lanes))
+            lanes[first_free_lane] += times[pool]
+    return sequential_time + max(lanes, default=timedelta(0))

@@ -27,21 +27,35 @@ from guards.shared.hooks import Phase
 
 def departure_of(poll: Poll, name: str) -> Departure:
     """Return the input of a Machine's hooks: its Node, addresses and version, and the `beforeMachine` results."""
+    results = _before_machine_results(poll, name)
+    machine = find_machine(poll, name)
+    if machine is None:
+        return Departure(machine=name, prepared=results)
+    return Departure(
+        machine=name,
+        node=machine.node,
+        addresses=",".join(machine.addresses),
+        version=machine.version,
+        prepared=results,
+    )
+
+
+def _before_machine_results(poll: Poll, name: str) -> dict[str, str]:
+    """Return the outputs of the Machine's successful `beforeMachine` hooks, by hook name."""
     run = find_before_machine_run(poll, name)
     preparation = poll.run_state.preparations.get(name)
     if run is None and preparation:  # an operator's override can let the machine go after its round has ended
         run = find_hook_run_in_round(poll, preparation.round, Phase.BEFORE_MACHINE)
+    if not has_succeeded_for(run, name):
+        return {}
+
     results = {}
-    if has_succeeded_for(run, name):
-        for hook in run.names:
-            if hook not in run.results:  # its result was too long, and no other hook's result may take its place
-                results[hook] = ""
-            elif run.results[hook]:
-                results[hook] = run.results[hook]
-    machine = find_machine(poll, name)
-    if machine is None:
-        return Departure(machine=name, prepared=results)
-    return Departure(name, machine.node, ",".join(machine.addresses), machine.version, results)
+    for hook in run.names:
+        if hook not in run.results:  # its result was too long, and no other hook's result may take its place
+            results[hook] = ""
+        elif run.results[hook]:
+            results[hook] = run.results[hook]
+    return results
 
 
 def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
@@ -54,31 +68,34 @@ def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
     permitted = stored.permitted if stored else None
 
     pending = [departure for departure in was_pending if not has_finished_after_hooks(poll, record, departure.machine)]
-    name = _just_departed(poll, record, stored)
-    if name and all(departure.machine != name for departure in pending):
-        if permitted and permitted.machine == name:  # its Machine may be gone by now
+    departed_name = _find_newly_departed(poll, record, stored)
+    if departed_name and all(departure.machine != departed_name for departure in pending):
+        if permitted and permitted.machine == departed_name:  # its Machine may be gone by now
             pending.append(permitted)
         else:
-            pending.append(departure_of(poll, name))
+            pending.append(departure_of(poll, departed_name))
 
     available_at = record.available_at
-    if available_at and was_pending and not pending:  # the soak time and the checks follow the hooks
+    hooks_just_finished = bool(was_pending) and not pending
+    if available_at and hooks_just_finished:  # the soak time and the checks follow the hooks
         available_at = poll.snapshot.server_time
     permitted = _permitted_departure(poll, record, permitted)
     return replace(record, permitted=permitted, pending=tuple(pending), available_at=available_at)
 
 
-def _just_departed(poll: Poll, record: Replacement, stored: Replacement | None) -> str:
+def _find_newly_departed(poll: Poll, record: Replacement, stored: Replacement | None) -> str:
     """Return the name of the Machine whose removal or update has just started, or "" if none needs hooks.
 
     A new Machine that was never Ready leaves nothing to clean up, so it needs no hooks. But if it disappeared between
     two polls without a permit, it may have become Ready unseen, and the hooks do run.
     """
     if stored and stored.departed_at:
-        is_same = (stored.departed_at, stored.departed) == (record.departed_at, record.departed)
-        unseen = stored.permitted is None and find_machine(poll, record.departed) is None
-        if is_same or not (stored.was_ready or unseen):
+        is_already_recorded = (stored.departed_at, stored.departed) == (record.departed_at, record.departed)
+        vanished_unseen = stored.permitted is None and find_machine(poll, record.departed) is None
+        may_have_served = stored.was_ready or vanished_unseen
+        if is_already_recorded or not may_have_served:
             return ""
+
     machine = find_machine(poll, record.successor) if record.in_place else None
     permitted = stored.permitted if stored else None
     if machine and _was_updated(machine, permitted):
@@ -89,8 +106,9 @@ def _just_departed(poll: Poll, record: Replacement, stored: Replacement | None) 
 def _was_updated(machine: Machine, permitted: Departure | None) -> bool:
     """Return whether an in-place update is running, or has followed the machine's permit.
 
-    The time of the Updating condition is no evidence: an upgrade of Cluster API or a restore changes it too. Nor is
-    the spec, which a second commit outdates again. But an update always interrupts the Machine's Ready condition.
+    A new timestamp on the Updating condition does not prove an update, because a restore or an upgrade of Cluster
+    API changes it too. A real update always interrupts the Ready condition. So a Machine that has been Ready
+    since before that timestamp was not updated.
     """
     if machine.updating:
         return True
@@ -109,11 +127,12 @@ def _permitted_departure(poll: Poll, record: Replacement, stored: Departure | No
     """
     pool = next((pool for pool in poll.snapshot.pools if key_of(pool) == record.pool), None)
     name = record.successor if record.departed_at else record.name
-    if pool is None or not _is_expected(poll, pool, name):
+    if pool is None or not _is_about_to_go(poll, pool, name):
         return None
     current = departure_of(poll, name)
-    return stored if stored and stored.machine == name and not current.prepared else current
+    is_saved = stored is not None and stored.machine == name
+    return stored if is_saved and not current.prepared else current
 
 
-def _is_expected(poll: Poll, pool: Pool, name: str) -> bool:
+def _is_about_to_go(poll: Poll, pool: Pool, name: str) -> bool:
     return any(machine.name == name for machine in expected_to_go(poll, pool))

@@ -16,22 +16,24 @@ from guards.core.verdict import Wait
 from guards.core.wording import names
 from guards.shared.durations import format_duration
 
-LONGEST_WATCH = timedelta(minutes=5)
+MAX_CONFIRMATION_TIME = timedelta(minutes=5)
 """How long runs must see a machine down before its repair, unless `repairAfter` is shorter."""
 
 
 def note_downtimes(poll: Poll) -> RunState:
-    """Add the time since this pod's last poll to each failure that has lasted."""
+    """Return the run state with the time since the last poll added for each machine that is still down."""
     run_state = poll.run_state
     if not poll.parameters.enforce:
         return run_state
+
     elapsed = poll.now - (run_state.looked_at or poll.now)
     downtimes = {}
     for machine in filter(_lacks_a_ready_node, others(poll.snapshot)):
-        since = (machine.node_ready_since if machine.node else machine.ready_since) or machine.created_at
+        last_transition = machine.node_ready_since if machine.node else machine.ready_since
+        failed_at = last_transition or machine.created_at
         previous = run_state.downtimes.get(machine.uid)
-        if previous is None or previous.since != since:
-            downtimes[machine.uid] = Downtime(since)
+        if previous is None or previous.since != failed_at:
+            downtimes[machine.uid] = Downtime(failed_at)
         elif is_hidden(machine):  # this poll has not seen it down
             downtimes[machine.uid] = previous
         else:
@@ -44,7 +46,10 @@ def _lacks_a_ready_node(machine: Machine) -> bool:
 
 
 def left_to_watch(poll: Poll, machine: Machine) -> timedelta:
-    """Return how much longer a run must see the machine down. Zero unless `repairAfter` has decided its state."""
+    """Return how much longer a run must see the machine down before it may be repaired.
+
+    The result is zero unless the machine has no Ready Node and counts as broken or degraded.
+    """
     if not _lacks_a_ready_node(machine) or loss_of(poll, machine) not in (Loss.BROKEN, Loss.DEGRADED):
         return timedelta(0)
     recorded = poll.run_state.downtimes.get(machine.uid)
@@ -53,25 +58,30 @@ def left_to_watch(poll: Poll, machine: Machine) -> timedelta:
 
 
 def _required_downtime(poll: Poll) -> timedelta:
-    return min(poll.parameters.repair_after, LONGEST_WATCH)
+    return min(poll.parameters.repair_after, MAX_CONFIRMATION_TIME)
 
 
 def downtime(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield a wait while the removal relies on a machine being broken that may only be rebooting.
+    """Yield a wait while a machine that counts as broken may only be rebooting.
 
-    A repair relies on that for all machines that are down: it does not wait for them, and may take one of them instead.
+    The removal of an unavailable machine waits for this proof for every machine that is down. It treats them all
+    as lost, and the controller may pick one of them instead.
     """
     if removal.loss is Loss.NOTHING:
         return
     machines = others(poll.snapshot) if removal.only_unavailable else removal.machines
     unconfirmed = [machine for machine in machines if left_to_watch(poll, machine)]
-    if unconfirmed:
-        time_left = max(left_to_watch(poll, machine) for machine in unconfirmed)
-        down = f"{names(unconfirmed)} {'stays' if len(unconfirmed) == 1 else 'stay'} down"
-        yield Wait(
-            "downtime",
-            f"confirming that {down}",
-            f"a run must see that for {format_duration(_required_downtime(poll))}, in case a clock was stepped",
-            poll.snapshot.server_time + time_left,
-            about=down,
-        )
+    if not unconfirmed:
+        return
+
+    time_left = max(left_to_watch(poll, machine) for machine in unconfirmed)
+    verb = "stays" if len(unconfirmed) == 1 else "stay"
+    subject = f"{names(unconfirmed)} {verb} down"
+    required = format_duration(_required_downtime(poll))
+    yield Wait(
+        "downtime",
+        f"confirming that {subject}",
+        seen=f"a run must see that for {required}, in case a clock was stepped",
+        until=poll.snapshot.server_time + time_left,
+        about=subject,
+    )

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.checks import ROUTINE
+from guards.core.gate.conditions.checks import ROUTINE, is_routine_wait
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.machines.roster import is_departing
@@ -27,7 +27,7 @@ from guards.shared.remedies import Remedy, Risk, Step, new_run, safe
 DISCONNECTED = "disconnected"
 UNREADABLE = "unreadable"
 
-_CAUSES = {Pulse.STALE: "has stopped renewing its Lease", Pulse.MISSING: "has no Lease"}
+_FAILURE_TEXTS = {Pulse.STALE: "has stopped renewing its Lease", Pulse.MISSING: "has no Lease"}
 
 
 def note_connection(poll: Poll) -> RunState:
@@ -40,23 +40,30 @@ def heartbeats(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
 
     A machine that goes alone needs no heartbeat of its own, unless it may hold a last copy.
     """
-    if removal.loss is not Loss.NOTHING:
-        exempt = len(removal.machines) == 1 and removal.machines[0] not in recorded_last_copies(poll)
-        yield from _waits(poll, removal.machines[0] if exempt else None)
+    if removal.loss is Loss.NOTHING:
+        return
+
+    exempt = None
+    if len(removal.machines) == 1 and removal.machines[0] not in recorded_last_copies(poll):
+        exempt = removal.machines[0]
+    yield from _check_heartbeats(poll, exempt)
 
 
 def heartbeats_to_succeed(poll: Poll) -> tuple[Wait, ...]:
-    """Return the waits for heartbeats that keep a step from succeeding. A repair run claims no healthy cluster."""
+    """Return the waits for heartbeats that keep a step from succeeding.
+
+    A repair run has none, because its success does not mean that the whole cluster is healthy.
+    """
     if poll.parameters.repair:
         return ()
-    if poll.run_state.observes:
+    if poll.run_state.observes:  # a read-only CLI command repeats what the run has stored
         return tuple(wait for wait in poll.run_state.waits if wait.rule == "heartbeat" and not wait.before)
-    return tuple(_waits(poll, None))
+    return tuple(_check_heartbeats(poll, exempt=None))
 
 
 def missing_heartbeats(poll: Poll) -> Iterator[Wait]:
     """Yield a wait unless every Ready Node that stays has a fresh heartbeat."""
-    return _waits(poll, None)
+    return _check_heartbeats(poll, exempt=None)
 
 
 def is_silent(poll: Poll) -> bool:
@@ -66,30 +73,33 @@ def is_silent(poll: Poll) -> bool:
 
 def lacks_heartbeat(wait: Wait) -> bool:
     """Return whether the wait is for a stale, missing or unreadable Lease, rather than for the next renewal."""
-    return wait.rule == "heartbeat" and wait.key != ROUTINE
+    return wait.rule == "heartbeat" and not is_routine_wait(wait)
 
 
-def _waits(poll: Poll, going: Machine | None) -> Iterator[Wait]:
-    """Yield at most one wait for the heartbeats of the Ready Nodes. The machine `going` needs no heartbeat."""
+def _check_heartbeats(poll: Poll, exempt: Machine | None) -> Iterator[Wait]:
+    """Yield at most one wait for the heartbeats of the Ready Nodes. The machine `exempt` needs no heartbeat."""
     leases = poll.snapshot.heartbeats
     if leases is None:
         if poll.run_state.connected:
-            yield _wait_for_connection(poll)
+            yield _disconnected_wait(poll)
         return
     if leases.error or leases.is_outdated(poll.now):
         reason = f"the Node Leases cannot be read ({leases.error or 'no current result'})"
         restore = safe("restore the workload cluster's API, or renew the access", commands.cli(poll, "connect"))
-        yield Wait("heartbeat", reason, key=UNREADABLE, remedies=(restore, _ignore_heartbeats(poll)))
+        yield Wait("heartbeat", reason, key=UNREADABLE, remedies=(restore, _ignore_heartbeats_remedy(poll)))
         return
-    needed = [machine for machine in poll.snapshot.machines if machine is not going and _is_relied_on(machine, poll)]
-    silent = [machine for machine in needed if leases.pulse(machine.node) in _CAUSES]
-    if silent:
-        yield _wait_for_silent_nodes(poll, leases, silent)
-    elif any(leases.pulse(machine.node) is Pulse.AWAITED for machine in needed):
+
+    ready_machines = [
+        machine for machine in poll.snapshot.machines if machine is not exempt and _needs_heartbeat(machine, poll)
+    ]
+    silent_machines = [machine for machine in ready_machines if leases.pulse(machine.node) in _FAILURE_TEXTS]
+    if silent_machines:
+        yield _silent_nodes_wait(poll, leases, silent_machines)
+    elif any(leases.pulse(machine.node) is Pulse.AWAITED for machine in ready_machines):
         yield Wait("heartbeat", "waiting for a heartbeat of every Node", key=ROUTINE)
 
 
-def _wait_for_connection(poll: Poll) -> Wait:
+def _disconnected_wait(poll: Poll) -> Wait:
     stop = Step("to roll without heartbeats, stop the run", commands.cli(poll, "stop"))
     remedies = (
         safe("connect the cluster again", commands.cli(poll, "connect")),
@@ -98,25 +108,32 @@ def _wait_for_connection(poll: Poll) -> Wait:
     return Wait("heartbeat", "the cluster is no longer connected", key=DISCONNECTED, remedies=remedies)
 
 
-def _wait_for_silent_nodes(poll: Poll, leases: Heartbeats, silent: list[Machine]) -> Wait:
+def _silent_nodes_wait(poll: Poll, leases: Heartbeats, machines: list[Machine]) -> Wait:
     causes = []
-    for machine in silent:
-        cause = _CAUSES[leases.pulse(machine.node)]
+    for machine in machines:
+        cause = _FAILURE_TEXTS[leases.pulse(machine.node)]
         causes.append(f"Node {machine.node} of Machine {machine.name} {cause}")
+
     remedies = (
-        safe(f"check the power, network and kubelet of Node {few(machine.node for machine in silent)}"),
+        safe(f"check the power, network and kubelet of Node {few(machine.node for machine in machines)}"),
         safe("if the Machine stays Ready, bring Cluster API's controller back", commands.CORE_CONTROLLER),
-        _ignore_heartbeats(poll),
+        _ignore_heartbeats_remedy(poll),
     )
-    return Wait("heartbeat", f"{few(causes)}, although Cluster API reports Ready", key=silent[0].uid, remedies=remedies)
+    reason = f"{few(causes)}, although Cluster API reports Ready"
+    return Wait("heartbeat", reason, key=machines[0].uid, remedies=remedies)
 
 
-def _is_relied_on(machine: Machine, poll: Poll) -> bool:
-    """Return whether the other rules take the machine's Node for alive. Any other machine uses the budget already."""
-    return bool(machine.node) and is_ready(machine) and not (is_departing(machine) or is_in_update(machine, poll))
+def _needs_heartbeat(machine: Machine, poll: Poll) -> bool:
+    """Return whether the other rules assume that the machine's Node is alive.
+
+    A machine that is down, leaving or updating already counts against the budget.
+    """
+    if not machine.node or not is_ready(machine):
+        return False
+    return not (is_departing(machine) or is_in_update(machine, poll))
 
 
-def _ignore_heartbeats(poll: Poll) -> Remedy:
+def _ignore_heartbeats_remedy(poll: Poll) -> Remedy:
     """Return the remedy that turns this rule off.
 
     A later run may then remove a machine while another one is dead.

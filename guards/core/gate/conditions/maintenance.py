@@ -39,20 +39,21 @@ def in_the_way(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
     """Return the marked machines that forbid this removal."""
     if not removal.machines:
         return []
+
     # A marked control-plane machine may be switched off at any moment, so etcd cannot spare another member that votes.
     # A degraded machine may still vote, unlike a broken one.
     costs_a_vote = pool.scope is Scope.CONTROL_PLANE and removal.loss > Loss.BROKEN
-    machines = []
+    blockers = []
     for machine in marked(poll.snapshot.machines):
         is_needed = costs_a_vote and machine.scope is Scope.CONTROL_PLANE
-        # A retry defers the failing checks, which alone would show that a drained host's copies are offline.
+        # A retry ignores failing checks, so nothing would show that a marked host's copies of the data are offline.
         is_needed = is_needed or is_named_retry(poll, pool, removal)
-        if is_needed or _may_take(removal, machine) or _may_be_off_unseen(poll, pool, machine):
-            machines.append(machine)
-    return machines
+        if is_needed or _could_remove(removal, machine) or _relies_on_paused_machine(poll, pool, machine):
+            blockers.append(machine)
+    return blockers
 
 
-def _may_take(removal: Removal, machine: Machine) -> bool:
+def _could_remove(removal: Removal, machine: Machine) -> bool:
     """Return whether the removal's permit could be used to remove this machine.
 
     A worker's permit names only the MachineSet, which may prefer a marked machine as soon as its host is off.
@@ -61,11 +62,12 @@ def _may_take(removal: Removal, machine: Machine) -> bool:
         return True
     if removal.permit.kind != MACHINE_SET or machine.machine_set != removal.permit.uid:
         return False
+    # The `delete-machine` annotation (`goes_first`) takes precedence over health.
     is_outranked = not machine.goes_first and all(expected.goes_first for expected in removal.machines)
     return not is_outranked
 
 
-def _may_be_off_unseen(poll: Poll, pool: Pool, machine: Machine) -> bool:
+def _relies_on_paused_machine(poll: Poll, pool: Pool, machine: Machine) -> bool:
     """Return whether a removal in `pool` relies on this machine although its status is frozen.
 
     A paused Machine stays Ready when its host is off, so no removal may rely on it, in whichever scope it is.
@@ -74,28 +76,32 @@ def _may_be_off_unseen(poll: Poll, pool: Pool, machine: Machine) -> bool:
         return False
     if machine.scope is Scope.CONTROL_PLANE:
         return True
-    if any(parked.name == machine.pool and parked.is_paused for parked in poll.parked):
+    if any(skipped.name == machine.pool and skipped.is_paused for skipped in poll.parked):
         return False  # its whole pool is paused, so that the others can roll
     return pool.scope is Scope.WORKERS or poll.parameters.budget_scope is BudgetScope.CLUSTER
 
 
 def maintenance_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Withhold a permit that could take a marked machine, whatever the state of that machine and the kind of run."""
-    if machines := in_the_way(poll, pool, removal):
-        finding = under_maintenance(poll, machines)
-        only_rivals = not any(machine.paused or machine in removal.machines for machine in machines)
-        if pool.scope is Scope.WORKERS and only_rivals and not is_named_retry(poll, pool, removal):
-            finding = _with_way_around(poll, finding, removal, machines)
+    if blockers := in_the_way(poll, pool, removal):
+        finding = under_maintenance(poll, blockers)
+        # If the only danger is that the MachineSet picks a marked machine, the operator can change its order.
+        is_order_problem = not any(machine.paused or machine in removal.machines for machine in blockers)
+        if pool.scope is Scope.WORKERS and is_order_problem and not is_named_retry(poll, pool, removal):
+            finding = _with_reorder_remedy(poll, finding, removal, blockers)
         yield finding
+
     for machine in could_go(poll, pool, removal):
-        # Its host may be back, while its conditions still show the outage during which it was paused.
-        if machine.shows_pause and not machine.paused and not is_available(machine):
+        # Just after a pause, the conditions can still show an outage although the host is back.
+        is_just_unpaused = machine.shows_pause and not machine.paused
+        if is_just_unpaused and not is_available(machine):
             yield Finding("paused", f"Cluster API has not updated the status of {machine.name} since it was paused")
 
 
-def _with_way_around(poll: Poll, finding: Finding, removal: Removal, rivals: Sequence[Machine]) -> Finding:
-    """Add the remedy that makes the controller pick the expected machines instead of the marked `rivals`."""
+def _with_reorder_remedy(poll: Poll, finding: Finding, removal: Removal, blockers: Sequence[Machine]) -> Finding:
+    """Add the remedy that makes the controller pick the expected machines instead of the marked `blockers`."""
     steps = [commands.mark(poll, machine.name) for machine in removal.machines if not machine.goes_first]
-    steps += [commands.unmark(poll, rival.name) for rival in rivals if rival.goes_first]
-    text = f"{finding.text}, and the controller could remove {names(rivals)} instead"
-    return replace(finding, text=text, remedies=(*finding.remedies, several(f"make {removal} go first", steps)))
+    steps += [commands.unmark(poll, blocker.name) for blocker in blockers if blocker.goes_first]
+    text = f"{finding.text}, and the controller could remove {names(blockers)} instead"
+    reorder = several(f"make {removal} go first", steps)
+    return replace(finding, text=text, remedies=(*finding.remedies, reorder))

@@ -12,16 +12,19 @@ from guards.core.wording import few
 from guards.shared.remedies import Remedy
 
 
-def unless_last_copy(poll: Poll, going: Collection[Machine], *overrides: Remedy) -> tuple[Remedy, ...]:
-    """Return the remedies that override the gate for `going`, or none if that may destroy a last copy."""
-    if last_copy_warning(poll, going):
+def unless_last_copy(poll: Poll, machines: Collection[Machine], *overrides: Remedy) -> tuple[Remedy, ...]:
+    """Return `overrides`, or no remedy at all if removing the machines may destroy a last copy."""
+    if last_copy_warning(poll, machines):
         return ()
     return overrides
 
 
-def last_copy_warning(poll: Poll, going: Collection[Machine]) -> str:
-    """Return a warning to follow the names of `going`. Empty if no successor is unproven."""
-    unproven = unproven_successors(poll, going)
-    if not unproven:
+def last_copy_warning(poll: Poll, machines: Collection[Machine]) -> str:
+    """Return a warning to print after the machines' names, or "" if none is needed.
+
+    It is needed while an earlier successor has an open replacement, and so may not have rebuilt its copies.
+    """
+    successors = unproven_successors(poll, machines)
+    if not successors:
         return ""
-    return f"may have the last copy of some data unless the storage of {few(unproven)} works"
+    return f"may have the last copy of some data unless the storage of {few(successors)} works"

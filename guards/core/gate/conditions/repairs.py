@@ -41,17 +41,18 @@ def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Yield why a repair run withholds this permit. The rules `repair` and `delete-machine` need an operator."""
     if not removal.machines:
         return
-    yield from _one_at_a_time(poll, pool)
+    yield from _check_one_at_a_time(poll, pool)
     if pool.scope is Scope.WORKERS:
-        yield from _no_successor_before_the_upgrade(poll, pool, removal)
-        yield from _not_requested(poll, pool, removal)
-    going = with_data(removal)
-    if len(going) > 1:
-        text = f"Cluster API would remove {names(going)} in one write, and a repair run allows one machine at a time"
+        yield from _check_successor_is_created(poll, pool, removal)
+        yield from _check_controller_will_act(poll, pool, removal)
+
+    to_wipe = with_data(removal)
+    if len(to_wipe) > 1:
+        text = f"Cluster API would remove {names(to_wipe)} in one write, and a repair run allows one machine at a time"
         yield Finding("scale-down", text)
-    yield from _wrong_machine(poll, pool, removal)
+    yield from _check_deletion_order(poll, pool, removal)
     if pool.scope is Scope.WORKERS and removal.loss is not Loss.NOTHING:
-        yield from _others_go_first(poll)
+        yield from _check_repair_order(poll)
 
 
 def needs_a_name(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
@@ -59,11 +60,12 @@ def needs_a_name(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
 
     The run ends once the machine has been down for `repairAfter`.
     """
-    suspects = last_copies(poll)
-    if poll.parameters.repair or not suspects or is_named_retry(poll, pool, removal):
+    protected_names = last_copies(poll)
+    if poll.parameters.repair or not protected_names or is_named_retry(poll, pool, removal):
         return
+
     for machine in could_go(poll, pool, removal):
-        if machine.name not in suspects or is_available(machine):
+        if machine.name not in protected_names or is_available(machine):
             continue
         remedies = commands.repairing(poll, machine), commands.see_explain(poll)
         if is_broken(machine, poll) or unchanged_for(machine, poll) >= poll.parameters.repair_after:
@@ -75,48 +77,57 @@ def needs_a_name(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
 def recovery(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Delay the removal of a machine that may hold a last copy and has only just become available again."""
     for machine in recorded_last_copies(poll):
-        if is_available(machine) and not has_recovered(poll, machine) and machine in could_go(poll, pool, removal):
-            left = left_to_recover(poll, machine)
+        is_recovering = is_available(machine) and not has_recovered(poll, machine)
+        if is_recovering and machine in could_go(poll, pool, removal):
+            time_left = left_to_recover(poll, machine)
             reason = f"{machine.name} is back, and must stay Ready for {format_duration(RECOVERED_AFTER)}"
-            until = poll.snapshot.server_time + left if left else None
-            yield Wait("recovery", reason, "it may hold the last copy of some data", until)
+            until = poll.snapshot.server_time + time_left if time_left else None
+            yield Wait("recovery", reason, seen="it may hold the last copy of some data", until=until)
 
 
 def last_copy(machine: Machine) -> str:
-    """Return why a machine in the record of last copies is not wiped without its name."""
+    """Return the message that explains why this machine may hold a last copy."""
     return f"{machine.name} may hold the last copy of some data, because another machine was wiped or down with it"
 
 
-def _one_at_a_time(poll: Poll, pool: Pool) -> Iterator[Finding]:
+def _check_one_at_a_time(poll: Poll, pool: Pool) -> Iterator[Finding]:
     """Yield a hold while another machine is leaving, starting or missing, or the Node Leases have yet to be read."""
-    moving = in_flight(poll)
+    awaited = in_flight(poll)
     if pool.scope is Scope.CONTROL_PLANE:  # a worker's deletion may never end, and etcd must not wait for that
-        moving = [machine for machine in moving if machine.scope is pool.scope or machine.uid not in damage(poll)]
-    if moving:
-        yield Finding("order", f"waiting for {names(moving)}")
+        awaited = [machine for machine in awaited if machine.scope is pool.scope or machine.uid not in damage(poll)]
+    if awaited:
+        yield Finding("order", f"waiting for {names(awaited)}")
     if len(poll.snapshot.machines_in(pool)) < pool.replicas and not waits_for_control_plane(poll.snapshot, pool):
         yield Finding("order", "waiting for a new Machine")
+
     heartbeats = poll.snapshot.heartbeats
     if heartbeats and heartbeats.read_at is None and not heartbeats.error:
         yield Finding("order", "waiting for the Node Leases")  # `why_named` needs them
 
 
-def _no_successor_before_the_upgrade(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
+def _check_successor_is_created(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
+    """Yield a hold if the worker needs a successor that Cluster API would not create during the upgrade."""
     staying = len(living(poll.snapshot.machines_in(pool))) - len(removal.machines)
     if staying < pool.replicas and waits_for_control_plane(poll.snapshot, pool):
         yield Finding("repair", "Cluster API creates no successor until the control plane has its new version")
 
 
-def _not_requested(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
+def _check_controller_will_act(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Yield why the MachineDeployment controller would not use a permit, although a machine is outdated and down."""
     blocking = blocking_request(poll, pool, removal)
     if not blocking:
         return
+
     text = f"Cluster API removes no outdated machine of this MachineSet while {are(blocking)} unavailable"
-    if any(machine.has_host and may_be_starting(machine, poll) and is_empty(poll, machine) for machine in blocking):
+    if any(_is_first_boot(poll, machine) for machine in blocking):
         yield Finding("order", text)  # it may still become available, so no operator is needed yet
     else:
         yield Finding("repair", text)
+
+
+def _is_first_boot(poll: Poll, machine: Machine) -> bool:
+    """Return whether the machine has a host, has never been Ready, and still has time to start."""
+    return machine.has_host and may_be_starting(machine, poll) and is_empty(poll, machine)
 
 
 def blocking_request(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
@@ -130,31 +141,38 @@ def blocking_request(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
     return up_to_date or down
 
 
-def _wrong_machine(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
+def _check_deletion_order(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Yield a hold unless every machine that the controller could pick may go now."""
     down = candidates(poll, pool, removal)
     if not down:
         yield Finding("repair", "a repair run removes no available machine")
         return
+
     chosen = next_to_go(poll, pool, removal)
     if not chosen:
         pronoun = "it" if len(down) == 1 else "them"
         yield Finding("repair", f"{names(down)} may go only if you name {pronoun}: {why_named(poll, down[0])}")
         return
+
     too_recent = [machine for machine in chosen if _may_come_back(poll, machine)]
     if too_recent:
         yield Finding("repair-after", f"{names(too_recent)} may still come back")
         return
 
-    rivals = [machine for machine in could_go(poll, pool, removal) if machine not in chosen]
-    if rivals:
-        named = poll.parameters.repair_machines
-        all_go_soon = all(rival in down and rival.name in named and _may_come_back(poll, rival) for rival in rivals)
+    # These are the machines that the controller could pick instead of a chosen one.
+    alternatives = [machine for machine in could_go(poll, pool, removal) if machine not in chosen]
+    if alternatives:
+        named_machines = poll.parameters.repair_machines
+        all_go_soon = all(
+            other in down and other.name in named_machines and _may_come_back(poll, other) for other in alternatives
+        )
         if all_go_soon and not is_empty(poll, chosen[0]):  # it then does not matter which one goes first
-            yield Finding("repair-after", f"{names(rivals)} may still come back")
+            yield Finding("repair-after", f"{names(alternatives)} may still come back")
         else:
-            yield Finding("delete-machine", f"the controller could remove {names(rivals)} instead of {names(chosen)}")
-    elif not (removal.only_unavailable and _outrank_the_available(poll, pool, chosen)):
+            yield Finding(
+                "delete-machine", f"the controller could remove {names(alternatives)} instead of {names(chosen)}"
+            )
+    elif not (removal.only_unavailable and _precede_available_machines(poll, pool, chosen)):
         yield Finding("delete-machine", f"the controller could remove an available machine instead of {names(chosen)}")
 
 
@@ -163,7 +181,7 @@ def _may_come_back(poll: Poll, machine: Machine) -> bool:
     return loss_of(poll, machine) > Loss.DEGRADED
 
 
-def _outrank_the_available(poll: Poll, pool: Pool, chosen: list[Machine]) -> bool:
+def _precede_available_machines(poll: Poll, pool: Pool, chosen: list[Machine]) -> bool:
     """Return whether the controller is certain to pick one of `chosen` before any available machine.
 
     A MachineSet prefers machines that report a failure. It gives no such priority to a machine whose kubelet has merely
@@ -178,9 +196,10 @@ def _outrank_the_available(poll: Poll, pool: Pool, chosen: list[Machine]) -> boo
 
 
 def next_to_go(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
-    """Return the machines of which this removal may take any: the empty ones, or else those that the run may wipe.
+    """Return the machines from which this removal may take one.
 
-    Those that have not been down for long enough are returned only if there is no other.
+    Empty machines are preferred to those with data. Among the preferred machines, those that have been down for
+    long enough are preferred to those that may still come back.
     """
     allowed = []
     for machine in candidates(poll, pool, removal):
@@ -188,6 +207,7 @@ def next_to_go(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
             continue
         if machine.name in poll.parameters.repair_machines or not why_named(poll, machine):
             allowed.append(machine)
+
     empty = [machine for machine in allowed if is_empty(poll, machine)]
     preferred = empty or allowed
     due = [machine for machine in preferred if not _may_come_back(poll, machine)]
@@ -200,6 +220,7 @@ def why_named(poll: Poll, machine: Machine) -> str:
         if reason := doubt(poll, machine):
             return reason
         return last_copy(machine) if machine in recorded_last_copies(poll) else ""
+
     down = down_with_data(poll)
     if len(down) > 1:
         return f"{are(down)} down together, so one of them may hold the last copy of some data"
@@ -208,16 +229,18 @@ def why_named(poll: Poll, machine: Machine) -> str:
     return ""
 
 
-def _others_go_first(poll: Poll) -> Iterator[Finding]:
+def _check_repair_order(poll: Poll) -> Iterator[Finding]:
     """Hold a worker that may have data until the control plane and the empty workers are repaired."""
     pending = []
     for pool, removals in queue(poll):
         pending += [(pool, removal) for removal in removals if removal.machines]
+
     members_down = [machine for machine in down_with_data(poll) if machine.scope is Scope.CONTROL_PLANE]
     if members_down:
         is_queued = any(pool.scope is Scope.CONTROL_PLANE for pool, _ in pending)
         text = f"the control plane must be repaired first ({names(members_down)})"
         yield Finding("order" if is_queued else "repair", text)
+
     for pool, removal in pending:
         if removal.loss is not Loss.NOTHING:
             continue

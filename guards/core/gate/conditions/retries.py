@@ -29,15 +29,19 @@ def retry_holds(poll: Poll, pool: Pool, removal: Removal, allowed: Sequence[Remo
         if records and not skips_the_queue(poll, removal):
             yield Finding("retry", f"the retry of {few(record.successor for record in records)} goes first")
         return
+
     for reason in what_else_is_missing(poll, removal.machines[0]):
         yield Finding("retry", f"a retry needs every other machine, and {reason}")
-    for round_ in poll.run_state.rounds:
-        if round_.stage is Stage.FINISH and not round_.finished:  # its success would count for the next successor
-            yield Finding("retry", f"the afterMachine hooks of {round_.machine} are still running")
+
+    # If hooks for the failed successor were still running, their success would count for the next successor.
+    for machine_round in poll.run_state.rounds:
+        if machine_round.stage is Stage.FINISH and not machine_round.finished:
+            yield Finding("retry", f"the afterMachine hooks of {machine_round.machine} are still running")
     for earlier in allowed:
         yield Finding("retry", f"{earlier} goes first")
-    # The permit of a surplus control-plane machine makes no replica unavailable.
-    member_may_go = other_members_permit(poll, removal.permit) is not None
-    worst_case = sum(unavailable(poll, any_pool, [removal.permit]) for any_pool in poll.snapshot.pools)
-    if member_may_go or worst_case > 1:
+
+    # Control-plane permits are tested separately, because the count misses a permit for a surplus machine.
+    has_other_member_permit = other_members_permit(poll, removal.permit) is not None
+    worst_case_down = sum(unavailable(poll, any_pool, [removal.permit]) for any_pool in poll.snapshot.pools)
+    if has_other_member_permit or worst_case_down > 1:
         yield Finding("retry", "an earlier permit may still be used")

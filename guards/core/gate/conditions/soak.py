@@ -17,33 +17,42 @@ from guards.shared.canary import parse_canary
 from guards.shared.durations import format_duration
 
 
-def soak_time(poll: Poll, key: str) -> timedelta:
-    """Return the soak time of the pool that `key` identifies, such as `control-plane` or `workers/NAME`."""
+def soak_time(poll: Poll, pool_key: str) -> timedelta:
+    """Return the soak time of the pool that `pool_key` identifies, such as `control-plane` or `workers/NAME`."""
     by_pool = parse_canary(poll.parameters.canary)
-    settings = by_pool.get(key) or by_pool.get("")
+    settings = by_pool.get(pool_key) or by_pool.get("")  # the empty key holds the default for all pools
     return settings.soak if settings else timedelta(0)
 
 
 def soak_of(poll: Poll, record: Replacement) -> Iterator[Wait]:
     """Yield a reason to wait if the replacement's new machine, or a held scale-down, is still in its soak time."""
-    since = record.available_at
-    if since is None or not _needs_soak(poll, record):
+    started_at = record.available_at
+    if started_at is None or not _needs_soak(poll, record):
         return
+
     duration = soak_time(poll, record.pool)
-    soaked = age(since, poll)
-    if soaked >= duration:
+    elapsed = age(started_at, poll)
+    if elapsed >= duration:
         return
-    until = poll.snapshot.server_time + duration - soaked
-    event = f"{record.departed or record.name} left" if record.scale_down else f"{record.successor} became available"
-    reason = f"{pool_of(poll, record) or record.pool} soaks for {format_duration(duration)}"
-    about = f"the soak time until {until:%Y-%m-%d %H:%M:%S} UTC"
-    yield Wait("soak", reason, f"{event} at {since:%H:%M:%S} UTC", until, about=about)
+
+    until = poll.snapshot.server_time + duration - elapsed
+    removed = record.departed or record.name
+    event = f"{removed} left" if record.scale_down else f"{record.successor} became available"
+    pool = pool_of(poll, record) or record.pool
+    yield Wait(
+        "soak",
+        f"{pool} soaks for {format_duration(duration)}",
+        seen=f"{event} at {started_at:%H:%M:%S} UTC",
+        until=until,
+        about=f"the soak time until {until:%Y-%m-%d %H:%M:%S} UTC",
+    )
 
 
 def _needs_soak(poll: Poll, record: Replacement) -> bool:
     """Return whether the soak time applies to the record. Only a scale-down can be exempt."""
     if not record.scale_down:
         return True
+
     pool = pool_of(poll, record)
     if pool is not None and holds_scale_down(poll.snapshot, pool):
         return True

@@ -21,41 +21,47 @@ from guards.parameters import Scope
 from guards.shared.remedies import Remedy, by_loss, safe
 
 
-def upgrade_cycle(poll: Poll, pool: Pool, hold: str) -> str:
-    """Describe how the control plane `pool` and the workers that need its upgrade wait for each other; "" if none do.
+def upgrade_cycle(poll: Poll, pool: Pool, cause: str) -> str:
+    """Return a message that describes the deadlock, or "" if `pool` is no control plane or no worker is stranded.
 
-    This cycle includes Cluster API's own wait, so no order of removals can break it.
+    `cause` says what holds the control plane, such as "a check fails".
     """
-    short = [str(workers) for workers in poll.snapshot.pools if stranded_replicas(poll, workers)]
-    if pool.scope is not Scope.CONTROL_PLANE or not short:
+    short_pools = [str(workers) for workers in poll.snapshot.pools if stranded_replicas(poll, workers)]
+    if pool.scope is not Scope.CONTROL_PLANE or not short_pools:
         return ""
     return (
-        f"{hold} while {few(short)} lacks a machine, which Cluster API creates only after the control plane's upgrade"
+        f"{cause} while {few(short_pools)} lacks a machine, "
+        "which Cluster API creates only after the control plane's upgrade"
     )
 
 
-def cycle_holds(poll: Poll, pool: Pool, removal: Removal, hold: str, *instead: Remedy) -> Iterator[Finding]:
-    """Yield the finding for an `upgrade_cycle` through `hold`, if there is one. `instead` has further remedies."""
-    if text := upgrade_cycle(poll, pool, hold):
-        yield Finding("cycle", text, remedies=by_loss((*out_of_the_cycle(poll, removal), *instead)))
+def cycle_holds(poll: Poll, pool: Pool, removal: Removal, cause: str, *extra_remedies: Remedy) -> Iterator[Finding]:
+    """Yield a finding with remedies if `cause` holds a control-plane removal while a worker is stranded."""
+    if text := upgrade_cycle(poll, pool, cause):
+        remedies = by_loss((*out_of_the_cycle(poll, removal), *extra_remedies))
+        yield Finding("cycle", text, remedies=remedies)
 
 
 def out_of_the_cycle(poll: Poll, removal: Removal) -> tuple[Remedy, ...]:
-    """Return the remedies for an `upgrade_cycle` that holds this removal of a control-plane machine.
-
-    A machine that may have the last copy gets an override only if the versions rule out creating the workers first.
-    """
+    """Return the remedies for a deadlock that holds this removal of a control-plane machine, the safest first."""
     stranded: set[str] = set()
     for pool in poll.snapshot.pools:
         stranded.update(stranded_workers(poll, pool))
     down = [machine for machine in poll.snapshot.machines if machine.name in stranded and machine.node]
-    remedies = [commands.repairing(poll, machine) for machine in down[:1]]
+
+    remedies = []
+    if down:
+        remedies.append(commands.repairing(poll, down[0]))
     remedies.append(safe("revert the control plane's version in git"))
-    short = [pool for pool in poll.snapshot.pools if stranded_replicas(poll, pool)]
-    joining = [pool for pool in short if could_join_now(poll.snapshot, pool)]
-    remedies += [commands.creating_during_the_upgrade(poll, pool) for pool in joining[:1]]
+
+    short_pools = [pool for pool in poll.snapshot.pools if stranded_replicas(poll, pool)]
+    joinable_pools = [pool for pool in short_pools if could_join_now(poll.snapshot, pool)]
+    if joinable_pools:
+        remedies.append(commands.creating_during_the_upgrade(poll, joinable_pools[0]))
+
+    # If the machine may hold a last copy, offer an override only if the workers cannot all be created first.
     warning = last_copy_warning(poll, removal.machines)
-    if not warning or joining != short:
+    if not warning or joinable_pools != short_pools:
         text = f"permit the control plane's machines one by one, without checks and hooks, starting with {removal}"
         if warning:
             text += f", which {warning}"
@@ -88,7 +94,8 @@ def stranded_workers(poll: Poll, pool: Pool) -> list[str]:
 
 
 def _is_lost(poll: Poll, machine: Machine) -> bool:
+    """Return whether the machine is down and is not expected to recover by itself."""
     loss = loss_of(poll, machine)
     if loss is Loss.DEGRADED:
         return unchanged_for(machine, poll) >= poll.parameters.repair_after
-    return loss <= Loss.BROKEN
+    return loss in (Loss.NOTHING, Loss.BROKEN)

@@ -20,28 +20,28 @@ from guards.shared.preconditions import PER_MACHINE, Probe, how_to_waive, is_wai
 from guards.shared.remedies import Purpose, Remedy, Risk, Step, inspection, new_run, safe, several
 
 MOST_NAMED = 10
-"""How many claims a run names for one removal. Its waits are stored in the Lease."""
+"""How many volumes get a wait of their own. Waits are stored in the Lease, whose size is limited."""
 
 
 def at_stake(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outcome]:
     """Return the outcomes, waived or not, about the data that wiping these machines would destroy."""
-    unused = never_ready(poll)
-    with_data = set()
+    never_ready_names = never_ready(poll)
+    names_with_data = set()
     for machine in machines:
-        if machine.node and machine.name not in unused and loss_of(poll, machine) is not Loss.NOTHING:
-            with_data.add(machine.name)
-    if not with_data:
+        if machine.node and machine.name not in never_ready_names and loss_of(poll, machine) is not Loss.NOTHING:
+            names_with_data.add(machine.name)
+    if not names_with_data:
         return []
 
     outcomes = []
     for probe, rules in PER_MACHINE.items():
-        probed = poll.snapshot.probed.outcomes.get(probe)
-        if probed is not None:
-            in_pool = [outcome for outcome in probed if outcome.pool == pool.reference]
-            outcomes += [outcome for outcome in in_pool if not outcome.machine or outcome.machine in with_data]
+        probe_outcomes = poll.snapshot.probed.outcomes.get(probe)
+        if probe_outcomes is not None:
+            in_pool = [outcome for outcome in probe_outcomes if outcome.pool == pool.reference]
+            outcomes += [outcome for outcome in in_pool if not outcome.machine or outcome.machine in names_with_data]
         elif probe in parse_probes(poll.parameters.preconditions) and not poll.run_state.observes:
             text = f"{rules[0]} has not been evaluated"
-            outcomes.append(Outcome(rules[0], Status.UNKNOWN, pool.reference, pool.name, text))
+            outcomes.append(Outcome(rules[0], Status.UNKNOWN, pool=pool.reference, name=pool.name, text=text))
     return outcomes
 
 
@@ -54,23 +54,24 @@ def against_a_wipe(poll: Poll, pool: Pool, machines: Collection[Machine]) -> lis
 
 def to_be_wiped(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the pool's machines that this rollout or a held scale-down may wipe."""
-    next_up: set[str] = set()
+    next_uids: set[str] = set()
     for removal in removals(poll, pool):
-        next_up.update(machine.uid for machine in could_go(poll, pool, removal))
+        next_uids.update(machine.uid for machine in could_go(poll, pool, removal))
     machines = living(poll.snapshot.machines_in(pool))
-    going = [machine for machine in machines if machine.outdated or machine.uid in next_up]
-    return _not_updated_in_place(poll, pool, going)
+    to_replace = [machine for machine in machines if machine.outdated or machine.uid in next_uids]
+    return _exclude_in_place_updates(poll, pool, to_replace)
 
 
-def _not_updated_in_place(poll: Poll, pool: Pool, machines: list[Machine]) -> list[Machine]:
-    """Leave out the workers that are known to be updated in place.
+def _exclude_in_place_updates(poll: Poll, pool: Pool, machines: list[Machine]) -> list[Machine]:
+    """Leave out the workers that are certain to be updated in place, and so keep their disks.
 
-    A pool with a surplus deletes some after moving them. A control-plane provider decides only once it has the permit.
+    Nothing is certain in a pool with surplus machines, which deletes some of them. A control-plane provider
+    chooses between update and replacement only once it has the permit.
     """
     if len(living(poll.snapshot.machines_in(pool))) > pool.replicas:
         return machines
-    moving = {machine_set.uid for machine_set in pool.sets if machine_set.outdated and machine_set.moves}
-    return [machine for machine in machines if machine.machine_set not in moving]
+    in_place_sets = {machine_set.uid for machine_set in pool.sets if machine_set.outdated and machine_set.moves}
+    return [machine for machine in machines if machine.machine_set not in in_place_sets]
 
 
 def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
@@ -79,35 +80,41 @@ def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     A failed precondition pages the operator at once. The exception is a storage precondition while another replacement
     is open, because the storage may still be rebuilding its copies.
     """
-    at_risk = _not_updated_in_place(poll, pool, could_go(poll, pool, removal))
+    at_risk = _exclude_in_place_updates(poll, pool, could_go(poll, pool, removal))
     outcomes = against_a_wipe(poll, pool, at_risk)
     records = (*open_replacements(poll), *gate_of(poll.snapshot).records.replacements)
     is_rebuilding = any(record.departed_at for record in records)
     for outcome in outcomes[:MOST_NAMED]:
         yield _volume_wait(poll, removal, outcome, is_rebuilding=is_rebuilding)
-    if unnamed := outcomes[MOST_NAMED:]:
+
+    if unlisted := outcomes[MOST_NAMED:]:
         listing = inspection("list all the volumes", commands.cli(poll, "plan"))
-        yield Wait(unnamed[0].rule, f"{len(unnamed)} more volumes", key="more", remedies=(listing,))
+        yield Wait(unlisted[0].rule, f"{len(unlisted)} more volumes", key="more", remedies=(listing,))
 
 
 def _volume_wait(poll: Poll, removal: Removal, outcome: Outcome, *, is_rebuilding: bool) -> Wait:
+    """Return the wait for one volume that the removal could destroy, with its remedies."""
     has_failed = outcome.status is Status.FAILED
     text = outcome.text if has_failed else f"not checked: {outcome.text}"
     remedies = list(outcome.remedies or [safe("fix the cause, so that the data survives the wipe")])
     expected = [machine.name for machine in removal.machines]
     if outcome.machine and outcome.machine not in expected:
         text += f"; the controller could pick {outcome.machine} instead"
-        remedies.append(several(f"make {removal} go first", [commands.mark(poll, name) for name in expected]))
-    remedies.append(_next_run(poll, outcome))
+        mark_commands = [commands.mark(poll, name) for name in expected]
+        remedies.append(several(f"make {removal} go first", mark_commands))
+    remedies.append(_rerun_remedy(poll, outcome))
+
     may_end_by_itself = is_rebuilding and outcome.rule in PER_MACHINE[Probe.STORAGE]
+    is_urgent = has_failed and not may_end_by_itself
     key = f"{outcome.rule}/{outcome.name}"
-    return Wait(outcome.rule, text, key=key, remedies=tuple(remedies), urgent=has_failed and not may_end_by_itself)
+    return Wait(outcome.rule, text, key=key, remedies=tuple(remedies), urgent=is_urgent)
 
 
-def _next_run(poll: Poll, outcome: Outcome) -> Remedy:
-    """Return how to go on with a changed config file. The waiting run would keep its settings."""
+def _rerun_remedy(poll: Poll, outcome: Outcome) -> Remedy:
+    """Return the remedy that starts a new run with a changed config file. A run never rereads its settings."""
     stop = Step("stop the run", commands.cli(poll, "stop"))
     if outcome.rule == "unguarded-volume" and outcome.status is Status.FAILED:
         install = Step("apply rollout.yaml (under GitOps, add --no-apply and sync)", "capi-rollout install")
         return Remedy("start a run", commands.submit(poll), Risk.NOTHING, (stop, install), Purpose.RERUN)
-    return new_run(commands.submit(poll), Step(how_to_waive(outcome.rule, outcome.name)), stop, loss=Risk.DATA)
+    waive = Step(how_to_waive(outcome.rule, outcome.name))
+    return new_run(commands.submit(poll), waive, stop, loss=Risk.DATA)

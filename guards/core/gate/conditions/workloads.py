@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.baselines import known_baseline
-from guards.core.gate.conditions.checks import ROUTINE, is_failing
+from guards.core.gate.conditions.checks import ROUTINE, is_failing, is_routine_wait
 from guards.core.gate.conditions.comparisons import (
     accepting_the_loss,
     comparison_waits,
@@ -34,45 +34,63 @@ def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Yield a reason to wait for each replacement whose workloads are not known to work again."""
     if removal.only_unavailable or is_named_retry(poll, pool, removal):
         return  # a repair or a retry may be what the workloads need
-    unproven = [record for record in open_replacements(poll) if owes_workloads(poll, record)]
+
+    unverified = [record for record in open_replacements(poll) if owes_workloads(poll, record)]
     waits: list[Wait] = []
-    for record in unproven:
+    for record in unverified:
         successor = successor_of(poll, record)
         if successor is None or not (is_available(successor) or record.checked):
-            continue  # until the successor has come up, the budget decides
+            continue  # a successor that is still starting counts against the budget instead
         if record.pending:
-            continue  # its hooks hold the removal
-        if all(_may_cure(poll, pool, machine, record, unproven) for machine in could_go(poll, pool, removal)):
+            continue  # the removal already waits for this record's `afterMachine` hooks
+
+        possible_machines = could_go(poll, pool, removal)
+        if all(_may_fix_workloads(poll, pool, machine, record, unverified) for machine in possible_machines):
             continue
+
         if is_available(successor):
             waits += comparison_waits(poll, record)
         else:
-            waits.append(_successor_wait(poll, record, successor))
-    if any(wait.urgent for wait in waits) and (cycle := upgrade_cycle(poll, pool, "a workload does not work")):
-        yield Wait("cycle", cycle, key=removal.key, remedies=out_of_the_cycle(poll, removal), urgent=True)
-    yield from sorted(waits, key=lambda wait: not is_failing(wait))
+            waits.append(_unavailable_successor_wait(poll, record, successor))
+
+    # The workload may need a lost worker, which Cluster API replaces only after the control plane's upgrade.
+    if any(wait.urgent for wait in waits):
+        deadlock = upgrade_cycle(poll, pool, cause="a workload does not work")
+        if deadlock:
+            remedies = out_of_the_cycle(poll, removal)
+            yield Wait("cycle", deadlock, key=removal.key, remedies=remedies, urgent=True)
+
+    yield from sorted(waits, key=lambda wait: not is_failing(wait))  # failures first
 
 
-def _successor_wait(poll: Poll, record: Replacement, successor: Machine) -> Wait:
+def _unavailable_successor_wait(poll: Poll, record: Replacement, successor: Machine) -> Wait:
     """Return the wait for a successor that has gone down before its workloads worked."""
-    about = f"the workloads of {record.name}"
-    reason = f"{about} cannot be compared, because {successor.name} is not available"
+    subject = f"the workloads of {record.name}"
+    reason = f"{subject} cannot be compared, because {successor.name} is not available"
     remedies = commands.repairing(poll, successor), accepting_the_loss(poll, record)
     is_stuck = unchanged_for(successor, poll) >= poll.parameters.stuck_after
-    return Wait("workload", reason, key=record.name, remedies=remedies, urgent=is_stuck, about=about)
+    return Wait("workload", reason, key=record.name, remedies=remedies, urgent=is_stuck, about=subject)
 
 
-def _may_cure(poll: Poll, pool: Pool, machine: Machine, record: Replacement, unproven: list[Replacement]) -> bool:
-    """Return whether removing the machine costs no Node that is known to work, and may end the record's wait."""
-    if any(other.successor == machine.name for other in unproven):
-        return True  # of two successors that do not work, neither may hold the other
-    # Evicted pods can land on an earlier successor, whose own replacement did not show the fault.
+def _may_fix_workloads(
+    poll: Poll, pool: Pool, machine: Machine, record: Replacement, unverified: list[Replacement]
+) -> bool:
+    """Return whether replacing the machine may fix the workloads that `record` waits for.
+
+    `unverified` are all the open replacements whose workloads are not known to work yet.
+    """
+    # If a bad commit has produced two successors and each waited for the other, a revert could replace neither.
+    if any(other.successor == machine.name for other in unverified):
+        return True
+
+    # Suppose that a bad commit replaced machine A, which did not run the affected workload. Draining machine B then
+    # moves the pod to A's successor, where it fails. After a revert, replacing A's successor is what fixes the pod.
     has_the_broken_pod = any(regression.node == machine.node for regression in regressions_of(poll, record))
     return has_the_broken_pod and _is_reverted(poll, pool, machine)
 
 
 def _is_reverted(poll: Poll, pool: Pool, machine: Machine) -> bool:
-    """Return whether the pool is back at a spec that it had before this machine."""
+    """Return whether the machine's spec was reverted: it is outdated, while an older machine is up to date."""
     for peer in poll.snapshot.machines_in(pool):
         if machine.outdated and not peer.outdated and changed_at(peer) < changed_at(machine):
             return True
@@ -80,7 +98,10 @@ def _is_reverted(poll: Poll, pool: Pool, machine: Machine) -> bool:
 
 
 def needs_a_baseline(poll: Poll, removal: Removal, machine: Machine) -> bool:
-    """Return whether the machine's workloads must be read before it goes. A successor's record has them already."""
+    """Return whether the machine's workloads must be read before it is removed.
+
+    The successor in an open replacement needs no baseline, because the record keeps that of the original machine.
+    """
     if not poll.parameters.compares_workloads or not machine.node:
         return False
     if removal.loss is not Loss.HEALTHY or loss_of(poll, machine) is not Loss.HEALTHY:
@@ -97,11 +118,11 @@ def baseline_waits(poll: Poll, removal: Removal) -> Iterator[Wait]:
         reading = poll.snapshot.workloads.baselines.get(machine.node)
         if reading and reading.error:
             reason = f"{subject} cannot be read"
-            yield Wait("baseline", reason, reading.error, key=machine.name, remedies=(connecting(poll),))
+            yield Wait("baseline", reason, seen=reading.error, key=machine.name, remedies=(connecting(poll),))
         else:
             yield Wait("baseline", f"{subject} are being read", key=ROUTINE)
 
 
 def is_unreadable(wait: Wait) -> bool:
     """Return whether the wait is for a baseline whose read has failed."""
-    return wait.rule == "baseline" and wait.key != ROUTINE
+    return wait.rule == "baseline" and not is_routine_wait(wait)

@@ -24,7 +24,7 @@ from guards.core.gate.machines.removals import Loss
 from guards.core.verdict import Finding
 
 
-def _of_a_repair_run(request: Request) -> Iterator[Finding]:
+def _repair_run_holds(request: Request) -> Iterator[Finding]:
     if not request.poll.parameters.repair:
         return
     yield from repair_holds(request.poll, request.pool, request.removal)
@@ -66,7 +66,7 @@ FIRST: tuple[Hold, ...] = (
     stopped_by_operator,
     health_unknown,
     _under_maintenance,
-    _of_a_repair_run,
+    _repair_run_holds,
     quorum,
     no_longer_free,
 )
@@ -94,10 +94,10 @@ BY_LOSS: Mapping[Loss, tuple[Hold, ...]] = {
     Loss.HEALTHY: _IN_TURN,
 }
 NOT_IN_A_REPAIR_RUN: tuple[Hold, ...] = (out_of_turn, one_machine_per_pool, budget)
-"""The holds that `_of_a_repair_run` replaces."""
+"""The holds that `_repair_run_holds` replaces."""
 
 LAST: tuple[Hold, ...] = (_possible_last_copy, _failed_precondition)
-"""They apply to every removal too. They end the run, so a replacement in progress is first seen to its end."""
+"""Further holds for every removal. They can end the run, so they come last: an open replacement finishes first."""
 
 
 def holds(request: Request) -> Iterator[Finding]:

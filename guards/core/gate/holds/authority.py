@@ -41,8 +41,9 @@ def stopped_by_operator(request: Request) -> Iterator[Finding]:
     poll = request.poll
     cluster = request.poll.snapshot.cluster
     if cluster.hold is not None:
-        ways = commands.lift_hold(poll), rerun(commands.submit(poll))
-        yield Finding("hold", f"annotation {HOLD_ANNOTATION} is {cluster.hold!r}", remedies=ways)
+        remedies = commands.lift_hold(poll), rerun(commands.submit(poll))
+        yield Finding("hold", f"annotation {HOLD_ANNOTATION} is {cluster.hold!r}", remedies=remedies)
+
     paused = poll.blocking_pauses or request.pool.paused
     if paused:
         yield Finding("paused", f"{few(paused)} is paused")
@@ -57,6 +58,7 @@ def health_unknown(request: Request) -> Iterator[Finding]:
     pool = request.pool
     if snapshot.cluster.remote_connection is not Ready.TRUE:
         yield Finding("unknown", "Cluster API does not report a connection to the workload cluster")
+
     stale = [machine for machine in living(snapshot.machines) if is_hidden(machine)]
     if stale:
         yield Finding("unknown", f"the status of {names(stale)} is stale")

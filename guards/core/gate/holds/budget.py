@@ -28,31 +28,33 @@ def budget(request: Request) -> Iterator[Finding]:
     scopes = SCOPES if poll.parameters.budget_scope is BudgetScope.CLUSTER else (pool.scope,)
     peers = [peer for peer in poll.snapshot.pools if peer is not pool and peer.scope in scopes]
 
-    used: dict[str, int] = {}
+    usage: dict[str, int] = {}
     for peer in peers:
         count = unavailable(poll, peer)
         if count == 0 and _is_about_to_remove(request, peer):
             count = 1
         if count > 0:
-            used[peer.reference] = count
+            usage[peer.reference] = count
+
     for machine in poll.snapshot.machines:
         # No pool counts an orphaned Machine, but its Node is as much a part of the cluster as any other.
         if machine.foreign and machine.scope in scopes and (machine.deleting_since or not is_ready(machine)):
-            used[machine.name] = 1
+            usage[machine.name] = 1
+
     # One unavailable machine of this pool is the one that goes. If it is another, the pool's own hold objects.
     others_in_the_pool = unavailable(poll, pool) - 1
     if others_in_the_pool > 0:
-        used[pool.reference] = others_in_the_pool
+        usage[pool.reference] = others_in_the_pool
 
     limit = budget_of(poll, *scopes)
-    if sum(used.values()) < limit:
+    if sum(usage.values()) < limit:
         return
     if sum(stranded_replicas(poll, peer) for peer in peers) >= limit:  # waiting would not free the budget
         separate_budgets = new_run(
             commands.submit(poll, "--budget-scope scope"), text="roll with a budget for each scope"
         )
         yield from cycle_holds(poll, pool, request.removal, "the shared budget is used up", separate_budgets)
-    yield Finding("budget", f"waiting for {few(used)} (budget {limit})")
+    yield Finding("budget", f"waiting for {few(usage)} (budget {limit})")
 
 
 def _is_about_to_remove(request: Request, peer: Pool) -> bool:
@@ -69,18 +71,20 @@ def one_machine_per_pool(request: Request) -> Iterator[Finding]:
     removal = request.removal
     if pool.scope is not Scope.WORKERS:
         return
+
     machines = poll.snapshot.machines_in(pool)
     # Machines that are down until they get a permit must not wait for each other, or none of them could go.
     excused: set[str] = set()
     if removal.only_unavailable:
         excused = {machine.name for machine in (*removal.machines, *queued_repairs(poll, pool))}
-    others = [machine for machine in machines if machine.name not in excused]
+    peers = [machine for machine in machines if machine.name not in excused]
 
     is_deleting = len(living(machines)) < len(machines)
     if is_deleting or remaining(poll, pool) + len(excused) < pool.replicas:
-        unstable = [machine for machine in others if not is_stable(machine, poll)]
+        unstable = [machine for machine in peers if not is_stable(machine, poll)]
         yield Finding("budget", f"waiting for {names(unstable) if unstable else 'a replacement'}")
-    updating = [machine for machine in others if is_in_update(machine, poll)]
+
+    updating = [machine for machine in peers if is_in_update(machine, poll)]
     if updating:  # the count above overlooks them if the pool has a surplus
         yield Finding("budget", f"waiting for the in-place update of {names(updating)}")
     if unavailable(poll, pool, [removal.permit]) > max(1, len(excused)):
@@ -97,16 +101,19 @@ def no_longer_free(request: Request) -> Iterator[Finding]:
     removal = request.removal
     if not removal.free:
         return
+
     # A machine that has only just become Ready is not relied on, but its removal is a loss all the same.
     available = [machine for machine in poll.snapshot.machines_in(pool) if is_available(machine)]
     staying = [machine for machine in available if machine not in removal.machines]
     takes_a_needed_one = len(staying) < min(len(available), pool.replicas)
     if not takes_a_needed_one and unavailable(poll, pool, [removal.permit]) <= unavailable(poll, pool):
         return
+
     kept_down = []
     for machine in living(poll.snapshot.machines_in(pool)):
         if machine.machine_set == removal.permit.uid and machine not in removal.machines and is_down(machine, poll):
             kept_down.append(machine)
+
     if kept_down and removal.loss is Loss.SURPLUS:
         first = kept_down[0].name
         steps = [commands.mark(poll, first)]

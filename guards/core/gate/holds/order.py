@@ -10,6 +10,7 @@ from guards.core.gate.holds.request import Request
 from guards.core.gate.machines.accounting import is_open, unavailable
 from guards.core.gate.machines.order import living
 from guards.core.gate.machines.removals import removals
+from guards.core.gate.machines.roster import is_departing
 from guards.core.model import Pool
 from guards.core.poll import Poll, is_in_update, is_ready
 from guards.core.verdict import Finding
@@ -23,6 +24,7 @@ def out_of_turn(request: Request) -> Iterator[Finding]:
     poll = request.poll
     pool = request.pool
     removal = request.removal
+
     # A machine that is down may hold a copy that another one needs, so nothing with data goes at the same time.
     for _, earlier in request.allowed_ahead:
         if not with_data(earlier):
@@ -40,7 +42,7 @@ def out_of_turn(request: Request) -> Iterator[Finding]:
     follows_the_control_plane = not goes_first(poll, pool, removal)
     if follows_the_control_plane:
         yield from needs_control_plane_run(poll)
-        if any(_has_work_left(poll, each) for each in poll.snapshot.pools_of(Scope.CONTROL_PLANE)):
+        if any(_has_work_left(poll, control_plane) for control_plane in poll.snapshot.pools_of(Scope.CONTROL_PLANE)):
             yield Finding("order", "the control plane goes first")
     yield from _control_plane_unsettled(poll)
     if follows_the_control_plane:
@@ -57,16 +59,18 @@ def _control_plane_unsettled(poll: Poll) -> Iterator[Finding]:
         count = len(poll.snapshot.machines_in(pool))
         if count < pool.replicas:
             yield Finding("order", f"waiting for the control plane ({count} of {pool.replicas} machines exist)")
-        doubts = [*pool.unknown, *pool.held_up]
+        problems = [*pool.unknown, *pool.held_up]
         if not pool.etcd_healthy:
-            doubts.append("etcd health is not reported")
-        if doubts:
-            yield Finding("order", f"{pool} has not settled: {few(doubts)}")
+            problems.append("etcd health is not reported")
+        if problems:
+            yield Finding("order", f"{pool} has not settled: {few(problems)}")
+
     # A control plane of an unsupported kind has no pool, but its Machines still show whether it is at rest.
     machines = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
-    moving = [m for m in machines if m.deleting_since is not None or m.leaving or not is_ready(m)]
-    if moving:
-        yield Finding("order", f"waiting for the control plane ({names(moving)})")
+    unsettled = [machine for machine in machines if is_departing(machine) or not is_ready(machine)]
+    if unsettled:
+        yield Finding("order", f"waiting for the control plane ({names(unsettled)})")
+
     updating = [machine for machine in machines if is_in_update(machine, poll)]
     if updating:
         yield Finding("order", f"waiting for the in-place update of {names(updating)}")
@@ -76,7 +80,7 @@ def needs_control_plane_run(poll: Poll) -> Iterator[Finding]:
     """Ask for another run if the control plane needs permits, and this run covers only the workers."""
     for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         if not poll.parameters.covers(pool.scope) and removals(poll, pool) and not is_open(poll.snapshot, pool):
-            run = _unless_queued(commands.submit(poll, scope=Scope.ALL))
+            run = _new_run_remedy(commands.submit(poll, scope=Scope.ALL))
             yield Finding("new-run", f"{pool} must roll first", remedies=(run,))
 
 
@@ -87,9 +91,9 @@ def template_changed(request: Request) -> Iterator[Finding]:
     yet, because it can be in a later sync wave.
     """
     if has_new_template(request.poll, request.pool):
-        run = _unless_queued(commands.submit_for(request.poll, request.pool))
+        run = _new_run_remedy(commands.submit_for(request.poll, request.pool))
         if any(needs_control_plane_run(request.poll)):  # another run of the workers alone would fail at that
-            run = _unless_queued(commands.submit(request.poll, scope=Scope.ALL))
+            run = _new_run_remedy(commands.submit(request.poll, scope=Scope.ALL))
         yield Finding("new-run", "its template changed during this run", remedies=(run,))
 
 
@@ -105,5 +109,5 @@ def has_new_template(poll: Poll, pool: Pool) -> bool:
     return any(machine.outdated and is_ready(machine) for machine in living(poll.snapshot.machines_in(pool)))
 
 
-def _unless_queued(submit: str) -> Remedy:
+def _new_run_remedy(submit: str) -> Remedy:
     return new_run(submit, text="start a run, unless the trigger has queued one")

@@ -24,6 +24,7 @@ def quorum(request: Request) -> Iterator[Finding]:
     unstable = [machine for machine in machines if machine is not target and not is_stable(machine, poll)]
     if unstable:
         yield Finding("quorum", f"waiting for {names(unstable)}")
+
     # A machine that its update has broken never settles, and must be able to go.
     if is_in_update(target, poll) and not removal.only_unavailable:
         yield Finding("quorum", f"waiting for the in-place update of {target.name} to finish and settle")
@@ -37,6 +38,7 @@ def quorum(request: Request) -> Iterator[Finding]:
         yield Finding("quorum", f"{target.name} has no Node")
     if not is_ready(target) and not removal.only_unavailable:
         yield Finding("quorum", f"waiting for {target.name} to come back, or to count as broken")
+
     # A target that is down is itself a reason for the provider's complaints, so they count only if it is Ready.
     provider_objects = not pool.etcd_healthy or (bool(pool.held_up) and is_ready(target))
     if provider_objects and not etcd_can_spare_it:

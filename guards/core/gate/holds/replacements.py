@@ -31,28 +31,33 @@ def open_replacement(request: Request) -> Iterator[Finding]:
 
 
 def _too_many_in_one_write(request: Request) -> Iterator[Finding]:
+    """Withhold the permit for a scale-down that would wipe more machines at once than the limit allows."""
     poll = request.poll
     pool = request.pool
-    going = with_data(request.removal)
+    to_wipe = with_data(request.removal)
     limit = most_open(poll, *SCOPES)
     if poll.parameters.repair:
         return  # a repair run has a stricter hold of its own
-    if not is_guarded(poll, key_of(pool)) or len(going) <= limit:
+    if not is_guarded(poll, key_of(pool)) or len(to_wipe) <= limit:
         return
+
     count = len(living(poll.snapshot.machines_in(pool)))
-    ways = [safe(f"set replicas of {pool} to {count} in git, submit, and scale down after the rollout")]
-    together = "remove them together, which skips their checks and hooks and can lose their data"
-    ways += unless_last_copy(poll, going, commands.overriding(poll, going[0], together))
+    remedies = [safe(f"set replicas of {pool} to {count} in git, submit, and scale down after the rollout")]
+    override_text = "remove them together, which skips their checks and hooks and can lose their data"
+    remedies += unless_last_copy(poll, to_wipe, commands.overriding(poll, to_wipe[0], override_text))
     limits = f"the soak time, checks or hooks allow {limit} at a time"
-    text = f"Cluster API would remove {len(going)} machines in one write, and {limits}"
-    yield Finding("scale-down", text, remedies=tuple(ways))
+    text = f"Cluster API would remove {len(to_wipe)} machines in one write, and {limits}"
+    yield Finding("scale-down", text, remedies=tuple(remedies))
 
 
 def _already_open(request: Request) -> Iterator[Finding]:
+    """Withhold the permit while the open replacements leave no room, and their successors are not available."""
     poll = request.poll
     for record in holding(poll, request.pool, request.removal):
-        its_pool = pool_of(poll, record)
-        if its_pool and record.successor in stranded_workers(poll, its_pool):  # waiting would not close the record
+        record_pool = pool_of(poll, record)
+        if record_pool and record.successor in stranded_workers(
+            poll, record_pool
+        ):  # waiting would not close the record
             yield from cycle_holds(poll, request.pool, request.removal, f"{record} is open")
         if record.available_at is None:
             yield Finding("replacement", f"{record} is open, and waits for {record.waiting_for}")
@@ -64,14 +69,19 @@ def _about_to_open(request: Request) -> Iterator[Finding]:
     removal = request.removal
     limit = most_open(poll, *SCOPES)
     recorded = {record.name for record in counted_against(poll, request.pool, removal)}
+
     # Every replacement counts against a guarded one, also against one that gets its permit at this poll.
-    all_count = any(is_guarded(poll, key_of(pool)) and with_data(earlier) for pool, earlier in request.allowed_ahead)
-    if all_count and not is_guarded(poll, key_of(request.pool)):
+    is_guarded_ahead = any(
+        is_guarded(poll, key_of(pool)) and with_data(earlier) for pool, earlier in request.allowed_ahead
+    )
+    if is_guarded_ahead and not is_guarded(poll, key_of(request.pool)):
         recorded = {record.name for record in other_replacements(poll, removal.machines)}
+
     opening = []
     for pool, earlier in request.allowed_ahead:
-        if all_count or _either_is_guarded(request, pool):
+        if is_guarded_ahead or _either_is_guarded(request, pool):
             opening += [machine for machine in with_data(earlier) if machine.name not in recorded]
+
     count = len(recorded) + len(opening) + len(with_data(removal))
     if opening and count > limit:
         yield Finding("replacement", f"the replacement of {names(opening)} comes first")
@@ -82,7 +92,10 @@ def _about_to_open(request: Request) -> Iterator[Finding]:
 
 
 def _either_is_guarded(request: Request, other: Pool) -> bool:
-    """Copies can lie in both pools, so one guard is enough for the two pools to wait for each other."""
+    """Return whether the request's pool or `other` has a soak time, a check or a hook.
+
+    Data can be replicated across pools, so a safeguard in one of them makes both wait for each other.
+    """
     return is_guarded(request.poll, key_of(request.pool)) or is_guarded(request.poll, key_of(other))
 
 
@@ -91,8 +104,9 @@ def _rolling_without_permits(request: Request) -> list[Pool]:
     poll = request.poll
     if request.removal.loss is Loss.BROKEN and request.pool.scope is Scope.CONTROL_PLANE:
         return []  # etcd does not wait for workers
+
     replacing = {record.pool for record in open_replacements(poll) if record.available_at is None}
-    found = []
+    open_pools = []
     for pool in poll.snapshot.pools:
         if not is_open(poll.snapshot, pool) or not removals(poll, pool):
             continue
@@ -102,5 +116,5 @@ def _rolling_without_permits(request: Request) -> list[Pool]:
             continue  # its record is counted already
         if pool.is_paused or blocked_replicas(poll, pool):
             continue  # its controller removes nothing now
-        found.append(pool)
-    return found
+        open_pools.append(pool)
+    return open_pools

@@ -27,18 +27,20 @@ def accounts_for(permit: Permit, machine: Machine, snapshot: Snapshot) -> bool:
         return False  # it explains only the update, which has ended
     if is_for(permit, machine):
         return True
+
     for pool in snapshot.pools:
         for machine_set in pool.sets:
             if machine_set.uid != machine.machine_set or not is_for(permit, machine_set):
                 continue
             is_used = machine_set.generation != permit.generation
-            if is_used and (permit.floor or 0) <= machine_set.replicas < len(members(snapshot, pool, machine_set)):
+            is_within_limit = machine_set.replicas >= (permit.floor or 0)
+            if is_used and is_within_limit and len(members(snapshot, pool, machine_set)) > machine_set.replicas:
                 return True
     return False
 
 
 def has_permit(poll: Poll, machine: Machine) -> bool:
-    """Return whether a run has permitted the machine's removal, be the permit used or not."""
+    """Return whether a run has permitted the machine's removal, whether or not the permit has been used."""
     for permit in gate_of(poll.snapshot).permits:
         if accounts_for(permit, machine, poll.snapshot):
             return True
@@ -58,12 +60,13 @@ def unpermitted(snapshot: Snapshot) -> list[Machine]:
                 continue
             if machine.name in pool.remediating:
                 continue  # the gate admits a provider's own remediation
-            if not any(accounts_for(permit, machine, snapshot) for permit in _entries(snapshot)):
+            if not any(accounts_for(permit, machine, snapshot) for permit in _permits_and_overrides(snapshot)):
                 machines.append(machine)
     return machines
 
 
 def _needs_permits(snapshot: Snapshot, pool: Pool) -> bool:
+    """Return whether the gate requires a permit for the removals that are under way in this pool."""
     if is_open(snapshot, pool) or pool.deleting:
         return False
     if pool.scope is Scope.CONTROL_PLANE or holds_scale_down(snapshot, pool):
@@ -78,11 +81,11 @@ def unpermitted_updates(snapshot: Snapshot) -> list[Machine]:
         if is_open(snapshot, pool):
             continue  # its updates need no permit
         for machine in snapshot.machines_in(pool):
-            if machine.updating and not any(is_for(permit, machine) for permit in _entries(snapshot)):
+            if machine.updating and not any(is_for(permit, machine) for permit in _permits_and_overrides(snapshot)):
                 machines.append(machine)
     return machines
 
 
-def _entries(snapshot: Snapshot) -> tuple[Permit, ...]:
+def _permits_and_overrides(snapshot: Snapshot) -> tuple[Permit, ...]:
     """Return all permits and overrides. Even an expired one explains a removal that it has admitted."""
     return (snapshot.gate or Gate()).entries

@@ -31,12 +31,13 @@ def note_damage(poll: Poll) -> RunState:
     still_down = None
     if poll.parameters.repair:
         still_down = damage(poll) & poll.once(_unrecovered_uids)
-    suspects = last_copies(poll)
-    kept = set(_unlisted_last_copies(poll))
+
+    protected_names = last_copies(poll)
+    still_protected = set(_unlisted_last_copies(poll))
     for machine in poll.snapshot.machines:
-        if machine.name in suspects and not may_be_forgotten(poll, machine):
-            kept.add(machine.name)
-    return replace(poll.run_state, damage=still_down, last_copies=frozenset(kept))
+        if machine.name in protected_names and not may_be_forgotten(poll, machine):
+            still_protected.add(machine.name)
+    return replace(poll.run_state, damage=still_down, last_copies=frozenset(still_protected))
 
 
 def _unlisted_last_copies(poll: Poll) -> frozenset[str]:
@@ -72,23 +73,25 @@ def _unrecovered_uids(poll: Poll) -> frozenset[str]:
 
 def last_copies(poll: Poll) -> frozenset[str]:
     """Return the names of the machines that have been down while another machine was down or wiped."""
-    return poll.once(_last_copies)
+    return poll.once(_compute_last_copies)
 
 
-def _last_copies(poll: Poll) -> frozenset[str]:
+def _compute_last_copies(poll: Poll) -> frozenset[str]:
     names = {machine.name for machine in recorded_last_copies(poll)}
     if not poll.parameters.enforce:
         return frozenset(names)
+
     down = []
     for machine in down_with_data(poll):
         if poll.parameters.repair:
-            counts = machine.uid in damage(poll) or not is_ready(machine)
+            counts_as_down = machine.uid in damage(poll) or not is_ready(machine)
         else:  # a lost connection hides every machine, and the run then grants no permit at all
-            counts = not is_hidden(machine) and machine.name not in never_served(poll)
-        if counts:
+            counts_as_down = not is_hidden(machine) and machine.name not in never_served(poll)
+        if counts_as_down:
             down.append(machine)
+
     for machine in down:
-        if machine.deleting_since is None and (len(down) > 1 or _missed_a_wipe(poll, machine)):
+        if machine.deleting_since is None and (len(down) > 1 or _is_down_during_rebuild(poll, machine)):
             names.add(machine.name)
     for record in _unconfirmed_records(poll):
         names.update(machine.name for machine in poll.snapshot.machines if _came_back_unseen(poll, machine, record))
@@ -97,18 +100,21 @@ def _last_copies(poll: Poll) -> frozenset[str]:
 
 def _came_back_unseen(poll: Poll, machine: Machine, record: Replacement) -> bool:
     """Return whether the machine's Node was down during this replacement, and returned just before the run began."""
-    since = machine.node_ready_since
+    ready_at = machine.node_ready_since
     wiped_at = record.departed_at
-    if since is None or wiped_at is None or not is_available(machine) or machine.name == record.successor:
+    if ready_at is None or wiped_at is None:
         return False
-    began = poll.run_state.started_at + poll.snapshot.server_ahead
-    return machine.created_at < wiped_at < since < began and not has_recovered(poll, machine)
+    if not is_available(machine) or machine.name == record.successor:
+        return False
+    run_started_at = poll.run_state.started_at + poll.snapshot.server_ahead
+    return machine.created_at < wiped_at < ready_at < run_started_at and not has_recovered(poll, machine)
 
 
-def _missed_a_wipe(poll: Poll, machine: Machine) -> bool:
+def _is_down_during_rebuild(poll: Poll, machine: Machine) -> bool:
     """Return whether another machine was wiped, and no run has confirmed that its copies were rebuilt.
 
-    Timestamps prove nothing: a rebuild outlasts a boot, and Ready changes again when a failed host is turned off.
+    The time of this machine's failure is ignored. A rebuild can go on long after the successor has booted, and
+    the Ready condition gets a new timestamp when a failed host is turned off.
     """
     for record in _unconfirmed_records(poll):
         if record.departed_at and machine.name not in (record.departed, record.successor):
@@ -133,15 +139,17 @@ def keeps_disks(poll: Poll) -> bool:
 
 
 def doubt(poll: Poll, machine: Machine) -> str:
-    """Return how removing an empty worker could lose data after all, or "" if it cannot."""
+    """Return why a worker that has never been Ready may hold data after all, or "" if it cannot."""
     if keeps_disks(poll) and _pool_has_surplus(poll, machine):
         return f"scaling {machine.name} away gives up the data disks that its host has kept"
+
     heartbeats = poll.snapshot.heartbeats
-    if heartbeats and machine.has_host and not machine.node and machine.name in never_booted(poll):
+    has_host_without_node = machine.has_host and not machine.node
+    if heartbeats and has_host_without_node and machine.name in never_booted(poll):
         if heartbeats.error:
             return f"the Node Leases cannot be read, so a Node may be running on the host of {machine.name}"
         claimed = {other.node for other in poll.snapshot.machines}
-        unclaimed = _possible_nodes(poll, machine, heartbeats) - claimed
+        unclaimed = _nodes_possibly_on_host(poll, machine, heartbeats) - claimed
         if unclaimed:
             return f"Node {min(unclaimed)} belongs to no Machine, and may run on the host of {machine.name}"
     return ""
@@ -155,8 +163,11 @@ def _pool_has_surplus(poll: Poll, machine: Machine) -> bool:
     return False
 
 
-def _possible_nodes(poll: Poll, machine: Machine, heartbeats: Heartbeats) -> set[str]:
-    """Return the Nodes, except those that this run has seen silent since before it saw the Machine created."""
+def _nodes_possibly_on_host(poll: Poll, machine: Machine, heartbeats: Heartbeats) -> set[str]:
+    """Return the names of the Nodes that could be running on the host of a Machine that has no Node.
+
+    A Node is ruled out only if this run saw its last heartbeat before the Machine was created.
+    """
     if machine.uid in damage(poll):  # it is older than the run
         return set(heartbeats.beats)
     if poll.run_state.ages_since is not None and poll.run_state.ages_since > poll.run_state.started_at:
@@ -166,7 +177,10 @@ def _possible_nodes(poll: Poll, machine: Machine, heartbeats: Heartbeats) -> set
 
 
 def candidates(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
-    """Return the unavailable machines that this removal takes, or would take if they were annotated."""
+    """Return the unavailable machines that a repair run could remove with this permit, in deletion order.
+
+    Some of them may need the `delete-machine` annotation before the controller would pick them.
+    """
     machines = []
     for machine in poll.snapshot.machines_in(pool):
         if is_available(machine) or is_departing(machine):

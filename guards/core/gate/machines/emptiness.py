@@ -1,6 +1,7 @@
-"""Tell from its conditions that a worker has never served, although no run has watched it since its creation.
+"""Recognize from a worker's conditions that its Node has never been Ready, so that it holds no data.
 
-Only a repair run removes a machine on this evidence. An ordinary run needs `tracking` to have followed it.
+For example, a bad image leaves several new workers unable to boot while no run is active. A repair run may remove
+them on this evidence alone. An ordinary run must itself have watched the machine since its creation.
 """
 
 from guards.core.gate.machines.accounting import gate_of
@@ -17,28 +18,29 @@ def never_booted(poll: Poll) -> frozenset[str]:
 
 def never_served(poll: Poll) -> frozenset[str]:
     """Return the names of the workers whose Node has never been Ready, in any kind of run."""
-    return poll.once(_never_served)
+    return poll.once(_compute_never_ready)
 
 
-def _never_served(poll: Poll) -> frozenset[str]:
+def _compute_never_ready(poll: Poll) -> frozenset[str]:
     stored = gate_of(poll.snapshot).records
-    served = {record.successor for record in stored.replacements if record.was_ready}
+    once_ready_names = {record.successor for record in stored.replacements if record.was_ready}
+    # The roster is the stored list of the machines that may hold data. An entry is `NAME` or `NAME@STATE`.
     on_roster: set[str] = set()
     for roster in stored.roster.values():
         on_roster.update(entry.partition("@")[0] for entry in roster)
 
     names = set()
     for worker in poll.snapshot.machines_of(Scope.WORKERS):
-        if not worker.never_available or worker.name in served:
+        if not worker.never_available or worker.name in once_ready_names:
             continue
-        # A deletion overwrites what the conditions show of the Node. The run has then left it off the roster already.
+        # A deletion overwrites the Node's conditions, so for a deleting worker rely on what the run has recorded.
         node_never_ran = worker.name not in on_roster if worker.deleting_since else worker.node_never_ready
-        if node_never_ran and _was_observed(poll, worker):
+        if node_never_ran and _has_reliable_conditions(poll, worker):
             names.add(worker.name)
     return frozenset(names)
 
 
-def _was_observed(poll: Poll, machine: Machine) -> bool:
+def _has_reliable_conditions(poll: Poll, machine: Machine) -> bool:
     """Return whether the Machine is as new as it looks, and Cluster API has been able to see its Node ever since.
 
     A restore or `clusterctl move` recreates every Machine without its conditions, so an old host then looks new. That
@@ -47,6 +49,7 @@ def _was_observed(poll: Poll, machine: Machine) -> bool:
     cluster = poll.snapshot.cluster
     if machine.paused or machine.was_paused or cluster.paused:
         return False
+
     connected_at = cluster.remote_connection_since if cluster.remote_connection is Ready.TRUE else None
     if connected_at is None or connected_at > machine.created_at:
         return False

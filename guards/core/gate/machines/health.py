@@ -41,12 +41,13 @@ def is_down(machine: Machine, poll: Poll) -> bool:
     update_ended_at = updated_at(machine)
     if update_ended_at and age(update_ended_at, poll) < AFTER_UPDATE:
         return False
-    return (not is_ready(machine) or bool(machine.unmet)) and unchanged_for(machine, poll) >= DOWN_AFTER
+    is_unavailable = not is_ready(machine) or bool(machine.unmet)
+    return is_unavailable and unchanged_for(machine, poll) >= DOWN_AFTER
 
 
 def is_broken(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine's Node has not been Ready for `repairAfter`."""
-    return is_down(machine, poll) and _node_down_for(machine, poll) >= poll.parameters.repair_after
+    return is_down(machine, poll) and _node_downtime(machine, poll) >= poll.parameters.repair_after
 
 
 def is_degraded(machine: Machine, poll: Poll) -> bool:
@@ -70,7 +71,7 @@ def never_had_a_node(machine: Machine) -> bool:
     return machine.scope is Scope.WORKERS and not (machine.node or machine.has_host)
 
 
-def _node_down_for(machine: Machine, poll: Poll) -> timedelta:
+def _node_downtime(machine: Machine, poll: Poll) -> timedelta:
     """Return how long the Node has not been Ready, counting only time in which Cluster API could reach the cluster."""
     cluster = poll.snapshot.cluster
     since = machine.node_ready_since
@@ -105,8 +106,8 @@ def next_change(poll: Poll) -> timedelta:
         if is_settling(machine, poll):
             timers.append(AFTER_UPDATE - unchanged_for(machine, poll))
         if not is_ready(machine):
-            timers.append(poll.parameters.repair_after - _node_down_for(machine, poll))
-    return min((left for left in timers if left > timedelta(0)), default=timedelta.max)
+            timers.append(poll.parameters.repair_after - _node_downtime(machine, poll))
+    return min((time_left for time_left in timers if time_left > timedelta(0)), default=timedelta.max)
 
 
 def unchanged_for(machine: Machine, poll: Poll) -> timedelta:

@@ -43,6 +43,7 @@ def inferred(poll: Poll, group: Group) -> Iterator[Replacement]:
 
 
 def _is_rolling_out(poll: Poll, group: Group) -> bool:
+    """Return whether the pool has outdated machines, or an earlier release left its checks unfinished."""
     if group.pool is not None and group.pool.uid in poll.run_state.unconfirmed:
         return True
     return any(machine.outdated for machine in group.machines)
@@ -51,13 +52,13 @@ def _is_rolling_out(poll: Poll, group: Group) -> bool:
 def _likely_successors(poll: Poll, group: Group, hosted: list[Machine]) -> list[Machine]:
     """Return the machines that the current rollout seems to have created or updated, oldest first."""
     is_rolling_out = _is_rolling_out(poll, group)
-    oldest_outdated = _oldest_outdated(poll, group.pool)
+    oldest_outdated = _oldest_outdated_time(poll, group.pool)
     successors = []
     for machine in sorted(hosted, key=changed_at):
         is_newer = oldest_outdated is not None and changed_at(machine) > oldest_outdated + TOGETHER
         # In a pool that has outdated machines, age is no evidence: `clusterctl move` gives all Machines the same age.
         is_rolled_out = not machine.outdated and (is_rolling_out or is_newer)
-        if is_rolled_out or is_in_update(machine, poll) or _follows_a_permit(poll, machine):
+        if is_rolled_out or is_in_update(machine, poll) or _is_newer_than_last_permit(poll, machine):
             successors.append(machine)
     return successors
 
@@ -68,23 +69,26 @@ def _inferred_record(poll: Poll, group: Group, name: str) -> Replacement:
 
 
 def _record_for_successor(poll: Poll, group: Group, successor: Machine) -> Replacement:
+    """Return a record for a machine that seems to have replaced an unknown machine."""
     in_place = entry_of(successor) != successor.name
     # Earlier releases kept their last permit, which proves that a newer machine is a successor.
     # Any other machine may have served, and so counts as having been Ready.
-    is_proven_new = not in_place and _follows_a_permit(poll, successor)
+    is_proven_new = not in_place and _is_newer_than_last_permit(poll, successor)
     record = _inferred_record(poll, group, successor.name)
     return replace(record, successor=successor.name, in_place=in_place, was_ready=not is_proven_new)
 
 
-def _follows_a_permit(poll: Poll, machine: Machine) -> bool:
+def _is_newer_than_last_permit(poll: Poll, machine: Machine) -> bool:
+    """Return whether the machine was created or updated after the latest stored permit was granted."""
     permits = gate_of(poll.snapshot).permits
     last_grant = max((permit.granted_at for permit in permits if permit.granted_at), default=None)
     if last_grant is None or changed_at(machine) < last_grant:
         return False
-    return any(other.created_at < last_grant for other in poll.snapshot.machines)  # a restore makes every Machine newer
+    # A restore recreates every Machine, so the comparison is meaningful only if some Machine is older than the permit.
+    return any(other.created_at < last_grant for other in poll.snapshot.machines)
 
 
-def _oldest_outdated(poll: Poll, pool: Pool | None) -> datetime | None:
+def _oldest_outdated_time(poll: Poll, pool: Pool | None) -> datetime | None:
     """Return when the oldest outdated machine was created or last updated in place. None if no machine is outdated.
 
     Only `pool` and the pools that roll out after it are searched. Machines in earlier pools are always older. Compared

@@ -21,15 +21,16 @@ HEALTHY = 20.0
 SKIPPED = -1.0
 
 TEN_DAYS = 864_000
-MARGIN = 1e-9
+"""The time constant with which a healthy machine's priority changes with its age."""
+PRIORITY_MARGIN = 1e-9
 """The largest difference at which two deletion priorities count as equal.
 
 Priorities depend on a machine's age, and the controller computes them at a slightly different time.
 """
-ROUNDING = 1e-13
-"""The difference within which rounding decides between two priorities by age."""
+ROUNDING_ERROR = 1e-13
+"""The difference below which floating-point rounding decides the order of two age-based priorities."""
 SATURATED = timedelta(days=380)
-"""The age from which all priorities by age are equal."""
+"""The age from which all age-based priorities are equal, because they approach a limit."""
 
 
 def pools_in_order(poll: Poll) -> list[Pool]:
@@ -61,7 +62,7 @@ def by_priority(snapshot: Snapshot, pool: Pool, machines: Iterable[Machine]) -> 
         return tuple(sorted(machines, key=lambda machine: rank.get(machine.name, len(rank))))
     if pool.scope is Scope.CONTROL_PLANE:
         return tuple(sorted(machines, key=_control_plane_sort_key))
-    return tuple(sorted(machines, key=lambda machine: (-_priority(snapshot, pool, machine), machine.name)))
+    return tuple(sorted(machines, key=lambda machine: (-_deletion_priority(snapshot, pool, machine), machine.name)))
 
 
 def _control_plane_sort_key(machine: Machine) -> tuple[bool, bool, datetime, str]:
@@ -74,25 +75,26 @@ def certainly_first(snapshot: Snapshot, pool: Pool, machines: Collection[Machine
 
     A worker counts if its deletion priority is higher than that of every machine in `machines` that is not in `uids`.
     """
-    priorities = [_priority(snapshot, pool, machine) for machine in machines if machine.uid in uids]
-    rival_priorities = [_priority(snapshot, pool, machine) for machine in machines if machine.uid not in uids]
-    highest_rival = max(rival_priorities, default=-math.inf)
-    return sum(priority > highest_rival + MARGIN for priority in priorities)
+    priorities = [_deletion_priority(snapshot, pool, machine) for machine in machines if machine.uid in uids]
+    other_priorities = [_deletion_priority(snapshot, pool, machine) for machine in machines if machine.uid not in uids]
+    highest_other = max(other_priorities, default=-math.inf)
+    return sum(priority > highest_other + PRIORITY_MARGIN for priority in priorities)
 
 
 def may_precede_a_new_machine(snapshot: Snapshot, pool: Pool, worker: Machine) -> bool:
     """Return whether the worker's MachineSet could pick it before a Machine that has no Node yet."""
     new = replace(worker, node="", goes_first=False, updating="")
-    return _priority(snapshot, pool, worker) + MARGIN >= _priority(snapshot, pool, new)
+    return _deletion_priority(snapshot, pool, worker) + PRIORITY_MARGIN >= _deletion_priority(snapshot, pool, new)
 
 
 def may_swap(snapshot: Snapshot, pool: Pool, one: Machine, other: Machine) -> bool:
     """Return whether two workers are so old that their order by age can change from one minute to the next."""
-    if pool.deletion_order not in ("Oldest", "Newest") or one.created_at == other.created_at or one.goes_first:
+    is_ordered_by_age = pool.deletion_order in ("Oldest", "Newest")
+    if not is_ordered_by_age or one.created_at == other.created_at or one.goes_first:
         return False  # their ages do not decide
-    difference = abs(_priority(snapshot, pool, one) - _priority(snapshot, pool, other))
+    difference = abs(_deletion_priority(snapshot, pool, one) - _deletion_priority(snapshot, pool, other))
     younger_age = snapshot.server_time - max(one.created_at, other.created_at)
-    return difference < ROUNDING and younger_age < SATURATED
+    return difference < ROUNDING_ERROR and younger_age < SATURATED
 
 
 def is_skipped(pool: Pool, machine: Machine) -> bool:
@@ -104,7 +106,8 @@ def is_skipped(pool: Pool, machine: Machine) -> bool:
     return unmovable and any(machine_set.moves for machine_set in pool.sets if machine_set.uid == machine.machine_set)
 
 
-def _priority(snapshot: Snapshot, pool: Pool, machine: Machine) -> float:
+def _deletion_priority(snapshot: Snapshot, pool: Pool, machine: Machine) -> float:
+    """Return the priority that Cluster API gives a worker. The worker with the highest is deleted first."""
     # Until the new MachineSet exists, it is unknown whether the old ones will move their Machines.
     undecided = not machine.node and bool(pool.sets) and all(machine_set.outdated for machine_set in pool.sets)
     if undecided or is_skipped(pool, machine):
@@ -115,6 +118,7 @@ def _priority(snapshot: Snapshot, pool: Pool, machine: Machine) -> float:
         return UPDATING
     if machine.failing or not machine.node:
         return UNHEALTHY
+
     # With order Oldest, a healthy machine of about a year ties with an unhealthy one.
     seconds = max((snapshot.server_time - machine.created_at).total_seconds(), 0)
     by_age = UNHEALTHY * (1 - math.exp(-seconds / TEN_DAYS))

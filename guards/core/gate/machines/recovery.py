@@ -13,7 +13,7 @@ from guards.core.model import Machine, Ready
 from guards.core.poll import Poll, age
 
 RECOVERED_AFTER = timedelta(minutes=5)
-"""How long such a machine must stay available. A failing host can flap."""
+"""How long a machine that may hold a last copy must stay available to count as recovered."""
 
 
 def may_be_forgotten(poll: Poll, machine: Machine) -> bool:
@@ -23,9 +23,10 @@ def may_be_forgotten(poll: Poll, machine: Machine) -> bool:
     """
     if not has_recovered(poll, machine):
         return False
+
     heartbeats = poll.snapshot.heartbeats
     if heartbeats is None:
-        return not poll.run_state.connected
+        return not poll.run_state.connected  # a run that has lost its connection cannot confirm the recovery
     if heartbeats.error or heartbeats.is_outdated(poll.now):
         return False
     return heartbeats.pulse(machine.node) is Pulse.FRESH
@@ -41,19 +42,23 @@ def left_to_recover(poll: Poll, machine: Machine) -> timedelta:
 
     The result is zero for a machine created during this run, which was unavailable only because it was booting.
     """
-    if poll.snapshot.server_time - machine.created_at < poll.now - poll.run_state.started_at:
+    machine_age = poll.snapshot.server_time - machine.created_at
+    run_age = poll.now - poll.run_state.started_at
+    if machine_age < run_age:
         return timedelta(0)
-    return max(RECOVERED_AFTER - _seen_unchanged_for(poll, machine), timedelta(0))
+    return max(RECOVERED_AFTER - _observed_stable_time(poll, machine), timedelta(0))
 
 
-def _seen_unchanged_for(poll: Poll, machine: Machine) -> timedelta:
+def _observed_stable_time(poll: Poll, machine: Machine) -> timedelta:
     """Return for how long Cluster API has observed the machine without a change of its conditions.
 
     Count no time in which Cluster API was paused or disconnected: Ready then keeps its last value.
     """
     cluster = poll.snapshot.cluster
-    if cluster.paused or machine.paused or machine.shows_pause or cluster.remote_connection is Ready.FALSE:
+    is_paused = cluster.paused or machine.paused or machine.shows_pause
+    if is_paused or cluster.remote_connection is Ready.FALSE:
         return timedelta(0)
+
     ages = [unchanged_for(machine, poll)]
     for changed_at in (cluster.remote_connection_since, machine.requirements_since):
         if changed_at:

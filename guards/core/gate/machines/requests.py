@@ -21,6 +21,7 @@ class _SetCounts:
     machines: int
     available: int
     scale_down: int = 0
+    """The number of replicas by which the controller lowers this MachineSet."""
 
     @property
     def is_degraded(self) -> bool:
@@ -29,12 +30,15 @@ class _SetCounts:
 
 def requested(snapshot: Snapshot, pool: Pool) -> dict[str, int]:
     """Return by how many replicas the controller asks to lower each old MachineSet, by UID. Others are left out."""
-    old_sets = [_count(snapshot, pool, machine_set) for machine_set in pool.sets if machine_set.outdated]
-    current_sets = [_count(snapshot, pool, machine_set) for machine_set in pool.sets if not machine_set.outdated]
+    old_sets = [_count_machines(snapshot, pool, machine_set) for machine_set in pool.sets if machine_set.outdated]
+    current_sets = [
+        _count_machines(snapshot, pool, machine_set) for machine_set in pool.sets if not machine_set.outdated
+    ]
     _plan_scale_downs(old_sets, current_sets, min_available=max(pool.replicas - 1, 0))
     scale_downs = {old.uid: old.scale_down for old in old_sets if old.scale_down}
 
-    # If nothing else moves, it takes one machine of the oldest degraded set, unless the current one is degraded too.
+    # If the rollout is stuck, the controller removes one machine of the oldest degraded MachineSet. It does not do so
+    # while the current MachineSet is degraded too.
     if not scale_downs and not any(current.is_degraded for current in current_sets):
         for old in old_sets:
             if old.is_degraded:
@@ -42,10 +46,10 @@ def requested(snapshot: Snapshot, pool: Pool) -> dict[str, int]:
     return scale_downs
 
 
-def _count(snapshot: Snapshot, pool: Pool, machine_set: MachineSet) -> _SetCounts:
+def _count_machines(snapshot: Snapshot, pool: Pool, machine_set: MachineSet) -> _SetCounts:
     machines = living(members(snapshot, pool, machine_set))
     available = sum(machine.available is Ready.TRUE for machine in machines)
-    return _SetCounts(machine_set.uid, machine_set.replicas, len(machines), available)
+    return _SetCounts(machine_set.uid, replicas=machine_set.replicas, machines=len(machines), available=available)
 
 
 def _plan_scale_downs(old_sets: list[_SetCounts], current_sets: list[_SetCounts], min_available: int) -> None:

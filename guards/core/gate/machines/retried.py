@@ -15,14 +15,14 @@ def is_retried(poll: Poll, record: Replacement) -> bool:
     """Return whether this run is to replace the record's successor."""
     if poll.parameters.repair or record.successor not in poll.parameters.repair_machines:
         return False
-    outdated = any(machine.name == record.successor and machine.outdated for machine in poll.snapshot.machines)
-    return outdated and record.gone_at is not None
+    is_outdated = any(machine.name == record.successor and machine.outdated for machine in poll.snapshot.machines)
+    return is_outdated and record.gone_at is not None
 
 
 def is_named_retry(poll: Poll, pool: Pool, removal: Removal) -> bool:
     """Return whether the removal takes a named successor, and the controller could pick no other machine."""
-    successors = {record.successor for record in tracked(poll).replacements if is_retried(poll, record)}
-    if not successors:
+    retried_names = {record.successor for record in tracked(poll).replacements if is_retried(poll, record)}
+    if not retried_names:
         return False
-    possible = could_go(poll, pool, removal)
-    return len(possible) == 1 and possible[0].name in successors
+    possible_machines = could_go(poll, pool, removal)
+    return len(possible_machines) == 1 and possible_machines[0].name in retried_names

@@ -32,19 +32,19 @@ def waits_for_control_plane(snapshot: Snapshot, workers: Pool) -> bool:
 
 def heeds_control_plane(workers: Pool) -> bool:
     """Return whether Cluster API delays creating this pool's machines during a control-plane version change."""
-    return workers.scope is Scope.WORKERS and not _skips(workers, STABLE_CONTROL_PLANE)
+    return workers.scope is Scope.WORKERS and not _skips_check(workers, STABLE_CONTROL_PLANE)
 
 
 def could_join_now(snapshot: Snapshot, workers: Pool) -> bool:
     """Return whether this pool's version suits every API server of a control plane that is being upgraded."""
-    wanted = numbers(workers.version)[:2]
+    worker_minor = numbers(workers.version)[:2]
     for control_plane in snapshot.pools_of(Scope.CONTROL_PLANE):
         if never_created(workers, control_plane):
             return False
         # A kubelet must not have a newer minor version than any API server. Cluster API compares only the specs.
-        if any(numbers(machine.version)[:2] < wanted for machine in snapshot.machines_in(control_plane)):
+        if any(numbers(machine.version)[:2] < worker_minor for machine in snapshot.machines_in(control_plane)):
             return False
-    return bool(wanted)
+    return bool(worker_minor)
 
 
 def awaits_version(snapshot: Snapshot, workers: Pool) -> bool:
@@ -60,23 +60,26 @@ def never_created(workers: Pool, control_plane: Pool) -> str | None:
 
 def skew(workers: Pool, version: str, control_plane: str) -> str | None:
     """Return why the workers' version violates the version skew policy if the control plane runs `version`, or None."""
-    wanted = numbers(workers.version)[:2]
-    served = numbers(version)[:2]
-    if not wanted or not served:
+    worker_minor = numbers(workers.version)[:2]
+    server_minor = numbers(version)[:2]
+    if not worker_minor or not server_minor:
         return None
-    if workers.joins_with_kubeadm and wanted != served and not _skips(workers, "KubeadmVersionSkew"):
+    if workers.joins_with_kubeadm and worker_minor != server_minor and not _skips_check(workers, "KubeadmVersionSkew"):
         return f"version is {workers.version}, kubeadm needs the minor version of {control_plane} ({version})"
-    if workers.from_topology and workers.version != version and not _skips(workers, "ControlPlaneVersionSkew"):
+    if workers.from_topology and workers.version != version and not _skips_check(workers, "ControlPlaneVersionSkew"):
         return f"version is {workers.version}, must be {version} like {control_plane} under a ClusterClass"
-    if _skips(workers, "KubernetesVersionSkew"):
+    if _skips_check(workers, "KubernetesVersionSkew"):
         return None
-    if wanted > served:
+    if worker_minor > server_minor:
         return f"version is {workers.version}, must not be newer than {version} of {control_plane}"
-    if wanted[0] == served[0] and served[1] - wanted[1] > OLDEST:
+
+    is_same_major = worker_minor[0] == server_minor[0]
+    if is_same_major and server_minor[1] - worker_minor[1] > OLDEST:
         limit = f"must be at most {OLDEST} minor versions behind"
         return f"version is {workers.version}, {limit} {version} of {control_plane}"
     return None
 
 
-def _skips(workers: Pool, check: str) -> bool:
+def _skips_check(workers: Pool, check: str) -> bool:
+    """Return whether the MachineDeployment tells Cluster API to skip this preflight check."""
     return bool({check, "All"} & set(workers.skipped_checks))

@@ -13,7 +13,7 @@ from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.completion import outdated
 from guards.core.verdict import Finding
-from guards.core.workflow_size import ROOM, bytes_per_machine
+from guards.core.workflow_size import MAX_ROUNDS_BYTES, bytes_per_machine
 from guards.shared.durations import format_duration
 from guards.shared.remedies import safe
 
@@ -59,7 +59,7 @@ def fills_the_workflow(poll: Poll, done: int) -> Iterator[Finding]:
         return
 
     machine_bytes = {pool: bytes_per_machine(poll.parameters, key_of(pool)) for pool in pending}
-    free_bytes = ROOM - done * max(machine_bytes.values())
+    free_bytes = MAX_ROUNDS_BYTES - done * max(machine_bytes.values())
     fitting_count = 0
     for pool, count in pending.items():
         # A full Workflow stops only a machine that needs hooks.

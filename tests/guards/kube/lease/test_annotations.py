@@ -43,7 +43,7 @@ from tests.support.core.builders import (
 )
 
 FIELDS = {field.name: field for field in fields(RunState)}
-LASTING = [name for name, field in FIELDS.items() if field.metadata["lasting"]]
+LASTING = [name for name, field in FIELDS.items() if field.metadata["persisted"]]
 HINTS = get_type_hints(RunState)
 
 
@@ -90,7 +90,7 @@ def default(field: "Field[Any]") -> Any:
 
 @pytest.mark.parametrize("name", FIELDS)
 def test_every_run_state_field_declares_whether_it_is_persisted(name: str) -> None:
-    assert isinstance(FIELDS[name].metadata["lasting"], bool)
+    assert isinstance(FIELDS[name].metadata["persisted"], bool)
 
 
 @pytest.mark.parametrize("name", FIELDS)
@@ -125,7 +125,7 @@ def test_lease_is_written_when_a_persisted_field_of_the_run_state_changes(name: 
     if one == other:  # a type with few values
         other = replace(one, **{name: type(getattr(one, name))()})
     assert one != other
-    assert same(one, other) is FIELDS[name].metadata["moves"]
+    assert same(one, other) is FIELDS[name].metadata["volatile"]
     assert same(one, one)
 
 

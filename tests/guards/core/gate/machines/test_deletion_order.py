@@ -87,7 +87,7 @@ def test_two_workers_may_swap_places_only_while_rounding_decides_their_order_by_
 
 
 def test_tie_is_uncertain_even_without_the_tolerance_for_floats(monkeypatch) -> None:
-    monkeypatch.setattr(order, "MARGIN", 0)
+    monkeypatch.setattr(order, "PRIORITY_MARGIN", 0)
     snapshot = make_poll(w="old+broken old+broken").snapshot
     pool = snapshot.pools[1]
     one, other = snapshot.machines_in(pool)
@@ -95,9 +95,9 @@ def test_tie_is_uncertain_even_without_the_tolerance_for_floats(monkeypatch) -> 
     assert order.may_precede_a_new_machine(snapshot, pool, one)
 
 
-@pytest.mark.parametrize(("rounding", "expected"), [(0, False), (order.ROUNDING, True)])
+@pytest.mark.parametrize(("rounding", "expected"), [(0, False), (order.ROUNDING_ERROR, True)])
 def test_only_rounding_lets_two_workers_of_different_ages_swap(rounding, expected, monkeypatch) -> None:
-    monkeypatch.setattr(order, "ROUNDING", rounding)
+    monkeypatch.setattr(order, "ROUNDING_ERROR", rounding)
     snapshot = make_poll(w="old old", w_pool={"deletion_order": "Oldest"}).snapshot
     pool, year = snapshot.pools[1], 365 * 86_400
     one, other = snapshot.machines_in(pool)
