@@ -70,13 +70,15 @@ def open_gate(  # noqa: PLR0913 - a parameter is a flag
         raise Problem(Exit.USAGE, "exactly one target is required. Next: pass --machine NAME or --pool NAME")
     if not reason.strip():
         raise Problem(Exit.USAGE, "--reason is empty. Next: state why the gate is opened")
+
     decide = partial(for_machine if machine else for_pool, name=machine or pool)
-    lifetime = None if duration is None else _lifetime(duration)
-    with _change(which, reason) as change:
-        _print(change.open(decide, partial(ask, yes=yes or dry_run), dry_run=dry_run, lifetime=lifetime))
+    lifetime = None if duration is None else _parse_lifetime(duration)
+    confirm = partial(ask, yes=yes or dry_run)
+    with _gate_editor(which, reason) as editor:
+        _print_lines(editor.open(decide, confirm, dry_run=dry_run, lifetime=lifetime))
 
 
-def _lifetime(text: str) -> timedelta:
+def _parse_lifetime(text: str) -> timedelta:
     try:
         lifetime = parse_duration(text)
     except ValueError as error:
@@ -92,8 +94,8 @@ def _lifetime(text: str) -> timedelta:
 @parameter_flags(without=OF_A_RUN)
 def close_gate(which: Which, reason: Reason = "") -> None:
     """Remove all overrides, and revoke any permits left by a run that is no longer active."""
-    with _change(which, reason) as change:
-        _print(change.close())
+    with _gate_editor(which, reason) as editor:
+        _print_lines(editor.close())
 
 
 @reported
@@ -129,9 +131,10 @@ def skip(  # noqa: PLR0913 - a parameter is a flag
             raise Problem(Exit.USAGE, f"{flag} is empty. Next: copy the command from capi-rollout explain")
     if workloads and hooks_of:
         raise Problem(Exit.USAGE, "--workloads and --hooks-of exclude each other. Next: run the command once for each")
-    request = Skip(replacement, hooks_of or "", since or "", workloads)
-    with _change(which, "") as change:
-        _print(change.skip(request, partial(ask, yes=yes or dry_run), dry_run=dry_run))
+
+    request = Skip(replacement=replacement, hooks_of=hooks_of or "", since=since or "", workloads=workloads)
+    with _gate_editor(which, reason="") as editor:
+        _print_lines(editor.skip(request, partial(ask, yes=yes or dry_run), dry_run=dry_run))
 
 
 @reported
@@ -154,25 +157,27 @@ def approve(
     with which.connected() as client:
         situation = reader(client, target).poll()
         request = approval.approve(client, situation, spec, whoami())
+
     lines = []
     for wait in situation.poll.run_state.waits:
         if wait.rule == "approval" and wait.key == request.key:
             lines.append(printable(subject_and_cause(wait.finding), 2_000))
             break
     lines.append(f"approved spec {request.spec}; the run continues")
-    _print(lines)
+    _print_lines(lines)
 
 
 @contextmanager
-def _change(which: Which, reason: str) -> "Iterator[Change]":
+def _gate_editor(which: Which, reason: str) -> "Iterator[Change]":
+    """Connect to the management cluster, and yield the object that edits the selected cluster's gate."""
     from workflows.gate.change import Change
 
     if len(reason) > LONGEST_REASON:
         raise Problem(Exit.USAGE, f"--reason has {len(reason)} characters. Next: shorten it to {LONGEST_REASON}")
     target = which.target()
     with which.connected() as client:
-        yield Change(client, client, lambda: reader(client, target).poll(), reason)
+        yield Change(cluster=client, clock=client, poll=lambda: reader(client, target).poll(), reason=reason)
 
 
-def _print(lines: Iterable[str]) -> None:
+def _print_lines(lines: Iterable[str]) -> None:
     typer.echo(as_typed("\n".join(lines)))

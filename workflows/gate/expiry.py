@@ -30,12 +30,12 @@ from workflows.terminal.console import Problem
 _CLOSE_BY_HAND = "open the gate without --for, and close it yourself"
 
 
-def require_enforced(cluster: ManagementCluster, clock: Clock, snapshot: Snapshot, opening: Opening) -> None:
+def require_enforced(cluster: ManagementCluster, clock: Clock, snapshot: Snapshot, override_plan: Opening) -> None:
     """Raise Problem unless dry runs prove that the override would end at its expiry. Raises KubeError."""
     for _ in range(PROBES):
         gate = read_gate(cluster, snapshot.cluster.namespace, snapshot.cluster.name)
         try:
-            obstacle = _obstacle(cluster, clock, gate, opening)
+            obstacle = _find_obstacle(cluster, clock, gate, override_plan)
         except Conflict as error:
             obstacle = f"{error}. Next: try again"
         if obstacle is None:
@@ -43,22 +43,26 @@ def require_enforced(cluster: ManagementCluster, clock: Clock, snapshot: Snapsho
     raise Problem(Exit.REFUSED, f"nothing was changed, because --for could not be enforced: {obstacle}")
 
 
-def _obstacle(cluster: ManagementCluster, clock: Clock, gate: Gate, opening: Opening) -> str | None:
+def _find_obstacle(cluster: ManagementCluster, clock: Clock, gate: Gate, override_plan: Opening) -> str | None:
     """Return why the override would outlast its expiry, with the next step, or None if it would end on time."""
     policy = enforcement(cluster, clock, gate)
     if policy.no_expiry:
         return f"{policy.no_expiry}. Next: {DOCTOR}, or {_CLOSE_BY_HAND}"
-    if policy.gates_delete and opening.pool.scope is Scope.CONTROL_PLANE:
-        return (
-            f"{opening.pool} is held at a DELETE, for which the admission policy has no clock. Next: {_CLOSE_BY_HAND}"
-        )
-    if _is_protected(gate) and _is_whole_pool(opening) and not _protection_ignores_it(cluster, gate):
+    if policy.gates_delete and override_plan.pool.scope is Scope.CONTROL_PLANE:
+        cause = f"{override_plan.pool} is held at a DELETE, for which the admission policy has no clock"
+        return f"{cause}. Next: {_CLOSE_BY_HAND}"
+
+    could_lift_protection = _is_protected(gate) and _is_whole_pool(override_plan)
+    if could_lift_protection and not _protection_ignores_expiring_overrides(cluster, gate):
         return f"the protection policy is from an earlier release. Next: {DOCTOR}, or {_CLOSE_BY_HAND}"
     return None
 
 
-def _protection_ignores_it(cluster: ManagementCluster, gate: Gate) -> bool:
-    """Return False if an active protection policy would take the override for a permanent one."""
+def _protection_ignores_expiring_overrides(cluster: ManagementCluster, gate: Gate) -> bool:
+    """Return False if an active protection policy would take an expiring override for a permanent one.
+
+    The policy rejects a dry-run write of a special message, and its error text shows whether it knows about expiry.
+    """
     body = with_status(gate, {"message": PROBE})
     try:
         cluster.update_status(ROLLOUT_PERMIT, body["metadata"]["namespace"], body, dry_run=True)
@@ -71,22 +75,24 @@ def _is_protected(gate: Gate) -> bool:
     return bool(label(dict(gate.stored), BUDGET_LABEL))
 
 
-def _is_whole_pool(opening: Opening) -> bool:
-    return any(not target.uid for target in opening.targets)
+def _is_whole_pool(override_plan: Opening) -> bool:
+    """Return whether a whole pool is opened. Only the override of a Machine or a MachineSet has a UID."""
+    return any(not target.uid for target in override_plan.targets)
 
 
-def until_expiry(poll: Poll, opening: Opening, until: datetime) -> Opening:
-    """Return the opening with the effect and the warnings of an override that expires at `until`."""
-    time = f"{until:%Y-%m-%d %H:%M:%S} UTC"
-    effect = f"{opening.effect}\nThe override expires at {time}."
-    if _is_whole_pool(opening):
-        effect = f"It rolls out without permits, order or budget until {time}, even after later commits."
+def until_expiry(poll: Poll, override_plan: Opening, expires_at: datetime) -> Opening:
+    """Return the plan with the effect and the warnings of an override that expires at `expires_at`."""
+    expiry_text = f"{expires_at:%Y-%m-%d %H:%M:%S} UTC"
+    effect = f"{override_plan.effect}\nThe override expires at {expiry_text}."
+    if _is_whole_pool(override_plan):
+        effect = f"It rolls out without permits, order or budget until {expiry_text}, even after later commits."
         if _is_protected(gate_of(poll.snapshot)):
             effect += (
                 "\nIt stays protected from deletion and large scale-downs: only an override without --for lifts that."
             )
-    warnings = opening.warnings
-    delay = longest_delay(poll, opening.pool)
-    if until - poll.snapshot.server_time < delay:
+
+    warnings = override_plan.warnings
+    delay = longest_delay(poll, override_plan.pool)
+    if expires_at - poll.snapshot.server_time < delay:
         warnings += (f"the controller may back off for {format_duration(delay)}, past the expiry [back-off]",)
-    return replace(opening, effect=effect, warnings=warnings)
+    return replace(override_plan, effect=effect, warnings=warnings)

@@ -37,10 +37,13 @@ def opened(gate: Gate, targets: tuple[Permit, ...], author: Author, until: datet
     fields = author.fields
     if until:
         fields["expiresAt"] = timestamp(until)
+
     for target in targets:
         limits = {"uid": target.uid or None, "generation": target.generation, "floor": target.floor}
-        overrides[_key(target)] = fields | {key: value for key, value in limits.items() if value is not None}
-    return with_status(gate, {"overrides": overrides, "overrideHistory": _history(gate, "open", targets, fields)})
+        overrides[_override_key(target)] = fields | {key: value for key, value in limits.items() if value is not None}
+
+    history = _extend_history(gate, "open", targets, fields)
+    return with_status(gate, {"overrides": overrides, "overrideHistory": history})
 
 
 def closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author, *, release_sets: bool) -> Object:
@@ -56,19 +59,22 @@ def closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author, *, release
     single_use = [permit for permit in overrides if permit.uid and permit.kind in (MACHINE, MACHINE_SET)]
     kept = [permit for permit in gate.permits if permit not in abandoned]
     permits = (*revoked(gate.permits, author.at, kept), *revoked(single_use, author.at))
-    history = _history(gate, "close", (*overrides, *abandoned), author.fields)
+
+    history = _extend_history(gate, "close", (*overrides, *abandoned), author.fields)
     fields = {"overrides": {}, "permits": list(map(permit_entry, permits)), "overrideHistory": history}
     if not release_sets:
         return with_status(gate, fields)
+
     body = with_status(gate, fields | {"currentSets": {}})
     body["status"].pop("currentSetsExpireAt", None)
     return body
 
 
-def _key(target: Permit) -> str:
+def _override_key(target: Permit) -> str:
     return f"{target.kind}/{target.name}"
 
 
-def _history(gate: Gate, action: str, targets: Iterable[Permit], fields: Object) -> list[Object]:
-    new = ({"action": action, "target": _key(target), **fields} for target in targets)
-    return [*items(dict(gate.stored), "status", "overrideHistory"), *new][-HISTORY:]
+def _extend_history(gate: Gate, action: str, targets: Iterable[Permit], fields: Object) -> list[Object]:
+    """Return `status.overrideHistory` with an entry added for each target, and without the oldest beyond the limit."""
+    new_entries = ({"action": action, "target": _override_key(target), **fields} for target in targets)
+    return [*items(dict(gate.stored), "status", "overrideHistory"), *new_entries][-HISTORY:]

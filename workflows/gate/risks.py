@@ -23,35 +23,40 @@ from workflows.live.quorum import lost_quorum
 from workflows.live.situation import Situation
 
 
-def overridden_rules(situation: Situation, pool: Pool, going: Sequence[Removal]) -> Iterator[str]:
+def overridden_rules(situation: Situation, pool: Pool, removals: Sequence[Removal]) -> Iterator[str]:
     """Yield every reason for which a run would not permit these removals now."""
     poll = situation.poll
     for notice in lost_quorum(situation):
         yield f"{notice.what} [{notice.rule}]"
+
     findings: list[Finding] = []
-    for removal in going:
-        findings += _holds(poll, pool, removal)
+    for removal in removals:
+        findings += _blocking_findings(poll, pool, removal)
     if not situation.live:
         findings += next_refusals(situation)
+
     reasons = [sentences.cited(finding) for finding in findings if finding.rule not in ("gate", "override")]
     failure = last_failure(situation)
     if failure and failure.exit != Exit.INTERRUPTED:
         reasons += [f"run {failure.run} failed: {cause}" for cause in failure.causes]
+
     for reason in dict.fromkeys(reasons):
         yield f"a run would not permit this: {printable(reason, 1_000)}"
 
 
-def _holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
+def _blocking_findings(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Yield the holds, open replacements and waits that keep a run from permitting this removal."""
     yield from all_holds(poll, pool, removal)
     if removal.loss is not Loss.NOTHING:
         for record in holding(poll, pool, removal):
             yield Finding("replacement", f"{record} is open, and waits for {record.waiting_for}")
+
     waits = [wait for wait in poll.run_state.waits if (wait.pool, wait.before) == (pool.reference, removal.key)]
     is_permitted = any(permit.uid == removal.permit.uid for permit in outstanding(poll.snapshot))
     if not is_permitted:
         known_rules = {wait.rule for wait in waits}  # what a run has stored is more exact than a prediction
         waits += [wait for wait in predicted(poll, pool, removal) if wait.rule not in known_rules]
+
     for wait in waits:
         if wait.rule != "deadlock":
             yield replace(wait.finding, subject="")
@@ -60,29 +65,34 @@ def _holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
 def budget_warnings(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iterator[str]:
     """Warn if the override can exceed the budget. Without `targets`, the whole pool is opened."""
     scopes = SCOPES if poll.parameters.budget_scope is BudgetScope.CLUSTER else (pool.scope,)
-    rolling = []
+    open_pools = []
     for turn in plan(poll):
         is_being_opened = turn.pool is pool and not targets
         if is_being_opened or is_open(poll.snapshot, turn.pool):
-            rolling.append(turn.pool)
-    down = 0
+            open_pools.append(turn.pool)
+
+    unavailable_count = 0
     for peer in poll.pools:
         if peer.scope in scopes:
-            at_least = 1 if peer in rolling else 0  # an open pool can take a machine at any time
-            down += max(unavailable(poll, peer, targets), at_least)
-    limit = poll.parameters.max_concurrent_unavailable
-    if down > limit:
-        yield f"{down} machines may be unavailable at once and the budget is {limit}; a run fails on that [budget]"
+            at_least = 1 if peer in open_pools else 0  # an open pool can take a machine at any time
+            unavailable_count += max(unavailable(poll, peer, targets), at_least)
+
+    budget = poll.parameters.max_concurrent_unavailable
+    if unavailable_count > budget:
+        cause = f"{unavailable_count} machines may be unavailable at once and the budget is {budget}"
+        yield f"{cause}; a run fails on that [budget]"
 
 
 def quorum_risks(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iterator[str]:
     """Yield each reason why removing `targets` could cost etcd its quorum."""
     if pool.scope is not Scope.CONTROL_PLANE:
         return
+
     members = max(pool.replicas, len(poll.snapshot.machines_in(pool)))
-    left = remaining(poll, pool, (*counted(poll), *targets))
-    if left < quorum(members):
-        yield f"only {left} of {members} control-plane machines would stay available, and etcd needs {quorum(members)}"
+    available = remaining(poll, pool, (*counted(poll), *targets))
+    needed = quorum(members)
+    if available < needed:
+        yield f"only {available} of {members} control-plane machines would stay available, and etcd needs {needed}"
     if not pool.etcd_healthy:
         yield "the provider does not report etcd as healthy"
     if poll.snapshot.cluster.remote_connection is not Ready.TRUE:

@@ -28,67 +28,70 @@ class Skip:
     """The flags of one `gate skip` command."""
 
     replacement: str
+    """The name of the open replacement, which is normally that of its old Machine."""
     hooks_of: str = ""
-    """The machine whose hooks are dropped. If empty, the whole record is."""
+    """The machine whose `afterMachine` hooks are skipped. Without this or `workloads`, the replacement is closed."""
     since: str = ""
     """The `Replacement.since` that the operator has seen. If empty, any is accepted."""
     workloads: bool = False
     """Whether only the record's baseline is dropped."""
 
 
-def record_of(gate: Gate, skip: Skip) -> Replacement:
+def record_of(gate: Gate, request: Skip) -> Replacement:
     """Return the stored record that the command is about. Raises NotApplicable."""
     records = {record.name: record for record in gate.records.replacements}
-    record = records.get(skip.replacement)
+    record = records.get(request.replacement)
     if record is None:
-        raise NotApplicable(f"no replacement named {skip.replacement} is open (open: {few(records) or 'none'})")
-    if skip.since not in ("", record.since):
-        raise NotApplicable(f"{record} has changed: its latest removal began at {record.since}, not at {skip.since}")
-    if skip.hooks_of and not record.owes_hooks(skip.hooks_of):
+        raise NotApplicable(f"no replacement named {request.replacement} is open (open: {few(records) or 'none'})")
+
+    if request.since not in ("", record.since):
+        raise NotApplicable(f"{record} has changed: its latest removal began at {record.since}, not at {request.since}")
+    if request.hooks_of and not record.owes_hooks(request.hooks_of):
         pending = few(hooks.machine for hooks in record.pending) or "none"
-        raise NotApplicable(f"{record} has no pending afterMachine hooks of {skip.hooks_of} (pending: {pending})")
-    if skip.workloads and not (record.baseline and record.departed_at):
+        raise NotApplicable(f"{record} has no pending afterMachine hooks of {request.hooks_of} (pending: {pending})")
+    if request.workloads and not (record.baseline and record.departed_at):
         raise NotApplicable(f"{record} does not wait for workloads")
     return record
 
 
-def question(poll: Poll, record: Replacement, skip: Skip) -> str:
+def question(poll: Poll, record: Replacement, request: Skip) -> str:
     """Return what the operator must confirm, in the words of the remedy that offers it."""
-    if skip.hooks_of:
-        remedy = skipping_hooks(poll, record, skip.hooks_of)
+    if request.hooks_of:
+        remedy = skipping_hooks(poll, record, request.hooks_of)
         effect = "No run repeats those hooks. Any soak time and checks still follow."
-    elif skip.workloads:
+    elif request.workloads:
         remedy = accepting_the_loss(poll, record)
         effect = "The next machine may then go, and is compared on its own."
     else:
         remedy = only_closing(poll, record)
         effect = "The next machine may then go as soon as its own checks, if it has any, pass."
-    loss = " This can lose data." if remedy.loss is Risk.DATA else ""
+
+    data_warning = " This can lose data." if remedy.loss is Risk.DATA else ""
     cluster = poll.snapshot.cluster
     subject = f"Cluster {cluster.namespace}/{cluster.name}, replacement {record.name} since {record.since}"
-    return f"{subject}: {remedy.text}.\n{effect}{loss}"
+    return f"{subject}: {remedy.text}.\n{effect}{data_warning}"
 
 
-def skipped(gate: Gate, skip: Skip) -> Object:
+def skipped(gate: Gate, request: Skip) -> Object:
     """Return the RolloutPermit as `gate skip` writes it. Raises NotApplicable."""
-    name = record_of(gate, skip).name
+    name = record_of(gate, request).name
     entries = dict(mapping(dict(gate.stored), "status", "replacements"))
-    if skip.hooks_of:
+    if request.hooks_of:
         # Without `availableAt`, the soak time and `stableFor` start afterwards, as they do after a hook.
         entry = {key: value for key, value in entries[name].items() if key != "availableAt"}
-        entry["pending"] = [hooks for hooks in items(entry, "pending") if hooks["machine"] != skip.hooks_of]
+        entry["pending"] = [hooks for hooks in items(entry, "pending") if hooks["machine"] != request.hooks_of]
         entries[name] = entry
-    elif skip.workloads:
+    elif request.workloads:
         entries[name] = {key: value for key, value in entries[name].items() if key != "baseline"}
     else:
         del entries[name]
     return with_status(gate, {"replacements": entries})
 
 
-def confirmation(record: Replacement, skip: Skip) -> str:
+def confirmation(record: Replacement, request: Skip) -> str:
     """Return what the command prints once it has written the RolloutPermit."""
-    if skip.hooks_of:
-        return f"Skipped the afterMachine hooks of {skip.hooks_of}"
-    if skip.workloads:
+    if request.hooks_of:
+        return f"Skipped the afterMachine hooks of {request.hooks_of}"
+    if request.workloads:
         return f"Skipped the wait for workloads after {record}"
     return f"Closed {record}"

@@ -18,15 +18,17 @@ def expiring_certificates(situation: Situation) -> Iterator[Insight]:
     rotation = held_rotation(situation.in_run_scope)
     if rotation is None:
         return
+
     poll = for_advice(situation, situation.in_run_scope)
     run = situation.live
-    stands_still = run is None or run.suspended_in_argo or bool(run.in_queue)
+    is_not_progressing = run is None or run.suspended_in_argo or bool(run.in_queue)
     if rotation.is_late:
         level = Level.ERROR
-    elif endangers_certificates(poll, rotation) or (rotation.is_due and stands_still):
+    elif endangers_certificates(poll, rotation) or (rotation.is_due and is_not_progressing):
         level = Level.WARNING
     else:
         level = Level.INFO
+
     impact = "" if level is Level.INFO else "With expired certificates, a machine's API server and etcd member fail."
     finding = rotation_finding(poll, rotation, active=bool(run))
     yield notice(level, finding, impact=impact, headline=rotation.text)

@@ -42,14 +42,14 @@ def secrets_in(cluster: ManagementCluster, run_namespace: str) -> Secrets:
     """Return a function that reads a Secret's key from the API server. A step's pod reads mounted files instead."""
 
     @cache
-    def data(secret: str) -> Object:
+    def read_data(secret: str) -> Object:
         try:
             return mapping(cluster.get(SECRET, run_namespace, secret), "data")
         except NotFound:
             return {}
 
     def read(secret: str, key: str) -> bytes | None:
-        return base64.b64decode(data(secret).get(key) or "") or None
+        return base64.b64decode(read_data(secret).get(key) or "") or None
 
     return read
 
@@ -58,10 +58,10 @@ def try_checks(client: Client, run_namespace: str, checks: Iterable[tuple[str, s
     """Evaluate (namespace, cluster name, check) entries in parallel. Their Secrets are read from `run_namespace`."""
     secrets = secrets_in(client, run_namespace)
 
-    def evaluate(entry: tuple[str, str, Check]) -> Tried:
-        namespace, cluster, check = entry
+    def evaluate(request: tuple[str, str, Check]) -> Tried:
+        namespace, cluster, check = request
         evaluator = Evaluator(check, namespace, cluster, client.connection, secrets)
-        return Tried(namespace, cluster, check, evaluator())
+        return Tried(namespace=namespace, cluster=cluster, check=check, outcome=evaluator())
 
     with ThreadPoolExecutor(AT_ONCE) as threads:
         return tuple(threads.map(evaluate, checks))

@@ -14,9 +14,9 @@ UNDRAINED = (
 )
 
 
-def enables(deployment: Object, gate: str) -> bool:
+def enables(deployment: Object, feature: str) -> bool:
     """Return whether the Deployment enables this feature gate. All gates of interest are off by default."""
     arguments: list[str] = []
     for container in items(deployment, "spec", "template", "spec", "containers"):
         arguments += texts(container, "args")
-    return re.search(rf"--feature-gates[= ]\S*\b{gate}=true", " ".join(arguments)) is not None
+    return re.search(rf"--feature-gates[= ]\S*\b{feature}=true", " ".join(arguments)) is not None

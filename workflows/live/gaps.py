@@ -45,25 +45,28 @@ class GapReader:
     _read_at: datetime | None = None
 
     def gaps(self, snapshot: Snapshot) -> tuple[Gap, ...]:
-        """Return the gaps of a policy that is in effect."""
+        """Return the pools that the gate does not hold. The caller must have checked that the policy is active."""
         is_fresh = self._read_at is not None and snapshot.taken_at - self._read_at < EVIDENCE_LASTS
         if self._evidence is None or not is_fresh:
-            self._evidence = self._read(snapshot)
+            self._evidence = self._read_evidence(snapshot)
             self._read_at = snapshot.taken_at
+
         refusals = {}
         if self._evidence.configured:
             refusals = {(pool.kind, pool.name): pool.ungated for pool in snapshot.pools}
+
         gaps = []
-        for pool in self._subjects(snapshot):
+        for pool in self._all_pools(snapshot):
             if gap := gap_of(pool, self._evidence):
                 gaps.append(gap)
             elif refusal := refusals.get((pool.kind, pool.name)):  # the snapshot is newer than the evidence
                 gaps.append(Gap(pool, refusal, "see docs/providers.md"))
+
         if any(gap.is_fault for gap in gaps):
             self._read_at = None  # so that the next poll sees a correction
         return tuple(gaps)
 
-    def _subjects(self, snapshot: Snapshot) -> Iterator[Subject]:
+    def _all_pools(self, snapshot: Snapshot) -> Iterator[Subject]:
         """Yield every pool of the Cluster, including the unsupported and exempt ones that the snapshot omits."""
         reference = snapshot.cluster.control_plane_ref
         if reference and not snapshot.pools_of(Scope.CONTROL_PLANE):
@@ -76,33 +79,39 @@ class GapReader:
         for name in self._machine_pools:
             yield Subject(MACHINE_POOL, name, Scope.WORKERS)
 
-    def _read(self, snapshot: Snapshot) -> Evidence:
+    def _read_evidence(self, snapshot: Snapshot) -> Evidence:
+        """Read the policy, the Machines and the provider's controller. A part that cannot be read is left out."""
         name, namespace = snapshot.cluster.name, snapshot.cluster.namespace
         provider = self.parameters.control_plane_provider
         labels = f"{CLUSTER_LABEL}={name}"
         evidence = Evidence(configured=(provider,), exempt=self.parameters.exempt)
         self.unread = ()
-        with self._reading("the admission policy"):
+
+        with self._tolerate_read_errors("the admission policy"):
             policy = self.cluster.get(POLICY, "", policy_name(namespace))
             evidence = replace(evidence, policy=read_policy(policy, name))
             if not self.are_installed:  # local parameters may differ from those that the policy was exported with
                 evidence = Evidence(policy=evidence.policy)
                 provider = next((pool.provider for pool in snapshot.pools if pool.provider), provider)
-        with self._reading("MachinePools"):
+
+        with self._tolerate_read_errors("MachinePools"):
             kind = self.cluster.discovered(CAPI, MACHINE_POOL)
             pools = self.cluster.list(kind, namespace, labels, lambda pool: text(pool, "metadata", "name"))
             self._machine_pools = tuple(pools)
+
         adapter = registry.of_provider(provider)
         if adapter is None:
             return evidence
-        with self._reading("Machines"):
+
+        with self._tolerate_read_errors("Machines"):
             machines = self.cluster.list(MACHINE, namespace, labels, dict)
             evidence = replace(evidence, annotations=annotations_of(machines))
-        with self._reading("the provider's Deployment"):
+        with self._tolerate_read_errors("the provider's Deployment"):
             deployments = provider_deployments(adapter, self.cluster.list(DEPLOYMENT, "", "", dict), namespace)
             evidence = replace(evidence, controllers=tuple(controller_of(item, adapter) for item in deployments))
+
         if evidence.policy and evidence.policy.account and not evidence.controllers:
-            with self._reading("the provider's ServiceAccount"):
+            with self._tolerate_read_errors("the provider's ServiceAccount"):
                 evidence = replace(evidence, is_account_missing=self._is_account_missing(evidence.policy.account))
         return evidence
 
@@ -115,7 +124,7 @@ class GapReader:
         return False
 
     @contextmanager
-    def _reading(self, source: str) -> Iterator[None]:
+    def _tolerate_read_errors(self, source: str) -> Iterator[None]:
         """Suppress the API errors of the block. Add `source` to `unread`, unless the object just does not exist."""
         try:
             yield

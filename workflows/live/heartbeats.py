@@ -37,16 +37,17 @@ class HeartbeatReader:
         Return None if the cluster is not connected, or if the Secret with the kubeconfigs cannot be read.
         """
         if self._read_at is None or snapshot.taken_at - self._read_at > GAP:
-            self._latest = self._read(snapshot)
+            self._latest = self._fetch(snapshot)
             self._read_at = snapshot.taken_at
         return self._latest
 
-    def _read(self, snapshot: Snapshot) -> Heartbeats | None:
+    def _fetch(self, snapshot: Snapshot) -> Heartbeats | None:
         namespace, name = snapshot.cluster.namespace, snapshot.cluster.name
         try:
             kubeconfigs = mapping(self.cluster.get(SECRET, self.namespace, KUBECONFIGS), "data")
         except KubeError:
             return None
+
         if connected_key(namespace, name) not in kubeconfigs:
             return None
         try:

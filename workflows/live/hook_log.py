@@ -17,11 +17,13 @@ from workflows.live.base_document import Document
 from workflows.live.run import Run
 
 NODE_ID = "workflows.argoproj.io/node-id"
-_TAIL = {"tailLines": 10 * LINES, "limitBytes": 1 << 20}
-"""More lines than are shown, because blank lines and those of Argo's executor are dropped."""
+_TAIL_QUERY = {"tailLines": 10 * LINES, "limitBytes": 1 << 20}
+"""The request asks for more lines than are shown, because blank lines and those of Argo's executor are dropped."""
 
 
 class LogSource(Lister, Protocol):
+    """An API client that can list pods and fetch their logs."""
+
     def raw(self, path: str) -> bytes: ...
 
 
@@ -35,9 +37,10 @@ class HookLog(Document):
     """Why the log could not be read. Empty if it was."""
 
 
-class _Pod(NamedTuple):
+class _StepPod(NamedTuple):
     name: str
-    node: str
+    node_id: str
+    """The ID of the pod's node in the Argo Workflow, not a Kubernetes Node."""
     container: str
     """The container that has failed or timed out. Empty if none has started."""
 
@@ -46,24 +49,28 @@ def hook_log(cluster: LogSource, namespace: str, run: Run | None) -> HookLog | N
     """Return the log of the first hook that failed in the run. None if none did, or if it has printed nothing."""
     if run is None or run.failed_hook is None:
         return None
-    hook, node = run.failed_hook
+
+    hook, node_id = run.failed_hook
     try:
         pods = cluster.list(POD, namespace, f"workflows.argoproj.io/workflow={run.name}", _read_pod)
-        pod = next((pod for pod in pods if pod.node == node), None)
+        pod = next((pod for pod in pods if pod.node_id == node_id), None)
         if pod is None:
             return HookLog(hook=hook, unread="its pod no longer exists")
         if not pod.container:
             return None
+
         path = f"/api/v1/namespaces/{quote(namespace, safe='')}/pods/{quote(pod.name, safe='')}/log"
-        log = cluster.raw(f"{path}?{urlencode({'container': pod.container, **_TAIL})}")
+        query = urlencode({"container": pod.container, **_TAIL_QUERY})
+        log = cluster.raw(f"{path}?{query}")
     except KubeError as error:
         return HookLog(hook=hook, unread=printable(str(error), 400))
+
     lines = last_lines(log.decode(errors="replace"))
     return HookLog(hook=hook, lines=lines) if lines else None
 
 
 def log_lines(log: HookLog | None) -> list[str]:
-    """Return the lines to print. The bar keeps a line of the log from passing for a command or a message of ours."""
+    """Return the lines to print. Each log line gets a `|` prefix, so that it cannot pass for this tool's own advice."""
     if log is None:
         return []
     if log.unread:
@@ -71,17 +78,21 @@ def log_lines(log: HookLog | None) -> list[str]:
     return [f"The log of {log.hook} ends with:", *(f"  | {line}" for line in log.lines)]
 
 
-def _read_pod(pod: Object) -> _Pod:
-    return _Pod(text(pod, "metadata", "name"), annotation(pod, NODE_ID) or "", _failed_container(pod))
+def _read_pod(pod: Object) -> _StepPod:
+    return _StepPod(
+        name=text(pod, "metadata", "name"), node_id=annotation(pod, NODE_ID) or "", container=_failed_container(pod)
+    )
 
 
 def _failed_container(pod: Object) -> str:
+    """Return the container whose log to show: `main` if it has failed, else the first that has, else ""."""
     failed = []
     for status in (*items(pod, "status", "initContainerStatuses"), *items(pod, "status", "containerStatuses")):
         name = text(status, "name")
         is_argo_sidecar = name in ("wait", "supervisor")
         if not is_argo_sidecar and _has_not_succeeded(status):
             failed.append(name)
+
     if "main" in failed:
         return "main"
     return failed[0] if failed else ""

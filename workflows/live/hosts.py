@@ -16,9 +16,14 @@ def freed_hosts(situation: Situation) -> list[FreedHost]:
     progress = situation.lease_state.progress
     if progress is None:
         return []
-    owners = {machine.server: machine.name for machine in situation.poll.snapshot.machines}
-    hosts = progress.freed_hosts.values()
-    return [host for host in hosts if owners.get(host.server, host.machine) == host.machine]
+
+    machine_by_server = {machine.server: machine.name for machine in situation.poll.snapshot.machines}
+    unclaimed = []
+    for host in progress.freed_hosts.values():
+        current_machine = machine_by_server.get(host.server)
+        if current_machine is None or current_machine == host.machine:  # the old Machine may still be deleting
+            unclaimed.append(host)
+    return unclaimed
 
 
 def awaits_a_freed_host(situation: Situation, machine: Machine) -> bool:

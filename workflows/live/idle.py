@@ -38,9 +38,9 @@ from workflows.live.situation import Situation
 NOT_YET = "Do not submit an ordinary run before the cause is fixed: it would be refused."
 
 
-def not_yet(situation: Situation, offers: Iterable[Remedy] = ()) -> tuple[str, ...]:
-    """Return the warning against another run, unless one is active or is itself a remedy."""
-    if situation.live or any(remedy.ends_with_a_run and not remedy.first for remedy in offers):
+def not_yet(situation: Situation, offered_remedies: Iterable[Remedy] = ()) -> tuple[str, ...]:
+    """Return the advice not to submit a run yet. Empty if a run is active, or if a remedy is simply to start one."""
+    if situation.live or any(remedy.ends_with_a_run and not remedy.first for remedy in offered_remedies):
         return ()
     return (NOT_YET,)
 
@@ -48,18 +48,19 @@ def not_yet(situation: Situation, offers: Iterable[Remedy] = ()) -> tuple[str, .
 def deadlocked(situation: Situation) -> Iterator[Insight]:
     """Warn of the deadlock that the active run reports, or that a new run would."""
     poll = situation.poll
-    reported = [wait for wait in poll.run_state.waits if wait.rule == "deadlock"]
-    if reported:
-        reason = reported[0].reason
+    reported_deadlocks = [wait for wait in poll.run_state.waits if wait.rule == "deadlock"]
+    if reported_deadlocks:
+        reason = reported_deadlocks[0].reason
     elif situation.live is None and _would_deadlock(situation):
         reason = "nothing is in progress that could end its hold"
     else:
         return
-    offers = list(remedies(situation.in_run_scope, active=bool(situation.live)))
-    for wait in reported:
-        offers += wait.remedies
-    if not offers:
-        offers.append(inspection("look for the cause", cluster_command("status", poll.snapshot)))
+
+    offered_remedies = list(remedies(situation.in_run_scope, active=bool(situation.live)))
+    for wait in reported_deadlocks:
+        offered_remedies += wait.remedies
+    if not offered_remedies:
+        offered_remedies.append(inspection("look for the cause", cluster_command("status", poll.snapshot)))
     yield Insight(
         level=Level.WARNING,
         rule="deadlock",
@@ -67,7 +68,7 @@ def deadlocked(situation: Situation) -> Iterator[Insight]:
         impact="Waiting does not end this. To list the remedies:",
         commands=(runs_command("explain", situation),),
         headline=f"The rollout is deadlocked{_unavailable_clause(poll) or ' and needs an operator'}",
-        remedies=tuple(offers),
+        remedies=tuple(offered_remedies),
         avoid=("Do not wait for it to end by itself.",),
     )
 
@@ -78,14 +79,15 @@ def _would_deadlock(situation: Situation) -> bool:
     for pool in poll.snapshot.pools:
         if pool.changed_at and poll.snapshot.server_time - pool.changed_at < IDLE.period:
             return False  # its controller may not have reacted yet
-    if not _awaits_a_run(situation) or _can_move(poll):
+
+    if not _awaits_a_run(situation) or _can_progress(poll):
         return False
     if any(maintenance_waits(poll, scope) for scope in poll.scopes):
         return False
     return any(IDLE.seen(poll)) and not next_refusals(situation)
 
 
-def _can_move(poll: Poll) -> bool:
+def _can_progress(poll: Poll) -> bool:
     """Return whether a run would permit a removal, at once or after a wait."""
     return any(turn.allowed or turn.waits for turn in plan(poll))
 
@@ -95,21 +97,24 @@ def failed_run(situation: Situation) -> Iterator[Insight]:
     failure = last_failure(situation)
     if failure is None:
         return
-    stopped = failure.result.is_stop and "hook" not in failure.rules
-    verb = "was stopped" if stopped else _failure_verb(failure)
-    is_harmless = stopped or failure.exit is Exit.INTERRUPTED
+
+    was_stopped = failure.result.is_stop and "hook" not in failure.rules
+    verb = "was stopped" if was_stopped else _failure_verb(failure)
+    is_harmless = was_stopped or failure.exit is Exit.INTERRUPTED
     causes = tuple(printable(cause, 500) for cause in failure.causes[:3])
+
     rule = "last-run"
     if failure.rules and (failure.needs_commit or not unacknowledged(situation)):
         rule = failure.rules[0]
-    if stopped and len(failure.result.causes) == 1:  # `stopped_rollout` reports the details of a stop
+
+    if was_stopped and len(failure.result.causes) == 1:  # `stopped_rollout` reports the details of a stop
         yield Insight(level=Level.INFO, rule=rule, what=f"Run {failure.run} was stopped")
         return
     yield Insight(
         level=Level.WARNING if has_work_left(situation.poll) and not is_harmless else Level.INFO,
         rule=rule,
         what=f"Run {failure.run} {verb}: {'; '.join(causes)}",
-        impact=_consequence(situation, failure),
+        impact=_failure_impact(situation, failure),
         commands=(_diagnosis_command(situation, failure),),
         headline=f"The last run {verb}{_headline_suffix(situation.poll, failure)}",
         details=(f"Run {failure.run} {verb} at {failure.at:%Y-%m-%d %H:%M} UTC", *causes),
@@ -146,13 +151,14 @@ def _unavailable_clause(poll: Poll) -> str:
     return f", and {few(down, 2)} {verb} not available"
 
 
-def _consequence(situation: Situation, failure: Failure) -> str:
+def _failure_impact(situation: Situation, failure: Failure) -> str:
     if failure.needs_commit:
         return "Correct or revert the change in git. Until then, preflight refuses every run."
     return "The next run needs --acknowledge." if unacknowledged(situation) else "The specs have not changed since."
 
 
 def _diagnosis_command(situation: Situation, failure: Failure) -> str:
+    """Return the command that shows more about this kind of failure."""
     if failure.needs_commit:
         return runs_command("plan", situation)
     if failure.exit in (Exit.FORBIDDEN, Exit.CONTRACT):
@@ -166,19 +172,20 @@ def _failure_remedies(situation: Situation, failure: Failure) -> tuple[Remedy, .
     Those for the machines' current state come first, followed by those that the run stored when it failed. A run of an
     earlier release has stored none.
     """
-    stored = failure.remedies(situation.poll)
+    stored_remedies = failure.remedies(situation.poll)
     command = _diagnosis_command(situation, failure)
     if not can_submit(situation):
-        stored = tuple(remedy for remedy in stored if remedy.purpose is not Purpose.RERUN)
+        stored_remedies = tuple(remedy for remedy in stored_remedies if remedy.purpose is not Purpose.RERUN)
     if failure.needs_commit:
         check = Remedy("check that a run can start", command, Risk.NOTHING, purpose=Purpose.RERUN)
-        return (*(stored or [safe("correct or revert the change in git, and sync it")]), check)
+        return (*(stored_remedies or [safe("correct or revert the change in git, and sync it")]), check)
     if "hook" in failure.rules or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
-        return stored or (inspection("find the cause and fix it", command),)
-    current = list(remedies(situation.poll))
-    if _can_move(situation.poll):  # another run could make progress, so a risky remedy is not justified
-        current = [remedy for remedy in current if remedy.loss is Risk.NOTHING]
-    return (*current, *stored)
+        return stored_remedies or (inspection("find the cause and fix it", command),)
+
+    current_remedies = list(remedies(situation.poll))
+    if _can_progress(situation.poll):  # another run could make progress, so a risky remedy is not justified
+        current_remedies = [remedy for remedy in current_remedies if remedy.loss is Risk.NOTHING]
+    return (*current_remedies, *stored_remedies)
 
 
 def refused(situation: Situation) -> Iterator[Insight]:
@@ -186,19 +193,22 @@ def refused(situation: Situation) -> Iterator[Insight]:
     poll = situation.poll
     if not has_work_left(poll):
         return
+
     findings: list[Finding] = []
     # With an unsupported control plane, the advised run covers only the workers.
     if situation.live or not poll.snapshot.unsupported_control_plane:
         findings += configuration(poll)
     if not situation.live:
         findings += next_refusals(situation)
-    shown = _rules_with_other_notices(situation)
+
+    already_reported = _rules_with_other_notices(situation)
     for finding in dict.fromkeys(findings):
-        if finding.rule not in shown:
+        if finding.rule not in already_reported:
             yield _refusal_notice(situation, finding)
 
 
 def _rules_with_other_notices(situation: Situation) -> set[str]:
+    """Return the IDs of the rules that `status` already reports, as a budget violation or as a hold of the gate."""
     poll = situation.poll
     rules: set[str] = {violation.rule for violation in violations(poll)}
     if is_gated(poll.snapshot):
@@ -209,6 +219,7 @@ def _rules_with_other_notices(situation: Situation) -> set[str]:
 
 
 def _refusal_notice(situation: Situation, finding: Finding) -> Insight:
+    """Return the warning for one reason to refuse a run. A pause and a used-up budget have their own wording."""
     impact = "Preflight will refuse a run."
     avoid = not_yet(situation, finding.remedies)
     if finding.rule == "paused":
@@ -232,39 +243,45 @@ def needs_a_run(situation: Situation) -> Iterator[Insight]:
     """Yield the removals and the open replacements that wait for a run, and advise one unless it would be refused."""
     if situation.live:
         return
-    start: tuple[Remedy, ...] = ()
+
+    submit_remedies: tuple[Remedy, ...] = ()
     if _awaits_a_run(situation) and can_submit(situation):
-        start = _start_remedies(situation)
-    held = _held_turns(situation.poll)
-    if held and start:
-        yield _held_rollout(held, start)
-        start = ()  # the same run closes the replacements
+        submit_remedies = _start_remedies(situation)
+
+    held_turns = _held_turns(situation.poll)
+    if held_turns and submit_remedies:
+        yield _held_rollout_notice(held_turns, submit_remedies)
+        submit_remedies = ()  # the same run closes the replacements
     for record in replacements_of(situation):
         if record.departed_at:
-            yield left_open(situation, record, start)
+            yield left_open(situation, record, submit_remedies)
 
 
 def _held_turns(poll: Poll) -> list[Turn]:
+    """Return the pending removals of each pool that the gate is blocking now."""
     return [turn for turn in plan(poll) if admission(poll.snapshot, turn.pool) is Admission.HELD]
 
 
-def _held_rollout(held: list[Turn], start: tuple[Remedy, ...]) -> Insight:
-    message = f"The rollout of {few(turn.pool.name for turn in held)} is held: no run is active"
+def _held_rollout_notice(held_turns: list[Turn], submit_remedies: tuple[Remedy, ...]) -> Insight:
+    message = f"The rollout of {few(turn.pool.name for turn in held_turns)} is held: no run is active"
     details = [message]
-    allowed = [turn.allowed[0] for turn in held if turn.allowed]
+    allowed = [turn.allowed[0] for turn in held_turns if turn.allowed]
     if allowed:
         impact = f"{allowed[0]} goes next, once a run permits it."
         details.append(impact)
     else:
         impact = "Nothing is removed until a run permits it."
-    return Insight(level=Level.WARNING, what=message, impact=impact, remedies=start, details=tuple(details))
+    return Insight(level=Level.WARNING, what=message, impact=impact, remedies=submit_remedies, details=tuple(details))
 
 
 def _start_remedies(situation: Situation) -> tuple[Remedy, ...]:
+    """Return the remedy that submits the next run."""
     text = "acknowledge the failure and start a run" if unacknowledged(situation) else "start a run"
     for record in replacements_of(situation):
         successor = successor_of(situation.poll, record)
-        if successor and successor.outdated and record.pending:  # a commit does not help a hook that has failed on it
+        # The operator may expect a newer commit to replace a successor on which a hook has failed. The run does not
+        # do that, so the remedy says so.
+        if successor and successor.outdated and record.pending:
             text += f", which keeps {successor.name} until the afterMachine hooks have succeeded on it"
             break
     return (rerun(submit_command(situation, next_scope(situation.poll)), text),)

@@ -102,11 +102,22 @@ _REMEDIES = TypeAdapter(tuple[Remedy, ...])
 
 
 def notice(level: Level, finding: Finding, **overrides: Any) -> Insight:
-    """Return the notice for a finding. Its text refers to the commands, which `status` prints below it."""
+    """Convert a rule's finding to a notice. `overrides` sets further fields, or replaces the default text.
+
+    The notice's text refers to its commands, which `status` prints below it.
+    """
     message, commands = sentences.referring(finding)
     cause = f"{finding.machine} {finding.text}" if finding.machine else subject_and_cause(finding)
-    fields = {"what": message, "commands": commands, "headline": cause, "details": tuple(clauses(cause)), **overrides}
-    fields |= {"cause": cause, "key": f"{finding.subject} {finding.key}", "routine": finding.key == ROUTINE}
+    fields = {
+        "what": message,
+        "commands": commands,
+        "headline": cause,
+        "details": tuple(clauses(cause)),
+        **overrides,
+        "cause": cause,
+        "key": f"{finding.subject} {finding.key}",
+        "routine": finding.key == ROUTINE,
+    }
     return Insight(level=level, rule=finding.rule, remedies=finding.remedies, **fields)
 
 
@@ -117,9 +128,10 @@ def worst_first(insights: Iterable[Insight]) -> tuple[Insight, ...]:
 def cluster_command(verb: str, snapshot: Snapshot, *flags: str) -> str:
     """Return a CLI command line that selects this Cluster explicitly, so that it works without a config file."""
     cluster = snapshot.cluster
-    return cli_hint(verb, cluster.name, "" if cluster.namespace == "default" else cluster.namespace, *flags)
+    namespace = "" if cluster.namespace == "default" else cluster.namespace  # the default needs no flag
+    return cli_hint(verb, cluster.name, namespace, *flags)
 
 
 def subject_and_cause(finding: Finding) -> str:
-    """Return the finding's subject and cause."""
+    """Return "SUBJECT: TEXT", or only the text if the finding has no subject."""
     return ": ".join(filter(None, (finding.subject, finding.text)))

@@ -25,40 +25,47 @@ UNKNOWN = "unknown until a run evaluates it"
 
 def with_known_waits(poll: Poll, lease_state: LeaseState, run: Run | None) -> Poll:
     """Return the poll with `run_state.waits` filled in, so that the gate's plan is the one that a run would make."""
-    live = run if run and run.live else None
-    stored: list[Wait] = []
-    permitted: set[str] = set()
-    if live and is_under_way(lease_state, live.uid) and lease_state.progress:
-        # A run updates its record of an `argo suspend` late, and not at all while it has no pod.
-        stored = [wait for wait in lease_state.progress.waits if wait.rule != "suspended"]
-        permitted = {permit.uid for permit in outstanding(poll.snapshot)}
-    workflow = replace(poll.run_state.workflow, approved=live.approved if live else frozenset())
+    active_run = run if run and run.live else None
+    stored_waits: list[Wait] = []
+    permitted_uids: set[str] = set()
+    if active_run and is_under_way(lease_state, active_run.uid) and lease_state.progress:
+        # The Workflow is the better source for an `argo suspend`. A run stores that wait late, and not at all while
+        # it has no pod.
+        stored_waits = [wait for wait in lease_state.progress.waits if wait.rule != "suspended"]
+        permitted_uids = {permit.uid for permit in outstanding(poll.snapshot)}
+
+    workflow = replace(poll.run_state.workflow, approved=active_run.approved if active_run else frozenset())
     poll = replace(poll, run_state=replace(poll.run_state, workflow=workflow, observes=True, waits=()))
 
-    asks_for_approval = live is not None and live.suspension is not None and live.suspension.needs_approval
+    suspension = active_run.suspension if active_run else None
+    asks_for_approval = suspension is not None and suspension.needs_approval
     known = []
-    for wait in (*_unstored_waits(poll, live, stored, permitted), *stored):
-        if wait.rule == "approval" and not asks_for_approval:  # its command works only once a run asks
+    for wait in (*_unstored_waits(poll, active_run, stored_waits, permitted_uids), *stored_waits):
+        # `approve` fails until a run has asked for approval, so it is not offered before then.
+        if wait.rule == "approval" and not asks_for_approval:
             known.append(replace(wait, remedies=()))
         else:
             known.append(wait)
     return replace(poll, run_state=replace(poll.run_state, waits=tuple(known)))
 
 
-def _unstored_waits(poll: Poll, live: Run | None, stored: list[Wait], permitted: set[str]) -> Iterator[Wait]:
+def _unstored_waits(
+    poll: Poll, active_run: Run | None, stored_waits: list[Wait], permitted_uids: set[str]
+) -> Iterator[Wait]:
     """Yield a suspension in Argo, and the predicted waits of each removal that the run has not decided on."""
     if not poll.snapshot.gate:
         return
-    explained = {(wait.pool, wait.before) for wait in stored if _delays(wait)}
+
+    decided_removals = {(wait.pool, wait.before) for wait in stored_waits if _delays_removal(wait)}
     for pool in poll.snapshot.pools:
         for removal in removals(poll, pool):
-            if live and live.suspended_in_argo:
+            if active_run and active_run.suspended_in_argo:
                 yield Wait("suspended", "the Workflow is suspended in Argo", pool=pool.reference, before=removal.key)
-            if (pool.reference, removal.key) not in explained and removal.permit.uid not in permitted:
+            if (pool.reference, removal.key) not in decided_removals and removal.permit.uid not in permitted_uids:
                 yield from predicted(poll, pool, removal)
 
 
-def _delays(wait: Wait) -> bool:
+def _delays_removal(wait: Wait) -> bool:
     """Return whether the wait delays a removal. A deadlock is stored as a wait too, but only describes the holds."""
     return wait.rule != "deadlock"
 
@@ -67,33 +74,42 @@ def predicted(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
     """Return what a run would wait for before this removal. Waits that the CLI cannot evaluate come last."""
     known: list[Wait] = []
     unknown: list[Wait] = []
-    for wait in waits(poll.once(_as_a_run), pool, removal):
-        if wait.rule == "baseline":  # reading one takes a run only a moment
+    for wait in waits(poll.once(_poll_as_seen_by_run), pool, removal):
+        # A run reads a Node's baseline within a moment, so that wait is not worth showing.
+        if wait.rule == "baseline":
             continue
-        if reworded := _as_unknown(poll, wait):
+        if reworded := _reword_if_unknown(poll, wait):
             unknown.append(reworded)
         else:
             known.append(wait)
     return list(dict.fromkeys(known + unknown))
 
 
-def _as_a_run(poll: Poll) -> Poll:
+def _poll_as_seen_by_run(poll: Poll) -> Poll:
     """Return the poll as the rules would get it from a run, and not from an observer such as the CLI."""
-    return replace(poll, run_state=replace(poll.run_state, observes=False, connected=False))  # the Secret may be unread
+    # The cluster is not assumed to be connected, because the operator may be unable to read its kubeconfig Secret.
+    run_state = replace(poll.run_state, observes=False, connected=False)
+    return replace(poll, run_state=run_state)
 
 
-def _as_unknown(poll: Poll, wait: Wait) -> Wait | None:
-    """Return the wait in the CLI's words, if it only stands for a result that the CLI does not have."""
+def _reword_if_unknown(poll: Poll, wait: Wait) -> Wait | None:
+    """Reword a wait that exists only because the CLI lacks a result. Return None for any other wait.
+
+    For example, the CLI has no results of health checks, so the rules make it wait for each one. The operator must
+    not conclude that the check is failing.
+    """
     if wait.rule == "check":
         return replace(wait, reason=f"whether {wait.about} passes is {UNKNOWN}", remedies=())
     if wait.rule == "workload":
         return replace(wait, reason=f"whether {wait.about} work again is {UNKNOWN}")
     if wait.rule == "downtime":
         return replace(wait, reason=f"whether {wait.about} is {UNKNOWN}", until=None, key=ROUTINE)
+
     heartbeats = poll.snapshot.heartbeats
     if wait.rule == "heartbeat" and heartbeats and heartbeats.error:
         reason = f"whether the heartbeats are fresh is {UNKNOWN}"
         return replace(wait, reason=reason, seen=f"from this machine: {heartbeats.error}", key=ROUTINE, remedies=())
+
     probes = parse_probes(poll.parameters.preconditions)
     unprobed = [probe for probe in probes if probe not in poll.snapshot.probed.outcomes]
     if any(wait.rule in RULES_OF[probe] for probe in unprobed):

@@ -29,10 +29,10 @@ from workflows.live.replacements import describe, replacements_of
 from workflows.live.situation import Situation
 
 
-def left_open(situation: Situation, record: Replacement, start: tuple[Remedy, ...]) -> Insight:
+def left_open(situation: Situation, record: Replacement, submit_remedies: tuple[Remedy, ...]) -> Insight:
     """Return the notice for an open replacement.
 
-    `start` holds the remedy that submits a run. It is empty if this notice should not advise a run.
+    `submit_remedies` holds the remedy that submits a run. It is empty if this notice should not advise a run.
     """
     poll = situation.poll
     message = describe(record)
@@ -44,13 +44,14 @@ def left_open(situation: Situation, record: Replacement, start: tuple[Remedy, ..
             rule="freed-host",
             what=message,
             impact=f"{reboot} {caution}",
-            remedies=start,
+            remedies=submit_remedies,
             details=(message, reboot, caution),
         )
+
     if situation.mode.from_template and not only_a_run_closes(poll, record):
         impact = "The pool has no soak time, check or hook, so no run is needed to finish this."
         return Insight(level=Level.INFO, rule="replacement", what=message, impact=impact, details=(message,))
-    return _unclosed_replacement(situation, record, start)
+    return _awaiting_run_notice(situation, record, submit_remedies)
 
 
 def _awaited_host(situation: Situation, record: Replacement) -> FreedHost | None:
@@ -61,7 +62,8 @@ def _awaited_host(situation: Situation, record: Replacement) -> FreedHost | None
     return next((host for host in hosts if host.machine in (record.departed, record.name)), None)
 
 
-def _unclosed_replacement(situation: Situation, record: Replacement, start: tuple[Remedy, ...]) -> Insight:
+def _awaiting_run_notice(situation: Situation, record: Replacement, submit_remedies: tuple[Remedy, ...]) -> Insight:
+    """Return the warning for a replacement that only a run, or `gate skip`, can close."""
     details = [describe(record)]
     impact = "No run is active, and a run closes it only after that."
     stored = as_stored(situation.poll, record)
@@ -71,21 +73,22 @@ def _unclosed_replacement(situation: Situation, record: Replacement, start: tupl
         impact += f" {last_wait}"
 
     fixes: list[Remedy] = []
-    if wait := _last_failed_comparison(situation, record):
+    if wait := _last_workload_wait(situation, record):
         details += clauses(f"At its end, {wait.text}")
         fixes += [remedy for remedy in wait.remedies if remedy.purpose is Purpose.INSPECT or remedy == REVERTING]
 
     commands: list[str] = []
-    for remedy in start:
+    for remedy in submit_remedies:
         commands += remedy.commands
-    by_hand = () if any(lost_quorum(situation)) else closing(situation.poll, record)
-    if by_hand and record.awaits_only_workloads:
+    manual_closing = () if any(lost_quorum(situation)) else closing(situation.poll, record)
+    if manual_closing and record.awaits_only_workloads:
         commands += accepting_the_loss(situation.poll, record).commands
-    elif by_hand:
+    elif manual_closing:
         impact += f" Closing it by hand discards {record.closing_discards}."
-        commands += by_hand[-1].commands
+        commands += manual_closing[-1].commands
+
     # `unfinished_revert` offers the other retries.
-    retries = [retry for retry in _retries(situation, record) if not retry.finishes_a_revert]
+    retries = [retry for retry in _retry_remedies(situation, record) if not retry.finishes_a_revert]
     return Insight(
         level=Level.WARNING,
         rule="replacement",
@@ -94,11 +97,11 @@ def _unclosed_replacement(situation: Situation, record: Replacement, start: tupl
         commands=tuple(commands),
         headline="A replacement is still open, and no run is active",
         details=tuple(details),
-        remedies=(*fixes, *start, *retries, *by_hand),
+        remedies=(*fixes, *submit_remedies, *retries, *manual_closing),
     )
 
 
-def _last_failed_comparison(situation: Situation, record: Replacement) -> Wait | None:
+def _last_workload_wait(situation: Situation, record: Replacement) -> Wait | None:
     """Return what the last run reported about the replacement's workloads, if they did not work."""
     progress = situation.lease_state.progress
     if progress is None or not owes_workloads(situation.poll, record):
@@ -114,27 +117,34 @@ def unfinished_revert(situation: Situation) -> Iterator[Insight]:
     if situation.live:
         return
     for record in replacements_of(situation):
-        for retry in _retries(situation, record):
+        for retry in _retry_remedies(situation, record):
             if retry.finishes_a_revert:
                 text = f"The revert is not finished until {record.successor} is replaced"
                 yield notice(Level.WARNING, Finding("retry", text, remedies=(retry,), key=record.name), details=())
 
 
-def _retries(situation: Situation, record: Replacement) -> tuple[Remedy, ...]:
+def _retry_remedies(situation: Situation, record: Replacement) -> tuple[Remedy, ...]:
     """Return the retries to offer. They lead the advice only if nothing else is worth trying or fixing first."""
     if not _may_need_a_retry(situation, record):
         return ()
     retries = retry_runs(situation.poll, [record])
-    # Workloads do not hold the successor itself. If no step is needed to make it go next, an ordinary run replaces it.
-    if record.awaits_only_workloads and all(len(retry.steps) == 1 for retry in retries):
+
+    # A wait for workloads does not keep a run from replacing the successor itself. So if the retry needs no step
+    # before its run, an ordinary run does the same.
+    ordinary_run_suffices = record.awaits_only_workloads and all(len(retry.steps) == 1 for retry in retries)
+    if ordinary_run_suffices or not can_submit(situation):
         return tuple(without_the_lead(retry) for retry in retries)
-    if can_submit(situation) and not _has_failed_otherwise(situation) and not _seemed_to_work(situation, record):
+
+    if not _has_unrelated_failure(situation) and not _successor_seemed_healthy(situation, record):
         return retries
     return tuple(without_the_lead(retry) for retry in retries)
 
 
-def _has_failed_otherwise(situation: Situation) -> bool:
-    """Return whether a run since the revert has failed at something that a retry does not defer."""
+def _has_unrelated_failure(situation: Situation) -> bool:
+    """Return whether the last run failed at a precondition, or at a hook other than `afterMachine`.
+
+    A retry would fail there too, so that must be fixed first.
+    """
     failure = last_failure(situation)
     if failure is None:
         return False
@@ -144,7 +154,7 @@ def _has_failed_otherwise(situation: Situation) -> bool:
     return False
 
 
-def _seemed_to_work(situation: Situation, record: Replacement) -> bool:
+def _successor_seemed_healthy(situation: Situation, record: Replacement) -> bool:
     """Return whether the last run only waited for time to pass, so that an ordinary run can finish a revert."""
     if record.pending:
         return False
@@ -162,6 +172,7 @@ def _may_need_a_retry(situation: Situation, record: Replacement) -> bool:
     checks = checks_of(poll, [record.pool])
     if successor and successor.outdated:
         return bool(record.pending or checks) or owes_workloads(poll, record)
+
     for check in checks:
         reading = poll.snapshot.readings.get(check)
         if reading and reading.passing_since is None:

@@ -29,6 +29,7 @@ def held_deletions(situation: Situation) -> list[Finding]:
 
 
 def stuck_deletions(situation: Situation) -> Iterator[Insight]:
+    """Warn about each Machine whose deletion is blocked, with the ways to unblock it."""
     for finding in held_deletions(situation):
         impact = "The rollout cannot continue until that is resolved."
         avoid = "Do not remove the Machine's own finalizer, or the pre-terminate hook that removes an etcd member."
@@ -59,40 +60,49 @@ def last_copies(situation: Situation) -> Iterator[Insight]:
 
 def late_machines(situation: Situation) -> Iterator[Insight]:
     """Yield a warning for each machine that is much slower than usual or has stalled."""
-    explained = {finding.machine for finding in held_deletions(situation)}
+    already_reported = {finding.machine for finding in held_deletions(situation)}
     if situation.poll.parameters.enforce:  # the rule `maintenance` reports them
-        explained.update(machine.name for machine in marked(situation.poll.machines))
-    # The notice about the stop names the missing reboot.
+        already_reported.update(machine.name for machine in marked(situation.poll.machines))
+
+    # After a stop, a new machine may wait for a host that nobody has rebooted. The notice about the stop says so.
     if any(stopped_rollout(situation)) and not situation.live and not unacknowledged(situation):
-        explained.update(machine.name for machine in situation.poll.machines if awaits_a_freed_host(situation, machine))
+        for machine in situation.poll.machines:
+            if awaits_a_freed_host(situation, machine):
+                already_reported.add(machine.name)
+
     for pool in situation.poll.pools:
         for machine in situation.poll.snapshot.machines_in(pool):
-            usual = usual_time(situation.usual, machine)
-            lateness = delay(machine, situation.poll, usual)
-            if lateness is not Delay.NONE and machine.name not in explained:
-                yield _delay_notice(situation, machine, lateness, usual)
+            typical_duration = usual_time(situation.usual, machine)
+            lateness = delay(machine, situation.poll, typical_duration)
+            if lateness is not Delay.NONE and machine.name not in already_reported:
+                yield _delay_notice(situation, machine, lateness, typical_duration)
 
 
-def _delay_notice(situation: Situation, machine: Machine, lateness: Delay, usual: timedelta | None) -> Insight:
+def _delay_notice(
+    situation: Situation, machine: Machine, lateness: Delay, typical_duration: timedelta | None
+) -> Insight:
+    """Return the warning for a slow or stalled machine. Only a stalled one gets remedies beyond inspecting it."""
     poll = situation.poll
-    # An old machine is not starting, and neither is one whose kubelet has stopped reporting.
+    # A machine that ran before and is now not Ready has failed. Calling it slow to start would mislead.
     was_running = machine.outdated or machine.node_ready is Ready.UNKNOWN
     if lateness is Delay.SLOW and was_running and phase(machine) is Phase.NOT_READY:
         summary = headline = f"{machine.name} is {Phase.NOT_READY}"
     else:
-        comparison = f", usually {format_duration(usual)}" if usual else ""
+        comparison = f", usually {format_duration(typical_duration)}" if typical_duration else ""
         summary = f"{machine.name} is {lateness}"
         headline = f"{summary} ({state_of(situation, machine)}{comparison})"
 
     impact = "The remaining machines are waiting for it."
-    offers: tuple[Remedy, ...] = ()
+    offered_remedies: tuple[Remedy, ...] = ()
     if lateness is Delay.STALLED:
         impact = f"It has made no progress for {format_duration(poll.parameters.stuck_after)}. {impact}"
-        offers = remedies(poll, active=bool(situation.live))
+        offered_remedies = remedies(poll, active=bool(situation.live))
+
     check = inspection(f"check {machine.name}", describe_machines(poll, machine))
     commands = check.commands
-    if offers:  # only `explain` says under which conditions they apply
+    if offered_remedies:  # only `explain` says under which conditions they apply
         commands = (check.command, runs_command("explain", situation))
+
     reason = waits_for(machine)
     return Insight(
         level=Level.WARNING,
@@ -103,5 +113,5 @@ def _delay_notice(situation: Situation, machine: Machine, lateness: Delay, usual
         headline=headline,
         details=(summary,),
         commands=commands,
-        remedies=(*offers, check),
+        remedies=(*offered_remedies, check),
     )

@@ -23,33 +23,35 @@ def holder_of_queued_run(situation: Situation) -> Iterator[Insight]:
     """Yield a notice that names the mutex's holder if the next run is waiting for the mutex."""
     run = situation.live
     if run and run.phase == "Pending" and run.behind:
-        yield _notice(run.behind, f"run {run.name} waits for it")
+        yield _mutex_notice(run.behind, f"run {run.name} waits for it")
 
 
 def holder_without_a_run(cluster: ManagementCluster, situation: Situation) -> Iterator[Insight]:
     """Yield a notice if a run would have to wait for the mutex. This takes a request, so only `explain` asks."""
     if situation.live:
         return
-    workload = situation.poll.snapshot.cluster
+    workload_cluster = situation.poll.snapshot.cluster
 
     def name_if_holder(workflow: Object) -> str:
-        return text(workflow, "metadata", "name") if mutex.holds(workflow, workload.namespace, workload.name) else ""
+        is_holder = mutex.holds(workflow, workload_cluster.namespace, workload_cluster.name)
+        return text(workflow, "metadata", "name") if is_holder else ""
 
     try:
         names = cluster.list(WORKFLOW, situation.namespace, UNFINISHED, name_if_holder)
     except (Forbidden, NotServed, Malformed):
         return  # the runs could not be listed either, and `status` says that
     for name in filter(None, names):
-        yield _notice(f"{situation.namespace}/{name}", "a run would wait for it")
+        yield _mutex_notice(f"{situation.namespace}/{name}", "a run would wait for it")
 
 
-def _notice(holder: str, effect: str) -> Insight:
+def _mutex_notice(holder: str, effect: str) -> Insight:
+    """Return the note about `holder` (NAMESPACE/NAME), with the commands to inspect or stop that Workflow."""
     namespace, _, name = printable(holder, 320).partition("/")
-    look = inspection(f"wait for {name}, or check what it is doing", f"argo get -n {namespace} {name}")
+    inspect = inspection(f"wait for {name}, or check what it is doing", f"argo get -n {namespace} {name}")
     stop = Remedy(
         f"if {name} is stuck, stop it; it may leave its work half done (docs/troubleshooting.md#a-stuck-mutex)",
         f"argo stop -n {namespace} {name}",
         Risk.SAFEGUARDS,
     )
     message = f"Workflow {namespace}/{name} holds the cluster's mutex, so {effect}"
-    return Insight(level=Level.INFO, what=message, details=(message,), remedies=(look, stop))
+    return Insight(level=Level.INFO, what=message, details=(message,), remedies=(inspect, stop))

@@ -1,4 +1,9 @@
-"""The next run of a Cluster: the command that starts it, and whether preflight would refuse it."""
+"""Work out how to start a cluster's next run, and whether it would be refused.
+
+`status`, `explain` and `stop` often advise the operator to submit a run. That command must work when it is pasted:
+it needs the right namespace and scope, and `--acknowledge` after some failures. A run should not be advised at all
+if preflight, its first step, would refuse it.
+"""
 
 from dataclasses import replace
 
@@ -15,9 +20,12 @@ from workflows.terminal.options import ARGO_NAMESPACE
 
 
 def runs_command(verb: str, situation: Situation, *flags: str) -> str:
-    """Return a CLI command that finds this Cluster's runs without a config file."""
-    namespace = f"-n {situation.namespace}" if situation.namespace != ARGO_NAMESPACE else ""
-    return cluster_command(verb, situation.poll.snapshot, namespace, *flags)
+    """Return a `capi-rollout VERB` command for this Cluster that works without a config file.
+
+    Unlike `cluster_command`, it also names the namespace of the runs if that is not the default.
+    """
+    namespace_flag = f"-n {situation.namespace}" if situation.namespace != ARGO_NAMESPACE else ""
+    return cluster_command(verb, situation.poll.snapshot, namespace_flag, *flags)
 
 
 def submit_command(situation: Situation, scope: Scope = Scope.ALL) -> str:
@@ -36,33 +44,41 @@ def continue_command(situation: Situation) -> str:
     If only the control plane was requested and it is unfinished, the command does not add the workers.
     """
     request = situation.record.request
-    if (
-        request
-        and request.asked_scope is Scope.CONTROL_PLANE
-        and request.asked_scope in scopes_with_work(situation.poll)
-    ):
+    requested_only_control_plane = request is not None and request.asked_scope is Scope.CONTROL_PLANE
+    if requested_only_control_plane and Scope.CONTROL_PLANE in scopes_with_work(situation.poll):
         return submit_command(situation, Scope.CONTROL_PLANE)
     return submit_command(situation, next_scope(situation.poll))
 
 
 def unacknowledged(situation: Situation) -> list[Finding]:
     """Return the earlier run's failures that would block a new run unless it is submitted with `--acknowledge`."""
-    return list(last_run(_with_parameters(situation.poll, acknowledge=False), situation.lease_state))
+    poll = _with_parameters(situation.poll, acknowledge=False)
+    return list(last_run(poll, situation.lease_state))
 
 
 def for_advice(situation: Situation, poll: Poll) -> Poll:
-    """Return the poll, changed so that the rules offer `submit` with `--acknowledge` if a run needs it."""
+    """Return the poll with `acknowledge` set, if an earlier failure has not been acknowledged yet.
+
+    The rules build their `submit` commands from the poll's parameters, so those commands then include the flag.
+    """
     return _with_parameters(poll, acknowledge=True) if unacknowledged(situation) else poll
 
 
 def next_refusals(situation: Situation) -> list[Finding]:
     """Return why preflight would refuse the run that `submit_command` starts. Empty if it would not."""
     poll = _with_parameters(situation.poll, acknowledge=True, scope=next_scope(situation.poll))
-    result = preflight(poll, situation.lease_state, None, None)
+    result = preflight(poll, situation.lease_state, newer_run=None, holder=None)
     if result.exit is Exit.DONE:
         return []
-    findings = refusals(poll, situation.lease_state, None) if result.decision is Decision.REFUSED else []
-    return findings or [replace(finding, rule="budget-left") for finding in result.findings]
+
+    if result.decision is Decision.REFUSED:
+        findings = refusals(poll, situation.lease_state, holder=None)
+        if findings:
+            return findings
+
+    # Preflight can also fail without such a refusal, for example if nothing is outdated but a machine is down.
+    # Those findings get the rule whose notice explains that a failed machine uses up the budget.
+    return [replace(finding, rule="budget-left") for finding in result.findings]
 
 
 def _with_parameters(poll: Poll, **parameters: object) -> Poll:

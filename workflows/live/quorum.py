@@ -21,40 +21,48 @@ from workflows.live.insight import Insight, Level
 from workflows.live.situation import Situation
 
 BLIP = timedelta(seconds=60)
-"""How long a member's health may be unknown. One failed connection to etcd makes kubeadm doubt every member."""
+"""How long a member's health may be unknown before the member counts as down.
+
+After one failed connection to etcd, the kubeadm provider reports the health of every member as unknown.
+"""
 
 
 def lost_quorum(situation: Situation) -> Iterator[Insight]:
     """Yield an error if most etcd members are down, or if the API went away while etcd could not spare a member."""
     poll = situation.poll
-    members = _members(poll)
+    members = _voting_members(poll)
     if not members or any(machine.unread for machine in poll.snapshot.machines):
         return
-    down = [machine for machine in members if _is_down(machine, poll)]
+
+    down = [machine for machine in members if _is_member_down(machine, poll)]
     alive = len(members) - len(down)
-    spare = alive - quorum(len(members))  # how many more members can fail
+    failure_tolerance = alive - quorum(len(members))  # how many more members can fail
     if any(pool.etcd_healthy for pool in poll.snapshot.pools) and not is_unreachable(poll.snapshot):
         # A kubelet that reports NotReady is running, and the provider says that its etcd member is too.
-        spare += sum(machine.node_ready is Ready.FALSE and "Etcd" not in machine.cause for machine in down)
-    if spare < 0:
+        for machine in down:
+            if machine.node_ready is Ready.FALSE and not _reports_etcd_problem(machine):
+                failure_tolerance += 1
+
+    if failure_tolerance < 0:
         suspects = down
         reason = f"{len(down)} of {len(members)} etcd members are down or unknown ({names(down)})"
-    elif spare == 0 and is_unreachable(poll.snapshot) and alive < _replicas(poll):
+    elif failure_tolerance == 0 and is_unreachable(poll.snapshot) and alive < _desired_replicas(poll):
         suspects = members
         reason = "the workload cluster's API went away while etcd could not spare another member"
     else:
         return
-    describe = describe_machines(poll, *suspects)
+
+    describe_command = describe_machines(poll, *suspects)
     yield Insight(
         level=Level.ERROR,
         rule="quorum",
         what=f"etcd has probably lost quorum: {reason}",
         impact="Bring a control-plane node back, and delete nothing.",
-        commands=(describe,),
+        commands=(describe_command,),
         headline="etcd has probably lost quorum: bring a control-plane node back, and delete nothing",
         details=(reason,),
         remedies=(
-            inspection(f"check the power, console and network of {names(suspects)}", describe),
+            inspection(f"check the power, console and network of {names(suspects)}", describe_command),
             safe("power on or restart a node that is down, and keep its disk"),
         ),
         avoid=(
@@ -64,10 +72,11 @@ def lost_quorum(situation: Situation) -> Iterator[Insight]:
     )
 
 
-def _members(poll: Poll) -> list[Machine]:
+def _voting_members(poll: Poll) -> list[Machine]:
     """Return the machines that probably vote: not one that is leaving, nor the newest while it is still starting."""
     if not poll.snapshot.cluster.control_plane_initialized:
         return []
+
     machines = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     newest = max(machines, key=lambda machine: machine.created_at, default=None)
     members = []
@@ -80,20 +89,25 @@ def _members(poll: Poll) -> list[Machine]:
     return members
 
 
-def _is_down(machine: Machine, poll: Poll) -> bool:
+def _is_member_down(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine's etcd member may be down. Disk pressure or a readiness gate does not stop it."""
     if not counts_as_down(machine, poll):
         return False
     if is_hidden(machine):
         return is_unreachable(poll.snapshot) or unchanged_for(machine, poll) >= BLIP
     if is_unreachable(poll.snapshot):
-        return machine.node_ready is not Ready.TRUE or "Etcd" in machine.cause or bool(machine.updating)
-    if may_be_starting(machine, poll) and machine.node_ready is Ready.FALSE and "Etcd" not in machine.cause:
+        return machine.node_ready is not Ready.TRUE or _reports_etcd_problem(machine) or bool(machine.updating)
+    if may_be_starting(machine, poll) and machine.node_ready is Ready.FALSE and not _reports_etcd_problem(machine):
         return False  # etcd starts before the Node's network
-    return machine.node_ready is not Ready.TRUE or "Etcd" in machine.cause
+    return machine.node_ready is not Ready.TRUE or _reports_etcd_problem(machine)
 
 
-def _replicas(poll: Poll) -> int:
+def _reports_etcd_problem(machine: Machine) -> bool:
+    """Return whether an etcd condition, such as EtcdMemberHealthy, is a reason why the machine is not Ready."""
+    return "Etcd" in machine.cause
+
+
+def _desired_replicas(poll: Poll) -> int:
     snapshot = poll.snapshot
-    wanted = sum(pool.replicas for pool in snapshot.pools_of(Scope.CONTROL_PLANE))
-    return wanted or snapshot.cluster.control_plane_replicas or len(snapshot.machines_of(Scope.CONTROL_PLANE))
+    replicas = sum(pool.replicas for pool in snapshot.pools_of(Scope.CONTROL_PLANE))
+    return replicas or snapshot.cluster.control_plane_replicas or len(snapshot.machines_of(Scope.CONTROL_PLANE))

@@ -17,6 +17,7 @@ OF_A_RUN = tuple(spec.name for spec in ASKED if spec.name not in ("clusterName",
 
 def reader(client: "Client", target: "Target", name: str = "") -> "Reader":
     """Return a Reader for the target cluster. `name` selects one run; if it is empty, the latest is used."""
+    # These imports are deferred, so that `--help` and the offline commands start quickly.
     from guards.kube.capi.observe import Observer
     from guards.output.journal import Journal
     from guards.runner.poller import Poller
@@ -27,4 +28,11 @@ def reader(client: "Client", target: "Target", name: str = "") -> "Reader":
     mode = detect(client, target.namespace, target.parameters)
     parameters = mode.applied_to(target.parameters, target.given)
     poller = Poller(Observer(client, client, parameters), client, Journal(sys.stderr))
-    return Reader(client, poller, target.namespace, name, (client.reads, poller.observer.pace), mode)
+    return Reader(
+        cluster=client,
+        poller=poller,
+        namespace=target.namespace,
+        name=name,
+        limits=(client.reads, poller.observer.pace),
+        mode=mode,
+    )

@@ -36,7 +36,7 @@ HOOK = re.compile(rf"\]\.({'|'.join(PHASES)})\[\d+\]\.([a-z0-9-]+)")
 """Regex that extracts a hook's phase and name from the full name of a node in an Argo Workflow's status."""
 CREATOR = tuple(f"workflows.argoproj.io/creator{by}" for by in ("-preferred-username", "-email", ""))
 """Labels in which the Argo Server records the submitting user, most readable first."""
-_TIMES = ("startedAt", "finishedAt")
+_TIMESTAMP_KEYS = ("startedAt", "finishedAt")
 
 
 class SuspendedFor(StrEnum):
@@ -78,6 +78,7 @@ class Run:
     updated: int = 0
     """The number of machines that were updated in place."""
     suspension: suspensions.Suspension | None = None
+    """The wait for an approval, a window or a check for which the run has suspended itself, or None."""
     in_queue: datetime | None = None
     """The time when the run began waiting for the `maxConcurrentClusters` semaphore, or None."""
     suspended_in_argo: bool = False
@@ -103,11 +104,13 @@ class Run:
     """The step that has lost its pod, until Argo creates the next."""
     origin: Origin = Origin.PERSON
     stops_after_machine: bool = False
+    """True if `stop --after-machine` has asked the run to finish its current machine and take no other."""
     is_void: bool = False
-    """Whether it was stopped in the queue or superseded at once, as after a repeated event."""
+    """True if the run did nothing, because it was stopped in the queue or superseded by a newer run at once."""
 
     @property
     def live(self) -> bool:
+        """Whether the run is queued or running."""
         return self.result is None
 
     @property
@@ -136,14 +139,19 @@ def read_run(workflow: Object) -> Run:
     phase = text(workflow, "status", "phase") or "Pending"
     steps = read_steps(workflow)
     # A blocked step that every run needs explains more than a blocked hook.
-    essential = [node for node in nodes_of(workflow) if _is_blocked(node) and text(node, "templateName") in ESSENTIAL]
-    blocked = essential or list(filter(_is_blocked, nodes_by_id(workflow).values()))
+    blocked_essential = [
+        node for node in nodes_of(workflow) if _is_blocked(node) and text(node, "templateName") in ESSENTIAL
+    ]
+    blocked_nodes = blocked_essential or list(filter(_is_blocked, nodes_by_id(workflow).values()))
+
     parameters = dict(_parameters(workflow))
     result = result_of(workflow)
-    suspension = in_queue = None
+    suspension = None
+    queued_since = None
     if result is None:  # a run that has ended waits for nothing, whatever its nodes still show
         suspension = suspensions.active(workflow)
-        in_queue = waiting_since(workflow)
+        queued_since = waiting_since(workflow)
+
     return Run(
         name=required(workflow, "metadata", "name"),
         uid=required(workflow, "metadata", "uid"),
@@ -154,20 +162,20 @@ def read_run(workflow: Object) -> Run:
         began_at=instant(workflow, "status", "startedAt"),
         ended_at=instant(workflow, "status", "finishedAt"),
         phase=phase,
-        step=_current_step(steps, suspension, in_queue),
-        waits=_blocking_message(workflow, phase, blocked),
+        step=_current_step(steps, suspension, queued_since),
+        waits=_blocking_message(workflow, phase, blocked_nodes),
         result=result,
         replaced=replaced(workflow) if result else None,
         parameters=parameters,
         updated=updated(workflow),
         suspension=suspension,
-        in_queue=in_queue,
+        in_queue=queued_since,
         suspended_in_argo=result is None and is_suspended(workflow),
         shutdown=text(workflow, "spec", "shutdown"),
         origin=origin_of(workflow, parameters.get("tcpGeneration", "")),
         stops_after_machine=stops_after_machine(workflow),
-        is_void=_is_void(workflow, steps),
-        cannot_start=bool(essential),
+        is_void=_did_nothing(workflow, steps),
+        cannot_start=bool(blocked_essential),
         approved=frozenset() if result else suspensions.approved(workflow),
         judged_at=_last_activity(steps),
         behind=awaited_holder(workflow, parameters.get("clusterNamespace", ""), parameters.get("clusterName", "")),
@@ -177,20 +185,21 @@ def read_run(workflow: Object) -> Run:
     )
 
 
-def _is_void(workflow: Object, steps: list[Step]) -> bool:
+def _did_nothing(workflow: Object, steps: list[Step]) -> bool:
     """Return whether the run did nothing, because it was stopped before its first step or superseded in it."""
     if not steps:
         return bool(text(workflow, "spec", "shutdown"))
     return [step.decision for step in steps if step.phase == "Succeeded"] == [Decision.SUPERSEDED]
 
 
-def _current_step(steps: list[Step], suspension: suspensions.Suspension | None, in_queue: datetime | None) -> str:
+def _current_step(steps: list[Step], suspension: suspensions.Suspension | None, queued_since: datetime | None) -> str:
+    """Return the name of the step in which the run is suspended, running or queued, or "" if there is none."""
     if suspension:
         return suspension.step
     for step in reversed(steps):
         if step.phase in ("Running", "Pending"):
             return step.name
-    return QUEUE if in_queue else ""
+    return QUEUE if queued_since else ""
 
 
 def _blocking_message(workflow: Object, phase: str, blocked_nodes: list[Object]) -> str:
@@ -204,7 +213,7 @@ def _blocking_message(workflow: Object, phase: str, blocked_nodes: list[Object])
 def _last_activity(steps: list[Step]) -> datetime | None:
     times = []
     for step in steps:
-        for key in _TIMES:
+        for key in _TIMESTAMP_KEYS:
             if time := instant(step.node, key):
                 times.append(time)
     return max(times, default=None)

@@ -25,9 +25,12 @@ A run renews the Lease every 15 s. The rest of the time allows for a pod restart
 
 def unwatched(situation: Situation) -> Iterator[Insight]:
     """Warn if machines are being replaced while no run is polling."""
-    run, snapshot = situation.live, situation.poll.snapshot
-    if not moving(snapshot) or (run is None and situation.poll.parameters.enforce):
+    run = situation.live
+    snapshot = situation.poll.snapshot
+    is_idle_in_enforce_mode = run is None and situation.poll.parameters.enforce
+    if not moving(snapshot) or is_idle_in_enforce_mode:
         return
+
     polled_at = situation.watcher.looked_at if situation.watcher else None
     if run is None:
         yield Insight(
@@ -38,9 +41,9 @@ def unwatched(situation: Situation) -> Iterator[Insight]:
             remedies=(rerun(submit_command(situation)),) if can_submit(situation) else (),
         )
     elif run.suspended_in_argo:
-        return  # Argo starts no pod for the next step
+        return  # no poll is expected, because Argo starts no pod while the run is suspended
     elif any(unsupervised(situation)):
-        return  # that notice has the cause
+        return  # the notice about the failed step or the lost pod already explains it
     elif polled_at and snapshot.server_time - polled_at > UNWATCHED:
         get_pods = _pods_command("get", situation, run)
         yield Insight(
@@ -58,13 +61,16 @@ def _unwatched_since(situation: Situation) -> datetime | None:
     The estimate is the later of two times: the end of the last run, and the rollout's earliest Machine deletion or
     creation that is still visible.
     """
-    signs = []
+    activity_times = []
     for pool in moving(situation.poll.snapshot):
         machines = situation.poll.snapshot.machines_in(pool)
-        signs += [machine.deleting_since for machine in machines if machine.deleting_since]
-        if old := [machine.created_at for machine in machines if machine.outdated]:
-            signs += [machine.created_at for machine in machines if machine.created_at > max(old)]
-    began = min(signs, default=None)
+        activity_times += [machine.deleting_since for machine in machines if machine.deleting_since]
+        # A machine that is newer than every outdated one was created by this rollout.
+        newest_outdated = max((machine.created_at for machine in machines if machine.outdated), default=None)
+        if newest_outdated:
+            activity_times += [machine.created_at for machine in machines if machine.created_at > newest_outdated]
+
+    began = min(activity_times, default=None)
     if began and situation.run and situation.run.ended_at:
         return max(began, situation.run.ended_at)
     return began
@@ -75,6 +81,7 @@ def in_the_queue(situation: Situation) -> Iterator[Insight]:
     run = situation.live
     if run is None:
         return
+
     if run.in_queue:
         impact = "No timeout runs, and the gate holds the rollout."
         if situation.faults or gate_of(situation.poll.snapshot).missing:
@@ -86,10 +93,12 @@ def in_the_queue(situation: Situation) -> Iterator[Insight]:
             impact=impact,
             remedies=(inspection("Wait. To see the other clusters", "capi-rollout status --all"),),
         )
+
     if holders := list(holder_of_queued_run(situation)):
         yield from holders
     elif run.phase == "Pending" and run.waits:
         yield Insight(level=Level.INFO, what=f"Run {run.name} is waiting: {run.waits}", since=run.created_at)
+
     if situation.queued:
         yield Insight(
             level=Level.INFO,

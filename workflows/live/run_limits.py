@@ -1,4 +1,7 @@
-"""The warnings of `plan`, `status` and `submit` about a rollout that one run will not finish."""
+"""The warnings of `plan`, `status` and `submit` about a rollout that one run will not finish.
+
+A run has two limits: its deadline, and the size of its Workflow, which grows with every machine that it replaces.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -14,22 +17,24 @@ from workflows.live.situation import Situation
 
 def run_limits(situation: Situation, deadline: timedelta | None = None) -> Iterator[Insight]:
     """Warn if the rollout will outlast the run's deadline, or outgrow its Workflow."""
-    for finding in _findings(situation, deadline):
-        impact = " ".join(f"{_capitalized(remedy.text)}." for remedy in finding.remedies)
-        message = _capitalized(finding.text)
+    for finding in _exceeded_limits(situation, deadline):
+        impact = " ".join(f"{_capitalize_first(remedy.text)}." for remedy in finding.remedies)
+        message = _capitalize_first(finding.text)
         yield Insight(level=Level.WARNING, rule=finding.rule, key=finding.key, what=message, impact=impact)
 
 
-def _findings(situation: Situation, deadline: timedelta | None = None) -> Iterator[Finding]:
+def _exceeded_limits(situation: Situation, deadline: timedelta | None = None) -> Iterator[Finding]:
     """Yield a finding for each limit that the rest of the rollout would exceed.
 
     The time limit is the first that is set of: the run parameter `deadline`, the argument `deadline`, and the deadline
     of the installed WorkflowTemplate.
     """
-    poll = replace(situation.in_run_scope, run_state=with_history(situation.poll.run_state, situation.lease_state))
+    run_state = with_history(situation.poll.run_state, situation.lease_state)
+    poll = replace(situation.in_run_scope, run_state=run_state)
     snapshot = poll.snapshot
     run = situation.live
     progress = situation.lease_state.progress
+
     time_used = snapshot.server_time - run.began_at if run and run.began_at else timedelta(0)
     machines_replaced = 0
     if run and progress and situation.lease_state.progress_run == run.uid:
@@ -37,11 +42,12 @@ def _findings(situation: Situation, deadline: timedelta | None = None) -> Iterat
         if progress.waiting_since:
             time_used -= snapshot.taken_at - progress.waiting_since
         machines_replaced = progress.replaced
+
     estimate = time_left(situation.in_run_scope, situation.usual)
     time_limit = poll.parameters.deadline or deadline or situation.mode.deadline
     yield from past_the_deadline(poll, time_limit, time_used, estimate.time if estimate else None)
     yield from fills_the_workflow(poll, machines_replaced)
 
 
-def _capitalized(text: str) -> str:
+def _capitalize_first(text: str) -> str:
     return text[:1].upper() + text[1:]

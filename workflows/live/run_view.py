@@ -30,28 +30,33 @@ def initial_state(
     """
     if run is None or lease_state.progress is None or renewed_at is None or not is_under_way(lease_state, run.uid):
         return with_history(RunState(started_at=snapshot.taken_at), lease_state)
+
     run_state = resumed(lease_state.progress, renewed_at, snapshot.taken_at)
-    # A step restarts all ages after a long gap. In a single poll, that would make every machine look unstable.
+    # After a long gap between polls, a resumed step measures anew how long each machine has been stable. The CLI may
+    # poll only once, and would see every machine as unstable, so it keeps the run's stored starting point.
     return replace(run_state, ages_since=lease_state.progress.ages_since) if snapshot.gate else run_state
 
 
-def with_baselines(run_state: RunState, snapshot: Snapshot, parameters: Parameters, *, first: bool) -> RunState:
+def with_baselines(run_state: RunState, snapshot: Snapshot, parameters: Parameters, *, is_first_poll: bool) -> RunState:
     """Return the run state with each pool pinned to its current spec.
 
     This lets the CLI keep watching after a pool is added or scaled up, which a run does not do. A pin is updated only
     once all replicas are Ready. Until then, the added machines may be down.
 
-    At the `first` poll, every pool without a pin gets one at once. Otherwise a pool that the last run did not cover
+    At the first poll, every pool without a pin gets one at once. Otherwise a pool that the last run did not cover
     would appear newly added.
     """
-    if first:
+    if is_first_poll:
         pins = advance(RunState(started_at=snapshot.taken_at), snapshot, parameters).run_state.pinned
         return replace(run_state, pinned={**pins, **run_state.pinned})
-    new_pins = {pool.uid: replace(pin(pool), idle=True) for pool in snapshot.pools if _is_complete(pool, snapshot)}
+
+    new_pins = {
+        pool.uid: replace(pin(pool), idle=True) for pool in snapshot.pools if _are_all_replicas_ready(pool, snapshot)
+    }
     return replace(run_state, pinned={**run_state.pinned, **new_pins})
 
 
-def _is_complete(pool: Pool, snapshot: Snapshot) -> bool:
+def _are_all_replicas_ready(pool: Pool, snapshot: Snapshot) -> bool:
     return sum(map(is_ready, snapshot.machines_in(pool))) == pool.replicas
 
 
@@ -62,6 +67,7 @@ def with_templates(run_state: RunState, snapshot: Snapshot, lease_state: LeaseSt
     """
     if snapshot.gate is None:
         return run_state
+
     templates = {pool.uid: pool.template for pool in snapshot.pools}
     if run and run.live and lease_state.progress and is_under_way(lease_state, run.uid):
         templates |= {uid: pool_pin.template for uid, pool_pin in lease_state.progress.pinned.items()}
@@ -89,6 +95,7 @@ def run_parameters(local: Parameters, run: Run | None) -> Parameters:
     """
     if run is None:
         return local
+
     arguments = {}
     inherited = {field: getattr(local, field) for field in SETTINGS.values()}
     for spec in ASKED:
@@ -96,6 +103,7 @@ def run_parameters(local: Parameters, run: Run | None) -> Parameters:
             arguments[spec.name] = value
         else:
             inherited[spec.field] = getattr(local, spec.field)
+
     arguments["clusterName"] = local.cluster_name
     arguments["clusterNamespace"] = local.cluster_namespace
     arguments["scope"] = local.scope.value

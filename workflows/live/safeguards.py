@@ -42,25 +42,30 @@ def safeguards(situation: Situation) -> Safeguards | None:
         return None
     if not installed.enforce:
         return Safeguards(off=("enforce",))
-    off = []
+
+    disabled_keys = []
     permit = dict(gate_of(situation.poll.snapshot).stored)
     if permit and label(permit, STEP_LABEL) is None:
-        off.append("protect" if label(permit, BUDGET_LABEL) is None else "protect: strict")
+        disabled_keys.append("protect" if label(permit, BUDGET_LABEL) is None else "protect: strict")
     if installed.hooks and not situation.mode.tries_hooks:
-        off.append("tryHooks")
-    off += _disabled_preconditions(installed)
+        disabled_keys.append("tryHooks")
+    disabled_keys += _disabled_preconditions(installed)
+
     storage = (f"{entry.kind} (disks {entry.disks})" for entry in parse_storage(installed.storage))
-    return Safeguards(off=tuple(off), storage=tuple(storage))
+    return Safeguards(off=tuple(disabled_keys), storage=tuple(storage))
 
 
 def _disabled_preconditions(installed: Parameters) -> list[str]:
+    """Return the keys of the preconditions that are off, or only `preconditions` if all of them are."""
     enabled = parse_probes(installed.preconditions).keys() - {Probe.STORAGE}
     if not enabled and not installed.compares_workloads:
         return ["preconditions"]
+
     probes = [Probe.REFERENCES, Probe.HOSTS, Probe.IMAGES, Probe.LOCAL_VOLUMES]
     adapter = registry.of_provider(installed.control_plane_provider)
     if adapter and adapter.uses_talos:
         probes.append(Probe.TALOSCTL)
+
     keys = [f"preconditions.{probe}" for probe in probes if probe not in enabled]
     if not installed.all_volumes:
         keys.append("preconditions.allVolumes")
@@ -92,6 +97,7 @@ def holding_volumes(cluster: ManagementCluster, situation: Situation) -> list[In
 
 
 def volume_question(level: Level, outcome: Outcome) -> Insight:
+    """Return the notice that asks how to treat some volumes, with the possible lines of rollout.yaml as choices."""
     effect = "Runs wait before the first machine" if outcome.status is Status.FAILED else "Runs do not wait for that"
     return notice(
         level,
@@ -115,8 +121,11 @@ def _volume_outcomes(cluster: ManagementCluster, situation: Situation, *, every_
     is_enabled = poll.parameters.enforce and Probe.LOCAL_VOLUMES in parse_probes(poll.parameters.preconditions)
     if situation.live or not situation.mode.from_template or not is_enabled:
         return
+
     tools = Tools(secrets=secrets_in(cluster, situation.namespace))
     prober = Prober(cluster, poll.parameters, (Probe.LOCAL_VOLUMES,), tools, every_pool=every_pool)
     outcomes = prober.with_results(poll.snapshot).probed.outcomes[Probe.LOCAL_VOLUMES]
-    distinct = {outcome.text: outcome for outcome in outcomes if not is_ignored(poll, outcome)}  # each pool has them
+
+    # Every pool reports the same volumes, so outcomes with the same text are merged.
+    distinct = {outcome.text: outcome for outcome in outcomes if not is_ignored(poll, outcome)}
     yield from distinct.values()

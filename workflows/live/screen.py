@@ -24,6 +24,7 @@ COMMAND = "cyan"
 QUEUED = 3
 """Maximum number of not-yet-started machines that `status` lists; the rest are only counted."""
 MARKS = {Level.ERROR: ("✖", "bold red"), Level.WARNING: ("⚠", "yellow"), Level.INFO: ("•", "")}
+"""The symbol and the terminal style of each notice level."""
 
 
 def screen(status: Status, width: int, *, wide: bool = False) -> Iterator[Styled]:
@@ -46,16 +47,18 @@ def _styled(lines: Sequence[str], style: str = "") -> list[Styled]:
 
 
 def _header(status: Status) -> Iterator[Styled]:
-    sides = [", ".join(versions) for versions in (status.version_from, status.version_to) if versions]
+    """Yield the title, the line about the latest run, and the lines about storage and disabled safeguards."""
+    version_lists = [", ".join(versions) for versions in (status.version_from, status.version_to) if versions]
     title = [f"{status.namespace}/{status.cluster}"]
-    if sides:
-        title.append(" → ".join(sides))
+    if version_lists:
+        title.append(" → ".join(version_lists))
     if status.gate:
         title.append(_gate_label(status.gate))
     if status.left:
         left = about(timedelta(seconds=status.left.seconds))
         title.append(f"about {left} left, based on {status.left.source.label}")
     yield "   ".join(title), "bold"
+
     yield (_run_line(status.run, status.looked_at) if status.run else "no runs found"), "dim"
     if status.safeguards and status.safeguards.storage:
         yield f"storage: {', '.join(status.safeguards.storage)}", "dim"
@@ -64,8 +67,8 @@ def _header(status: Status) -> Iterator[Styled]:
 
 
 def _gate_label(gate: GateStatus) -> str:
-    if missed := [entry.pool for entry in gate.ungated if not entry.intended]:
-        return f"gate {gate.state} for {few(missed)}"
+    if ungated_pools := [entry.pool for entry in gate.ungated if not entry.intended]:
+        return f"gate {gate.state} for {few(ungated_pools)}"
     exceptions = f", except for {few(entry.pool for entry in gate.ungated)}" if gate.ungated else ""
     return f"gate {gate.state}{exceptions}"
 
@@ -100,10 +103,12 @@ def starter(run: RunStatus) -> str:
     return run.creator or "hand"
 
 
-def about(time: timedelta) -> str:
+def about(duration: timedelta) -> str:
     """Format a duration, rounded down to whole minutes from ten minutes up."""
-    seconds = max(0.0, time.total_seconds())
-    return format_duration(timedelta(seconds=seconds if seconds < 600 else seconds // 60 * 60))
+    seconds = max(0.0, duration.total_seconds())
+    if seconds >= 10 * 60:
+        seconds = seconds // 60 * 60
+    return format_duration(timedelta(seconds=seconds))
 
 
 def _pool_table(status: Status, width: int) -> Iterator[Styled]:
@@ -124,10 +129,11 @@ def _pool_row(pool: PoolStatus) -> tuple[str, ...]:
 
 def _machine_table(status: Status, width: int, wide: bool) -> Iterator[Styled]:
     """Yield a row for each machine in transition and for the next few to be replaced, and a count of the rest."""
-    moving = [machine for machine in status.machines if machine.phase not in AT_REST]
+    in_transition = [machine for machine in status.machines if machine.phase not in AT_REST]
     queued = [machine for machine in status.machines if machine.phase is Phase.OUTDATED]
     done = [machine for machine in status.machines if machine.phase is Phase.DONE]
-    shown = [*moving, *queued, *done] if wide else [*moving, *queued[:QUEUED]]
+    shown = [*in_transition, *queued, *done] if wide else [*in_transition, *queued[:QUEUED]]
+
     if shown:
         heading = ("MACHINE", "STATE", "FOR", "USUALLY", "VERSION", "POOL", "REASON")
         rows = [heading, *(_machine_row(machine, status.looked_at, wide) for machine in shown)]
@@ -138,10 +144,10 @@ def _machine_table(status: Status, width: int, wide: bool) -> Iterator[Styled]:
 
 def _machine_row(machine: MachineStatus, now: datetime, wide: bool) -> tuple[str, ...]:
     elapsed = about(now - machine.since) if machine.since else ""
-    usual = about(timedelta(seconds=machine.usual_seconds)) if machine.usual_seconds else ""
+    typical_duration = about(timedelta(seconds=machine.usual_seconds)) if machine.usual_seconds else ""
     state = ", ".join(filter(None, (machine.state or machine.phase, machine.delay)))
     wide_cells = (machine.version, machine.pool) if wide else ("", "")
-    return machine.name, state, elapsed, usual, *wide_cells, printable(machine.waits_for, 1_000)
+    return machine.name, state, elapsed, typical_duration, *wide_cells, printable(machine.waits_for, 1_000)
 
 
 def _replacement_table(status: Status, width: int) -> Iterator[Styled]:
@@ -158,18 +164,21 @@ def _replacement_table(status: Status, width: int) -> Iterator[Styled]:
 
 
 def _table(rows: Sequence[tuple[str, ...]], styles: Sequence[str], width: int) -> Iterator[Styled]:
+    """Yield a blank line and a table. The first row is the heading, and `styles` has a style for each other row."""
     yield "", ""
     for lines, style in zip(table(rows, width), ["bold", *styles], strict=True):
         yield from _styled(lines, style)
 
 
 def insight_lines(insight: Insight, now: datetime | None, width: int) -> Iterator[Styled]:
+    """Yield a notice's message, impact, choices and commands. With `now`, the message says how long it has lasted."""
     mark, style = MARKS[insight.level]
     message = printable(insight.cause if insight.choices else insight.what, 1_000)
     if insight.since and now:
         message += f" (for {about(now - insight.since)})"
     if insight.rule:
         message += f" [{insight.rule}]"
+
     yield from _styled(wrapped(f"{mark} {message}", width), style)
     yield from _styled(wrapped(f"  {insight.impact}", width))
     for choice in insight.choices:

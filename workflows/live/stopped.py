@@ -33,22 +33,26 @@ def stopped_rollout(situation: Situation) -> Iterator[Insight]:
             message = f"Run {situation.live.name} stops after the current machine"
             yield Insight(level=Level.INFO, rule="stopped", what=message, impact="It grants no further permit.")
         return
+
     stopped_at = _stopped_at(situation)
     if stopped_at is None or not has_work_left(situation.poll):
         return
-    undone = left_undone(situation)
-    if not undone and any(pool.changed_at and pool.changed_at > stopped_at for pool in situation.poll.snapshot.pools):
-        return  # what waits now is a later change
-    yield _stop_notice(situation, stopped_at, undone)
+
+    pending_steps = left_undone(situation)
+    has_newer_spec = any(pool.changed_at and pool.changed_at > stopped_at for pool in situation.poll.snapshot.pools)
+    if has_newer_spec and not pending_steps:
+        return  # the pending work comes from a later commit, not from the stop
+    yield _stop_notice(situation, stopped_at, pending_steps)
 
 
-def _stop_notice(situation: Situation, stopped_at: datetime, undone: list[str]) -> Insight:
+def _stop_notice(situation: Situation, stopped_at: datetime, pending_steps: list[str]) -> Insight:
     is_held = is_gated(situation.poll.snapshot)
     subject = "The rollout" if is_held else "The last run"  # without the gate, the rollout goes on
-    details = (f"{subject} was stopped at {stopped_at:%Y-%m-%d %H:%M} UTC", *undone)
+    details = (f"{subject} was stopped at {stopped_at:%Y-%m-%d %H:%M} UTC", *pending_steps)
     headline = "The rollout was stopped"
     if to_finish(situation):
         headline += " in the middle of a machine"
+
     failure = last_failure(situation)
     remedies = ways_on(situation) if failure is None or failure.result.is_stop else ()  # a failure has its own
     choices = ", or to ".join(remedy.text for remedy in remedies)
@@ -74,10 +78,11 @@ def _stopped_at(situation: Situation) -> datetime | None:
     stopped_at = situation.record.stopped_at
     if situation.record.ending is not Ending.STOPPED or stopped_at is None:
         return (stopped_run.ended_at or stopped_run.created_at) if stopped_run else None
-    last = situation.lease_state.outcome
-    is_overtaken = last and last.at > stopped_at and (last.exit == Exit.DONE or not knows_stops(situation))
-    if is_overtaken and not stopped_run:
-        return None
+    last_outcome = situation.lease_state.outcome
+    if last_outcome and last_outcome.at > stopped_at:
+        is_superseded = last_outcome.exit == Exit.DONE or not knows_stops(situation)
+        if is_superseded and not stopped_run:
+            return None
     return stopped_at
 
 
@@ -99,14 +104,20 @@ def left_undone(situation: Situation) -> list[str]:
 
 
 def ways_on(situation: Situation) -> tuple[Remedy, ...]:
-    """Return the commands that follow a stop, unless preflight would refuse their runs."""
+    """Return the ways to go on after a stop: repair, finish the current machine, or continue the whole rollout.
+
+    Each of them starts a run, so there are none if preflight would refuse it.
+    """
     if not can_submit(situation):
         return ()
+
     text = f"acknowledge the failure and {CONTINUE}" if unacknowledged(situation) else CONTINUE
     whole_rollout = new_run(continue_command(situation), text=text)
+
     # The operator may have stopped the run for a repair, and an ordinary run would only wait for that again.
-    offers = offered_repair_runs(situation.poll) if is_gated(situation.poll.snapshot) else []
-    repairs = [repair for repair in offers if not repair.is_last_resort]
+    repair_runs = offered_repair_runs(situation.poll) if is_gated(situation.poll.snapshot) else []
+    repairs = [repair for repair in repair_runs if not repair.is_last_resort]
+
     if can_finish(situation):
         return *repairs, safe(FINISH, runs_command("stop", situation, "--after-machine")), whole_rollout
     return *repairs, whole_rollout
@@ -123,7 +134,7 @@ def can_finish(situation: Situation) -> bool:
 
 
 def finishing_prefix(situation: Situation) -> str:
-    """Return how the name of a run begins that only finishes the current machine."""
+    """Return the name prefix of the runs that `stop --after-machine` starts."""
     return f"{name_prefix(situation.poll.snapshot.cluster.name)}stop-"
 
 
@@ -133,7 +144,8 @@ def knows_stops(situation: Situation) -> bool:
     An earlier release would ignore the request and replace every machine. Its runs can be recognized because they
     record no request in the Lease.
     """
-    request, last_outcome = situation.record.request, situation.lease_state.outcome
+    request = situation.record.request
+    last_outcome = situation.lease_state.outcome
     if request is None:
         return False
     if last_outcome is None or last_outcome.run == request.submission.uid or last_outcome.at <= request.began_at:

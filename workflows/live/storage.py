@@ -20,9 +20,10 @@ MAX_LISTED = 5
 
 
 def missing_copies(cluster: ManagementCluster, situation: Situation) -> Iterator[Insight]:
-    """Yield a warning for each storage system that has fewer copies alive than configured, or a note if it is unread.
+    """Warn about each storage system that has fewer copies of some data than configured.
 
-    It needs no run, because copies are also missing after a run has failed.
+    A system that cannot be read gets a note. This works without a run, because copies can still be missing after a
+    run has failed.
     """
     target = situation.poll.snapshot.cluster
     workload = WorkloadCluster(target.namespace, target.name, secrets_in(cluster, situation.namespace))
@@ -35,10 +36,10 @@ def missing_copies(cluster: ManagementCluster, situation: Situation) -> Iterator
             yield Insight(level=Level.INFO, what=message, details=(message,))
             continue
         if missing:
-            yield _warning(entry, missing)
+            yield _shortage_warning(entry, missing)
 
 
-def _warning(entry: Entry, missing: tuple[Shortage, ...]) -> Insight:
+def _shortage_warning(entry: Entry, missing: tuple[Shortage, ...]) -> Insight:
     details = [shortage.text for shortage in missing[:MAX_LISTED]]
     if len(missing) > MAX_LISTED:
         details.append(f"{len(missing) - MAX_LISTED} more objects of {entry.name} lack copies")

@@ -11,8 +11,9 @@ from workflows.live.next_run import runs_command
 from workflows.live.situation import Situation
 
 ENDING = "ending"
+"""The key of the notice about a step that has failed and will not be retried."""
 LOST_POD = "lost-pod"
-"""The keys of the two notices."""
+"""The key of the notice about a step that has lost its pod, and that Argo will retry."""
 
 
 def unsupervised(situation: Situation) -> Iterator[Insight]:
@@ -20,17 +21,18 @@ def unsupervised(situation: Situation) -> Iterator[Insight]:
     run = situation.live
     if run is None or run.shutdown:  # a stop also ends the pod, but is no accident
         return
-    watch = runs_command("watch", situation)
+
+    watch_command = runs_command("watch", situation)
     if run.failed_step:
         headline = f"Run {run.name} is ending, because its step {run.failed_step.name} has failed"
         impact = "It permits no further removal. Hooks that are running finish first."
-        wait = inspection("wait for the run to end, which shows the next command", watch)
-        yield _warning(ENDING, run.failed_step, headline, impact, wait)
+        wait_remedy = inspection("wait for the run to end, which shows the next command", watch_command)
+        yield _step_warning(key=ENDING, step=run.failed_step, headline=headline, impact=impact, remedy=wait_remedy)
     elif run.lost_step and not run.suspended_in_argo:
         headline = f"Run {run.name} has lost the pod of its step {run.lost_step.name}"
         impact = "Nothing monitors the cluster until Argo starts another pod."
-        wait = inspection("wait for Argo to retry the step, which can take 20 minutes", watch)
-        yield _warning(LOST_POD, run.lost_step, headline, impact, wait)
+        wait_remedy = inspection("wait for Argo to retry the step, which can take 20 minutes", watch_command)
+        yield _step_warning(key=LOST_POD, step=run.lost_step, headline=headline, impact=impact, remedy=wait_remedy)
 
 
 def for_watch(notice: Insight) -> Insight:
@@ -41,7 +43,7 @@ def for_watch(notice: Insight) -> Insight:
     return notice.model_copy(update={"what": text, "commands": (), "remedies": ()})
 
 
-def _warning(key: str, step: Step, headline: str, impact: str, remedy: Remedy) -> Insight:
+def _step_warning(key: str, step: Step, headline: str, impact: str, remedy: Remedy) -> Insight:
     return Insight(
         level=Level.WARNING,
         key=key,

@@ -30,6 +30,7 @@ def armed(cluster: ManagementCluster, report: Callable[[str], object]) -> Callab
         if is_first_poll:
             is_first_poll = False
             return
+
         progress: list[str] = []
         failures = pull(cluster, situation.poll.snapshot, to_pause(situation.poll), progress.append)
         for line in progress + failures:
@@ -47,15 +48,17 @@ def to_pause(poll: Poll) -> tuple[Pool, ...]:
     already blocks its removals.
     """
     snapshot = poll.snapshot
-    if is_unreachable(snapshot) or poll.run_state.jumping_since is not None:
-        return ()
+    has_clock_jumped = poll.run_state.jumping_since is not None
+    if is_unreachable(snapshot) or has_clock_jumped:
+        return ()  # the machines' conditions cannot be trusted
     if snapshot.cluster.deleting:
         return ()  # all machines are meant to go, and a pause would block the deletion
-    exceeded: set[Scope] = set()
+
+    exceeded_scopes: set[Scope] = set()
     for counts in budgets(poll):
         if _is_certainly_exceeded(counts, poll):
-            exceeded.update(_scopes(counts, poll))
-    return tuple(pool for pool in unbraked(snapshot) if pool.scope in exceeded and not is_held(snapshot, pool))
+            exceeded_scopes.update(_scopes_of_budget(counts, poll))
+    return tuple(pool for pool in unbraked(snapshot) if pool.scope in exceeded_scopes and not is_held(snapshot, pool))
 
 
 def _is_certainly_exceeded(counts: Counts, poll: Poll) -> bool:
@@ -66,5 +69,6 @@ def _is_certainly_exceeded(counts: Counts, poll: Poll) -> bool:
     return any(over_budget(counts, poll)) and not any(map(is_hidden, (*counts.not_ready, *counts.deleting)))
 
 
-def _scopes(counts: Counts, poll: Poll) -> tuple[Scope, ...]:
+def _scopes_of_budget(counts: Counts, poll: Poll) -> tuple[Scope, ...]:
+    """Return the scopes that share this budget: one scope, or all of them for a cluster-wide budget."""
     return tuple(scope for scope in poll.scopes if counts.label in (str(scope), "cluster"))

@@ -53,21 +53,25 @@ def brake(which: Which, yes: Yes = False) -> None:
         poll = reader(client, target).poll().poll
         snapshot = poll.snapshot
         pools = unbraked(snapshot)
+
         exempt = exempt_deployments(poll.parameters)
         for name in exempt:
             say(f"warning: MachineDeployment {name} is exempt, so it is not paused")
         if snapshot.unsupported_control_plane:
             say(f"warning: the control plane is not paused: {snapshot.unsupported_control_plane}")
+
         if not pools:
             noun = "MachineDeployment" if snapshot.unsupported_control_plane else "pool"
             every = "every other" if exempt else "every"
             typer.echo(f"{snapshot.cluster.name}: nothing to pause; {every} {noun} is idle or already paused")
             return
+
         lines = [f"pause {pool}" for pool in pools]
         lines += [f"skip {pool}: it is not rolling out" for pool in snapshot.pools if not is_rolling(snapshot, pool)]
         lines += goes_on(snapshot, pools)
         ask("\n".join(lines), yes)
         failures = pause.pull(client, snapshot, pools, typer.echo)
+
     if failures:
         advice = f"Machines may still be replaced. Next: {cluster_command('brake', snapshot)}"
         raise Problem(Exit.REFUSED, "\n".join(["the rollout is only partly paused.", *failures, advice]))
@@ -88,28 +92,31 @@ def release(which: Which, yes: Yes = False, pool: Pools = None) -> None:
     with which.connected() as client:
         poll = reader(client, target).poll().poll
         snapshot = poll.snapshot
-        chosen = selected(snapshot, pool or ())
+        chosen_pools = selected(snapshot, pool or ())
         pauses = _pauses_by_pool(client, snapshot)
-        for chosen_pool in chosen:
-            for line in _left_paused(snapshot, chosen_pool, pauses.get(chosen_pool, [])):
+        for chosen_pool in chosen_pools:
+            for line in _foreign_pause_lines(snapshot, chosen_pool, pauses.get(chosen_pool, [])):
                 typer.echo(line)
 
-        braked = [paused_pool for paused_pool in pauses if _set_by_brake(pauses[paused_pool])]
-        released = [chosen_pool for chosen_pool in chosen if chosen_pool in braked]
-        if not released:
+        braked_pools = [paused_pool for paused_pool in pauses if _set_by_brake(pauses[paused_pool])]
+        pools_to_release = [chosen_pool for chosen_pool in chosen_pools if chosen_pool in braked_pools]
+        if not pools_to_release:
             typer.echo(f"{snapshot.cluster.name}: nothing to release")
             return
-        ask(_release_plan(poll, released, pauses), yes)
-        for released_pool in released:
+
+        ask(_release_prompt(poll, pools_to_release, pauses), yes)
+        for released_pool in pools_to_release:
             for pause in _set_by_brake(pauses[released_pool]):
-                lifted = lift(client, snapshot.cluster.namespace, pause)
-                typer.echo(f"{pause} {'released' if lifted else 'was changed by someone else; left unchanged'}")
-    for braked_pool in braked:
-        if braked_pool not in released:  # --pool has left it out
+                was_lifted = lift(client, snapshot.cluster.namespace, pause)
+                typer.echo(f"{pause} {'released' if was_lifted else 'was changed by someone else; left unchanged'}")
+
+    for braked_pool in braked_pools:
+        if braked_pool not in pools_to_release:  # --pool has left it out
             typer.echo(f"{braked_pool} stays paused until you run:\n  {as_typed(command(snapshot, braked_pool))}")
 
 
 def _pauses_by_pool(client: "ManagementCluster", snapshot: "Snapshot") -> "dict[Pool, list[Pause]]":
+    """Read the paused annotations of each pool that is paused or has a paused Machine."""
     from workflows.pause.pause import pauses
 
     by_pool = {}
@@ -123,7 +130,7 @@ def _set_by_brake(pauses: "list[Pause]") -> "list[Pause]":
     return [pause for pause in pauses if pause.by]
 
 
-def _release_plan(poll: "Poll", released: "list[Pool]", pauses: "dict[Pool, list[Pause]]") -> str:
+def _release_prompt(poll: "Poll", released: "list[Pool]", pauses: "dict[Pool, list[Pause]]") -> str:
     """Return the text that the user confirms: the pools to release, and the warnings about those that then resume."""
     from workflows.pause.release import warnings
 
@@ -138,7 +145,7 @@ def _release_plan(poll: "Poll", released: "list[Pool]", pauses: "dict[Pool, list
     return as_typed("\n".join([*lines, *warnings(poll, resumed)]))
 
 
-def _left_paused(snapshot: "Snapshot", pool: "Pool", pauses: "list[Pause]") -> Iterator[str]:
+def _foreign_pause_lines(snapshot: "Snapshot", pool: "Pool", pauses: "list[Pause]") -> Iterator[str]:
     """Yield a message for each pause that stays in place because `brake` did not set it.
 
     This includes pauses that a user set with the commands suggested in a run's status message.

@@ -77,23 +77,24 @@ def pull(
     def pause(kind: Kind, name: str) -> None:
         subject = f"{kind.name} {name}"
         try:
-            done = edit(cluster, kind, snapshot.cluster.namespace, name, partial(_add_pause, value=value))
+            was_written = edit(cluster, kind, snapshot.cluster.namespace, name, partial(_add_pause, value=value))
         except NotFound:
             return  # it was deleted meanwhile
         except KubeError as error:
             failures[subject] = f"{subject} is not paused: {error}"
             return
-        report(f"{subject} {'paused' if done else 'was already paused'}")
+        report(f"{subject} {'paused' if was_written else 'was already paused'}")
 
     for pool in pools:
         pause(pool_kind(pool.kind, pool.provider), pool.name)
+
     worker_pools = [pool for pool in pools if pool.scope is Scope.WORKERS]
     for pool in worker_pools:
         is_paused = pool.reference not in failures  # otherwise no confirmation will come
         try:
-            for name in _sets_until_settled(cluster, snapshot, pool, sleep, wait=is_paused):
+            for name in _machine_sets_until_confirmed(cluster, snapshot, pool, sleep, wait=is_paused):
                 pause(MACHINE_SET, name)
-        except (KubeError, _Unconfirmed) as error:
+        except (KubeError, _PauseNotConfirmed) as error:
             failures[pool.uid] = f"{pool} may have a MachineSet that is not paused: {error}"
     try:
         for name in _machines_in_update(cluster, snapshot, pools):
@@ -113,17 +114,20 @@ def _machines_in_update(cluster: ManagementCluster, snapshot: Snapshot, pools: S
         members.update(machine.name for machine in snapshot.machines_in(pool))
     if not members:
         return []
+
     machines = cluster.list(MACHINE, snapshot.cluster.namespace, f"{CLUSTER_LABEL}={snapshot.cluster.name}", dict)
-    path = NEW[cluster.served_version(MACHINE)]
-    updating = {required(machine, "metadata", "name") for machine in machines if read_update(machine, path).state}
+    conditions_path = NEW[cluster.served_version(MACHINE)]
+    updating = {
+        required(machine, "metadata", "name") for machine in machines if read_update(machine, conditions_path).state
+    }
     return sorted(members & updating)
 
 
-class _Unconfirmed(Exception):
+class _PauseNotConfirmed(Exception):
     """Raised if a MachineDeployment was paused, but its controller does not confirm the pause in time."""
 
 
-def _sets_until_settled(
+def _machine_sets_until_confirmed(
     cluster: ManagementCluster, snapshot: Snapshot, pool: Pool, sleep: Callable[[float], object], *, wait: bool
 ) -> Iterator[str]:
     """Yield the name of each of the pool's MachineSets once, until its controller confirms the pause.
@@ -139,10 +143,14 @@ def _sets_until_settled(
         names = {required(machine_set, "metadata", "name") for machine_set in _machine_sets(cluster, snapshot, pool)}
         yield from sorted(names - seen)
         seen |= names
-        if not wait or condition(deployment, NEW[cluster.served_version(kind)], "Paused").status is not Ready.FALSE:
+        if not wait:
+            return
+
+        conditions_path = NEW[cluster.served_version(kind)]
+        if condition(deployment, conditions_path, "Paused").status is not Ready.FALSE:
             return
         sleep(CONFIRM_EVERY)
-    raise _Unconfirmed("its controller has not confirmed the pause")
+    raise _PauseNotConfirmed("its controller has not confirmed the pause")
 
 
 def _machine_sets(cluster: ManagementCluster, snapshot: Snapshot, pool: Pool) -> list[Object]:
@@ -191,7 +199,7 @@ def braked_by(item: Object) -> str:
     Empty if it is not paused, or was paused by something else.
     """
     value = annotation(item, PAUSED_ANNOTATION) or ""
-    if _managers(item) - {FIELD_MANAGER}:
+    if _annotation_managers(item) - {FIELD_MANAGER}:
         return ""
     if value.startswith(OURS):
         return value.removeprefix(OURS)
@@ -201,7 +209,7 @@ def braked_by(item: Object) -> str:
     return ""
 
 
-def _managers(item: Object) -> set[str]:
+def _annotation_managers(item: Object) -> set[str]:
     """Return the field managers that own the object's paused annotation."""
     return {
         text(entry, "manager")

@@ -20,54 +20,57 @@ def selected(snapshot: Snapshot, names: Sequence[str]) -> tuple[Pool, ...]:
         if len(matches) != 1:
             known = ", ".join(map(_qualified_name, matches or snapshot.pools))
             problem = "several pools" if matches else "no pool"
-            raise Problem(
-                Exit.USAGE,
-                f"Cluster {snapshot.cluster.name} has {problem} {name!r}. Next: use --pool with one of {known}",
-            )
+            cause = f"Cluster {snapshot.cluster.name} has {problem} {name!r}"
+            raise Problem(Exit.USAGE, f"{cause}. Next: use --pool with one of {known}")
         chosen.update(matches)
     return tuple(pool for pool in snapshot.pools if pool in chosen or not names)
 
 
 def command(snapshot: Snapshot, pool: Pool) -> str:
     """Return the `capi-rollout release` command that unpauses only this pool."""
-    unique = sum(other.name == pool.name for other in snapshot.pools) == 1
-    return f"{cluster_command('release', snapshot)} --pool {pool.name if unique else _qualified_name(pool)}"
+    is_name_unique = sum(other.name == pool.name for other in snapshot.pools) == 1
+    return f"{cluster_command('release', snapshot)} --pool {pool.name if is_name_unique else _qualified_name(pool)}"
 
 
 def _qualified_name(pool: Pool) -> str:
     return f"{pool.kind.lower()}/{pool.name}"
 
 
-def in_parallel(poll: Poll, released: Collection[Pool]) -> tuple[Pool, ...]:
-    """Return the pools that would roll out at the same time if the paused pools `released` were resumed.
+def in_parallel(poll: Poll, released_pools: Collection[Pool]) -> tuple[Pool, ...]:
+    """Return the pools that would roll out at the same time if the paused pools `released_pools` were resumed.
 
     The result is empty unless together they would exceed `maxConcurrentUnavailable`.
     """
     snapshot = poll.snapshot
-    active = {*released, *moving(snapshot)}
+    active = {*released_pools, *moving(snapshot)}
     rolling = []
     for pool in snapshot.pools:
         shares_the_budget = pool.scope is Scope.WORKERS or poll.parameters.budget_scope is BudgetScope.CLUSTER
-        if shares_the_budget and pool in active and is_rolling(snapshot, pool) and not is_held(snapshot, pool):
+        if not shares_the_budget or pool not in active:
+            continue
+        if is_rolling(snapshot, pool) and not is_held(snapshot, pool):
             rolling.append(pool)
-    too_many = len(rolling) > poll.parameters.max_concurrent_unavailable
-    if too_many and any(pool in released for pool in rolling):
+
+    exceeds_budget = len(rolling) > poll.parameters.max_concurrent_unavailable
+    if exceeds_budget and any(pool in released_pools for pool in rolling):
         return tuple(rolling)
     return ()
 
 
-def warnings(poll: Poll, released: Sequence[Pool]) -> Iterator[str]:
+def warnings(poll: Poll, released_pools: Sequence[Pool]) -> Iterator[str]:
     """Yield the risks of resuming these pools: machines that are already down, and parallel rollouts over budget."""
     snapshot = poll.snapshot
     down = [machine.name for machine in snapshot.machines if machine.deleting_since is None and not is_ready(machine)]
     if down and (not is_gated(snapshot) or active_overrides(snapshot)):
         yield f"Cluster API may remove another machine while these are not Ready: {', '.join(down)}"
-    if together := in_parallel(poll, released):
+
+    if parallel_pools := in_parallel(poll, released_pools):
+        names = ", ".join(pool.name for pool in parallel_pools)
         yield (
-            f"warning: {', '.join(pool.name for pool in together)} would roll out in parallel, each with a machine "
-            f"down at the same time; the budget is {poll.parameters.max_concurrent_unavailable}."
+            f"warning: {names} would roll out in parallel, each with a machine down at the same time; "
+            f"the budget is {poll.parameters.max_concurrent_unavailable}."
         )
-        if under_way := [pool.name for pool in together if pool not in released]:
-            yield f"Wait until {', '.join(under_way)} has finished."
+        if already_rolling := [pool.name for pool in parallel_pools if pool not in released_pools]:
+            yield f"Wait until {', '.join(already_rolling)} has finished."
         else:
-            yield f"Release one pool at a time:\n  {command(snapshot, together[0])}"
+            yield f"Release one pool at a time:\n  {command(snapshot, parallel_pools[0])}"

@@ -17,7 +17,7 @@ from workflows.verify.rules import groups, uncovered
 from workflows.verify.tree import Tree
 
 ABOUT_MACHINES = (*rolling.RULES, groups.misspelt, uncovered.misnamed)
-"""The rules of which new warnings count too."""
+"""The rules whose new warnings are reported. For all other rules, only new errors are."""
 
 
 class Fingerprint(NamedTuple):
@@ -33,15 +33,17 @@ def caused(after: Tree, before: Tree) -> Iterator[Finding]:
     after = _scratch_copy(after)
     before = _scratch_copy(before)
     before.verdicts = after.verdicts
-    files = {*after.paths, *after.used}
+    current_files = {*after.paths, *after.used}
+
     for rule in (*OF_WHAT_IS_APPLIED, *OF_FILES):
         findings = [finding for finding in rule(after) if finding.level is Level.ERROR or rule in ABOUT_MACHINES]
         if not findings:
             continue
-        earlier = grouped((fingerprint(old), old) for old in rule(before))
+
+        old_findings = grouped((fingerprint(old), old) for old in rule(before))
         for finding in findings:
-            candidates = earlier.get(fingerprint(finding), ())
-            if not any(_is_same(finding, old, files) for old in candidates):
+            candidates = old_findings.get(fingerprint(finding), ())
+            if not any(_is_same_finding(finding, old, current_files) for old in candidates):
                 yield finding
 
 
@@ -50,14 +52,15 @@ def fingerprint(finding: Finding) -> Fingerprint:
 
 
 def _scratch_copy(tree: Tree) -> Tree:
-    """Return a copy with its own `not_checked`, because a plan lists only what was not checked for its rollouts."""
+    """Return a copy on which rules can run without adding to the original's `not_checked` list, which `plan` prints."""
     scratch = copy(tree)
     scratch.not_checked = []
     return scratch
 
 
-def _is_same(finding: Finding, old: Finding, files: set[str]) -> bool:
+def _is_same_finding(finding: Finding, old: Finding, current_files: set[str]) -> bool:
+    """Return whether two findings with equal fingerprints are the same. A warning that has become an error is new."""
     if finding.level is Level.ERROR and old.level is not Level.ERROR:
         return False
     # Two folders can have objects of the same name, so the file counts, unless the old one was renamed.
-    return old.place.path == finding.place.path or old.place.path not in files
+    return old.place.path == finding.place.path or old.place.path not in current_files

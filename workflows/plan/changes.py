@@ -30,7 +30,7 @@ class Place:
     cluster: str
 
 
-ANYWHERE = Place("", "", "")
+ANYWHERE = Place(realm="", namespace="", cluster="")
 """Stands for every cluster, if a change belongs to no particular one."""
 
 
@@ -39,33 +39,45 @@ def rolled(after: Tree, before: Tree) -> dict[Place, list[Change]]:
 
     Raises Malformed.
     """
-    by_place: dict[Place, list[Change]] = {}
+    by_cluster: dict[Place, list[Change]] = {}
     for pair in changes.both(after, before):
         for change in _changes_of(after, before, pair):
-            by_place.setdefault(place_of(after, pair.now), []).append(change)
-    return by_place
+            by_cluster.setdefault(place_of(after, pair.now), []).append(change)
+    return by_cluster
 
 
 def _changes_of(after: Tree, before: Tree, pair: Pair) -> Iterator[Change]:
+    """Yield the rollouts that one edited object causes: a pool's own, or those of a Cluster's topology."""
     _, new = pair.now
     _, old = pair.was
     if new.is_empty or old.is_empty:
         return
+
     if new.is_pool:
-        reasons = tuple(dict.fromkeys(_reasons(after, before, pair)))
+        reasons = tuple(dict.fromkeys(_replacement_reasons(after, before, pair)))
         if reasons:
-            place = place_of(after, pair.now)
-            yield Change(place.cluster, place.namespace, _as_pool(new), version_of(old), reasons)
+            cluster_key = place_of(after, pair.now)
+            yield Change(
+                cluster=cluster_key.cluster,
+                namespace=cluster_key.namespace,
+                pool=_as_pool(new),
+                before=version_of(old),
+                why=reasons,
+            )
     elif new.is_a(CLUSTER):
         yield from of_class(Seen(after, *pair.now), Seen(before, *pair.was))
 
 
 def place_of(tree: Tree, applied: Applied) -> Place:
+    """Return the Cluster to which an object belongs."""
     applier, item = applied
-    return Place(applier.realm, item.namespace or applier.namespace, cluster_name(tree, applied))
+    return Place(
+        realm=applier.realm, namespace=item.namespace or applier.namespace, cluster=cluster_name(tree, applied)
+    )
 
 
 def _as_pool(item: Object) -> Pool:
+    """Convert a pool's manifest to the model that the rollout rules use."""
     return replace(
         pools.written(item),
         kind=item.kind,
@@ -75,7 +87,8 @@ def _as_pool(item: Object) -> Pool:
     )
 
 
-def _reasons(after: Tree, before: Tree, pair: Pair) -> Iterator[str]:
+def _replacement_reasons(after: Tree, before: Tree, pair: Pair) -> Iterator[str]:
+    """Yield each change that replaces the pool's machines, including the fields in which a renamed template differs."""
     for consequence in pair.consequences:
         if consequence.effect is Effect.REPLACES:
             yield consequence.text

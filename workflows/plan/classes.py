@@ -18,13 +18,14 @@ def of_class(after: Seen, before: Seen) -> list[Change]:
 
     Empty if the Cluster has no ClusterClass. Raises Malformed.
     """
-    edited = {pool.name: pool for pool, _ in rolling(after, before)}
-    manifests = edited | _pools(after)  # `_pools` wins, because its manifests include the rollout strategy
+    edited_pools = {pool.name: pool for pool, _ in rolling(after, before)}
+    # For a pool that is in both, the generated manifest wins, because it includes the rollout strategy.
+    manifests = edited_pools | _generated_pools(after)
     new_version = after.cluster.root.text(*topology.TOPOLOGY, "version")
     old_version = before.cluster.root.text(*topology.TOPOLOGY, "version")
 
     changes = []
-    for name, reasons in grouped(_reasons(after, before)).items():
+    for name, reasons in grouped(_replacement_reasons(after, before)).items():
         manifest = manifests[name]
         pool = replace(pools.written(manifest), kind=manifest.kind, name=name, version=new_version, from_topology=True)
         change = Change(
@@ -33,28 +34,31 @@ def of_class(after: Seen, before: Seen) -> list[Change]:
             pool=pool,
             before=old_version,
             why=tuple(reasons),
-            only_topology_version=name not in edited,
+            only_topology_version=name not in edited_pools,
         )
         changes.append(change)
     return changes
 
 
-def _pools(seen: Seen) -> dict[str, Object]:
-    control_plane = topology.control_plane(seen.tree, seen.applier, seen.cluster)
-    deployments = topology.deployments(seen.tree, seen.applier, seen.cluster)
+def _generated_pools(revision: Seen) -> dict[str, Object]:
+    """Return the manifests that Cluster API would generate for the Cluster's pools, by name."""
+    control_plane = topology.control_plane(revision.tree, revision.applier, revision.cluster)
+    deployments = topology.deployments(revision.tree, revision.applier, revision.cluster)
     return {pool.name: pool for pool in (*control_plane, *deployments)}
 
 
-def _reasons(after: Seen, before: Seen) -> Iterator[tuple[str, str]]:
+def _replacement_reasons(after: Seen, before: Seen) -> Iterator[tuple[str, str]]:
     """Yield the name of each pool whose machines the commit replaces, once with each reason."""
     new_version = after.version.value
     old_version = before.version.value
     if after.cluster.root.at(*topology.TOPOLOGY) and new_version != old_version:
         # A new version reaches the control plane, and each worker pool that has machines at both ends of the range.
-        had_machines = set(_workers_with_machines(before.cluster))
-        for name, pool in _pools(after).items():
-            if pool.adapter or (name in had_machines and not pool.is_empty):
+        nonempty_before = set(_workers_with_machines(before.cluster))
+        for name, pool in _generated_pools(after).items():
+            is_control_plane = bool(pool.adapter)
+            if is_control_plane or (name in nonempty_before and not pool.is_empty):
                 yield name, f"topology.version {old_version} → {new_version}"
+
     for pool, place in rolling(after, before):
         yield pool.name, f"ClusterClass or topology change in {place.path}:{place.line}"
 

@@ -75,22 +75,25 @@ def plan(  # noqa: PLR0913
         if is_given and not git:
             example = f"{flag} apps" if flag == "--unrelated" else flag
             raise Problem(Exit.USAGE, f"{flag} needs --git. Next: capi-rollout plan --git HEAD {example}")
-    files = _read_range(git, with_helm(helm), tuple(unrelated or ())) if git else None
-    if files and not (which.kubeconfig or which.context):
+
+    analysis = _read_range(git, with_helm(helm), tuple(unrelated or ())) if git else None
+    if analysis and not (which.kubeconfig or which.context):
         flags = {"site": which.site, "namespace": which.namespace, **as_flags(which.given)}
         warn(no_effect("with --git, unless you pass --context or --kubeconfig", **flags))
-        document: Plan | Commits = of_files(files)
+        document: Plan | Commits = of_files(analysis)
     else:
-        ahead, insights = _look_ahead(which, files)
-        document = of_cluster(ahead, insights, files)
-    _print(document, output, files=list_files)
-    if files:
-        for note in files.notes:
+        preview, insights = _preview_cluster(which, analysis)
+        document = of_cluster(preview, insights, analysis)
+
+    _print_plan(document, output, files=list_files)
+    if analysis:
+        for note in analysis.notes:
             say(printable(note, 900))
     raise typer.Exit(document.exit)
 
 
 def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "Files":
+    """Analyze the git range in the current folder, and turn each failure into an error with the next command."""
     from guards.kube.errors import Malformed
     from workflows.plan.files import NoPools, read
     from workflows.verify.deadline import SECONDS, at_most
@@ -112,7 +115,8 @@ def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "
         raise Problem(Exit.REFUSED, f"{error}. Next: capi-rollout verify .") from error
 
 
-def _look_ahead(which: Which, files: "Files | None") -> "tuple[Ahead, tuple[Insight, ...]]":
+def _preview_cluster(selection: Which, analysis: "Files | None") -> "tuple[Ahead, tuple[Insight, ...]]":
+    """Poll the cluster. Return the preview of a run, and the notices about its checks, drains, hooks and storage."""
     from guards.kube.lease.lock import Unreadable
     from workflows.plan.ahead import certificate_ends, look_ahead
     from workflows.plan.checks import check_insights
@@ -120,23 +124,26 @@ def _look_ahead(which: Which, files: "Files | None") -> "tuple[Ahead, tuple[Insi
     from workflows.plan.storage import in_place_insights, storage_insights
     from workflows.plan.undrained import undrained_insights
 
-    target = which.target()
+    target = selection.target()
     warn(target.unused)
+
+    # Read every pool, even with --scope, because the workers depend on the state of the control plane.
     all_pools = replace(target, parameters=target.parameters.model_copy(update={"scope": Scope.ALL}))
-    with which.connected() as client:
+    with selection.connected() as client:
         try:
-            ahead = look_ahead(reader(client, all_pools), target.parameters, files, target.deadline, target.given)
+            preview = look_ahead(reader(client, all_pools), target.parameters, analysis, target.deadline, target.given)
         except Unreadable as error:
             raise Problem(error.exit, str(error)) from error
-        ahead = replace(ahead, credential_ends=certificate_ends(client.connection.endpoint.certificate))
-        steps = (*hook_insights(target.parameters.hooks), *storage_insights(target.parameters.storage))
-        in_place = in_place_insights(client, target.parameters.storage or ahead.poll.parameters.storage)
-        undrained = undrained_insights(client, ahead)
-        checks = check_insights(client, ahead.situation, target.parameters)
-        return ahead, (*checks, *undrained, *in_place, *steps)
+        preview = replace(preview, credential_ends=certificate_ends(client.connection.endpoint.certificate))
+
+        step_notices = (*hook_insights(target.parameters.hooks), *storage_insights(target.parameters.storage))
+        in_place_notices = in_place_insights(client, target.parameters.storage or preview.poll.parameters.storage)
+        drain_notices = undrained_insights(client, preview)
+        check_notices = check_insights(client, preview.situation, target.parameters)
+        return preview, (*check_notices, *drain_notices, *in_place_notices, *step_notices)
 
 
-def _print(document: "Plan | Commits", output: Form, *, files: bool) -> None:
+def _print_plan(document: "Plan | Commits", output: Form, *, files: bool) -> None:
     from workflows.plan.markdown import markdown
     from workflows.plan.screen import names, screen
     from workflows.status.show import show_lines

@@ -1,4 +1,8 @@
-"""Prediction of a cluster's state after a commit is applied."""
+"""Prediction of a cluster's state after a commit is applied.
+
+`plan --git --context ...` finds the changed pools in git, and applies them here to a snapshot of the live cluster.
+The rules of a run can then be evaluated as if Cluster API had already seen the new specs.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
@@ -43,6 +47,7 @@ class Removal:
     None if the commit removes the pool's manifest, but Argo CD or Flux will not delete (prune) the pool.
     """
     why: str
+    """The cause as the plan prints it, such as `replicas 5 → 3`."""
     whole: bool = False
     """True if the pool itself is deleted, not just scaled down."""
     with_cluster: bool = False
@@ -84,17 +89,18 @@ def applied(snapshot: Snapshot, changes: Iterable[Change]) -> Snapshot:
     return replace(snapshot, notes=notes, pools=tuple(pools), machines=tuple(machines))
 
 
-def _with_spec(pool: Pool, in_git: Pool) -> Pool:
+def _with_spec(pool: Pool, git_pool: Pool) -> Pool:
+    """Return the live pool with the version and strategy from git, and with all its MachineSets outdated."""
     machine_sets = [replace(machine_set, outdated=True) for machine_set in pool.sets]
     if machine_sets:
         machine_sets.append(NEW_SET)
     return replace(
         pool,
         generation=pool.generation + 1,  # the last run's outcome applies to the old generation
-        version=in_git.version or pool.version,
-        strategy=in_git.strategy,
-        wrong_strategy="",  # both follow from the strategy at the next poll
+        version=git_pool.version or pool.version,
+        strategy=git_pool.strategy,
+        wrong_strategy="",  # this and the next field were derived from the old strategy
         left_to_delete=0,
-        skipped_checks=in_git.skipped_checks,
+        skipped_checks=git_pool.skipped_checks,
         sets=tuple(machine_sets),
     )

@@ -26,35 +26,39 @@ def enforced(after: Tree, before: Tree, gaps: Mapping[Place, list[Gap]]) -> dict
     If the commits themselves turn on enforce mode for a cluster, it is left out: its rollout could start before its
     gate is installed. So is a cluster whose gate misses a pool. `gaps` has the clusters to consider.
     """
-    gated_throughout = _gated_places(after) & _gated_places(before)
+    gated_throughout = _clusters_with_gate(after) & _clusters_with_gate(before)
     worker_orders = {}
-    for place in gaps:
-        if place in gated_throughout and not any(gap.is_fault for gap in gaps[place]):
-            worker_orders[place] = names_in(after, place, "workerOrder")
+    for cluster_key in gaps:
+        if cluster_key in gated_throughout and not any(gap.is_fault for gap in gaps[cluster_key]):
+            worker_orders[cluster_key] = names_in(after, cluster_key, "workerOrder")
     return worker_orders
 
 
-def gaps_at(tree: Tree, places: Collection[Place]) -> dict[Place, list[Gap]]:
+def gaps_at(tree: Tree, cluster_keys: Collection[Place]) -> dict[Place, list[Gap]]:
     """Return the pools of each of these clusters that its gate does not hold."""
-    gaps: dict[Place, list[Gap]] = {place: [] for place in places}
-    for place, part in focused(tree, places):
-        for applier, item in part.judged:
-            gaps[place] += gaps_in(tree, applier, item)
+    gaps: dict[Place, list[Gap]] = {cluster_key: [] for cluster_key in cluster_keys}
+    for cluster_key, cluster_tree in focused(tree, cluster_keys):
+        for applier, item in cluster_tree.judged:
+            gaps[cluster_key] += gaps_in(tree, applier, item)
     return gaps
 
 
 def closed_too_late(after: list[Gap], before: list[Gap], changes: Iterable[Change]) -> Iterator[Insight]:
-    """Report a pool that the range both changes and brings under a gate that is installed already."""
-    changed = {(change.pool.kind, change.pool.name) for change in changes}
-    changed -= {(gap.pool.kind, gap.pool.name) for gap in after}
+    """Report a pool that the range both changes and brings under a gate that is installed already.
+
+    GitOps may apply the pool's new spec before the gate's, and the pool then rolls out without permits. `after` and
+    `before` are the cluster's gaps at the two ends of the range.
+    """
+    changed_and_gated = {(change.pool.kind, change.pool.name) for change in changes}
+    changed_and_gated -= {(gap.pool.kind, gap.pool.name) for gap in after}
     for gap in before:
-        if (gap.pool.kind, gap.pool.name) in changed:
+        if (gap.pool.kind, gap.pool.name) in changed_and_gated:
             impact = "Its change may be applied first. Sync the gate's change in an earlier commit."
             level = Level.ERROR if gap.is_fault else Level.WARNING
             yield Insight(level=level, rule="gate", what=f"Until this range is applied, {gap}", impact=impact)
 
 
-def _gated_places(tree: Tree) -> set[Place]:
+def _clusters_with_gate(tree: Tree) -> set[Place]:
     return {
         place_of(tree, (applier, item))
         for applier, item in tree.judged
@@ -62,20 +66,20 @@ def _gated_places(tree: Tree) -> set[Place]:
     }
 
 
-def values_at(tree: Tree, place: Place) -> Mapping[str, str]:
+def values_at(tree: Tree, cluster_key: Place) -> Mapping[str, str]:
     """Return a cluster's run parameters from the WorkflowTemplate in the git tree.
 
     Empty if the tree does not apply that template.
     """
     for applier in tree.subjects:
-        if applier.realm == place.realm:
-            return run_values(tree, applier, place.namespace, place.cluster)
+        if applier.realm == cluster_key.realm:
+            return run_values(tree, applier, cluster_key.namespace, cluster_key.cluster)
     return {}
 
 
-def names_in(tree: Tree, place: Place, parameter: str) -> tuple[str, ...]:
+def names_in(tree: Tree, cluster_key: Place, parameter: str) -> tuple[str, ...]:
     """Return the items of one comma-separated run parameter of a cluster."""
-    value = values_at(tree, place).get(parameter, "")
+    value = values_at(tree, cluster_key).get(parameter, "")
     return tuple(name for name in value.split(",") if name)
 
 
@@ -86,13 +90,14 @@ def how_it_starts(namespace: str, cluster: str, scopes: Iterable[Scope], gaps: S
     """
     submit = cli_hint("submit", cluster, namespace or "")
     if Scope.CONTROL_PLANE in scopes:
-        held = "machine"
+        machine_noun = "machine"
         impact = "The control plane goes first. Its change triggers a run; if the trigger is off, submit one."
     else:
-        held = "worker"  # the commit may also change an unsupported control plane, which is not gated
+        machine_noun = "worker"  # the commit may also change an unsupported control plane, which is not gated
         impact = "A change of workers alone triggers no run: submit one."
         submit += " --scope workers"
-    text = f"{cluster} is in enforce mode: after the sync, each {held} is held until a run permits its removal"
+
+    text = f"{cluster} is in enforce mode: after the sync, each {machine_noun} is held until a run permits its removal"
     if gaps:
         text += f", except in {few(dict.fromkeys(str(gap.pool) for gap in gaps))}"
     return Insight(level=Level.INFO, what=text, impact=impact, commands=(f"{submit} --watch",))

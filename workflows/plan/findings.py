@@ -26,97 +26,107 @@ from workflows.verify.tree import Tree
 Rolled = Mapping[Place, Sequence[Change]]
 
 
-def findings(accounting: Accounting, since: str, rolled: Rolled, missing: list[Missing]) -> tuple[list[Finding], int]:
-    """Return the findings that concern the range, and the number of the others."""
+def findings(
+    accounting: Accounting, base_revision: str, rollouts: Rolled, absent_templates: list[Missing]
+) -> tuple[list[Finding], int]:
+    """Return the findings that concern the range, and the number of findings that are left out.
+
+    `rollouts` has the pools whose machines the range replaces. `base_revision` is the start of the range.
+    """
     after = accounting.machines.after
     before = accounting.machines.before
-    tree_candidates = list(_tree_candidates(accounting, rolled))
-    candidates = [*tree_candidates, *_change_candidates(after, before, since, rolled, missing)]
+    tree_candidates = list(_tree_candidates(accounting, rollouts))
+    candidates = [*tree_candidates, *_change_candidates(after, before, base_revision, rollouts, absent_templates)]
 
-    rule_candidates = list(of_rollouts(after, rolled))
-    rule_candidates += _newly_caused(after, before, candidates + rule_candidates)
+    rule_candidates = list(of_rollouts(after, rollouts))
+    rule_candidates += _new_candidates(after, before, candidates + rule_candidates)
     # A missing template is a broken reference too, and has been reported in more detail.
-    duplicates = {("reference", template.finding.place, template.reference.kind) for template in missing}
+    duplicates = {("reference", template.finding.place, template.reference.kind) for template in absent_templates}
     for finding, is_relevant in rule_candidates:
         if (finding.rule, finding.place, finding.missing) not in duplicates:
             candidates.append(Candidate(finding, is_relevant))
 
     # A doubt needs no warning if a finding at the same place gives its cause.
-    explained = {finding.place for finding in _relevant(tree_candidates) if finding.rule != "unread"}
-    doubts = [doubt for doubt in accounting.doubts if doubt.at not in explained]
-    shown = [*warnings(doubts, since), *accounting.findings, *_relevant(candidates)]
-    hidden = {_key(candidate.finding) for candidate in candidates} - {_key(finding) for finding in shown}
-    return shown, len(hidden)
+    explained_places = {finding.place for finding in _relevant_findings(tree_candidates) if finding.rule != "unread"}
+    doubts = [doubt for doubt in accounting.doubts if doubt.at not in explained_places]
+    shown = [*warnings(doubts, base_revision), *accounting.findings, *_relevant_findings(candidates)]
+
+    candidate_keys = {_finding_key(candidate.finding) for candidate in candidates}
+    shown_keys = {_finding_key(finding) for finding in shown}
+    return shown, len(candidate_keys - shown_keys)
 
 
-def _tree_candidates(accounting: Accounting, rolled: Rolled) -> Iterator[Candidate]:
+def _tree_candidates(accounting: Accounting, rollouts: Rolled) -> Iterator[Candidate]:
     """Yield the problems of the repository as a whole, such as broken builds and pools without a gate."""
     after = accounting.machines.after
-    yield from build_problems(accounting, after, accounting.machines.before, _rolling_appliers(after, rolled))
+    yield from build_problems(accounting, after, accounting.machines.before, _rolling_appliers(after, rollouts))
 
-    touched = {str(difference.item) for difference in accounting.differences}
+    changed_objects = {str(difference.item) for difference in accounting.differences}
     for finding in appliers.unlisted(after):
-        if finding.object in touched:
+        if finding.object in changed_objects:
             yield Candidate(finding, is_relevant=True)
     for finding in groups.misspelt(after):
-        yield Candidate(finding, is_relevant=finding.object in touched)
-    # A cluster that rolls out may be the one that has no gate, because the config file misspells it.
+        yield Candidate(finding, is_relevant=finding.object in changed_objects)
+
+    # If the config file misspells a cluster's name, that cluster has no gate, and any rollout may be the one
+    # affected.
     for finding in uncovered.misnamed(after):
-        yield Candidate(finding, is_relevant=bool(rolled) or finding.object in touched)
+        yield Candidate(finding, is_relevant=bool(rollouts) or finding.object in changed_objects)
+
     # A pool that the gate misses is always shown. If it were shown only once it changes, that could be too late.
     for finding in gate.ungated(after):
         yield Candidate(finding, is_relevant=True)
 
 
-def _rolling_appliers(tree: Tree, rolled: Rolled) -> set[Applier]:
+def _rolling_appliers(tree: Tree, rollouts: Rolled) -> set[Applier]:
     """Return the appliers of the pools that roll out, and of their Clusters."""
     names = set()
-    for place, changes in rolled.items():
-        names.add((place.realm, place.cluster))
-        names.update((place.realm, change.pool.name) for change in changes)
+    for cluster_key, changes in rollouts.items():
+        names.add((cluster_key.realm, cluster_key.cluster))
+        names.update((cluster_key.realm, change.pool.name) for change in changes)
     return {
         applier for applier, item in tree.judged if pruned.has_machines(item) and (applier.realm, item.name) in names
     }
 
 
 def _change_candidates(
-    after: Tree, before: Tree, since: str, rolled: Rolled, missing: list[Missing]
+    after: Tree, before: Tree, base_revision: str, rollouts: Rolled, absent_templates: list[Missing]
 ) -> Iterator[Candidate]:
     """Yield the findings that come from comparing the two commits."""
     for rule in OF_A_CHANGE:
         if rule is pruned.pruned:
             continue  # the plan lists those pools itself
-        for finding in rule(after, before, since):
+        for finding in rule(after, before, base_revision):
             yield Candidate(finding, is_relevant=True)
-    for template in missing:
-        yield Candidate(template.finding, is_relevant=template.is_new or _is_needed(template, rolled))
-    for finding in futile(after, before, rolled):
+    for template in absent_templates:
+        yield Candidate(template.finding, is_relevant=template.is_new or _is_needed(template, rollouts))
+    for finding in futile(after, before, rollouts):
         yield Candidate(finding, is_relevant=True)
 
 
-def _newly_caused(after: Tree, before: Tree, candidates: list[Candidate]) -> Iterator[Candidate]:
+def _new_candidates(after: Tree, before: Tree, candidates: list[Candidate]) -> Iterator[Candidate]:
     """Yield the new findings that are not shown already."""
-    shown = {_key(finding) for finding in _relevant(candidates)}
+    shown = {_finding_key(finding) for finding in _relevant_findings(candidates)}
     build_findings = set(broken(after))
     for finding in caused(after, before):
-        if _key(finding) in shown:
+        if _finding_key(finding) in shown:
             continue
         if finding in build_findings:  # `build_problems` has kept each build error that can affect a machine
             finding = replace(finding, level=Level.WARNING)
         yield Candidate(finding, is_relevant=True)
 
 
-def _is_needed(template: Missing, rolled: Rolled) -> bool:
+def _is_needed(template: Missing, rollouts: Rolled) -> bool:
     """Return whether the rollout needs the template. A pool that keeps its machines needs none."""
     referrer = template.reference.of
     if not referrer.is_pool:
         return True
-    return any(change.pool.name == referrer.name for change in rolled.get(template.place, ()))
+    return any(change.pool.name == referrer.name for change in rollouts.get(template.place, ()))
 
 
-def _relevant(candidates: list[Candidate]) -> list[Finding]:
+def _relevant_findings(candidates: list[Candidate]) -> list[Finding]:
     return [candidate.finding for candidate in candidates if candidate.is_relevant]
 
 
-def _key(finding: Finding) -> Hashable:
+def _finding_key(finding: Finding) -> Hashable:
     return fingerprint(finding), finding.place

@@ -15,26 +15,28 @@ from workflows.verify.rules.references import referred
 from workflows.verify.tree import Applied, Tree
 
 
-def focused(tree: Tree, places: Iterable[Place]) -> Iterator[tuple[Place, Tree]]:
-    """Yield each cluster in `places` with a copy of `tree` that limits validation to that cluster.
+def focused(tree: Tree, cluster_keys: Iterable[Place]) -> Iterator[tuple[Place, Tree]]:
+    """Yield each cluster in `cluster_keys` with a copy of `tree` that limits validation to that cluster.
 
     The copy selects the cluster's own objects, its ClusterClass and its templates.
     """
-    by_place: dict[Place, list[Applied]] = {}
+    objects_by_cluster: dict[Place, list[Applied]] = {}
     for applier, item in tree.judged:
         if has_machines(item) or item.is_a(MACHINE_HEALTH_CHECK):
-            by_place.setdefault(place_of(tree, (applier, item)), []).append((applier, item))
+            objects_by_cluster.setdefault(place_of(tree, (applier, item)), []).append((applier, item))
 
-    for place in places:
+    for cluster_key in cluster_keys:
         members = []
-        for other, objects in by_place.items():
-            if _may_be_same_cluster(place, other):
+        for other_key, objects in objects_by_cluster.items():
+            if _may_be_same_cluster(cluster_key, other_key):
                 members += objects
-        part = copy(tree)  # keeps the indexes
-        part.comparisons = []
-        part.judged = _with_dependencies(tree, members)
-        part.subjects = list(dict.fromkeys(applier for applier, _ in part.judged))
-        yield place, part
+
+        # A shallow copy can still resolve references in the whole repository, but rules examine only its selection.
+        cluster_tree = copy(tree)
+        cluster_tree.comparisons = []
+        cluster_tree.judged = _with_dependencies(tree, members)
+        cluster_tree.subjects = list(dict.fromkeys(applier for applier, _ in cluster_tree.judged))
+        yield cluster_key, cluster_tree
 
 
 def _with_dependencies(tree: Tree, members: list[Applied]) -> list[Applied]:
@@ -42,6 +44,7 @@ def _with_dependencies(tree: Tree, members: list[Applied]) -> list[Applied]:
     classes = []
     for member in members:
         classes += _class_of(tree, member)
+
     selected = {}
     for member in members + classes:
         for applier, item in (member, *referred(tree, *member)):
@@ -50,6 +53,7 @@ def _with_dependencies(tree: Tree, members: list[Applied]) -> list[Applied]:
 
 
 def _class_of(tree: Tree, applied: Applied) -> list[Applied]:
+    """Return a Cluster's ClusterClass as a list of one. Empty for other objects, or if the class is absent."""
     applier, item = applied
     if not item.is_a(CLUSTER):
         return []

@@ -25,7 +25,7 @@ from workflows.verify.tree import PLACEHOLDER, Applied, Pair, Tree
 RULE = "no-effect"
 
 
-def futile(after: Tree, before: Tree, rolled: Mapping[Place, Sequence[Change]]) -> Iterator[Finding]:
+def futile(after: Tree, before: Tree, rollouts: Mapping[Place, Sequence[Change]]) -> Iterator[Finding]:
     """Yield a warning for each edit that reaches no machine, and for each rollout that changes nothing."""
     pairs = both(after, before)
     idle_pools = []
@@ -33,30 +33,33 @@ def futile(after: Tree, before: Tree, rolled: Mapping[Place, Sequence[Change]]) 
         _, pool = pair.now
         if not pool.is_pool or pool.is_empty:
             continue
-        changes = rolled.get(place_of(after, pair.now), ())
+
+        changes = rollouts.get(place_of(after, pair.now), ())
         if any(change.pool.kind == pool.kind and change.pool.name == pool.name for change in changes):
-            yield from _paused_rollout(pool)
-            yield from _mere_renames(renamed_templates(after, before, pair))
+            yield from _warn_if_paused(pool)
+            yield from _warn_of_pure_renames(renamed_templates(after, before, pair))
         else:
-            yield from _ignored_field(pair)
+            yield from _warn_of_ignored_field(pair)
             idle_pools.append(pair.now)
-    yield from _ignored_inputs(after, pairs, idle_pools)
-    yield from _unused_templates(after, pairs)
+
+    yield from _warn_of_ignored_inputs(after, pairs, idle_pools)
+    yield from _warn_of_unused_templates(after, pairs)
 
 
-def _paused_rollout(pool: Object) -> Iterator[Finding]:
+def _warn_if_paused(pool: Object) -> Iterator[Finding]:
     if path := pause_of(pool):
         yield warning(RULE, pool, pool.place(*path), "is paused, so no machine is replaced until that ends")
 
 
-def _mere_renames(templates: Iterable[tuple[Object, Object]]) -> Iterator[Finding]:
+def _warn_of_pure_renames(templates: Iterable[tuple[Object, Object]]) -> Iterator[Finding]:
+    """Warn about each (new, old) pair of templates that differ only in their names."""
     for new, old in templates:
         if not edited(new, old):
             text = f"has the same content as {old.name}; the new name alone replaces the machines"
             yield warning(RULE, new, new.place("metadata", "name"), text)
 
 
-def _ignored_field(pair: Pair) -> Iterator[Finding]:
+def _warn_of_ignored_field(pair: Pair) -> Iterator[Finding]:
     """Warn about the first changed field of a pool that its controller does not act on."""
     _, pool = pair.now
     for consequence in pair.consequences:
@@ -66,7 +69,7 @@ def _ignored_field(pair: Pair) -> Iterator[Finding]:
             return
 
 
-def _ignored_inputs(after: Tree, pairs: Iterable[Pair], idle_pools: list[Applied]) -> Iterator[Finding]:
+def _warn_of_ignored_inputs(after: Tree, pairs: Iterable[Pair], idle_pools: list[Applied]) -> Iterator[Finding]:
     """Warn about each edited object that only new machines read, if a pool that uses it keeps its machines."""
     edits: dict[int, tuple[Object, Path]] = {}
     for (_, new), (_, old) in pairs:
@@ -77,7 +80,7 @@ def _ignored_inputs(after: Tree, pairs: Iterable[Pair], idle_pools: list[Applied
 
     pools_by_input: dict[int, set[str]] = {}
     for applier, pool in idle_pools:
-        for source in _inputs(after, applier, pool):
+        for source in _machine_inputs(after, applier, pool):
             if id(source) in edits:
                 pools_by_input.setdefault(id(source), set()).add(pool.name)
 
@@ -95,7 +98,7 @@ def _changed_paths(new: Object, old: Object) -> list[Path]:
         new_spec = comparable(new, old)
         old_spec = comparable(old)
         for path in edited(new, old):
-            paths += [("spec", *named) for named in by_name(new_spec, old_spec, path[1:])]
+            paths += [("spec", *named_path) for named_path in by_name(new_spec, old_spec, path[1:])]
     else:
         for field in _fields_read_at_creation(new):
             paths += differing(at(new.plain, *field), at(old.plain, *field), field)
@@ -103,6 +106,7 @@ def _changed_paths(new: Object, old: Object) -> list[Path]:
 
 
 def _fields_read_at_creation(item: Object) -> list[Path]:
+    """Return the fields of a Sidero object or a Secret that are read only when a machine is provisioned."""
     if item.group == SIDERO and item.kind == "Environment":
         return [("spec",)]
     if item.group == SIDERO:
@@ -112,7 +116,7 @@ def _fields_read_at_creation(item: Object) -> list[Path]:
     return []
 
 
-def _inputs(tree: Tree, applier: Applier, pool: Object) -> Iterator[Object]:
+def _machine_inputs(tree: Tree, applier: Applier, pool: Object) -> Iterator[Object]:
     """Yield the objects from which a new machine of the pool is made."""
 
     def find(kind: str, name: str) -> list[Object]:
@@ -126,6 +130,7 @@ def _inputs(tree: Tree, applier: Applier, pool: Object) -> Iterator[Object]:
     for item in (pool, *templates):
         for name in secrets_of(item):
             yield from find("Secret", name)
+
         hosts = find("ServerClass", item.root.text(*TEMPLATE, "serverClassRef", "name"))
         hosts += find("Server", item.root.text(*TEMPLATE, "serverRef", "name"))
         for host in hosts:
@@ -133,14 +138,16 @@ def _inputs(tree: Tree, applier: Applier, pool: Object) -> Iterator[Object]:
             yield from find("Environment", host.root.text("spec", "environmentRef", "name") or "default")
 
 
-def _unused_templates(after: Tree, pairs: Iterable[Pair]) -> Iterator[Finding]:
+def _warn_of_unused_templates(after: Tree, pairs: Iterable[Pair]) -> Iterator[Finding]:
     """Yield each new template that nothing refers to, beside a pool that keeps another template of its kind."""
     templates = list(_new_templates(after, pairs))
     if not templates:
         return
+
     references: list[Reference] = []
     for _, item in after.applied:
         references += references_of(item)
+
     for template in templates:
         names_in_use = {
             reference.name

@@ -14,10 +14,10 @@ from workflows.verify.rules.gate import permit_of, why_inactive
 from workflows.verify.tree import Tree
 
 RULE = "gate"
-_POLICY = "ValidatingAdmissionPolicy"
+_POLICY_KIND = "ValidatingAdmissionPolicy"
 
 
-class _Gate(NamedTuple):
+class _GateKey(NamedTuple):
     namespace: str
     cluster: str
 
@@ -28,8 +28,8 @@ def gate_changes(after: Tree, before: Tree, accounting: Accounting) -> Iterator[
     The removed gate may be holding outdated machines right now, which the files do not show.
     """
     # Gates are counted, because several management clusters can each have a cluster of the same name.
-    new_counts = Counter(gate for gate, _ in _gates(after))
-    old_gates = list(_gates(before))
+    new_counts = Counter(gate for gate, _ in _active_gates(after))
+    old_gates = list(_active_gates(before))
     old_counts = Counter(gate for gate, _ in old_gates)
 
     for gate in new_counts - old_counts:
@@ -39,28 +39,31 @@ def gate_changes(after: Tree, before: Tree, accounting: Accounting) -> Iterator[
             what=f"This range installs the gate of {gate.cluster}",
             impact="It may be applied last, so it is not counted on for the changes of this range.",
         )
+
     for gate, parts in dict(old_gates).items():
         if new_counts[gate] < old_counts[gate]:
+            binding = parts[0]
             doubt = Doubt(
                 name=f"the gate of {gate.cluster}",
-                at=parts[0].place(),
+                at=binding.place(),
                 text="is removed by this range: machines that it holds are then replaced without permits",
                 files=frozenset(),
-                cluster=Place("", gate.namespace, gate.cluster),
+                cluster=Place(realm="", namespace=gate.namespace, cluster=gate.cluster),
                 is_firm=True,
             )
             accounting.add(doubt, parts)
 
 
-def _gates(tree: Tree) -> Iterator[tuple[_Gate, list[Object]]]:
+def _active_gates(tree: Tree) -> Iterator[tuple[_GateKey, list[Object]]]:
     """Yield each gate in force with its parts: the binding, then the policy and the Namespace if the tree has them."""
-    policies = {item.name: item for _, item in tree.judged if item.kind == _POLICY}
+    policies = {item.name: item for _, item in tree.judged if item.kind == _POLICY_KIND}
     namespaces = {item.name: item for _, item in tree.judged if item.kind == "Namespace"}
     for applier, binding in tree.judged:
         permit = permit_of(binding)
         if not permit or why_inactive(tree, applier, binding):
             continue
+
         namespace = binding.root.text("spec", "paramRef", "namespace")
         cluster = permit.removeprefix(permit_name(""))
         parts = [binding, policies.get(binding.root.text("spec", "policyName")), namespaces.get(namespace)]
-        yield _Gate(namespace, cluster), [part for part in parts if part]
+        yield _GateKey(namespace, cluster), [part for part in parts if part]

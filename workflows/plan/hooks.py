@@ -7,35 +7,39 @@ from guards.shared.hooks import Phase, hooks_of, parse_hooks
 from workflows.live.insight import Insight, Level
 
 
-def hook_insights(parameter: str) -> Iterator[Insight]:
+def hook_insights(encoded_hooks: str) -> Iterator[Insight]:
     """Yield one note that lists the hooks in the run parameter `hooks`, if there are any."""
     phases = []
     for phase in Phase:
-        labels = [_with_pools(parameter, phase, name) for name in _in_order(parameter, phase)]
+        labels = [_hook_label(encoded_hooks, phase, name) for name in _merge_hook_orders(encoded_hooks, phase)]
         if labels:
             phases.append(f"{phase} {', '.join(labels)}")
     if phases:
         yield Insight(level=Level.INFO, what=f"hooks: {'; '.join(phases)}")
 
 
-def _in_order(parameter: str, phase: Phase) -> list[str]:
-    """Return the hooks of all pools in an order that is true for each, although pools can share hooks."""
-    pools = parse_hooks(parameter)
-    pairs: set[tuple[str, str]] = set()
+def _merge_hook_orders(encoded_hooks: str, phase: Phase) -> list[str]:
+    """Merge the hooks of all pools into one list that keeps each pool's order (a topological sort).
+
+    If one pool runs `a, c` and another runs `b, c`, the result is `a, b, c`.
+    """
+    pools = parse_hooks(encoded_hooks)
+    precedences: set[tuple[str, str]] = set()
     for pool in pools:
-        pairs.update(pairwise(hooks_of(parameter, phase, [pool])))
+        precedences.update(pairwise(hooks_of(encoded_hooks, phase, [pool])))
+
     ordered = []
-    remaining = list(hooks_of(parameter, phase, pools))
+    remaining = list(hooks_of(encoded_hooks, phase, pools))
     while remaining:
-        blocked = {later for earlier, later in pairs if earlier in remaining}
-        # If two pools disagree on the order, every hook is blocked.
-        first = next((name for name in remaining if name not in blocked), remaining[0])
-        remaining.remove(first)
-        ordered.append(first)
+        blocked = {later for earlier, later in precedences if earlier in remaining}
+        # If two pools disagree on the order, all remaining hooks can be blocked. The first is taken then.
+        next_hook = next((name for name in remaining if name not in blocked), remaining[0])
+        remaining.remove(next_hook)
+        ordered.append(next_hook)
     return ordered
 
 
-def _with_pools(parameter: str, phase: Phase, name: str) -> str:
+def _hook_label(encoded_hooks: str, phase: Phase, name: str) -> str:
     """Return the hook's name, followed by its pools unless it applies to the whole cluster (the pool key "")."""
-    pools = [pool for pool, phases in parse_hooks(parameter).items() if name in phases.get(phase, ())]
+    pools = [pool for pool, phases in parse_hooks(encoded_hooks).items() if name in phases.get(phase, ())]
     return name if "" in pools else f"{name} ({', '.join(pools)})"

@@ -16,6 +16,8 @@ from workflows.verify.tree import Tree
 
 MACHINE = "Machine"
 CONTROL_PLANE_LABEL = "cluster.x-k8s.io/control-plane"
+MIN_ETCD_MEMBERS = 3
+"""The smallest etcd cluster that survives the loss of a member."""
 
 
 def is_control_plane_machine(item: Object) -> bool:
@@ -31,13 +33,15 @@ def lost_members(after: Tree, removals: Mapping[Place, Sequence[Removal]]) -> It
     the whole Cluster is deleted.
     """
     members = _count_members(after)
-    for place in sorted(removals.keys() & members.keys()):
-        deleted = [removal.name for removal in removals[place] if _deletes_a_member(removal)]
+    for cluster_key in sorted(removals.keys() & members.keys()):
+        deleted = [removal.name for removal in removals[cluster_key] if _deletes_a_member(removal)]
         if not deleted:
             continue
-        remaining = members[place]
+
+        remaining = members[cluster_key]
+        risks_quorum = len(deleted) > 1 or remaining < MIN_ETCD_MEMBERS
         yield Insight(
-            level=Level.ERROR if len(deleted) > 1 or remaining < 3 else Level.WARNING,
+            level=Level.ERROR if risks_quorum else Level.WARNING,
             rule="control-plane-size",
             what=f"Control-plane Machine {few(deleted)}: deleted without a permit, and {remaining} would remain",
             impact="Delete one per commit, keep 3 or more, and remove its etcd member yourself.",
@@ -50,10 +54,10 @@ def _count_members(tree: Tree) -> dict[Place, int]:
     for applier, item in tree.judged:
         if not has_machines(item):
             continue
-        place = place_of(tree, (applier, item))
-        members.setdefault(place, 0)
+        cluster_key = place_of(tree, (applier, item))
+        members.setdefault(cluster_key, 0)
         if is_control_plane_machine(item):
-            members[place] += 1
+            members[cluster_key] += 1
     return members
 
 

@@ -32,8 +32,10 @@ def markdown(document: Plan | Commits, *, files: bool = False) -> Iterator[str]:
         for block in _blocks(plan):
             yield from block
             yield ""
+
     for insight in shown(document):
         yield from _bullet(insight)
+
     if files and document.files:
         rows = [_row(_escape(file.path), file.status, _escape(file.why)) for file in document.files]
         yield ""
@@ -41,11 +43,13 @@ def markdown(document: Plan | Commits, *, files: bool = False) -> Iterator[str]:
 
 
 def _blocks(plan: Plan) -> Iterator[list[str]]:
+    """Yield the heading, the summary and the table of one cluster, each as a list of lines."""
     yield [f"### {_escape(title(plan))}"]
     yield [_escape(headline(plan))]
     facts = [fact for fact in (versions_of(plan), time_of(plan)) if fact]
     if facts:
         yield [_escape(", ".join(facts))]
+
     rows = [_pool_row(pool) for pool in plan.pools]
     rows += [_removal_row(removal) for removal in plan.removals]
     if rows:
@@ -66,10 +70,13 @@ def _removal_row(removal: PoolRemoval) -> str:
 
 
 def _bullet(insight: Insight) -> Iterator[str]:
-    mark = "" if insight.level is Level.INFO else f"{MARKS[insight.level][0]} "
+    """Yield a notice as a list item, with its commands in a code block below it."""
+    symbol, _style = MARKS[insight.level]
+    mark = "" if insight.level is Level.INFO else f"{symbol} "
     cause = f"{insight.what} [{insight.rule}]" if insight.rule else insight.what
     text = ". ".join(sentence for sentence in (cause, insight.impact) if sentence)
     yield f"- {mark}{_escape(text)}"
+
     if insight.commands:
         yield ""
         for line in ("```sh", *insight.commands, "```"):

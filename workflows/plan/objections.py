@@ -13,7 +13,7 @@ from workflows.live.insight import Insight, Level
 from workflows.plan import protection
 from workflows.plan.changes import Place, place_of
 from workflows.plan.commit import Change, Removal
-from workflows.plan.machines import MACHINE, lost_members
+from workflows.plan.machines import MACHINE, MIN_ETCD_MEMBERS, lost_members
 from workflows.plan.removals import lost_pools
 from workflows.plan.rolling import OF_A_STRATEGY, name_in
 from workflows.plan.versions import delayed_workers
@@ -27,19 +27,22 @@ Rolled = dict[Place, list[Change]]
 PoolNames = dict[Place, tuple[str, ...]]
 
 
-def distinct_findings(relevant: list[Finding], changed: Rolled, gated: PoolNames, exempt: PoolNames) -> list[Finding]:
+def distinct_findings(findings: list[Finding], rollouts: Rolled, gated: PoolNames, exempt: PoolNames) -> list[Finding]:
     """Return each finding once, and lower to warnings the errors that a gate makes harmless.
 
     The keys of `gated` are the clusters in enforce mode. `exempt` has the exempt pools of each cluster.
     """
-    postponed: set[str] = set()
-    for place in gated:
-        postponed.update(_postponed_pools(changed.get(place, []), exempt[place]))
-    all_gated = changed.keys() <= gated.keys()
+    postponed_pools: set[str] = set()
+    for cluster_key in gated:
+        postponed_pools.update(_postponed_pools(rollouts.get(cluster_key, []), exempt[cluster_key]))
+    all_gated = rollouts.keys() <= gated.keys()
+
     distinct: dict[tuple[str, str, str], Finding] = {}
-    for finding in relevant:
-        subject = "" if finding.rule == "parallel-deployments" else finding.object  # its text names all the pools
-        distinct.setdefault((finding.rule, subject, finding.text), _adjust_level(finding, postponed, gated=all_gated))
+    for finding in findings:
+        # This rule reports the same text for each pool, and the text names them all, so one finding is enough.
+        subject = "" if finding.rule == "parallel-deployments" else finding.object
+        key = (finding.rule, subject, finding.text)
+        distinct.setdefault(key, _adjust_level(finding, postponed_pools, gated=all_gated))
     return list(distinct.values())
 
 
@@ -53,18 +56,21 @@ def _postponed_pools(changes: list[Change], exempt: tuple[str, ...]) -> list[str
     return unsupported if len(unsupported) < len(pools) else []
 
 
-def _adjust_level(finding: Finding, postponed: set[str], *, gated: bool) -> Finding:
+def _adjust_level(finding: Finding, postponed_pools: set[str], *, gated: bool) -> Finding:
+    """Lower the finding to a warning if, thanks to the gate, it does not prevent the rollout."""
     # If the sync waves are in the wrong order, the gate still holds the machines. At worst, a run must be submitted.
     if gated and finding.rule == "waves":
         return replace(finding, level=Severity.WARNING)
+
     is_error = finding.level is Severity.ERROR and finding.rule in OF_A_STRATEGY
-    if is_error and finding.object.startswith(MACHINE_DEPLOYMENT.name) and name_in(finding) in postponed:
+    if is_error and finding.object.startswith(MACHINE_DEPLOYMENT.name) and name_in(finding) in postponed_pools:
         text = f"{finding.text}; a run rolls out the other pools, then fails"
         return replace(finding, level=Severity.WARNING, text=text)
     return finding
 
 
 def as_insight(finding: Finding) -> Insight:
+    """Convert a finding of `verify` to a notice that begins with its file and line."""
     place = f"{finding.place.path}:{finding.place.line}"
     text = finding.text if finding.object == finding.place.path else finding.sentence
     message = shell.as_unicode(f"{place}  {text}")
@@ -76,28 +82,33 @@ def removal_insights(
 ) -> Iterator[Insight]:
     """Yield what is wrong with deleting these machines, and what `protect` would reject or hold."""
     yield from lost_members(after, removals)
-    admitted = dict(removals)
-    for place, notices in protection.of_trees(after, before, removals).items():
+
+    admitted_removals = dict(removals)
+    for cluster_key, notices in protection.of_trees(after, before, removals).items():
         rejections = protection.without_holds(notices)
-        is_gate_broken = any(gap.is_fault for gap in gaps[place])
+        is_gate_broken = any(gap.is_fault for gap in gaps[cluster_key])
+        # A broken gate holds nothing, but the rejections come from separate policies and still apply.
         yield from rejections if is_gate_broken else notices
         if rejections:  # the machines stay
-            del admitted[place]
-    yield from lost_pools(admitted)
-    not_exempt = {place: removals[place] for place in removals if Scope.CONTROL_PLANE not in exempt[place]}
-    yield from _control_plane_sizes(after, not_exempt)
+            del admitted_removals[cluster_key]
+    yield from lost_pools(admitted_removals)
+
+    not_exempt = {
+        cluster_key: removals[cluster_key] for cluster_key in removals if Scope.CONTROL_PLANE not in exempt[cluster_key]
+    }
+    yield from _control_plane_size_errors(after, not_exempt)
 
 
-def _control_plane_sizes(after: Tree, removals: dict[Place, list[Removal]]) -> Iterator[Insight]:
+def _control_plane_size_errors(after: Tree, removals: dict[Place, list[Removal]]) -> Iterator[Insight]:
     """Yield an error for each control plane that shrinks below three machines, unless its Cluster is deleted too."""
     remaining_clusters = {place_of(after, (applier, item)) for applier, item in after.judged if has_machines(item)}
-    for place in sorted(removals.keys() & remaining_clusters):
-        for removal in removals[place]:
+    for cluster_key in sorted(removals.keys() & remaining_clusters):
+        for removal in removals[cluster_key]:
             if removal.scope is not Scope.CONTROL_PLANE:
                 continue
             if removal.kind == MACHINE or removal.whole:
                 continue  # `lost_members` and `lost_pools` report these
-            if removal.remaining is not None and removal.remaining < 3:
+            if removal.remaining is not None and removal.remaining < MIN_ETCD_MEMBERS:
                 pool = f"{removal.kind} {removal.name}"
                 yield Insight(
                     level=Level.ERROR,

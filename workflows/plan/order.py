@@ -4,9 +4,14 @@ from guards.core.model import Machine, Pool
 from guards.parameters import Scope
 
 
-def is_settled(pool: Pool, going: tuple[Machine, ...]) -> bool:
-    """Return whether the order in which the machines in `going` will be replaced can be predicted.
+def is_settled(pool: Pool, outdated_machines: tuple[Machine, ...]) -> bool:
+    """Return whether the order in which these machines will be replaced can be predicted.
 
     It cannot if they belong to several old MachineSets, because any of those may shrink first.
     """
-    return pool.scope is Scope.CONTROL_PLANE or len({machine.outdated for machine in going}) < 2
+    if pool.scope is Scope.CONTROL_PLANE:
+        return True
+
+    # The machines of one MachineSet are all outdated for the same reasons.
+    distinct_reasons = {machine.outdated for machine in outdated_machines}
+    return len(distinct_reasons) <= 1

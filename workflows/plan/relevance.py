@@ -28,7 +28,7 @@ from workflows.verify.tree import BRINGS, Tree, folders_above
 
 _ADD_ON_GROUPS = ("addons.", "operator.", "clusterctl.")
 """The API groups of Cluster API that install software and define no machine."""
-_MANIFEST = re.compile(rf"apiVersion\W+(?!{'|'.join(_ADD_ON_GROUPS)})[\w.]*{re.escape(CLUSTER.group)}")
+_CLUSTER_API_MANIFEST = re.compile(rf"apiVersion\W+(?!{'|'.join(_ADD_ON_GROUPS)})[\w.]*{re.escape(CLUSTER.group)}")
 _HOST_GROUPS = (SIDERO, "metal3.io", "tinkerbell.org")
 """The API groups of the hosts on which machines run."""
 
@@ -43,11 +43,14 @@ class Relevant:
     """The same, and those that apply them, their inputs or their hosts."""
 
 
-def relevant(after: Tree, before: Tree, unlisted: Collection[str]) -> Relevant:
-    """Find the relevant appliers. `unlisted` are changed manifests that a broken kustomization may be meant to list."""
+def relevant(after: Tree, before: Tree, unlisted_files: Collection[str]) -> Relevant:
+    """Find the appliers that can affect machines.
+
+    `unlisted_files` are changed manifests that nothing applies. A broken kustomization above them may be the reason.
+    """
     secret_files = _secret_files(after)
     folders: set[str] = set()
-    for path in (*unlisted, *(secret_files - after.used)):
+    for path in (*unlisted_files, *(secret_files - after.used)):
         folders.update(folders_above(path, after.folder))
 
     direct = set()
@@ -58,6 +61,7 @@ def relevant(after: Tree, before: Tree, unlisted: Collection[str]) -> Relevant:
                 direct.add(applier.label)
             elif any(_is_host(item) for item in applier.objects):
                 indirect.add(applier.label)
+
     # These apply a Secret of a machine, or could if their kustomization listed every file below it.
     for applier in after.subjects:
         if applier.files & secret_files or any(build.folders & folders for build in applier.builds):
@@ -77,10 +81,11 @@ def _secret_files(tree: Tree) -> set[str]:
 
 
 def _may_apply_relevant_objects(tree: Tree, applier: Applier) -> bool:
+    """Return whether the applier has a relevant object, or an unrendered or broken file that seems to have one."""
     unparsed = tree.sources.problems.keys() & applier.files
     if is_incomplete(applier):
         _, texts = content_of(tree, applier)
-        if any(_MANIFEST.search(text or "") for text in texts.values()):
+        if any(_CLUSTER_API_MANIFEST.search(text or "") for text in texts.values()):
             return True
     if any(_is_relevant(item) for item in applier.objects):
         return True
@@ -88,7 +93,9 @@ def _may_apply_relevant_objects(tree: Tree, applier: Applier) -> bool:
 
 
 def _is_relevant(item: Object) -> bool:
-    return (item.group.endswith(CLUSTER.group) and not item.group.startswith(_ADD_ON_GROUPS)) or OURS in item.name
+    """Return whether the object belongs to Cluster API (except for its add-ons) or to this tool."""
+    is_cluster_api = item.group.endswith(CLUSTER.group) and not item.group.startswith(_ADD_ON_GROUPS)
+    return is_cluster_api or OURS in item.name
 
 
 def _is_host(item: Object) -> bool:
@@ -98,7 +105,7 @@ def _is_host(item: Object) -> bool:
 def _may_be_relevant(tree: Tree, path: str) -> bool:
     """Return whether a file that does not parse may have a Cluster API object. True if it is unreadable."""
     text = tree.sources.text(path)
-    return text is not None and (not text or bool(_MANIFEST.search(text)))
+    return text is not None and (not text or bool(_CLUSTER_API_MANIFEST.search(text)))
 
 
 def _with_suppliers(tree: Tree, labels: set[str]) -> set[str]:
@@ -129,24 +136,29 @@ def _suppliers(tree: Tree, labels: set[str]) -> Iterator[str]:
 
 
 def build_problems(
-    accounting: Accounting, after: Tree, before: Tree, rolling: Collection[Applier]
+    accounting: Accounting, after: Tree, before: Tree, rolling_appliers: Collection[Applier]
 ) -> Iterator[Candidate]:
     """Yield each build and parse problem, with whether the range causes or needs it.
 
-    `rolling` are the appliers of the pools that roll out.
+    `rolling_appliers` are the appliers of the pools that roll out.
     """
     problems = list(dict.fromkeys(broken(after)))
     if not problems:
         return
-    changes = [change for change in accounting.differences if role_of(change.item) is Role.MACHINE]
-    unlisted = [change.item.path for change in changes if change.after and change.item.path not in after.used]
-    sources = relevant(after, before, unlisted)
-    appliers = [applier for applier in after.subjects if applier.label in sources.labels]
-    changing = {applier.label for applier in rolling} | {change.applier.label for change in changes}
 
-    range_problems = set(_applier_problems(after, before, appliers, changing & sources.direct, accounting.touched))
+    changes = [change for change in accounting.differences if role_of(change.item) is Role.MACHINE]
+    unlisted_files = [change.item.path for change in changes if change.after and change.item.path not in after.used]
+    relevance = relevant(after, before, unlisted_files)
+    appliers = [applier for applier in after.subjects if applier.label in relevance.labels]
+
+    with_changed_machines = {applier.label for applier in rolling_appliers}
+    with_changed_machines |= {change.applier.label for change in changes}
+    with_changed_machines &= relevance.direct
+
+    range_problems = set(_applier_problems(after, before, appliers, with_changed_machines, accounting.touched))
     range_problems.update(_relevant_parse_problems(after, before, accounting.commits.changed))
-    supplier_errors = set(_errors_of_suppliers(after, appliers)) if rolling or unlisted else set()
+    supplier_errors = set(_errors_of_suppliers(after, appliers)) if rolling_appliers or unlisted_files else set()
+
     for problem in problems:
         if problem in range_problems:
             yield Candidate(problem, is_relevant=True)
@@ -157,21 +169,25 @@ def build_problems(
 
 
 def _applier_problems(
-    after: Tree, before: Tree, appliers: list[Applier], changing: set[str], touched: set[str]
+    after: Tree, before: Tree, appliers: list[Applier], with_changed_machines: set[str], with_changed_files: set[str]
 ) -> Iterator[Finding]:
     """Yield the problems of these appliers that concern the range.
 
-    `changing` are the labels of the appliers whose machines change, and `touched` of those whose files do.
+    An error counts if it is new, or if the range changes its applier. A warning counts only if the range changes the
+    applier's machines. The two sets hold labels of appliers.
     """
-    earlier = {fingerprint(problem) for problem in broken(before)}
-    # What was not read before either is a constant, under any applier's name. The accounting reports its changes.
-    constant = {problem.text for problem in earlier if problem.rule == "unread"}
+    old_problems = {fingerprint(problem) for problem in broken(before)}
+    # A source that could not be read before the range either, such as a remote base, is no news. It is matched by
+    # its text, because its applier may have been renamed.
+    old_unread_texts = {problem.text for problem in old_problems if problem.rule == "unread"}
     for applier in appliers:
+        changes_machines = applier.label in with_changed_machines
+        is_changed = changes_machines or applier.label in with_changed_files
         for problem in _problems_of(after, applier):
             if problem.level is Level.ERROR:
-                if applier.label in changing or applier.label in touched or fingerprint(problem) not in earlier:
+                if is_changed or fingerprint(problem) not in old_problems:
                     yield problem
-            elif applier.label in changing and fingerprint(problem).text not in constant:
+            elif changes_machines and fingerprint(problem).text not in old_unread_texts:
                 yield problem
 
 
@@ -189,12 +205,13 @@ def _problems_of(tree: Tree, applier: Applier) -> Iterator[Finding]:
 
 
 def _relevant_parse_problems(after: Tree, before: Tree, changed: Collection[str]) -> Iterator[Finding]:
+    """Yield the syntax errors of the changed files that may define or patch a relevant object."""
     for path, problems in after.sources.problems.items():
         if path not in changed:
             continue
         # A kustomization or an applier may bring or patch any object.
-        is_unknown = os.path.basename(path) in FILE_NAMES or BRINGS.search(after.sources.text(path) or "")
-        if is_unknown or _may_be_relevant(after, path) or _has_relevant_objects(before, path):
+        may_affect_any_object = os.path.basename(path) in FILE_NAMES or BRINGS.search(after.sources.text(path) or "")
+        if may_affect_any_object or _may_be_relevant(after, path) or _has_relevant_objects(before, path):
             yield from problems
 
 

@@ -24,7 +24,9 @@ from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
 
 
-class _Pool(NamedTuple):
+class _DeclaredPool(NamedTuple):
+    """A pool as its manifest, or the topology of its Cluster, declares it."""
+
     kind: str
     name: str
     scope: Scope
@@ -32,10 +34,19 @@ class _Pool(NamedTuple):
     """None if the manifest does not determine the number."""
 
     def removal(self, remaining: int | None, reason: str, *, whole: bool = False) -> Removal:
-        return Removal(self.kind, self.name, self.scope, self.replicas, remaining, reason, whole=whole)
+        """Describe the pool's reduction to `remaining` machines. None means that it is dropped, but not pruned."""
+        return Removal(
+            kind=self.kind,
+            name=self.name,
+            scope=self.scope,
+            machines=self.replicas,
+            remaining=remaining,
+            why=reason,
+            whole=whole,
+        )
 
 
-Pools = dict[tuple[str, str], _Pool]
+Pools = dict[tuple[str, str], _DeclaredPool]
 """Pools by their kind and name."""
 
 
@@ -43,30 +54,31 @@ def removed(after: Tree, before: Tree) -> dict[Place, list[Removal]]:
     """Return the pools that are scaled down or dropped between two git trees, by cluster, control plane first."""
     clusters = _pools_by_cluster(before)
     deletions = [*_dropped_pools(after, before, clusters), *_torn_down_pools(after, before, clusters)]
-    by_place = grouped([*_scale_downs(after, before), *deletions])
-    for place, removals in by_place.items():
-        # Of several entries for a pool, the last removes the most machines.
+    by_cluster = grouped([*_scale_downs(after, before), *deletions])
+    for cluster_key, removals in by_cluster.items():
+        # A pool can be both scaled down and deleted. The deletions were listed last, so they win.
         by_pool = {(removal.kind, removal.name): removal for removal in removals}
-        by_place[place] = sorted(by_pool.values(), key=lambda removal: (removal.scope, removal.name))
-    return by_place
+        by_cluster[cluster_key] = sorted(by_pool.values(), key=lambda removal: (removal.scope, removal.name))
+    return by_cluster
 
 
 def lost_pools(removals: Mapping[Place, list[Removal]]) -> Iterator[Insight]:
     """Yield an error for the pools that are deleted as a whole."""
-    for place in sorted(removals):
+    for cluster_key in sorted(removals):
         by_reason: dict[str, list[Removal]] = {}
-        for removal in removals[place]:
+        for removal in removals[cluster_key]:
             if removal.torn_down:
                 continue  # the rule `teardown` reports it
             if removal.whole and removal.machines != 0 and removal.kind != MACHINE:
                 by_reason.setdefault(removal.why, []).append(removal)
-        for lost in by_reason.values():
-            pools = few(f"{removal.kind} {removal.name}" for removal in lost)
+
+        for deleted_pools in by_reason.values():
+            pools = few(f"{removal.kind} {removal.name}" for removal in deleted_pools)
             yield Insight(
                 level=Level.ERROR,
                 rule=teardown.RULE,
                 what=f"{pools}: the whole pool is deleted at once, and nothing holds that",
-                impact=f"{how_to_keep(lost[0])}.",
+                impact=f"{how_to_keep(deleted_pools[0])}.",
             )
 
 
@@ -79,24 +91,27 @@ def how_to_keep(removal: Removal) -> str:
 
 
 def _scale_downs(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
+    """Yield the pools that shrink or leave a topology, among the manifests that both commits have."""
     for (applier, new), (_, old) in both(after, before):
         if not pruned.has_machines(new):
             continue
-        new_pools = _pools(new)
-        for key, old_pool in _pools(old).items():
+        new_pools = _declared_pools(new)
+        for key, old_pool in _declared_pools(old).items():
             if removal := _scale_down(new, new_pools.get(key), old_pool):
                 yield place_of(after, (applier, new)), replace(removal, topology=new.is_a(CLUSTER))
 
 
-def _scale_down(manifest: Object, new: _Pool | None, old: _Pool) -> Removal | None:
+def _scale_down(manifest: Object, new: _DeclaredPool | None, old: _DeclaredPool) -> Removal | None:
+    """Compare the two sizes of a pool. Return None unless it is known to shrink."""
     if new is None:
-        return old.removal(0, f"removed from the topology of Cluster {manifest.name}", whole=True)
+        return old.removal(remaining=0, reason=f"removed from the topology of Cluster {manifest.name}", whole=True)
+
     remaining = new.replicas
     if remaining is None:  # Cluster API then keeps the current number, up to the autoscaler's maximum
-        remaining = _number(_autoscaler_maximum(manifest))
+        remaining = _parse_count(_autoscaler_maximum(manifest))
     if old.replicas is None or remaining is None or remaining >= old.replicas:
         return None
-    return old.removal(remaining, f"replicas {old.replicas} → {remaining}")
+    return old.removal(remaining=remaining, reason=f"replicas {old.replicas} → {remaining}")
 
 
 def _dropped_pools(after: Tree, before: Tree, clusters: dict[Place, Pools]) -> Iterator[tuple[Place, Removal]]:
@@ -106,17 +121,17 @@ def _dropped_pools(after: Tree, before: Tree, clusters: dict[Place, Pools]) -> I
     that are exempt from pruning.
     """
     for applier, item, pruner in sorted(pruned.dropped(after, before), key=lambda entry: entry[1].is_a(CLUSTER)):
-        place = place_of(before, (applier, item))
+        cluster_key = place_of(before, (applier, item))
         is_cluster = item.is_a(CLUSTER)
         if pruned.deletes(applier, item, pruner):
             reason = _why_deleted(applier, item, pruner)
-            pools = clusters[place] if is_cluster else _pools(item)
-            removals = [pool.removal(0, reason, whole=True) for pool in pools.values()]
+            pools = clusters[cluster_key] if is_cluster else _declared_pools(item)
+            removals = [pool.removal(remaining=0, reason=reason, whole=True) for pool in pools.values()]
         else:
             reason = _why_kept(applier, item, pruner)
-            removals = [pool.removal(None, reason) for pool in _pools(item).values()]
+            removals = [pool.removal(remaining=None, reason=reason) for pool in _declared_pools(item).values()]
         for removal in removals:
-            yield place, replace(removal, with_cluster=is_cluster)
+            yield cluster_key, replace(removal, with_cluster=is_cluster)
 
 
 def _why_deleted(applier: Applier, item: Object, pruner: Object | None) -> str:
@@ -142,48 +157,51 @@ def _torn_down_pools(after: Tree, before: Tree, clusters: dict[Place, Pools]) ->
         for applier, item in cause.losses:
             if not pruned.has_machines(item):
                 continue
-            place = place_of(before, (applier, item))
-            pools = clusters[place] if item.is_a(CLUSTER) else _pools(item)
+            cluster_key = place_of(before, (applier, item))
+            pools = clusters[cluster_key] if item.is_a(CLUSTER) else _declared_pools(item)
             for pool in pools.values():
-                yield place, replace(pool.removal(0, reason, whole=True), torn_down=True)
+                yield cluster_key, replace(pool.removal(remaining=0, reason=reason, whole=True), torn_down=True)
 
 
 def _pools_by_cluster(tree: Tree) -> dict[Place, Pools]:
     clusters: dict[Place, Pools] = {}
     for applier, item in tree.judged:
         if pruned.has_machines(item):
-            place = place_of(tree, (applier, item))
-            clusters.setdefault(place, {}).update(_pools(item))
+            cluster_key = place_of(tree, (applier, item))
+            clusters.setdefault(cluster_key, {}).update(_declared_pools(item))
     return clusters
 
 
-def _pools(item: Object) -> Pools:
+def _declared_pools(item: Object) -> Pools:
     """Return the pools that an object defines: itself, or those in a Cluster's topology."""
     if item.is_a(CLUSTER):
         return {(pool.kind, pool.name): pool for pool in _topology_pools(item)}
+
     is_control_plane = item.group == CONTROL_PLANE or is_control_plane_machine(item)
     scope = Scope.CONTROL_PLANE if is_control_plane else Scope.WORKERS
     default = None if _autoscaler_maximum(item) else 1
-    replicas = _number(item.root.at("spec", "replicas"), default)
-    return {(item.kind, item.name): _Pool(item.kind, item.name, scope, replicas)}
+    replicas = _parse_count(item.root.at("spec", "replicas"), default)
+    return {(item.kind, item.name): _DeclaredPool(item.kind, item.name, scope, replicas)}
 
 
-def _topology_pools(cluster: Object) -> Iterator[_Pool]:
+def _topology_pools(cluster: Object) -> Iterator[_DeclaredPool]:
     spec = cluster.root.at(*topology.TOPOLOGY)
     if not spec:
         return
-    replicas = _number(spec.at("controlPlane", "replicas"))
-    yield _Pool("ControlPlane", f"{cluster.name}-control-plane", Scope.CONTROL_PLANE, replicas)
+    replicas = _parse_count(spec.at("controlPlane", "replicas"))
+    yield _DeclaredPool("ControlPlane", f"{cluster.name}-control-plane", Scope.CONTROL_PLANE, replicas)
     for kind, field in ((MACHINE_DEPLOYMENT.name, "machineDeployments"), ("MachinePool", "machinePools")):
         for entry in spec.items("workers", field):
-            yield _Pool(kind, f"{cluster.name}-{entry.text('name')}", Scope.WORKERS, _number(entry.at("replicas")))
+            name = f"{cluster.name}-{entry.text('name')}"
+            yield _DeclaredPool(kind, name, Scope.WORKERS, replicas=_parse_count(entry.at("replicas")))
 
 
 def _autoscaler_maximum(item: Object) -> Node | None:
     return item.annotation(f"{AUTOSCALER}-max-size")
 
 
-def _number(node: Node | None, default: int | None = None) -> int | None:
+def _parse_count(node: Node | None, default: int | None = None) -> int | None:
+    """Return the node's whole number, `default` if the node is absent, or None for a value such as `${COUNT}`."""
     if node is None:
         return default
     text = node.text()

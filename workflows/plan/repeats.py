@@ -23,7 +23,10 @@ def reasons(fields: Sequence[str]) -> Sequence[str]:
 
 
 def shown(document: Plan | Commits) -> Iterator[Insight]:
-    """Yield the insights for the text and Markdown output. JSON and YAML have them all."""
+    """Yield the notices to print. In a long offline plan, only the first of each rule and level is kept.
+
+    This applies to text and Markdown. JSON and YAML have every notice.
+    """
     findings = [insight for insight in document.insights if insight.rule in RULES]
     if not isinstance(document, Commits) or len(findings) <= MAX_FINDINGS:
         yield from document.insights

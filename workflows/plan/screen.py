@@ -9,14 +9,15 @@ from guards.core.wording import few, plural
 from guards.parameters import Scope
 from guards.shared.text import printable
 from workflows.live.screen import Styled, insight_lines
-from workflows.live.screen import about as duration
+from workflows.live.screen import about as format_duration
 from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
 from workflows.plan.repeats import reasons, shown
 
 ON_DELETE = "OnDelete"
 CANNOT_TELL = "cannot tell whether machines are replaced"
-OFFLINE = ("the cluster's health", "its hosts", "whether images exist")
-"""What a plan of commits does not check. With a cluster, it does check the first."""
+NOT_CHECKED_FOR_COMMITS = ("its hosts", "whether images exist")
+"""What a plan of commits does not check, even if it can read the cluster."""
+OFFLINE = ("the cluster's health", *NOT_CHECKED_FOR_COMMITS)
 
 
 def screen(document: Plan | Commits, width: int, *, files: bool = False) -> Iterator[Styled]:
@@ -26,7 +27,7 @@ def screen(document: Plan | Commits, width: int, *, files: bool = False) -> Iter
     """
     blocks = list(_blocks(document, width))
     if files:
-        blocks.append(_files(document, width))
+        blocks.append(_file_lines(document, width))
     for index, block in enumerate(blocks):
         if index > 0:
             yield "", ""
@@ -34,20 +35,22 @@ def screen(document: Plan | Commits, width: int, *, files: bool = False) -> Iter
 
 
 def _blocks(document: Plan | Commits, width: int) -> Iterator[Iterator[Styled]]:
+    """Yield the paragraphs of the output: each cluster's header and pools, and then the notices."""
     if not plans_of(document):
         yield _wrap(headline_without_plans(document), width)
     for plan in plans_of(document):
-        yield _head(plan, width)
+        yield _header_lines(plan, width)
         for pool in plan.pools:
-            yield _pool(pool, width)
+            yield _pool_lines(pool, width)
         for removal in plan.removals:
-            yield _removal(removal, width)
+            yield _removal_lines(removal, width)
+
     now = document.looked_at if isinstance(document, Plan) else None
     for insight in shown(document):
         yield insight_lines(insight, now, width)
 
 
-def _files(document: Plan | Commits, width: int) -> Iterator[Styled]:
+def _file_lines(document: Plan | Commits, width: int) -> Iterator[Styled]:
     yield plural(len(document.files), "changed file"), "bold"
     for file in document.files:
         style = "yellow" if file.status == "unread" else ""
@@ -72,24 +75,24 @@ def names(document: Plan | Commits) -> str:
 def headline_without_plans(document: Plan | Commits) -> str:
     """Return the summary of a range in which no cluster is known to have machines to replace or remove."""
     if document.hosts and document.exit:
-        return f"{document.commits}: not feasible: {_hosts(document)}"
+        return f"{document.commits}: not feasible: {_describe_lost_hosts(document)}"
     if document.unread:
         verdict = "not feasible, and " if document.exit else ""
         return f"{document.commits}: {verdict}{CANNOT_TELL}; not read: {few(document.unread)}"
     verdict = "not feasible, although " if document.exit else ""
-    return f"{document.commits}: {verdict}no machine is replaced{_unrendered_charts(document)}"
+    return f"{document.commits}: {verdict}no machine is replaced{_unrendered_charts_suffix(document)}"
 
 
-def _unrendered_charts(plan: Plan | Commits) -> str:
+def _unrendered_charts_suffix(plan: Plan | Commits) -> str:
     charts = plan.application_charts
     return f"; {plural(len(charts), 'application chart')} not rendered ({few(charts)})" if charts else ""
 
 
-def _hosts(document: Plan | Commits) -> str:
+def _describe_lost_hosts(document: Plan | Commits) -> str:
     return f"{plural(len(document.hosts), 'host')} removed or powered off ({few(document.hosts)})"
 
 
-def _head(plan: Plan, width: int) -> Iterator[Styled]:
+def _header_lines(plan: Plan, width: int) -> Iterator[Styled]:
     facts = title(plan), versions_of(plan), time_of(plan)
     yield from _wrap("   ".join(filter(None, facts)), width, "bold")
     yield from _wrap(headline(plan), width)
@@ -108,7 +111,7 @@ def versions_of(plan: Plan) -> str:
 def time_of(plan: Plan) -> str:
     if not plan.left:
         return ""
-    estimate = duration(timedelta(seconds=plan.left.seconds))
+    estimate = format_duration(timedelta(seconds=plan.left.seconds))
     return f"about {estimate}, based on {plan.left.source.label}"
 
 
@@ -116,47 +119,52 @@ def headline(plan: Plan) -> str:
     """Return a one-sentence summary of the plan."""
     unread = f"; not read: {few(plan.unread)}" if plan.unread else ""
     is_rolling = bool(plan.pools) and plan.decision in ("", Decision.ROLL)
-    if plan.exit == 0 and not is_rolling and not plan.removals:
+    is_feasible = plan.exit == 0
+    if is_feasible and not is_rolling and not plan.removals:
         if unread:  # the sentence of preflight would read as an all-clear
             return f"{CANNOT_TELL}{unread}"
-        return plan.sentence + _unrendered_charts(plan)
-    verdict = "feasible" if plan.exit == 0 else "not feasible"
-    text = f"{verdict}: {', '.join(_effects(plan)) or CANNOT_TELL}"
+        return plan.sentence + _unrendered_charts_suffix(plan)
+
+    verdict = "feasible" if is_feasible else "not feasible"
+    text = f"{verdict}: {', '.join(_describe_effects(plan)) or CANNOT_TELL}"
     if plan.looked_at and plan.pools and not plan.left:
         text += "; no estimate: no complete rollout has been recorded yet"
-    return f"{text}{unread}{_unrendered_charts(plan)}{_not_checked(plan)}"
+    return f"{text}{unread}{_unrendered_charts_suffix(plan)}{_not_checked_suffix(plan)}"
 
 
-def _effects(plan: Plan) -> Iterator[str]:
-    rolling = []
-    waiting = []
+def _describe_effects(plan: Plan) -> Iterator[str]:
+    """Yield the phrases of the headline, such as "3 machines to replace"."""
+    rolling_counts = []
+    on_delete_counts = []
     for pool in plan.pools:
         # Where the machines were not read, all of them count.
-        count = _count(pool) if plan.looked_at and not _is_exempt_deployment(pool) else pool.replicas
+        count = _replacement_count(pool) if plan.looked_at and not _is_exempt_deployment(pool) else pool.replicas
         if pool.strategy == ON_DELETE:
-            waiting.append(count)
+            on_delete_counts.append(count)
         else:
-            rolling.append(count)
-    to_replace = f"{plural(sum(rolling), 'machine')} to replace"
+            rolling_counts.append(count)
+
+    to_replace = f"{plural(sum(rolling_counts), 'machine')} to replace"
     is_empty = not (plan.pools or plan.removals or plan.unread)
-    if len(rolling) > 1:
+    if len(rolling_counts) > 1:
         order = ", in the order below" if plan.enforced or plan.sequential else " at the same time"
-        yield f"{to_replace} in {len(rolling)} pools{order}"
-    elif rolling or is_empty:
+        yield f"{to_replace} in {len(rolling_counts)} pools{order}"
+    elif rolling_counts or is_empty:
         yield to_replace
-    if waiting:
-        yield f"{plural(sum(waiting), 'machine')} outdated until you delete them"
+
+    if on_delete_counts:
+        yield f"{plural(sum(on_delete_counts), 'machine')} outdated until you delete them"
     yield from _removal_effects(plan.removals)
     if plan.hosts:
-        yield _hosts(plan)
+        yield _describe_lost_hosts(plan)
 
 
-def _not_checked(plan: Plan) -> str:
+def _not_checked_suffix(plan: Plan) -> str:
     subjects = []
     if plan.not_checked:
         subjects.append(few(plan.not_checked))
     if plan.commits and plan.exit == 0:
-        subjects += OFFLINE[1:] if plan.looked_at else OFFLINE
+        subjects += NOT_CHECKED_FOR_COMMITS if plan.looked_at else OFFLINE
     return f"; not checked: {', '.join(subjects)}" if subjects else ""
 
 
@@ -168,7 +176,7 @@ def _is_exempt_deployment(pool: PoolPlan) -> bool:
     return pool.exempt and pool.scope is Scope.WORKERS
 
 
-def _count(pool: PoolPlan) -> int:
+def _replacement_count(pool: PoolPlan) -> int:
     """Return the number of machines to replace. Outdated machines beyond `replicas` are deleted, not replaced."""
     return min(len(pool.machines), pool.replicas)
 
@@ -192,18 +200,19 @@ def about_removal(removal: PoolRemoval) -> str:
     return f"{removal.deleted} of {removal.machines} deleted" if removal.deleted else "no longer applied"
 
 
-def _removal(removal: PoolRemoval, width: int) -> Iterator[Styled]:
+def _removal_lines(removal: PoolRemoval, width: int) -> Iterator[Styled]:
     yield from _wrap(f"{removal.kind} {removal.name}: {about_removal(removal)}", width, "bold")
-    yield from _differences([removal.why], width)
+    yield from _reason_lines([removal.why], width)
 
 
 def about(pool: PoolPlan) -> str:
     """Return a one-line description of how the pool rolls out."""
-    count = _count(pool) if pool.machines or pool.under_way else pool.replicas
+    count = _replacement_count(pool) if pool.machines or pool.under_way else pool.replicas
     if pool.strategy == ON_DELETE:
         return f"{count} of {pool.replicas} outdated; with OnDelete, each is replaced only when you delete it"
     if pool.exempt:
         return f"{count} of {pool.replicas}; exempt, so it rolls out without permits"
+
     at_once = min(pool.max_surge + pool.max_unavailable, pool.replicas)
     pace = "one by one" if at_once < 2 else f"up to {at_once} at a time"
     parts = [f"{count} of {pool.replicas}, {pace}"]
@@ -219,20 +228,22 @@ def about(pool: PoolPlan) -> str:
     return "; ".join(parts)
 
 
-def _pool(pool: PoolPlan, width: int) -> Iterator[Styled]:
+def _pool_lines(pool: PoolPlan, width: int) -> Iterator[Styled]:
+    """Yield the pool's summary and its machines. Consecutive machines with the same reasons share those lines."""
     yield from _wrap(f"{pool.kind} {pool.name}: {about(pool)}", width, "bold")
     if not pool.machines:
-        yield from _differences(reasons(pool.why), width)
+        yield from _reason_lines(reasons(pool.why), width)
+
     last_reasons = None
     for number, machine in enumerate(pool.machines, 1):
         if machine.why != last_reasons:
-            yield from _differences(machine.why, width)
+            yield from _reason_lines(machine.why, width)
             last_reasons = machine.why
         position = number if pool.in_order else "-"
         yield f"  {position:>4}  {machine.name}", ""
 
 
-def _differences(fields: Iterable[str], width: int) -> Iterator[Styled]:
+def _reason_lines(fields: Iterable[str], width: int) -> Iterator[Styled]:
     for text in fields:
         yield from _wrap(f"  {text}", width, "yellow")
 

@@ -1,4 +1,8 @@
-"""The notes in `plan` output that show what each `storage` entry expands to, and what would bypass it."""
+"""The notes in `plan` output that show what each `storage` entry expands to, and what would bypass it.
+
+A `storage` entry in rollout.yaml, such as one for Rook, is shorthand for health checks, steps around each machine
+and the permissions that they need. The plan spells these out, so that the user can review them.
+"""
 
 from collections.abc import Iterable, Iterator
 from datetime import timedelta
@@ -18,22 +22,23 @@ from workflows.site.storage_expansion import checks_in
 CORE = "cluster.x-k8s.io/provider=cluster-api"
 
 
-def storage_insights(parameter: str) -> Iterator[Insight]:
+def storage_insights(encoded_storage: str) -> Iterator[Insight]:
     """Yield notes on the checks, steps, waivers and permissions of each entry in the run parameter `storage`."""
-    for entry in parse_storage(parameter):
-        for text in _expansion(entry):
+    for entry in parse_storage(encoded_storage):
+        for text in _describe_entry(entry):
             yield Insight(level=Level.INFO, what=f"{entry.name}: {text}")
 
 
-def in_place_insights(cluster: ManagementCluster, parameter: str) -> Iterator[Insight]:
+def in_place_insights(cluster: ManagementCluster, encoded_storage: str) -> Iterator[Insight]:
     """Warn if a cluster has storage entries while Cluster API's core controller may update machines in place."""
-    if not parameter:
+    if not encoded_storage:
         return
     try:
         controllers = cluster.list(DEPLOYMENT, "", CORE, dict)
     except KubeError as error:
         yield _in_place_unknown(str(error))
         return
+
     if not controllers:
         yield _in_place_unknown(f"no Deployment has the label {CORE}")
     for controller in controllers:
@@ -47,31 +52,33 @@ def _in_place_unknown(reason: str) -> Insight:
     return Insight(level=Level.INFO, what=f"Whether {IN_PLACE} is on is unknown: {reason}", impact=f"{UNDRAINED}.")
 
 
-def _expansion(entry: Entry) -> Iterator[str]:
+def _describe_entry(entry: Entry) -> Iterator[str]:
+    """Yield a summary of the entry, and a line each for its checks, steps, waivers and permissions."""
     profile = profile_of(entry)
     checks = checks_in(entry)
-    yield _summary(entry, profile)
+    yield _summarize_entry(entry, profile)
 
     reads = [_read_grant(check.source) for check in checks if isinstance(check.source, ObjectCheck)]
     reads += profile.reads
     if profile.steps:
         reads += STEP_READS
+
     sections = {
-        "checks": [f"{check.name} for {_duration(check.stable_seconds)}" for check in checks],
+        "checks": [f"{check.name} for {_format_seconds(check.stable_seconds)}" for check in checks],
         "steps": [f"{phase}: {step.summary}" for phase, step in profile.steps.items()],
         "waivers": list(profile.waivers),
-        "permissions to read": _permissions(reads),
-        "permissions to change": _permissions(profile.changes),
+        "permissions to read": _describe_permissions(reads),
+        "permissions to change": _describe_permissions(profile.changes),
     }
     for title, lines in sections.items():
         if lines:
             yield f"{title}: {'; '.join(lines)}"
 
 
-def _summary(entry: Entry, profile: Profile) -> str:
+def _summarize_entry(entry: Entry, profile: Profile) -> str:
     namespaces = f"namespace {entry.namespace}" if entry.namespace else "all namespaces"
     discards = entry.disks is Disks.WIPED and profile.changes_anything
-    fate = f"discarded after {_duration(entry.grace_seconds)}" if discards else "never discarded"
+    fate = f"discarded after {_format_seconds(entry.grace_seconds)}" if discards else "never discarded"
     summary = f"{namespaces}, disks {entry.disks}, copies are {fate}"
     if profile.tested:
         summary += f"; {profile.tested}"
@@ -79,34 +86,35 @@ def _summary(entry: Entry, profile: Profile) -> str:
 
 
 def _read_grant(source: ObjectCheck) -> Grant:
+    """Return the RBAC permission that a check needs in order to read its objects."""
     group = source.api_version.rpartition("/")[0]
     if source.name:
         return Grant(group, (source.resource,), ("get",), source.namespace, (source.name,))
     return Grant(group, (source.resource,), ("list",), source.namespace, ())
 
 
-def _permissions(grants: Iterable[Grant]) -> list[str]:
+def _describe_permissions(grants: Iterable[Grant]) -> list[str]:
     """Describe the grants. Those that differ only in their resources share a phrase."""
-    merged: dict[tuple[str, str], list[str]] = {}
+    resources_by_access: dict[tuple[str, str], list[str]] = {}
     for grant in grants:
         verbs = ", ".join(grant.verbs)
-        reach = f" in {grant.namespace}" if grant.namespace else ""
+        qualifier = f" in {grant.namespace}" if grant.namespace else ""
         if grant.amounts_to_admin:
-            reach += " (amounts to admin)"
-        merged.setdefault((verbs, reach), []).extend(_resources(grant))
+            qualifier += " (amounts to admin)"
+        resources_by_access.setdefault((verbs, qualifier), []).extend(_resource_names(grant))
 
     phrases = []
-    for (verbs, reach), resources in merged.items():
+    for (verbs, qualifier), resources in resources_by_access.items():
         distinct = ", ".join(dict.fromkeys(resources))
-        phrases.append(f"{verbs} {distinct}{reach}")
+        phrases.append(f"{verbs} {distinct}{qualifier}")
     return phrases
 
 
-def _resources(grant: Grant) -> list[str]:
+def _resource_names(grant: Grant) -> list[str]:
     group = f".{grant.group}" if grant.group else ""
     names = f" ({', '.join(grant.names)})" if grant.names else ""
     return [f"{resource}{group}{names}" for resource in grant.resources]
 
 
-def _duration(seconds: int) -> str:
+def _format_seconds(seconds: int) -> str:
     return format_duration(timedelta(seconds=seconds))

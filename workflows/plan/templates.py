@@ -24,6 +24,8 @@ RULE = "missing-template"
 
 @dataclass(frozen=True, slots=True)
 class Missing:
+    """A template that a pool or a ClusterClass refers to, but that the repository does not apply."""
+
     place: Place
     reference: Reference
     finding: Finding
@@ -40,58 +42,67 @@ class _Template:
     owners: list[Applier]
 
 
-def missing_templates(after: Tree, before: Tree, rolling: Collection[Place]) -> Iterator[Missing]:
-    """Yield the templates that a pool refers to but that are missing from the repository after the planned change.
+def missing_templates(after: Tree, before: Tree, rolling_clusters: Collection[Place]) -> Iterator[Missing]:
+    """Yield the templates that a pool refers to, but that the repository lacks after the change.
 
-    For clusters that will roll out (`rolling`), yield every missing template. For other clusters, yield only those that
-    were not already missing before the change.
+    For the `rolling_clusters`, yield every missing template. For other clusters, yield only those that were not
+    already missing before the change.
     """
-    earlier = {(id(applier), id(item)): old for (applier, item), old in both(after, before)}
+    old_versions = {(id(applier), id(item)): old for (applier, item), old in both(after, before)}
     for applier, item in after.judged:
         if not has_machines(item):
             continue
-        place = place_of(after, (applier, item))
-        old = earlier.get((id(applier), id(item)))
-        previous = _used_templates(before, *old) if old else {}
-        current = {str(reference): reference for reference in _templates(after, applier, item)}
-        for name, reference in current.items():
-            if _owners(after, applier, reference):
+        cluster_key = place_of(after, (applier, item))
+        old = old_versions.get((id(applier), id(item)))
+        old_templates = _used_templates(before, *old) if old else {}
+        references_by_name = {str(reference): reference for reference in _template_references(after, applier, item)}
+
+        for name, reference in references_by_name.items():
+            if _appliers_of(after, applier, reference):
                 continue
-            was_missing = name in previous and not previous[name].owners
-            if was_missing and place not in rolling:
+            was_missing = name in old_templates and not old_templates[name].owners
+            if was_missing and cluster_key not in rolling_clusters:
                 continue
-            if _is_certainly_missing(after, applier, reference, _predecessors(reference, previous, current)):
-                problem = _error(after, reference)
+
+            predecessors = _predecessors(reference, old_templates, references_by_name)
+            if _is_certainly_missing(after, applier, reference, predecessors):
+                problem = _missing_template_error(after, reference)
             else:
                 problem = not_checked(reference, "it may be applied from outside this tree")
-            yield Missing(place, reference, _apply_waiver(after, place, reference, problem), is_new=not was_missing)
+            problem = _apply_waiver(after, cluster_key, reference, problem)
+            yield Missing(cluster_key, reference, problem, is_new=not was_missing)
 
 
-def _apply_waiver(tree: Tree, place: Place, reference: Reference, problem: Finding) -> Finding:
-    if is_waived(names_in(tree, place, "waive"), RULE, reference.name):
+def _apply_waiver(tree: Tree, cluster_key: Place, reference: Reference, problem: Finding) -> Finding:
+    """Lower the finding to a warning if the cluster's `waive` parameter covers this template."""
+    if is_waived(names_in(tree, cluster_key, "waive"), RULE, reference.name):
         return replace(problem, level=Level.WARNING, text=f"waived: {problem.text}")
     return problem
 
 
 def _used_templates(tree: Tree, applier: Applier, item: Object) -> dict[str, _Template]:
-    references = _templates(tree, applier, item)
-    return {str(reference): _Template(reference.group, _owners(tree, applier, reference)) for reference in references}
+    references = _template_references(tree, applier, item)
+    return {
+        str(reference): _Template(reference.group, _appliers_of(tree, applier, reference)) for reference in references
+    }
 
 
 def _predecessors(
-    reference: Reference, previous: Mapping[str, _Template], current: Mapping[str, Reference]
+    reference: Reference, old_templates: Mapping[str, _Template], references_by_name: Mapping[str, Reference]
 ) -> list[_Template]:
     """Return the templates of the earlier commit that the template `reference` may have replaced.
 
     Bootstrap and infrastructure templates are matched separately, because they may be kept in different repositories.
     """
-    if str(reference) in previous:
-        return [previous[str(reference)]]
-    other_groups = {other.group for other in current.values()} - {reference.group}
-    return [old for name, old in previous.items() if name not in current and old.group not in other_groups]
+    if str(reference) in old_templates:
+        return [old_templates[str(reference)]]
+    other_groups = {other.group for other in references_by_name.values()} - {reference.group}
+    return [
+        old for name, old in old_templates.items() if name not in references_by_name and old.group not in other_groups
+    ]
 
 
-def _templates(tree: Tree, applier: Applier, item: Object) -> list[Reference]:
+def _template_references(tree: Tree, applier: Applier, item: Object) -> list[Reference]:
     """Return the references to bootstrap and infrastructure templates in a pool's manifest.
 
     If the manifest is a Cluster, return the template references in its ClusterClass.
@@ -106,7 +117,8 @@ def _templates(tree: Tree, applier: Applier, item: Object) -> list[Reference]:
     return templates
 
 
-def _owners(tree: Tree, applier: Applier, reference: Reference) -> list[Applier]:
+def _appliers_of(tree: Tree, applier: Applier, reference: Reference) -> list[Applier]:
+    """Return the Applications, Kustomizations or folders that deploy the template. Empty if it is missing."""
     return [owner for owner, _ in tree.meant(applier, reference.name, reference.means)]
 
 
@@ -119,18 +131,21 @@ def _is_certainly_missing(tree: Tree, applier: Applier, reference: Reference, pr
     for template in predecessors:
         for owner in template.owners:
             former_owners.add(owner.identity)
+
     sources = [applier, *(source for source in tree.appliers if source.identity in former_owners)]
     if PLACEHOLDER in reference.name or any(is_incomplete(source) for source in sources):
         return False
-    return bool(former_owners) or any(_is_alike(reference, item) for item in applier.objects)
+    return bool(former_owners) or any(_has_same_kind_and_namespace(reference, item) for item in applier.objects)
 
 
-def _is_alike(reference: Reference, item: Object) -> bool:
+def _has_same_kind_and_namespace(reference: Reference, item: Object) -> bool:
     return reference.is_kind_of(item) and same_namespace(reference.namespace, item.namespace)
 
 
-def _error(tree: Tree, reference: Reference) -> Finding:
-    alternatives = {item.name for applier, item in tree.applied if applier.reached and _is_alike(reference, item)}
+def _missing_template_error(tree: Tree, reference: Reference) -> Finding:
+    alternatives = {
+        item.name for applier, item in tree.applied if applier.reached and _has_same_kind_and_namespace(reference, item)
+    }
     text = f"refers to {reference}, which this tree does not apply, so no new machine can be created"
     if alternatives:
         text += f"; it applies {few(sorted(alternatives), 4)}"

@@ -35,7 +35,8 @@ def two_trees(folder: str, commits: str, helm: str | None = None, unrelated: tup
 def _load_range(
     repository: Repository, folder: str, commits: str, helm: str | None, unrelated: tuple[str, ...]
 ) -> Range:
-    tip, base = _commits(repository, commits)
+    """Load the trees at both ends of the range, and list the files in which they differ."""
+    tip, base = _resolve_range(repository, commits)
     new_files: Files = tip or Worktree(repository.top)
     new_settings = settings(new_files, folder)
     old_settings = _earlier_settings(base, folder)
@@ -44,6 +45,7 @@ def _load_range(
     new_sources = Sources(Without(new_files, folder, new_settings.exclude, repository.holds))
     is_same = partial(base.is_same_in, tip) if tip else base.is_same
     old_sources = Sources(Without(base, folder, new_settings.exclude), new_sources, is_same)
+
     remotes = repository.remotes()
     after = load(new_sources, folder, repository.top, remotes, helm)
     before = load(old_sources, folder, repository.top, remotes, helm)
@@ -51,12 +53,13 @@ def _load_range(
         after.is_open = repository.holds_open
         after.in_git = repository.holds
 
-    path_of = partial(_path, repository, folder)
+    path_of = partial(_tree_path, repository, folder)
     names = base.differing(tip)
     changed = {path_of(name): name for name in sorted(names)}
-    aliases = {path_of(alias): path_of(name) for alias, name in _aliases(base.links(), names)}
+    aliases = {path_of(alias): path_of(name) for alias, name in _symlink_aliases(base.links(), names)}
 
-    # A range cannot exempt its own changes, so both of its ends must list a path.
+    # A path counts as unrelated only if both commits list it. Otherwise a pull request could hide its own changes by
+    # adding them to the list.
     new_patterns = (*new_settings.exclude, *new_settings.unrelated, *unrelated)
     old_patterns = (*old_settings.exclude, *old_settings.unrelated, *unrelated)
 
@@ -66,10 +69,17 @@ def _load_range(
     def earlier_files() -> dict[str, str]:
         return {path_of(name): name for name in base.names()}
 
-    return Range(after, before, changed, aliases, is_unrelated, earlier_files)
+    return Range(
+        after=after,
+        before=before,
+        changed=changed,
+        aliases=aliases,
+        is_listed=is_unrelated,
+        earlier_files=earlier_files,
+    )
 
 
-def _commits(repository: Repository, commits: str) -> tuple[Commit | None, Commit]:
+def _resolve_range(repository: Repository, commits: str) -> tuple[Commit | None, Commit]:
     """Return the end of the range, which is None for the working tree, and its start."""
     since, dots, until = commits.partition("..")
     if not dots:
@@ -79,18 +89,18 @@ def _commits(repository: Repository, commits: str) -> tuple[Commit | None, Commi
 
 
 def _earlier_settings(before: Commit, folder: str) -> Settings:
-    with suppress(BadSettings):  # the range fixes the file
+    with suppress(BadSettings):  # a range that repairs a broken settings file must not fail on the old one
         return settings(before, folder)
     return Settings()
 
 
-def _path(repository: Repository, folder: str, name: str) -> str:
+def _tree_path(repository: Repository, folder: str, name: str) -> str:
     """Return the path by which the trees know a file of the repository."""
     inside = os.path.relpath(f"{repository.top}/{name}", os.path.realpath(folder))
     return os.path.normpath(f"{folder}/{inside}")
 
 
-def _aliases(links: dict[str, str], names: set[str]) -> Iterator[tuple[str, str]]:
+def _symlink_aliases(links: dict[str, str], names: set[str]) -> Iterator[tuple[str, str]]:
     """Yield each other name that a symlink gives to a changed file, with that file."""
     for link, target in links.items():
         for name in names:
@@ -104,8 +114,9 @@ def uncommitted(folder: str, commits: str, after: Tree) -> list[str]:
     repository = Repository(folder)
     if not dots or repository.commit(until.removeprefix(".") or "HEAD") != repository.commit("HEAD"):
         return []
-    known = {repository.inside(path) for path in (*after.paths, *after.templates, *after.used)}
+
+    manifests = {repository.inside(path) for path in (*after.paths, *after.templates, *after.used)}
     on_disk = Sources(Worktree(repository.top))
-    names = below(repository.inside(folder), sorted(repository.changed("HEAD") | repository.untracked()))
-    known |= {name for name in names if is_read(name) and on_disk.is_manifest(f"{repository.top}/{name}")}
-    return [name for name in names if name in known]
+    dirty_files = below(repository.inside(folder), sorted(repository.changed("HEAD") | repository.untracked()))
+    manifests |= {name for name in dirty_files if is_read(name) and on_disk.is_manifest(f"{repository.top}/{name}")}
+    return [name for name in dirty_files if name in manifests]

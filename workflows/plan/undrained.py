@@ -57,52 +57,58 @@ class Undrained:
 
 
 class _Application(NamedTuple):
+    """A workload with a pod on a control-plane Node. The field order sorts the stateful ones first."""
+
     is_stateless: bool
     name: str
 
 
-def undrained_insights(management: Client, ahead: Ahead) -> Iterator[Insight]:
+def undrained_insights(management: Client, preview: Ahead) -> Iterator[Insight]:
     """Warn if the rollout replaces control-plane machines whose applications get no drain."""
-    snapshot = ahead.poll.snapshot
-    control_planes = [pool for pool in ahead.poll.pools if pool.scope is Scope.CONTROL_PLANE]
+    snapshot = preview.poll.snapshot
+    control_planes = [pool for pool in preview.poll.pools if pool.scope is Scope.CONTROL_PLANE]
     if not any(deletes_nodes_at_once(pool) and is_outdated(snapshot, pool) for pool in control_planes):
         return
-    secrets = secrets_in(management, ahead.situation.namespace)
-    workload = WorkloadCluster(snapshot.cluster.namespace, snapshot.cluster.name, secrets)
-    undrained = read_undrained(management, workload, manages_itself=bool(ahead.manages_itself))
-    if undrained.warning:
+
+    secrets = secrets_in(management, preview.situation.namespace)
+    workload_cluster = WorkloadCluster(snapshot.cluster.namespace, snapshot.cluster.name, secrets)
+    workloads = read_undrained(management, workload_cluster, manages_itself=bool(preview.manages_itself))
+    if workloads.warning:
         yield Insight(
-            level=Level.INFO if undrained.error else Level.WARNING,
-            what=undrained.warning,
+            level=Level.INFO if workloads.error else Level.WARNING,
+            what=workloads.warning,
             impact=f"No PodDisruptionBudget applies and no database switches over, except with a hook: {DRAIN_HOOK}",
         )
 
 
-def read_undrained(management: Client, workload: WorkloadCluster, *, manages_itself: bool) -> Undrained:
+def read_undrained(management: Client, workload_cluster: WorkloadCluster, *, manages_itself: bool) -> Undrained:
     """Read the control-plane Nodes and their pods. A cluster that manages itself needs no stored kubeconfig."""
     try:
         if manages_itself:
-            return _read(management)
-        with workload.session(KUBECONFIGS, WORKLOAD_READ_SECONDS) as reader:
-            return _read(reader)
+            return _read_workloads(management)
+        with workload_cluster.session(KUBECONFIGS, WORKLOAD_READ_SECONDS) as client:
+            return _read_workloads(client)
     except (KubeError, OSError, Unusable, ValueError) as error:
         return Undrained(error=str(error))
 
 
-def _read(reader: Client) -> Undrained:
-    nodes = reader.list(NODE, "", CONTROL_PLANE_ROLE, dict)
+def _read_workloads(client: Client) -> Undrained:
+    nodes = client.list(NODE, "", CONTROL_PLANE_ROLE, dict)
     if not nodes:
         return Undrained(error=f"no Node has the label {CONTROL_PLANE_ROLE}")
+
     applications: list[_Application] = []
     for node in nodes:
         node_name = text(node, "metadata", "name")
         pods = POD.where("spec.nodeName", node_name)
-        applications += filter(None, reader.list(pods, "", "", partial(_application_on, node_name)))
+        applications += filter(None, client.list(pods, "", "", partial(_application_on, node_name)))
+
     names = dict.fromkeys(application.name for application in sorted(applications))
     return Undrained(tuple(names), is_schedulable=any(map(_accepts_applications, nodes)))
 
 
 def _accepts_applications(node: Object) -> bool:
+    """Return whether ordinary pods can be scheduled on the Node, because it has no hard taint."""
     return all(text(taint, "effect") == "PreferNoSchedule" for taint in items(node, "spec", "taints"))
 
 
@@ -113,6 +119,7 @@ def _application_on(node_name: str, pod: Object) -> _Application | None:
     kind, name = _owner_of(pod)
     if kind in _IGNORED_OWNERS or annotation(pod, "kubernetes.io/config.mirror"):
         return None
+
     namespace = text(pod, "metadata", "namespace")
     is_stateless = not any("persistentVolumeClaim" in volume for volume in items(pod, "spec", "volumes"))
     # Add-ons such as CoreDNS tolerate the control plane's taint, so nearly every cluster would get the warning.
@@ -126,6 +133,7 @@ def _owner_of(pod: Object) -> tuple[str, str]:
     owner = controller(pod)
     if owner is None:
         return "Pod", text(pod, "metadata", "name")
+
     kind, name = text(owner, "kind"), text(owner, "name")
     template_hash = label(pod, "pod-template-hash")
     if kind == "ReplicaSet" and template_hash:

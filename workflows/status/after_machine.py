@@ -25,37 +25,47 @@ from workflows.terminal.problem import Problem
 
 
 def needs_a_run(situation: Situation) -> bool:
-    """Return whether a machine may be under way. If not, a plain stop does the same. Raises Problem."""
+    """Return whether a replacement may be in progress. If none is, a plain stop has the same effect.
+
+    Raises Problem if the gate is not in effect, or if the runs or the Lease could not be read.
+    """
     if not is_gated(situation.poll.snapshot):
-        raise _refusal(
+        raise _refusal_error(
             situation, "the gate is not in effect, so only `brake` can keep Cluster API from the next machine"
         )
     if situation.unread:
-        raise _refusal(situation, f"could not read {situation.unread[0]}")
-    run = _begun_run(situation)
+        raise _refusal_error(situation, f"could not read {situation.unread[0]}")
+    run = _find_finishing_run(situation)
     # A run that waits for the fleet's slot has no pod, and would notice the request only at its turn.
     return bool(to_finish(situation)) or (run is not None and not run.in_queue)
 
 
 def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list[str]:
-    """Ask the active run, or else start one, and return the lines to print. Raises Problem before any change."""
-    run = _begun_run(situation)
+    """Ask the active run to stop after its machine, or start a run that only finishes it. Return the lines to print.
+
+    Raises Problem before anything is changed.
+    """
+    run = _find_finishing_run(situation)
     if not _can_stop_after_machine(situation, run):
-        raise _refusal(
+        raise _refusal_error(
             situation, "the last run has recorded no request, so its image may be too old, and take every machine"
         )
     if run is None and (failures := unacknowledged(situation)):
-        raise _refusal(situation, f"a new run would be refused, because {failures[0].text}")
+        raise _refusal_error(situation, f"a new run would be refused, because {failures[0].text}")
 
     lines = [*record_stop(cluster, situation)]
-    lines += end_queued(cluster, situation, [queued for queued in situation.queued if queued.origin.is_automatic])
+    automatic_runs = [queued for queued in situation.queued if queued.origin.is_automatic]
+    lines += end_queued(cluster, situation, automatic_runs)
     if situation.live and situation.live is not run:
-        lines.append(f"{situation.live.name} {stop(cluster, situation.namespace, situation.live)}")
+        outcome = stop(cluster, situation.namespace, situation.live)
+        lines.append(f"{situation.live.name} {outcome}")
+
     if run:
         edit(cluster, WORKFLOW, situation.namespace, run.name, _with_stop_request)
         name = run.name
     else:
-        name = _start_a_run(cluster, situation)
+        name = _start_finishing_run(cluster, situation)
+
     lines += [
         f"{name} finishes the current machine, and takes no other. To follow it:",
         f"  {runs_command('watch', situation)}",
@@ -63,7 +73,7 @@ def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list
     return [*lines, *after_stop(situation)]
 
 
-def _begun_run(situation: Situation) -> Run | None:
+def _find_finishing_run(situation: Situation) -> Run | None:
     """Return the run that should finish the current machine, or None.
 
     A run that has not begun has written nothing to the Lease, so its release is unknown. It is not chosen unless it
@@ -83,7 +93,7 @@ def _can_stop_after_machine(situation: Situation, run: Run | None) -> bool:
     return run.stops_after_machine or is_of_run(situation.record, run.uid)
 
 
-def _refusal(situation: Situation, reason: str) -> Problem:
+def _refusal_error(situation: Situation, reason: str) -> Problem:
     cluster = situation.poll.snapshot.cluster.name
     command = runs_command("stop" if situation.live and not situation.live.shutdown else "explain", situation)
     return Problem(
@@ -92,16 +102,20 @@ def _refusal(situation: Situation, reason: str) -> Problem:
 
 
 def _with_stop_request(workflow: Object) -> Object:
-    """Annotate the Workflow, and lift Argo's Suspend, under which no hook starts. That grants no approval."""
+    """Return the Workflow with the stop annotation, and without `spec.suspend`.
+
+    A suspended Workflow starts no hook, so it could not finish the machine. Removing the field grants no approval.
+    """
     metadata = workflow["metadata"]
     annotations = mapping(workflow, "metadata", "annotations") | {STOP_AFTER_MACHINE: metadata["name"]}
     spec = {key: value for key, value in workflow["spec"].items() if key != "suspend"}
     return workflow | {"metadata": metadata | {"annotations": annotations}, "spec": spec}
 
 
-def _start_a_run(cluster: ManagementCluster, situation: Situation) -> str:
+def _start_finishing_run(cluster: ManagementCluster, situation: Situation) -> str:
     """Start a run that only finishes the current machine, and return its name."""
-    snapshot, request = situation.poll.snapshot, situation.record.request
+    snapshot = situation.poll.snapshot
+    request = situation.record.request
     # The name is not left to the API server, because the annotation must hold it from the start.
     name = finishing_prefix(situation) + fingerprint(snapshot.cluster.uid, str(snapshot.server_time))
     arguments = {
@@ -110,6 +124,7 @@ def _start_a_run(cluster: ManagementCluster, situation: Situation) -> str:
         "clusterNamespace": snapshot.cluster.namespace,
         "scope": (Scope.WORKERS if snapshot.unsupported_control_plane else Scope.ALL).value,
     }
+
     template = cluster.get(WORKFLOW_TEMPLATE_KIND, situation.namespace, WORKFLOW_TEMPLATE)
     workflow = run_workflow({"name": name}, situation.namespace, arguments, label(template, INSTANCE_LABEL))
     workflow["metadata"]["annotations"][SUBMITTED_BY] = whoami()

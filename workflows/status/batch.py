@@ -23,12 +23,12 @@ class Batch:
 
     def __init__(self, cluster: ManagementCluster, clusters: Collection[tuple[str, str]]) -> None:
         self._cluster = cluster
-        self._names = ",".join(sorted({name for _, name in clusters}))
+        self._cluster_names = ",".join(sorted({name for _, name in clusters}))
         self._has_several_clusters = len(clusters) > 1
         self._has_several_namespaces = len({namespace for namespace, _ in clusters}) > 1
         self.allowed = cache(cluster.allowed)
         self.discovered = cache(cluster.discovered)
-        self._everywhere = cache(lambda kind, labels: cluster.list(kind, "", labels, dict))
+        self._list_all_namespaces = cache(lambda kind, labels: cluster.list(kind, "", labels, dict))
         self._objects: dict[tuple[Kind, str, str], Object] = {}
         self._lists: dict[tuple[Kind, str, str], builtins.list[Object] | None] = {}
 
@@ -51,13 +51,16 @@ class Batch:
         return self._cluster.update_status(kind, namespace, body, dry_run=dry_run)
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> builtins.list[T]:
+        """List objects, from a response that all clusters share if the selector allows that."""
         if not namespace:  # the same answer for every cluster
-            return [read(item) for item in self._everywhere(kind, labels)]
+            return [read(item) for item in self._list_all_namespaces(kind, labels)]
+
         selector = _parse_selector(labels)
         cluster_label = next((key for key in _CLUSTER_LABELS if key in selector), "")
         objects = None
         if self._has_several_clusters and (cluster_label or not selector):
             objects = self._list_for_all(kind, namespace, cluster_label)
+
         if objects is None:
             return self._cluster.list(kind, namespace, labels, read)
         return [read(item) for item in objects if _is_selected(item, namespace, selector)]
@@ -70,7 +73,7 @@ class Batch:
         """
         if self._has_several_namespaces and kind != WORKFLOW:  # the runs of all clusters are in one namespace
             namespace = ""
-        labels = f"{cluster_label} in ({self._names})" if cluster_label else ""
+        labels = f"{cluster_label} in ({self._cluster_names})" if cluster_label else ""
         request = (kind, namespace, labels)
         if request not in self._lists:
             try:

@@ -74,25 +74,33 @@ def status(
     target = which.target()
     with which.connected() as client:
         situation = reader(client, target).poll()
-        current = document(situation, unaccounted_volumes(client, situation))
+        cluster_status = document(situation, unaccounted_volumes(client, situation))
+
     if output in (Form.TABLE, Form.WIDE):
-        return show(current, console(), wide=output is Form.WIDE)
-    return emit(current.model_dump(mode="json", by_alias=True), Output(output), table="", name=current.cluster)
+        return show(cluster_status, console(), wide=output is Form.WIDE)
+    return emit(
+        cluster_status.model_dump(mode="json", by_alias=True), Output(output), table="", name=cluster_status.cluster
+    )
 
 
 def _status_of_all(which: Which, output: Output) -> None:
+    """Print a row for each cluster of the config file, and then fail if any of them was unreadable."""
     from workflows.status.fleet import lines, survey
 
     targets = which.targets()
     with which.connected() as client:
         client.served_version(CLUSTER)
         rows = list(survey(client, client, targets))
+
     names = "\n".join(f"{row.namespace}/{row.cluster}" for row in rows)
     document = {"clusters": [row.model_dump(mode="json", by_alias=True) for row in rows]}
     emit(document, output, table="\n".join(lines(rows, columns())), name=names)
+
     if failed := [row for row in rows if row.exit]:
-        first = f"capi-rollout status --cluster {failed[0].namespace}/{failed[0].cluster}"
-        raise Problem(Exit(failed[0].exit), f"{len(failed)} of {len(rows)} clusters are unreadable. Next: {first}")
+        status_command = f"capi-rollout status --cluster {failed[0].namespace}/{failed[0].cluster}"
+        raise Problem(
+            Exit(failed[0].exit), f"{len(failed)} of {len(rows)} clusters are unreadable. Next: {status_command}"
+        )
 
 
 @reported
@@ -120,9 +128,9 @@ def watch(
 
     target = which.target()
     with which.connected() as client, left_alone():
-        act = armed(client, _report_pause) if arm_brake else None
-        end, lines = followed(client, reader(client, target), console(), act=act, form=output)
-    say_ending(end, lines)
+        auto_brake = armed(client, _report_pause) if arm_brake else None
+        result, lines = followed(client, reader(client, target), console(), on_poll=auto_brake, form=output)
+    say_ending(result, lines)
 
 
 @reported
@@ -143,11 +151,13 @@ def explain(
     with which.connected() as client:
         situation = reader(client, target).poll()
         log = hook_log(client, situation.namespace, situation.run) if last_failure(situation) else None
-        holders = (*holder_without_a_run(client, situation), *holding_volumes(client, situation))
-        diagnosis = advice(situation, tuple(missing_copies(client, situation)), holders, log)
+        blocker_notices = (*holder_without_a_run(client, situation), *holding_volumes(client, situation))
+        diagnosis = advice(situation, tuple(missing_copies(client, situation)), blocker_notices, log)
+
     if output is Stream.JSON:
         emit(diagnosis.model_dump(mode="json", by_alias=True), Output.JSON, table="", name="")
         return
+
     explanation = rendered(diagnosis)
     for line in explanation.text.splitlines():
         if not line or line.strip() in explanation.commands:  # a wrapped command could not be copied
@@ -171,11 +181,12 @@ def runs(
         now = client.now() + client.server_ahead()
         last_outcome = ""
         if not statuses:
-            source = reader(client, target)
-            lease_state, watcher = source.lease()
-            last_outcome = remembered(lease_state, record=source.ended_record(lease_state, watcher))
-    nothing = ["no runs found; Argo deletes them after a week", *wrapped(last_outcome, columns())]
-    table = "\n".join(rows(statuses, now, columns()) if statuses else nothing)
+            cluster_reader = reader(client, target)
+            lease_state, holder = cluster_reader.lease()
+            last_outcome = remembered(lease_state, record=cluster_reader.ended_record(lease_state, holder))
+
+    no_runs_lines = ["no runs found; Argo deletes them after a week", *wrapped(last_outcome, columns())]
+    table = "\n".join(rows(statuses, now, columns()) if statuses else no_runs_lines)
     documents = [run.model_dump(mode="json", by_alias=True) for run in statuses]
     emit(documents, output, table=table, name="\n".join(run.name for run in statuses))
 
@@ -200,11 +211,12 @@ def stop(
     target = which.target()
     with which.connected() as client:
         situation = reader(client, target).poll()
-        finishes = after_machine and needs_a_run(situation)
-        lines = stop_after_machine(client, situation) if finishes else stop_now(client, situation)
+        finishes_machine = after_machine and needs_a_run(situation)
+        lines = stop_after_machine(client, situation) if finishes_machine else stop_now(client, situation)
+
     for line in lines:
         typer.echo(as_typed(line))
-    if situation.live is None and not finishes:
+    if situation.live is None and not finishes_machine:
         raise no_active_run(situation)
 
 

@@ -14,29 +14,31 @@ MAX_LINE_LENGTH = 2_000
 """The most characters of one line about a cause."""
 
 
-def ending(result: Result, log: HookLog | None, explain: str) -> list[str]:
+def ending(result: Result, log: HookLog | None, explain_command: str) -> list[str]:
     """Return the first cause, the hook's log, the remedies that lose nothing, and the other causes.
 
-    The remedies that can lose something are left to the command `explain`, which checks whether they still apply.
+    The remedies that can lose something are left to `explain_command`, which checks whether they still apply.
     The exception is one that finishes a revert.
     """
     headline, *details = _cause_lines(result)
     remedies = remedies_in(result.findings)
-    safe = [remedy for remedy in remedies if remedy.loss is Risk.NOTHING]
-    if result.commands:  # nothing may come before the brake
-        leading = []
-        advice = list(remedy_lines([pausing(result.commands), *safe]))
+    safe_remedies = [remedy for remedy in remedies if remedy.loss is Risk.NOTHING]
+
+    if result.commands:  # these pause the rollout, which is more urgent than any other remedy
+        revert_remedies = []
+        advice = list(remedy_lines([pausing(result.commands), *safe_remedies]))
     else:
-        leading = [remedy for remedy in remedies if remedy.finishes_a_revert]
-        advice = list(remedy_lines(safe))
-    omits_a_remedy = len(leading) + len(safe) < len(remedies)
-    if omits_a_remedy and not any(remedy.purpose is Purpose.EXPLAIN for remedy in safe):
-        advice.append(f"  - For remedies that skip a safeguard or can lose data: {explain}")
+        revert_remedies = [remedy for remedy in remedies if remedy.finishes_a_revert]
+        advice = list(remedy_lines(safe_remedies))
+
+    omits_a_remedy = len(revert_remedies) + len(safe_remedies) < len(remedies)
+    if omits_a_remedy and not any(remedy.purpose is Purpose.EXPLAIN for remedy in safe_remedies):
+        advice.append(f"  - For remedies that skip a safeguard or can lose data: {explain_command}")
     return [
         ": ".join(filter(None, (f"exit {int(result.exit)}", result.label, headline))),
         *log_lines(log),
-        *revert_lines(leading),
-        *section(OTHERWISE if leading else "What to do:", advice),
+        *revert_lines(revert_remedies),
+        *section(OTHERWISE if revert_remedies else "What to do:", advice),
         *section("Details:", (f"  - {detail}" for detail in details)),
     ]
 

@@ -20,13 +20,18 @@ from workflows.live.situation import Situation
 from workflows.status.rollout_state import activity, facts, machine_lines, to_look_at
 
 HEADLINE = 110
+"""The maximum number of characters in the first line."""
 LINE = 200
-"""The most characters in the first line, and in a line of details. `status` shows whole messages."""
+"""The maximum number of characters in a line of details. `status` shows whole messages."""
 INDENT = "      "
 """The indentation of a command."""
+_RULE_TAG_WIDTH = 25
+"""The characters that a line of details keeps free for a rule's ID, such as ` [budget]`."""
+_UNREACHABLE_RULE = "G4"
+"""The ID of the rule about a workload cluster that Cluster API cannot reach."""
 OTHERWISE = "Otherwise:"
 """The heading of the remedies that lose nothing, if they follow one that finishes a revert."""
-_SECTIONS = {
+_HEADING_BY_RISK = {
     Risk.NOTHING: "What to do:",
     Risk.SAFEGUARDS: "If you accept skipping a safeguard:",
     Risk.DATA: "Last resort, which can lose data:",
@@ -47,6 +52,8 @@ class Advice(Document):
 
 
 class Explanation(NamedTuple):
+    """The output of `explain` as text."""
+
     text: str
     commands: tuple[str, ...]
     """The commands in `text`, in order."""
@@ -62,13 +69,17 @@ def advice(
     the hook at which the last run failed.
     """
     notices = [*insights(situation), *holders]
-    problems = _problems(notices)
-    lost_quorum = [problem for problem in problems if problem.rule == "quorum" and problem.level is Level.ERROR]
+    problems = _errors_and_warnings(notices)
+    quorum_errors = [problem for problem in problems if problem.rule == "quorum" and problem.level is Level.ERROR]
     headline = _headline(problems[0]) if problems else activity(situation, tuple(notices))
-    if lost_quorum:  # any other advice could cost a member, except stopping further removals
+
+    # Without quorum, any other remedy could destroy an etcd member. Only those that stop further removals are kept.
+    if quorum_errors:
         brakes = [remedy for remedy in _remedies_of(problems) if remedy.purpose is Purpose.BRAKE]
-        remedies = [*lost_quorum[0].remedies, *brakes]
-        notices = [notice for notice in notices if not (notice.level is Level.INFO and notice.rule == "G4")]
+        remedies = [*quorum_errors[0].remedies, *brakes]
+        notices = [
+            notice for notice in notices if not (notice.level is Level.INFO and notice.rule == _UNREACHABLE_RULE)
+        ]
     else:
         remedies = _usual_remedies(situation, notices)
 
@@ -77,26 +88,27 @@ def advice(
         details += _details_of(notice)
     details += [*machine_lines(situation), *facts(situation)]
 
-    missing_copies = _problems(storage)
-    if missing_copies and not lost_quorum:  # they outrank every other problem, whose headline becomes a detail
+    missing_copies = _errors_and_warnings(storage)
+    # Missing copies of data outrank every other problem, whose headline then becomes a detail.
+    if missing_copies and not quorum_errors:
         details = [headline, *_without_headline(details, headline)]
         headline = _headline(missing_copies[0])
         problems = [*missing_copies, *problems]
         remedies = [*_remedies_of(missing_copies), *remedies]
 
     warnings: list[str] = []
-    for problem in lost_quorum or problems:
+    for problem in quorum_errors or problems:
         warnings += problem.avoid
     return Advice(
-        headline=_sentence(headline),
-        remedies=_distinct(remedies),
+        headline=_as_sentence(headline),
+        remedies=_deduplicate_remedies(remedies),
         avoid=tuple(dict.fromkeys(warnings)),
         details=tuple(dict.fromkeys(_without_headline(details, headline))),
         hook_log=log,
     )
 
 
-def _problems(notices: Iterable[Insight]) -> list[Insight]:
+def _errors_and_warnings(notices: Iterable[Insight]) -> list[Insight]:
     return [notice for notice in notices if notice.level is not Level.INFO]
 
 
@@ -109,7 +121,7 @@ def _usual_remedies(situation: Situation, notices: Sequence[Insight]) -> list[Re
     """Return the notices' remedies, except running `explain` itself. Add something to inspect if they have nothing."""
     remedies = [remedy for remedy in _remedies_of(notices) if remedy.purpose is not Purpose.EXPLAIN]
     if not any(remedy.purpose is Purpose.INSPECT for remedy in remedies):
-        remedies += to_look_at(situation, _problems(notices))
+        remedies += to_look_at(situation, _errors_and_warnings(notices))
     return remedies
 
 
@@ -124,15 +136,17 @@ def explanation(situation: Situation) -> Explanation:
 def rendered(document: Advice) -> Explanation:
     """Lay the advice out as text, with one section for each level of risk."""
     lines = [document.headline, *log_lines(document.hook_log)]
-    leading = list(takewhile(lambda remedy: remedy.finishes_a_revert, document.remedies))
-    others = document.remedies[len(leading) :]
-    lines += revert_lines(leading)
-    titles = _SECTIONS | {Risk.NOTHING: OTHERWISE} if leading else _SECTIONS
-    for loss, title in titles.items():
-        lines += section(title, remedy_lines([remedy for remedy in others if remedy.loss is loss]))
-        if loss is Risk.NOTHING:
+    revert_remedies = list(takewhile(lambda remedy: remedy.finishes_a_revert, document.remedies))
+    other_remedies = document.remedies[len(revert_remedies) :]
+    lines += revert_lines(revert_remedies)
+
+    titles = _HEADING_BY_RISK | {Risk.NOTHING: OTHERWISE} if revert_remedies else _HEADING_BY_RISK
+    for risk, title in titles.items():
+        lines += section(title, remedy_lines([remedy for remedy in other_remedies if remedy.loss is risk]))
+        if risk is Risk.NOTHING:
             lines += section("What not to do:", (f"  - {line}" for line in document.avoid))
     lines += section("Details:", (f"  - {printable(line.rstrip('.'), LINE)}" for line in document.details))
+
     commands: list[str] = []
     for remedy in document.remedies:
         commands += remedy.commands
@@ -160,7 +174,7 @@ def _headline(worst: Insight) -> str:
     return printable(text, HEADLINE)
 
 
-def _distinct(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
+def _deduplicate_remedies(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
     """Return the remedies by loss, without those that repeat an earlier one in other words or with other flags."""
     distinct: dict[object, Remedy] = {}
     for remedy in by_loss(remedies):
@@ -178,15 +192,15 @@ def remedy_lines(remedies: Sequence[Remedy]) -> Iterator[str]:
     """Yield a bullet for each remedy, with its further steps and its commands indented below."""
     for position, remedy in enumerate(remedies):
         bullet = "  - "
-        lead = "then " if position > 0 and remedy.purpose is Purpose.RERUN else ""
+        prefix = "then " if position > 0 and remedy.purpose is Purpose.RERUN else ""
         for text, commands in sentences.instructions(remedy):
-            yield from _instruction_lines(bullet, lead + text, commands)
+            yield from _instruction_lines(bullet, prefix + text, commands)
             bullet = "    "
-            lead = ""
+            prefix = ""
 
 
 def _instruction_lines(bullet: str, text: str, commands: Sequence[str]) -> Iterator[str]:
-    instruction = printable(_sentence(text).removesuffix("."), 1_000)
+    instruction = printable(_as_sentence(text).removesuffix("."), 1_000)
     if commands:
         instruction += ":"
     first, *rest = _break_at_commas(instruction)
@@ -210,13 +224,14 @@ def _details_of(insight: Insight) -> list[str]:
     """Return a notice's clauses, the first with the rule's ID, and its impact unless it has advice of its own."""
     lines = list(clauses(insight.what) if insight.details is None else insight.details)
     if lines and insight.rule and not any(line.endswith(f"[{insight.rule}]") for line in lines):
-        lines[0] = f"{printable(lines[0].rstrip('.'), LINE - 25)} [{insight.rule}]"
+        lines[0] = f"{printable(lines[0].rstrip('.'), LINE - _RULE_TAG_WIDTH)} [{insight.rule}]"
     if not insight.remedies and insight.details is None:
         lines += clauses(insight.impact)
     return lines
 
 
 def section(title: str, lines: Iterable[str]) -> list[str]:
+    """Return the lines below a blank line and a title, or nothing if there are no lines."""
     body = list(lines)
     return ["", title, *body] if body else []
 
@@ -225,7 +240,7 @@ def _normalize(text: str) -> str:
     return text.rstrip(".").lower()
 
 
-def _sentence(text: str) -> str:
+def _as_sentence(text: str) -> str:
     """Add a full stop, and a capital letter unless the text begins with a name."""
     word = text.split(" ", 1)[0].rstrip(",")
     start = text[:1].upper() if word.isalpha() and word != "etcd" else text[:1]

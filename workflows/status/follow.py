@@ -25,42 +25,45 @@ def follow(
     reader: Reader,
     show: Callable[[Status], None],
     timeout: timedelta | None = None,
-    act: Callable[[Situation], None] | None = None,
+    on_poll: Callable[[Situation], None] | None = None,
     idle: Callable[[], None] | None = None,
 ) -> Result:
     """Poll the cluster and show its status until the active run ends, then return that run's result.
 
-    If no run is active, wait for the next one. `act` is called after each poll is shown. `idle` is called once, the
-    first time that no run is active.
+    If no run is active, wait for the next one. `on_poll` is called after each poll is shown. `idle` is called once,
+    the first time that no run is active.
     """
     reader.watch()
-    started = reader.poller.clock.now()
+    started_at = reader.poller.clock.now()
     while True:
         try:
             situation = reader.poll()
         except NotFound as error:
-            return deleted(reader.namespace, reader.name) if _is_deleted(reader) else unknown(str(error))
+            return deleted(reader.namespace, reader.name) if _is_workflow_deleted(reader) else unknown(str(error))
+
         show(document(situation))
-        if act:
-            act(situation)
+        if on_poll:
+            on_poll(situation)
         if situation.run and situation.run.result and reader.name:
             return situation.run.result
+
         # Stay with the first active run, so that a queued one does not take its place.
         reader.name = situation.live.name if situation.live else ""
         if idle and not situation.live:
             idle()
             idle = None
+
         pause = PERIOD
         if timeout is not None:
-            left = started + timeout - reader.poller.clock.now()
-            if left <= timedelta(0):
-                limit = format_duration(timeout or left)
+            time_remaining = started_at + timeout - reader.poller.clock.now()
+            if time_remaining <= timedelta(0):
+                limit = format_duration(timeout or time_remaining)
                 return Result(Exit.CLI_TIMEOUT, f"not finished within {limit}; the run continues")
-            pause = min(PERIOD, left)
+            pause = min(PERIOD, time_remaining)
         reader.poller.wait(pause)
 
 
-def _is_deleted(reader: Reader) -> bool:
+def _is_workflow_deleted(reader: Reader) -> bool:
     """Return whether it is the followed Workflow that is missing, and not the Cluster."""
     try:
         if reader.name:
@@ -75,28 +78,32 @@ def changes(before: Status | None, current: Status) -> Iterator[str]:
 
     At the first poll, yield everything except up-to-date machines.
     """
-    known = dict(_states(before)) if before else {machine.name: Phase.DONE for machine in current.machines}
-    for subject, state in _states(current):
-        if known.get(subject) != state:
+    previous_states = (
+        dict(_subject_states(before)) if before else {machine.name: Phase.DONE for machine in current.machines}
+    )
+    for subject, state in _subject_states(current):
+        if previous_states.get(subject) != state:
             yield f"{subject}  {state}".rstrip()
     if before is None:
         return
+
     remaining = {machine.name for machine in current.machines}
     for machine in before.machines:
         if machine.name not in remaining:
             yield f"{machine.name}  gone"
-    still_open = _replacements(current)
-    for subject in _replacements(before):
+
+    still_open = _replacement_states(current)
+    for subject in _replacement_states(before):
         if subject not in still_open:
             yield f"{subject}  closed"
 
 
-def _replacements(status: Status) -> dict[str, str]:
+def _replacement_states(status: Status) -> dict[str, str]:
     records = status.gate.replacements if status.gate else ()
-    return {_subject(record): printable(f"waits for {record.waiting_for}", 1_000) for record in records}
+    return {_replacement_label(record): printable(f"waits for {record.waiting_for}", 1_000) for record in records}
 
 
-def _subject(record: ReplacementStatus) -> str:
+def _replacement_label(record: ReplacementStatus) -> str:
     """Return the words that name a replacement in the log.
 
     If the old machine is unknown, the record is named after the new one, and "replacement of" would be misleading.
@@ -107,7 +114,7 @@ def _subject(record: ReplacementStatus) -> str:
     return printable(f"{kind} {record.name}", 300)
 
 
-def _states(status: Status) -> Iterator[tuple[str, str]]:
+def _subject_states(status: Status) -> Iterator[tuple[str, str]]:
     """Yield a subject and its state for everything whose changes are printed."""
     if status.run:
         run = status.run
@@ -119,6 +126,6 @@ def _states(status: Status) -> Iterator[tuple[str, str]]:
     if status.gate:
         for removal in status.gate.pending:
             yield f"{removal.kind} {removal.pool}", str(removal.state)
-    yield from _replacements(status).items()
+    yield from _replacement_states(status).items()
     for insight in status.insights:
         yield insight.what, " ".join((insight.impact, *insight.commands))

@@ -22,9 +22,9 @@ LONG_DRAIN = timedelta(seconds=60)
 """How long a drain must last before its cause is printed. A pod has 30 s to terminate by default."""
 LONG_ENDING = timedelta(minutes=5)
 """The grace once a step has failed. Argo still runs the exit handler, and the run's result then has the cause."""
-_OF_ANY_ROLLOUT = ("next", "order", "budget", "replacement", "version-skew")
-"""The rules that only mean that machines take turns."""
-_STARTING = (Phase.INSTALLING, Phase.BOOTING, Phase.NOT_READY, Phase.SETTLING)
+_ROUTINE_RULES = ("next", "order", "budget", "replacement", "version-skew")
+"""The rules that hold machines in every healthy rollout, simply because they are replaced one after another."""
+_STARTUP_PHASES = (Phase.INSTALLING, Phase.BOOTING, Phase.NOT_READY, Phase.SETTLING)
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,45 +36,49 @@ class Entry:
 
 
 @dataclass(frozen=True, slots=True)
-class _Wait:
+class _DelayedEntry:
     """A notice or a drain, whose `entry` is printed once it has lasted for `grace`."""
 
     entry: Entry
     grace: timedelta
-    counts: bool = True
-    """False while it costs no time, because the rollout is busy with a machine anyway."""
+    is_timed: bool = True
+    """Whether its grace period is running. That of a mere note is not, while a machine is being replaced anyway."""
 
 
 @dataclass
 class ProgressLog:
     """Turns successive statuses into entries. It prints nothing about the run's end, which the caller does."""
 
-    _run: str = ""
+    _run_name: str = ""
     _phases: dict[str, Phase] | None = None
-    _expected: set[str] = field(default_factory=set)
+    _awaited_machines: set[str] = field(default_factory=set)
     """The machines that are new or being updated, and not up to date yet."""
-    _since: dict[object, datetime] = field(default_factory=dict)
-    _printed: dict[object, datetime] = field(default_factory=dict)
+    _first_seen_at: dict[object, datetime] = field(default_factory=dict)
+    """When the grace period of each current wait began."""
+    _printed_last_seen_at: dict[object, datetime] = field(default_factory=dict)
     """When each wait that has been printed was last seen."""
 
     def entries(self, status: Status) -> list[Entry]:
         """Return what is new in this status."""
         previous = self._phases
         self._phases = {machine.name: machine.phase for machine in status.machines}
+
         entries = list(self._run_start(status))
         entries += _unseen_deletions(previous or {}, self._phases)
         entries += self._arrivals(status, previous)
         entries += _departures(previous or {}, self._phases)
-        has_ended = status.run is not None and status.run.name == self._run and status.run.exit is not None
+
+        has_ended = status.run is not None and status.run.name == self._run_name and status.run.exit is not None
         if not has_ended:
             entries += self._lasting_waits(status)
         return entries
 
     def _run_start(self, status: Status) -> Iterator[Entry]:
+        """Yield one entry when a new run is first seen, with the number of outdated machines in each pool."""
         run = status.run
-        if run is None or run.exit is not None or run.name == self._run:
+        if run is None or run.exit is not None or run.name == self._run_name:
             return
-        self._run = run.name
+        self._run_name = run.name
         unfinished = [pool for pool in status.pools if pool.updated < pool.replicas]
         left = [f"{pool.replicas - pool.updated} in {pool.name}" for pool in unfinished]
         yield Entry(f"{run.name}  outdated machines: {', '.join(left) or 'none'}")
@@ -82,30 +86,34 @@ class ProgressLog:
     def _arrivals(self, status: Status, previous: dict[str, Phase] | None) -> Iterator[Entry]:
         """Yield the machines that have become up to date. `previous` is None at the first poll."""
         for machine in status.machines:
-            is_new = machine.phase in _STARTING if previous is None else machine.name not in previous
+            is_new = machine.phase in _STARTUP_PHASES if previous is None else machine.name not in previous
             if is_new or machine.phase in (Phase.OUTDATED, Phase.UPDATING):
-                self._expected.add(machine.name)
-            if machine.phase is Phase.DONE and machine.name in self._expected:
-                self._expected.remove(machine.name)
-                yield Entry(f"{machine.name}  {machine.phase}{_tally(status, machine.pool)}")
+                self._awaited_machines.add(machine.name)
+            if machine.phase is Phase.DONE and machine.name in self._awaited_machines:
+                self._awaited_machines.remove(machine.name)
+                yield Entry(f"{machine.name}  {machine.phase}{_pool_progress(status, machine.pool)}")
 
     def _lasting_waits(self, status: Status) -> Iterator[Entry]:
         """Yield the waits that have outlasted their grace period and have not been printed yet."""
         now = status.looked_at
-        waits = dict(_waits(status))
-        self._since = {key: self._since.get(key, now) for key, wait in waits.items() if wait.counts}
-        for key, seen_at in list(self._printed.items()):
+        waits = dict(_delayed_entries(status))
+        self._first_seen_at = {key: self._first_seen_at.get(key, now) for key, wait in waits.items() if wait.is_timed}
+
+        for key, seen_at in list(self._printed_last_seen_at.items()):
             if key in waits:
-                self._printed[key] = now
-            elif now - seen_at > GRACE:  # one that disappears for a moment, as between two steps, is still the same
-                del self._printed[key]
-        for key, since in self._since.items():
-            if key not in self._printed and now - since >= waits[key].grace:
-                self._printed[key] = now
+                self._printed_last_seen_at[key] = now
+            elif now - seen_at > GRACE:
+                # A wait that vanishes only briefly, as between two steps, is not forgotten and printed again.
+                del self._printed_last_seen_at[key]
+
+        for key, since in self._first_seen_at.items():
+            if key not in self._printed_last_seen_at and now - since >= waits[key].grace:
+                self._printed_last_seen_at[key] = now
                 yield waits[key].entry
 
 
 def _unseen_deletions(previous: dict[str, Phase], current: dict[str, Phase]) -> Iterator[Entry]:
+    """Yield the machines that have disappeared between two polls without being seen as deleting."""
     for name, phase in previous.items():
         if name not in current and phase is not Phase.DELETING:
             yield Entry(f"{name}  deleted")
@@ -117,7 +125,8 @@ def _departures(previous: dict[str, Phase], current: dict[str, Phase]) -> Iterat
             yield Entry(f"{name}  {phase}")
 
 
-def _tally(status: Status, pool_name: str) -> str:
+def _pool_progress(status: Status, pool_name: str) -> str:
+    """Return a suffix such as " (2 of 3 in lab-workers)"."""
     done = sum(machine.pool == pool_name and machine.phase is Phase.DONE for machine in status.machines)
     for pool in status.pools:
         if pool.name == pool_name:
@@ -125,14 +134,15 @@ def _tally(status: Status, pool_name: str) -> str:
     return ""
 
 
-def _waits(status: Status) -> Iterator[tuple[object, _Wait]]:
+def _delayed_entries(status: Status) -> Iterator[tuple[object, _DelayedEntry]]:
     """Yield everything that may be worth printing, with a key that stays the same while it lasts."""
     is_busy = any(machine.phase not in AT_REST and machine.delay is Delay.NONE for machine in status.machines)
     for machine in status.machines:
         if machine.draining:
             text = printable(f"{machine.name}  still draining: {machine.waits_for}", 1_000)
             describe = f"kubectl -n {status.namespace} describe {MACHINES} {machine.name}"
-            yield machine.name, _Wait(Entry(text, (describe,)), LONG_DRAIN)
+            yield machine.name, _DelayedEntry(Entry(text, (describe,)), LONG_DRAIN)
+
     is_ending = any(notice.key == ENDING for notice in status.insights)
     usual_grace = LONG_ENDING if is_ending else GRACE
     for notice in status.insights:
@@ -140,22 +150,23 @@ def _waits(status: Status) -> Iterator[tuple[object, _Wait]]:
         if is_problem or not _is_expected(notice):
             key = notice.level, notice.rule, notice.machine, notice.key or notice.headline or notice.what
             grace = timedelta(0) if notice.rule == "quorum" and notice.level is Level.ERROR else usual_grace
-            yield key, _Wait(_entry(status, notice), grace, counts=is_problem or not is_busy)
+            yield key, _DelayedEntry(_notice_entry(status, notice), grace, is_timed=is_problem or not is_busy)
 
 
 def _is_expected(notice: Insight) -> bool:
     """Return whether every run has this wait, or has not reached it yet. An approval has a remedy once it is due."""
-    return notice.routine or notice.rule in _OF_ANY_ROLLOUT or (notice.rule == "approval" and not notice.remedies)
+    return notice.routine or notice.rule in _ROUTINE_RULES or (notice.rule == "approval" and not notice.remedies)
 
 
-def _entry(status: Status, notice: Insight) -> Entry:
+def _notice_entry(status: Status, notice: Insight) -> Entry:
     """Return the notice with the commands of its first remedy that loses nothing. `explain` has the others."""
     text = printable(notice.cause or notice.what, 1_000)
     if notice.rule:
         text += f" [{notice.rule}]"
     if notice.level is not Level.INFO:
         text = f"{notice.level}: {text}"
+
     if notice.rule == "soak":  # its text has the time at which it ends
         return Entry(text)
-    safe = (remedy.commands for remedy in notice.remedies if remedy.loss is Risk.NOTHING and remedy.commands)
-    return Entry(text, next(safe, (status.explain,)))
+    safe_commands = (remedy.commands for remedy in notice.remedies if remedy.loss is Risk.NOTHING and remedy.commands)
+    return Entry(text, next(safe_commands, (status.explain,)))

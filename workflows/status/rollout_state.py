@@ -41,25 +41,31 @@ def activity(situation: Situation, notices: Sequence[Insight]) -> str:
     run = situation.live
     if run and (state := _why_not_supervising(run)):
         return state
-    if moving := _in_transition(situation.poll):
-        watched = max(moving, key=lambda machine: bool(run) and machine.scope == situation.lease_state.progress_step)
-        return f"The rollout is in progress: {watched.name} is {state_of(situation, watched)}"
-    if wait := next(_waits(situation), None):
+    if busy_machines := _machines_in_transition(situation.poll):
+        # Prefer a machine of the scope that the run is working on.
+        featured = max(
+            busy_machines, key=lambda machine: bool(run) and machine.scope == situation.lease_state.progress_step
+        )
+        return f"The rollout is in progress: {featured.name} is {state_of(situation, featured)}"
+    if wait := next(_current_waits(situation), None):
         return f"The rollout is waiting for {traits(wait.rule).awaits or 'its preconditions'}"
     if any(notice.rule == "back-off" for notice in notices):
         return "The rollout is waiting for a controller to retry"
+
     if _unfinished_scopes(situation.poll):
         return "The rollout is in progress" if run else "The rollout is unfinished, and no run is active"
     if replacements_of(situation):
         return "No machine is outdated, but the rollout is not complete"
     if left_to_delete(situation.poll.snapshot):
         return "No run has anything to do: some machines must be deleted by hand"
+
     total = sum(pool.replicas for pool in situation.poll.pools)
     exempt = ", not counting exempt pools" if exempt_deployments(situation.poll.parameters) else ""
     return f"No rollout is in progress: all {total} machines are up to date and available{exempt}"
 
 
 def _why_not_supervising(run: Run) -> str:
+    """Return why an active run is not working on the rollout, or "" if it is."""
     if run.shutdown:
         return f"Run {run.name} was stopped, and is ending"
     if run.in_queue:
@@ -71,7 +77,7 @@ def _why_not_supervising(run: Run) -> str:
     return ""
 
 
-def _waits(situation: Situation) -> Iterator[Wait]:
+def _current_waits(situation: Situation) -> Iterator[Wait]:
     """Yield the waits of the next removals, and then those that precede no removal."""
     for turn in plan(situation.in_run_scope):
         yield from turn.waits
@@ -80,18 +86,19 @@ def _waits(situation: Situation) -> Iterator[Wait]:
             yield wait
 
 
-def _in_transition(poll: Poll) -> list[Machine]:
+def _machines_in_transition(poll: Poll) -> list[Machine]:
     return [machine for machine in poll.machines if phase(machine) not in AT_REST]
 
 
 def to_look_at(situation: Situation, problems: Sequence[Insight]) -> Iterator[Remedy]:
     """Yield the step that inspects the machines in transition, unless they only distract from another problem."""
     poll = situation.poll
-    machines = _in_transition(poll)
+    machines = _machines_in_transition(poll)
     if problems:
         if not any(problem.rule == "last-run" for problem in problems):
             machines = [machine for machine in machines if phase(machine) is Phase.NOT_READY]
         machines = [machine for machine in machines if not may_come_up(poll, machine)]
+
     if machines:
         shown = machines[:3]
         names = few(machine.name for machine in shown)
@@ -102,7 +109,8 @@ def to_look_at(situation: Situation, problems: Sequence[Insight]) -> Iterator[Re
 
 
 def _advice_during_a_wait(situation: Situation) -> Iterator[Remedy]:
-    wait = next(_waits(situation), None)
+    """Yield what the operator can do about the run's current wait, which may be nothing."""
+    wait = next(_current_waits(situation), None)
     if wait is None:
         return
     if steps := undo_hooks(situation.poll, wait):
@@ -118,8 +126,9 @@ def _advice_during_a_wait(situation: Situation) -> Iterator[Remedy]:
 def machine_lines(situation: Situation) -> Iterator[str]:
     """Yield the state of the machines in transition. Machines with the same message share their lines."""
     groups: dict[tuple[str, str], list[str]] = {}
-    for machine in _in_transition(situation.poll):
+    for machine in _machines_in_transition(situation.poll):
         groups.setdefault((state_of(situation, machine), waits_for(machine)), []).append(machine.name)
+
     unlisted = []
     for position, ((state, reason), names) in enumerate(groups.items()):
         if position >= MOST_CAUSES:
@@ -142,17 +151,17 @@ def facts(situation: Situation) -> Iterator[str]:
             if record.departed_at:
                 yield f"{describe(record)} [replacement]"
     for pool in poll.pools:
-        yield from _pool_facts(poll, pool)
+        yield from _pool_lines(poll, pool)
     yield from left_to_delete(poll.snapshot)
     if situation.live and situation.watcher and situation.lease_state.progress_step in _unfinished_scopes(poll):
-        yield from _deadline(poll, Scope(situation.lease_state.progress_step))
-    if situation.live and (left := estimate(situation)):
-        yield f"About {about(timedelta(seconds=left.seconds))} left, based on {left.source.label}"
+        yield from _deadline_lines(poll, Scope(situation.lease_state.progress_step))
+    if situation.live and (remaining_time := estimate(situation)):
+        yield f"About {about(timedelta(seconds=remaining_time.seconds))} left, based on {remaining_time.source.label}"
 
 
-def _pool_facts(poll: Poll, pool: Pool) -> Iterator[str]:
-    if old := outdated(poll.snapshot, pool):
-        yield f"{pool}: {len(old)} outdated ({few(machine.name for machine in old)})"
+def _pool_lines(poll: Poll, pool: Pool) -> Iterator[str]:
+    if outdated_machines := outdated(poll.snapshot, pool):
+        yield f"{pool}: {len(outdated_machines)} outdated ({few(machine.name for machine in outdated_machines)})"
     count = len(poll.snapshot.machines_in(pool))
     if count != pool.replicas:
         yield f"{pool}: {count} of {pool.replicas} machines exist"
@@ -164,17 +173,18 @@ def _unfinished_scopes(poll: Poll) -> list[Scope]:
     return [scope for scope in poll.scopes_with_pools if unfinished(poll.snapshot, (scope,))]
 
 
-def _deadline(poll: Poll, scope: Scope) -> Iterator[str]:
+def _deadline_lines(poll: Poll, scope: Scope) -> Iterator[str]:
     """Yield when the active run last saw progress and when it will time out, unless a wait stops that clock."""
     if poll.run_state.waiting_since or decide(poll, scope).exit is not None:
         return
+
     progress, limit = timeout(poll, scope)
-    until = progress.at + limit
-    if unseen_since := poll.run_state.outage_since:
-        until = min(until, unseen_since + OUTAGE_LIMIT)
-    yield f"The last progress was at {_clock(progress.at, poll)} ({progress.what})"
-    yield f"Without more progress, the run fails at {_clock(until, poll)}"
+    fails_at = progress.at + limit
+    if outage_since := poll.run_state.outage_since:
+        fails_at = min(fails_at, outage_since + OUTAGE_LIMIT)
+    yield f"The last progress was at {_format_server_time(progress.at, poll)} ({progress.what})"
+    yield f"Without more progress, the run fails at {_format_server_time(fails_at, poll)}"
 
 
-def _clock(instant: datetime, poll: Poll) -> str:
+def _format_server_time(instant: datetime, poll: Poll) -> str:
     return f"{instant + poll.snapshot.server_ahead:%H:%M:%S} UTC"

@@ -31,6 +31,7 @@ def show(status: "Status", console: "Console", *, wide: bool = False) -> None:
 
 
 def show_lines(render: "Callable[[int], Iterable[Styled]]", console: "Console") -> None:
+    """Print the styled lines that `render` returns for the console's width."""
     console.print(_rich_text(render, console), soft_wrap=True)
 
 
@@ -41,37 +42,40 @@ def shown(console: "Console", *, wide: bool = False) -> "Iterator[Callable[[Stat
     The log has the machines and the waits that last, or with `wide` every change.
     """
     with _display(console, wide) as display:
-        yield lambda status: display(_for_watch(status))
+        yield lambda status: display(_adapt_for_watch(status))
 
 
-def _for_watch(status: "Status") -> "Status":
+def _adapt_for_watch(status: "Status") -> "Status":
     notices = tuple(for_watch(notice) for notice in status.insights)
     return status.model_copy(update={"insights": notices})
 
 
 @contextmanager
 def _display(console: "Console", wide: bool) -> "Iterator[Callable[[Status], None]]":
-    if _is_redrawn(console):
+    """Yield the function that suits the console: a live screen, a log of every change, or a short progress log."""
+    if _can_redraw(console):
         from rich.live import Live
 
         with Live(console=console, auto_refresh=False, vertical_overflow="visible") as live:
             yield lambda status: live.update(_rich_text(partial(_live_lines, status, wide), console), refresh=True)
         return
     if wide:
-        yield _change_printer(console, lambda status, new: (_with_time(status, line) for line in new))
+        yield _change_printer(
+            console, lambda status, change_lines: (_with_timestamp(status, line) for line in change_lines)
+        )
     else:
-        yield partial(_log, console, ProgressLog())
+        yield partial(_print_log_entries, console, ProgressLog())
 
 
-def _log(console: "Console", log: ProgressLog, status: "Status") -> None:
+def _print_log_entries(console: "Console", log: ProgressLog, status: "Status") -> None:
     for entry in log.entries(status):
-        lines = [_with_time(status, entry.text)]
+        lines = [_with_timestamp(status, entry.text)]
         for command in entry.commands:
             lines.append(_COMMAND_INDENT + as_typed(printable(command, UNLIMITED)))
         print(*lines, sep="\n", file=console.file, flush=True)
 
 
-def _with_time(status: "Status", line: str) -> str:
+def _with_timestamp(status: "Status", line: str) -> str:
     return f"{status.looked_at:%H:%M:%S} {as_typed(line)}"
 
 
@@ -88,9 +92,9 @@ def _change_printer(
 
     def print_changes(status: "Status") -> None:
         nonlocal before
-        new = list(changes(before, status))
-        if new or before is None:
-            console.file.write("".join(f"{line}\n" for line in render(status, new)))
+        change_lines = list(changes(before, status))
+        if change_lines or before is None:
+            console.file.write("".join(f"{line}\n" for line in render(status, change_lines)))
             console.file.flush()
         before = status
 
@@ -103,10 +107,11 @@ def _live_lines(status: "Status", wide: bool, width: int) -> Iterator[Styled]:
     The live display cuts off lines that are wider than the terminal, which would make a command unusable.
     """
     for line, style in screen(status, width, wide=wide):
-        yield continued(line, width) if style == COMMAND else line, style
+        text = continued(line, width) if style == COMMAND else line
+        yield text, style
 
 
-def _is_redrawn(console: "Console") -> bool:
+def _can_redraw(console: "Console") -> bool:
     """Return whether the output is a real terminal that supports redrawing. FORCE_COLOR does not affect this."""
     return console.file.isatty() and not console.is_dumb_terminal
 
@@ -114,5 +119,5 @@ def _is_redrawn(console: "Console") -> bool:
 def _rich_text(render: "Callable[[int], Iterable[Styled]]", console: "Console") -> "Text":
     from rich.text import Text
 
-    width = console.width if _is_redrawn(console) else PIPE
+    width = console.width if _can_redraw(console) else PIPE
     return Text("\n", overflow="fold").join(Text(as_typed(line), style) for line, style in render(width))

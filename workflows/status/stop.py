@@ -33,13 +33,20 @@ from workflows.terminal.problem import Problem
 
 
 def stop_now(cluster: ManagementCluster, situation: Situation) -> list[str]:
-    """Stop at once. All of it is done before a line is printed, so that a closed pipe cannot leave it half done."""
+    """Stop the rollout at once, and return the lines to print.
+
+    This is not a generator: if printing failed on a closed pipe, the stop would be left half done.
+    """
     if situation.live is None and not has_work_left(situation.poll):
         return []
+
     lines = [*record_stop(cluster, situation)]
-    lines += end_queued(cluster, situation, [run for run in situation.queued if run not in situation.queued_by_people])
+    runs_to_end = [run for run in situation.queued if run not in situation.queued_by_people]
+    lines += end_queued(cluster, situation, runs_to_end)
     if situation.live:
-        lines.append(f"{situation.live.name} {stop(cluster, situation.namespace, situation.live)}")
+        outcome = stop(cluster, situation.namespace, situation.live)
+        lines.append(f"{situation.live.name} {outcome}")
+
     if undone := left_undone(situation):
         lines += ["Left undone:", *(f"  - {printable(step, 500)}" for step in undone)]
     if can_finish(situation) and not situation.queued_by_people:
@@ -52,7 +59,7 @@ def no_active_run(situation: Situation) -> Problem:
 
 
 def record_stop(cluster: ManagementCluster, situation: Situation) -> Iterator[str]:
-    """Record the stop in the Lease. If that fails, the runs must still be stopped."""
+    """Record the stop in the Lease, and yield the lines to print. A failure must not keep the runs going."""
     snapshot = situation.poll.snapshot
 
     def add_stop(record: RequestRecord) -> RequestRecord:
@@ -62,8 +69,8 @@ def record_stop(cluster: ManagementCluster, situation: Situation) -> Iterator[st
         change_record(cluster, situation.poll.parameters, add_stop)
     except (KubeError, Unreadable) as error:
         yield f"The stop could not be recorded in the Lease: {error}"
-        unless = "Unless the run records it as it ends, a" if situation.live else "A"
-        yield f"{unless} repeated event or the backstop may continue the rollout."
+        sentence_start = "Unless the run records it as it ends, a" if situation.live else "A"
+        yield f"{sentence_start} repeated event or the backstop may continue the rollout."
         yield "To rule that out, repeat this command as a user who may update that Lease."
     else:
         if situation.live is None:
@@ -71,10 +78,11 @@ def record_stop(cluster: ManagementCluster, situation: Situation) -> Iterator[st
 
 
 def end_queued(cluster: ManagementCluster, situation: Situation, runs: list[Run]) -> Iterator[str]:
-    """End these runs. That must precede the end of the active run, which would hand them the mutex."""
+    """Stop these queued runs. Call this before stopping the active run, which would hand them the mutex."""
     for run in runs:
         with suppress(NotFound):
-            yield f"{run.name} {stop(cluster, situation.namespace, run)}"
+            outcome = stop(cluster, situation.namespace, run)
+            yield f"{run.name} {outcome}"
 
 
 def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
@@ -89,7 +97,8 @@ def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
     terminate = run.cannot_start or run.phase == "Pending" or run.shutdown == "Terminate"
     shutdown: dict[str, object] = {"shutdown": "Terminate" if terminate else "Stop"}
     if run.in_queue:
-        # A shutdown alone does not end the wait for a semaphore. Resubmit would copy any deadline but 0.
+        # A shutdown alone does not end the wait for a semaphore, but an expired deadline does. It must be 0, because
+        # Argo's Resubmit would copy any other value to the new Workflow.
         shutdown["activeDeadlineSeconds"] = 0
 
     def add_shutdown(workflow: Object) -> Object:
@@ -97,6 +106,7 @@ def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
         return workflow | {"spec": spec | shutdown}
 
     edit(cluster, WORKFLOW, namespace, run.name, add_shutdown)
+
     if run.phase == "Pending" or run.in_queue:
         return "was removed from the queue"
     if run.cannot_start:
@@ -112,28 +122,31 @@ def after_stop(situation: Situation) -> Iterator[str]:
     for run in situation.queued_by_people:
         yield f"{run.name}, which {run.creator or 'a person'} has queued, will continue the rollout. To end it too:"
         yield f"  argo terminate -n {situation.namespace} {run.name}"
+
     if not is_gated(snapshot):
-        if brake := pause_commands(snapshot):
+        if brake_commands := pause_commands(snapshot):
             yield "Cluster API keeps replacing machines. To pause it:"
-            yield from (f"  {command}" for command in brake)
+            yield from (f"  {command}" for command in brake_commands)
         return
-    yield from _what_the_gate_admits(situation)
+    yield from _gate_advice(situation)
 
 
-def _what_the_gate_admits(situation: Situation) -> Iterator[str]:
+def _gate_advice(situation: Situation) -> Iterator[str]:
+    """Yield whether the gate now holds the rollout, and what can still pass it: overrides, exempt pools and permits."""
     snapshot = situation.poll.snapshot
-    close = f"  {cluster_command('gate close', snapshot)}"
+    close_line = f"  {cluster_command('gate close', snapshot)}"
     is_held = any(not turn.pool.exempt for turn in plan(situation.poll))
     needs_closing = any(only_a_run_closes(situation.poll, record) for record in to_finish(situation))
     if active_overrides(snapshot):
         yield "An override still admits removals. To close it:"
-        yield close
+        yield close_line
     elif (is_held or needs_closing) and not situation.queued_by_people:
         yield "The rollout is held. To continue it later:"
         yield f"  {continue_command(situation)}"
+
     for turn in plan(situation.poll):
         if turn.pool.exempt:
             yield f"{turn.pool} is exempt and keeps rolling out."
     if permits := outstanding(snapshot):
         yield f"{permits[0]} has a permit until the run revokes it. If its pod cannot run:"
-        yield close
+        yield close_line

@@ -24,14 +24,14 @@ def followed(  # noqa: PLR0913 - the options of two commands
     reader: "Reader",
     console: "Console",
     timeout: timedelta | None = None,
-    act: "Callable[[Situation], None] | None" = None,
+    on_poll: "Callable[[Situation], None] | None" = None,
     form: Stream = Stream.TABLE,
 ) -> "tuple[Result, list[str]]":
     """Print the rollout's progress until the run has ended.
 
     Return the run's result, and the lines that describe its failure. There are none if the run has not failed.
 
-    `act` is called after each poll. `timeout` limits only the watching: the run continues after it.
+    `on_poll` is called after each poll. `timeout` limits only the watching: the run continues after it.
     """
     from guards.core.undone import with_undone
     from workflows.live.hook_log import hook_log
@@ -41,24 +41,28 @@ def followed(  # noqa: PLR0913 - the options of two commands
     from workflows.status.follow import follow
     from workflows.status.show import as_json, shown
 
-    last: Situation | None = None
+    last_situation: Situation | None = None
 
     def after_poll(situation: "Situation") -> None:
-        nonlocal last
-        last = situation
-        if act:
-            act(situation)
+        nonlocal last_situation
+        last_situation = situation
+        if on_poll:
+            on_poll(situation)
 
     display = nullcontext(as_json(console)) if form is Stream.JSON else shown(console, wide=form is Stream.WIDE)
     with display as show:
-        result = follow(reader, show, timeout, after_poll, lambda: say(NO_ACTIVE_RUN))
-    if last is None:
+        result = follow(reader, show, timeout, on_poll=after_poll, idle=lambda: say(NO_ACTIVE_RUN))
+    if last_situation is None:
         return result, []
-    explain = runs_command("explain", last)
+
+    explain_command = runs_command("explain", last_situation)
     if result.is_stop:
-        stop_result = with_undone(result, left_undone(last), ways_on(last))
-        return result, ending(stop_result, None, explain)
-    is_from_the_run = last.run is not None and result is last.run.result  # and not, for example, from --timeout
+        stop_result = with_undone(result, left_undone(last_situation), ways_on(last_situation))
+        return result, ending(stop_result, log=None, explain_command=explain_command)
+
+    is_from_the_run = (
+        last_situation.run is not None and result is last_situation.run.result
+    )  # and not, for example, from --timeout
     if result.exit is Exit.DONE or not is_from_the_run:
         return result, []
-    return result, ending(result, hook_log(client, last.namespace, last.run), explain)
+    return result, ending(result, hook_log(client, last_situation.namespace, last_situation.run), explain_command)

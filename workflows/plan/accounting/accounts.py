@@ -31,10 +31,12 @@ Entry = Account | Difference | Doubt | Finding
 
 
 class Accounting:
-    """What is known about the changes of a range."""
+    """Collects the differences and doubts of a git range. Call `follow` first, and `accounts` for the result."""
 
     def __init__(self, commits: Range, machines: Machines) -> None:
-        self.commits, self.machines = commits, machines
+        self.commits = commits
+        self.machines = machines
+
         self.differences: list[Difference] = []
         self.doubts: list[Doubt] = []
         self.findings: list[Finding] = []
@@ -43,58 +45,62 @@ class Accounting:
         """The labels of the appliers whose files or manifests have changed."""
         self.assumed: dict[str, set[str]] = {}
         """The unrendered charts that are assumed to be applications, each with the changed files that reach it."""
-        self._silenced: list[Doubt] = []
+
+        self._unrelated_doubts: list[Doubt] = []
         self._default_accounts: dict[str, Account] = {}
         """The account of each file that has been followed, unless a difference or a doubt says more."""
-        self._seen: set[tuple[int, int, Blind | None]] = set()
+        self._visited_differences: set[tuple[int, int, Blind | None]] = set()
+
         self._consumers = [Consumers(tree) for tree in commits.trees]
-        self._charts = {id(tree): ChartJudge(tree) for tree in commits.trees}
-        self._rendered_from: dict[Place, list[Side]] = {}
+        self._chart_classifiers = {id(tree): ChartJudge(tree) for tree in commits.trees}
+        self._appliers_by_manifest: dict[Place, list[Side]] = {}
         """The appliers by the place of their manifest. An ApplicationSet has several."""
         for tree in commits.trees:
             for applier in tree.appliers:
                 if applier.by:
-                    self._rendered_from.setdefault(applier.by.root.place, []).append((tree, applier))
+                    self._appliers_by_manifest.setdefault(applier.by.root.place, []).append((tree, applier))
 
     def follow(self) -> None:
-        """Follow every changed file."""
-        self._record_entries(self._entries())
+        """Trace every changed file, and add the doubts that come from comparing pools and ClusterClasses."""
+        self._record_entries(self._trace_files())
         trees = self.machines.after, self.machines.before
-        for doubt, about in (*of_controllers(*trees), *topology.of_classes(*trees)):
-            self.add(doubt, about)
+        for doubt, objects in (*of_controllers(*trees), *topology.of_classes(*trees)):
+            self.add(doubt, objects)
 
-    def add(self, doubt: Doubt, about: Iterable[Object]) -> None:
+    def add(self, doubt: Doubt, objects: Iterable[Object]) -> None:
         """Record a rule's doubt for the files that have changed these objects."""
-        identities = {id(item) for item in about}
+        object_ids = {id(item) for item in objects}
         files = doubt.files
         for difference in self.differences:
-            if any(id(version) in identities for version in difference.versions):
+            if any(id(version) in object_ids for version in difference.versions):
                 files |= difference.files
         self._record_doubt(replace(doubt, files=files))
 
-    def _entries(self) -> Iterator[Entry]:
+    def _trace_files(self) -> Iterator[Entry]:
         """Yield what the changed files lead to: first through appliers, then as config files, then on their own.
 
-        This must stay lazy, because `_remaining_files` skips the files that the caller has recorded by then.
+        This must stay lazy, because `_trace_remaining_files` skips the files that the caller has recorded by then.
         """
-        all_readers = readers(self.commits)
-        blind_readers: dict[Reader, Blind] = {}
-        for reader in all_readers:
-            if not (reader.files or reader.is_edited):
+        applier_changes = readers(self.commits)
+        blind_appliers: dict[Reader, Blind] = {}
+        for change in applier_changes:
+            if not (change.files or change.is_edited):
                 continue
-            self.touched.add(reader.applier.label)
-            for path in reader.files:
-                yield Account(path, Status.UNDERSTOOD, f"changes no object of {reader.applier.label}")
-            uncertainty = appliers.of_applier(self.commits, reader)
+            self.touched.add(change.applier.label)
+            for path in change.files:
+                yield Account(path, Status.UNDERSTOOD, f"changes no object of {change.applier.label}")
+            uncertainty = appliers.of_applier(self.commits, change)
             if isinstance(uncertainty, Blind):
-                blind_readers[reader] = uncertainty
+                blind_appliers[change] = uncertainty
             elif uncertainty:
                 yield uncertainty
-        yield from differences(self.commits, all_readers, blind_readers)
-        yield from config_files(self.commits)
-        yield from self._remaining_files()
 
-    def _remaining_files(self) -> Iterator[Entry]:
+        yield from differences(self.commits, applier_changes, blind_appliers)
+        yield from config_files(self.commits)
+        yield from self._trace_remaining_files()
+
+    def _trace_remaining_files(self) -> Iterator[Entry]:
+        """Yield the entries of the files that have no status yet, and a doubt for any other that does not parse."""
         commits = self.commits
         programs = cache(partial(deploying, commits))  # it reads every script, and most ranges change none
         for path in commits.changed:
@@ -105,8 +111,9 @@ class Accounting:
                 yield Doubt(path, problems[0].place, "cannot be parsed", frozenset([path]))
 
     def _record_entries(self, entries: Iterable[Entry]) -> None:
-        for first in entries:
-            queue = [first]
+        """Store each entry by its type, together with the entries that follow from each new difference."""
+        for initial_entry in entries:
+            queue = [initial_entry]
             for entry in queue:  # grows by what follows from a difference
                 if isinstance(entry, Account):
                     self._default_accounts.setdefault(entry.path, entry)
@@ -116,15 +123,15 @@ class Accounting:
                     self._record_doubt(entry)
                 else:
                     key = id(entry.applier), id(entry.item), entry.blind
-                    if key not in self._seen:  # objects can depend on each other in a cycle
-                        self._seen.add(key)
+                    if key not in self._visited_differences:  # objects can depend on each other in a cycle
+                        self._visited_differences.add(key)
                         self.differences.append(entry)
-                        queue += self._consequences(entry)
+                        queue += self._trace_difference(entry)
 
-    def _consequences(self, difference: Difference) -> Iterator[Doubt | Difference]:
+    def _trace_difference(self, difference: Difference) -> Iterator[Doubt | Difference]:
         """Yield the doubts and the further differences that follow from one changed object."""
         role = role_of(difference.item)
-        charts = self._charts[id(self.commits.after)]
+        charts = self._chart_classifiers[id(self.commits.after)]
         if all(map(charts.is_harmless_add_on, difference.versions)):
             self.assumed.setdefault(str(difference.item), set()).update(difference.files)
         elif role is Role.MACHINE:
@@ -132,7 +139,7 @@ class Accounting:
         elif role is Role.APPLIER:
             rendered: list[Side] = []
             for version in difference.versions:
-                rendered += self._rendered_from.get(version.root.place, ())
+                rendered += self._appliers_by_manifest.get(version.root.place, ())
             yield from appliers.of_manifest(self.commits, difference, rendered)
         elif role is Role.UNKNOWN:
             yield doubt_about(difference, f"{difference.verb}, and plan does not know this kind")
@@ -142,26 +149,31 @@ class Accounting:
     def _indirect_effects(self, difference: Difference) -> Iterator[Doubt | Difference]:
         """Follow an object that is no machine itself: a source, data, or a part of an application."""
         versions = zip(self._consumers, (difference.after, difference.before), strict=True)
-        ends = [(consumers, applied) for consumers, applied in versions if applied]
+        existing_versions = [(consumers, applied) for consumers, applied in versions if applied]
         if role_of(difference.item) is not Role.SOURCE:  # a source acts only through what uses it
             # Argo CD's settings name Cluster API in their health checks, so `Consumers` judges them by key.
             if difference.item.name != SETTINGS and any(map(names_machines, difference.versions)):
                 yield doubt_about(difference, f"{difference.verb}, and names Cluster API, a provider or a host")
-            for consumers, applied in ends:
+            for consumers, applied in existing_versions:
                 yield from consumers.of_workloads(difference, applied)
+
         if _has_dependents(difference):
-            for consumers, applied in ends:
+            for consumers, applied in existing_versions:
                 yield from consumers.of(difference, applied)
 
     def _record_doubt(self, doubt: Doubt) -> None:
-        """Keep the doubt, unless all that may differ is listed as unrelated or is the chart of an application."""
+        """Store a doubt for reporting, or dismiss it.
+
+        A doubt is dismissed if the user has listed every affected path as `unrelated`, or if it concerns only charts
+        of ordinary applications. A doubt about a deployed Cluster API object or host is never dismissed.
+        """
         are_applications = (
-            self._charts[id(tree)].is_application(applier, doubt.files) for tree, applier in doubt.sides
+            self._chart_classifiers[id(tree)].is_application(applier, doubt.files) for tree, applier in doubt.sides
         )
         if doubt.is_firm:
             self.doubts.append(doubt)
         elif all(map(self.commits.is_listed, self._affected_paths(doubt))):
-            self._silenced.append(doubt)
+            self._unrelated_doubts.append(doubt)
         elif doubt.sides and all(are_applications):
             for _, applier in doubt.sides:
                 self.assumed.setdefault(str(applier.by or applier.label), set()).update(doubt.files)
@@ -169,21 +181,24 @@ class Accounting:
             self.doubts.append(doubt)
 
     def _affected_paths(self, doubt: Doubt) -> set[str]:
-        """Return the files that define what may differ. Which file causes the difference does not matter."""
+        """Return the files that define the objects which the doubt affects.
+
+        If a changed ConfigMap supplies values to a HelmRelease, for example, these are the files of the HelmRelease.
+        """
         paths: set[str] = set()
-        sides = list(doubt.sides)
+        queue = list(doubt.sides)
         visited = set()
-        for tree, applier in sides:  # grows by the appliers that these apply, which can form a cycle
+        for tree, applier in queue:  # grows by the appliers that these apply, which can form a cycle
             if applier not in visited:
                 visited.add(applier)
                 paths.update(appliers.unrendered_paths(tree, applier, doubt.files))
                 for item in applier.objects:
                     paths.add(item.path)
-                    sides += self._rendered_from.get(item.root.place, ())
+                    queue += self._appliers_by_manifest.get(item.root.place, ())
         return paths or {doubt.affects.path if doubt.affects else doubt.at.path}
 
     def accounts(self) -> list[Account]:
-        """Return the status of each changed file. The worst entry decides."""
+        """Return the status of each changed file. A doubt overrides every other status of its files."""
         by_path = dict(self._default_accounts)
         for account in (
             *self._accounts_from_differences(),
@@ -194,23 +209,27 @@ class Accounting:
         return [by_path[path]._replace(path=name) for path, name in sorted(self.commits.changed.items())]
 
     def _accounts_from_differences(self) -> Iterator[Account]:
+        """Yield a status for each file that changes objects. It is unrelated if they are only applications or data."""
         changed_objects: dict[str, list[Object]] = {}
         for difference in self.differences:
             for path in difference.files:
                 changed_objects.setdefault(path, []).append(difference.item)
+
         for path, items in changed_objects.items():
             is_harmless = all(role_of(item) in (Role.APPLICATION, Role.DATA) for item in items)
             kinds = few(sorted({item.kind for item in items}))
             yield Account(path, Status.UNRELATED if is_harmless else Status.UNDERSTOOD, f"changes {kinds}")
 
     def _accounts_from_dismissed_doubts(self) -> Iterator[Account]:
+        """Mark the files of dismissed doubts as unrelated."""
         # A file that also changes an applied Cluster API object is not unrelated.
         machine_files: set[str] = set()
         for difference in self.differences:
             is_machine = role_of(difference.item) is Role.MACHINE and str(difference.item) not in self.assumed
             if is_machine and difference.applier.reached:
                 machine_files |= difference.files
-        for doubt in self._silenced:
+
+        for doubt in self._unrelated_doubts:
             for path in doubt.files - machine_files:
                 yield Account(path, Status.UNRELATED, "all that it may change is listed as unrelated")
         for chart, paths in self.assumed.items():
@@ -219,14 +238,16 @@ class Accounting:
 
     def _accounts_from_doubts(self) -> Iterator[Account]:
         for doubt in reversed(self.doubts):  # so that a file keeps its first doubt
-            is_named = doubt.files == {doubt.name} or doubt.text.startswith(doubt.name)
-            why = doubt.text if is_named else f"{doubt.name}: {doubt.text}"
-            # A cause may be no file, such as a folder from which an Application is generated.
+            needs_no_prefix = doubt.files == {doubt.name} or doubt.text.startswith(doubt.name)
+            reason = doubt.text if needs_no_prefix else f"{doubt.name}: {doubt.text}"
+            # A doubt has no files if its cause is, for example, a new folder from which an Application is generated.
+            # All changed files are then marked as unread.
             for path in doubt.files or self.commits.changed:
-                yield Account(path, Status.UNREAD, why)
+                yield Account(path, Status.UNREAD, reason)
 
 
 def _has_dependents(difference: Difference) -> bool:
+    """Return whether other objects may change as a result of this difference."""
     item = difference.item
     if role_of(item) is not Role.APPLICATION or item.group == IMAGE_AUTOMATION:
         return True

@@ -27,6 +27,7 @@ def _spec_fields(names: str) -> tuple[str, ...]:
 
 
 def _source_fields(names: str) -> list[str]:
+    """Expand space-separated names to their paths in an Application, which has either `source` or `sources`."""
     fields = []
     for name in names.split():
         fields += [f"spec.source.{name}", f"spec.sources.*.{name}"]
@@ -39,7 +40,7 @@ TIMING = (
     "metadata.finalizers",
 )
 """The fields of an applier or a Flux source that decide when something is applied, but not what."""
-_FOLLOWED = (
+_RENDERED_FIELDS = (
     "apiVersion",
     *_spec_fields(
         "path targetNamespace namePrefix nameSuffix patches patchesJson6902 patchesStrategicMerge components"
@@ -52,12 +53,12 @@ _FOLLOWED = (
     *_source_fields("kustomize.nameSuffix kustomize.commonLabels kustomize.commonAnnotations kustomize.replicas"),
 )
 """The fields whose effect shows in the rendered objects."""
-_SELECTS_CONTENT = (
+_SOURCE_SELECTING_FIELDS = (
     *_spec_fields("sourceRef chartRef chart sourceHydrator"),
     *_source_fields("repoURL targetRevision ref"),
 )
-"""The fields that select other files than those of the range."""
-_DEPENDENCIES = ("Chart.yaml", "Chart.lock", "requirements.yaml", "requirements.lock")
+"""The fields that can point an applier at another repository, revision or chart, which `plan` does not fetch."""
+_CHART_METADATA_FILES = ("Chart.yaml", "Chart.lock", "requirements.yaml", "requirements.lock")
 
 
 def unrendered(tree: Tree, applier: Applier) -> str:
@@ -65,8 +66,10 @@ def unrendered(tree: Tree, applier: Applier) -> str:
     for build in applier.builds:
         if build.by_plugin:
             return "a plugin makes its objects"
-        if build.is_chart and (why := _why_chart_is_unrendered(tree, applier, build)):
-            return why
+        if build.is_chart:
+            reason = _why_chart_is_unrendered(tree, applier, build)
+            if reason:
+                return reason
         if build.partial or any(generator.root.at("secretFrom") for generator in build.generators):
             return "its build has a chart, a generator or a remote part that is not rendered"
     return f"not all its sources are rendered ({applier.elsewhere})" if applier.elsewhere else ""
@@ -87,6 +90,7 @@ def unrendered_paths(tree: Tree, applier: Applier, changed: Paths) -> Iterator[s
 
 
 def _why_chart_is_unrendered(tree: Tree, applier: Applier, build: Build) -> str:
+    """Return why the chart's real output is unknown, or "" if it was rendered completely."""
     if not tree.charts.renders:
         return "the chart is rendered only with --helm"
     if build.partial:
@@ -98,130 +102,151 @@ def _why_chart_is_unrendered(tree: Tree, applier: Applier, build: Build) -> str:
     return f"the output of the chart depends on {build.depends_on}" if build.depends_on else ""
 
 
-def of_applier(commits: Range, reader: Reader) -> Doubt | Blind | None:
-    """Return a doubt if the applier may apply unknown objects, or else why its known objects may differ unseen."""
-    fields = _edited_fields(reader)
-    is_added_or_removed = reader.is_edited and len(reader.sides) == 1
-    is_redirected = bool(fields) or is_added_or_removed
-    if not (reader.files or is_redirected):
-        return None
-    label = reader.applier.label
-    files = reader.files | reader.upstream
-    is_firm = is_redirected and any(applies_machines(applier) for _, applier in reader.sides)
+def of_applier(commits: Range, change: Reader) -> Doubt | Blind | None:
+    """Return what is uncertain about a changed applier, or None if its rendered objects show the whole change.
 
-    why = _why_unrendered(commits, reader)
-    if why and (is_redirected or _reaches_unrendered_objects(reader)):
-        text = f"{_describe_change(reader, fields)}, and {why}"
-        return Doubt(label, reader.at, text, files, is_firm=is_firm, sides=reader.sides)
-    if _is_removed_application(reader) and any(item.is_host for item in reader.applier.objects):
+    The result is a `Doubt` if it may apply unknown objects, and a `Blind` if only its known objects may differ.
+    """
+    fields = _edited_fields(change)
+    is_added_or_removed = change.is_edited and len(change.sides) == 1
+    is_manifest_changed = bool(fields) or is_added_or_removed
+    if not (change.files or is_manifest_changed):
+        return None
+
+    label = change.applier.label
+    files = change.files | change.upstream
+    concerns_machines = is_manifest_changed and any(applies_machines(applier) for _, applier in change.sides)
+
+    reason = _why_unrendered(commits, change)
+    if reason and (is_manifest_changed or _reaches_unrendered_objects(change)):
+        text = f"{_describe_change(change, fields)}, and {reason}"
+        return Doubt(name=label, at=change.at, text=text, files=files, is_firm=concerns_machines, sides=change.sides)
+
+    if _is_removed_application(change) and any(item.is_host for item in change.applier.objects):
         text = "is removed, and deletes its hosts if it has Argo CD's finalizer in the cluster"
-        return Doubt(label, reader.at, text, files, is_firm=True)
+        return Doubt(name=label, at=change.at, text=text, files=files, is_firm=True)
+
     for path in fields:
-        if is_under(path, _FOLLOWED):
+        if is_under(path, _RENDERED_FIELDS):
             continue
         text = f"{dotted(path[:4])} has changed, and plan does not evaluate that"
-        if is_under(path, _SELECTS_CONTENT) or has_chart(reader.applier):  # either can bring other objects
-            return Doubt(label, reader.at, text, reader.upstream, is_firm=is_firm, sides=reader.sides)
-        return Blind(label, reader.at, text, reader.upstream)
+        if is_under(path, _SOURCE_SELECTING_FIELDS) or has_chart(change.applier):  # either can bring other objects
+            return Doubt(
+                name=label,
+                at=change.at,
+                text=text,
+                files=change.upstream,
+                is_firm=concerns_machines,
+                sides=change.sides,
+            )
+        return Blind(name=label, at=change.at, text=text, files=change.upstream)
     return None
 
 
-def _why_unrendered(commits: Range, reader: Reader) -> str:
-    for tree, applier in reader.sides:
-        if why := unrendered(tree, applier):
-            return why
-    return _why_chart_is_stale(commits, reader)
+def _why_unrendered(commits: Range, change: Reader) -> str:
+    for tree, applier in change.sides:
+        if reason := unrendered(tree, applier):
+            return reason
+    return _why_chart_is_stale(commits, change)
 
 
-def _is_removed_application(reader: Reader) -> bool:
-    manifest = reader.applier.by
-    return reader.after is None and manifest is not None and manifest.kind == "Application"
+def _is_removed_application(change: Reader) -> bool:
+    manifest = change.applier.by
+    return change.after is None and manifest is not None and manifest.kind == "Application"
 
 
 def applies_machines(applier: Applier) -> bool:
     return any(has_machines(item) or item.is_host for item in applier.objects)
 
 
-def _reaches_unrendered_objects(reader: Reader) -> bool:
+def _reaches_unrendered_objects(change: Reader) -> bool:
     """Return whether the changed files can affect the part of the applier that was not rendered.
 
     A patch or a values file can. A plain manifest changes only its own objects, unless kustomize copies its values.
     """
-    for tree, applier in reader.sides:
+    for tree, applier in change.sides:
         if any(copies_values(tree, build) for build in applier.builds):
             return True
-    return reader.files != reader.resources
+    return change.files != change.resources
 
 
-def _edited_fields(reader: Reader) -> list[Path]:
-    manifests = [applier.by for _, applier in reader.sides if applier.by]
-    if not reader.is_edited or len(manifests) < 2:
+def _edited_fields(change: Reader) -> list[Path]:
+    """Return the changed fields of the applier's own manifest, except those that only affect timing."""
+    manifests = [applier.by for _, applier in change.sides if applier.by]
+    if not change.is_edited or len(manifests) < 2:
         return []
     return [path for path in meaningful(*manifests) if not is_under(path, TIMING)]
 
 
-def _describe_change(reader: Reader, fields: list[Path]) -> str:
+def _describe_change(change: Reader, fields: list[Path]) -> str:
     if fields:
-        shown = fields[0][:2] if "values" in fields[0][:2] else fields[0][:4]  # the keys of values may be secret
-        return f"{dotted(shown)} has changed"
-    if reader.is_edited and len(reader.sides) == 1:
-        return "is new" if reader.after else "is removed"
-    return f"{min(reader.files - reader.resources or reader.files)} has changed"
+        path = fields[0]
+        is_helm_value = "values" in path[:2]
+        shown_path = path[:2] if is_helm_value else path[:4]  # the keys of Helm values may be secret
+        return f"{dotted(shown_path)} has changed"
+    if change.is_edited and len(change.sides) == 1:
+        return "is new" if change.after else "is removed"
+
+    patches_and_settings = change.files - change.resources
+    return f"{min(patches_and_settings or change.files)} has changed"
 
 
-def _why_chart_is_stale(commits: Range, reader: Reader) -> str:
-    """Return why the two renderings of a chart may not be what the applier has and gets."""
+def _why_chart_is_stale(commits: Range, change: Reader) -> str:
+    """Return why comparing the two renderings of a local chart may miss a change, or "" if it cannot."""
     folders = set()
-    for _, applier in reader.sides:
+    for _, applier in change.sides:
         folders |= {build.folder for build in applier.builds if build.is_chart}
     if not folders:
         return ""
     if any(commits.after.charts.of(alias) in folders for alias in commits.aliases):
         return "the chart has a symlink to it"
+
     # Earlier commits may have changed the machines without raising the version.
-    may_be_behind = _waits_for_a_version(reader.applier) and applies_machines(reader.applier)
-    for path in sorted(reader.files):
-        if os.path.basename(path) not in _DEPENDENCIES:
+    may_have_pending_edits = _upgrades_only_on_new_version(change.applier) and applies_machines(change.applier)
+    for path in sorted(change.files):
+        if os.path.basename(path) not in _CHART_METADATA_FILES:
             continue
-        if _has_changed(commits, path, "dependencies"):
+        if _has_key_changed(commits, path, "dependencies"):
             return "the dependencies of the chart are not fetched"
-        if may_be_behind and _has_changed(commits, path, "version"):
+        if may_have_pending_edits and _has_key_changed(commits, path, "version"):
             return "Flux then applies every change since the last version of the chart"
     return ""
 
 
-def _waits_for_a_version(applier: Applier) -> bool:
+def _upgrades_only_on_new_version(applier: Applier) -> bool:
     """Return whether this is a HelmRelease that ignores edits of its chart until the chart's version changes."""
     if applier.by is None or applier.by.kind != "HelmRelease":
         return False
     return applier.by.root.text("spec", "chart", "spec", "reconcileStrategy") != "Revision"
 
 
-def _has_changed(commits: Range, path: str, key: str) -> bool:
+def _has_key_changed(commits: Range, path: str, key: str) -> bool:
     def values_in(tree: Tree) -> list[object]:
         return [plain_at(document, key) for document in tree.sources.documents(path) or () if document.at(key)]
 
     return values_in(commits.after) != values_in(commits.before)
 
 
-def of_manifest(commits: Range, difference: Difference, rendered: list[Side]) -> Iterator[Doubt]:
-    """Yield the doubt about an applier's manifest. `rendered` are the appliers that were rendered from it.
+def of_manifest(commits: Range, difference: Difference, rendered_appliers: list[Side]) -> Iterator[Doubt]:
+    """Yield a doubt about a changed Application, ApplicationSet or Flux object whose output is not fully known.
 
-    `of_applier` judges those, so this is about what they do not cover.
+    `rendered_appliers` are the appliers that were rendered from that manifest. `of_applier` examines their content.
     """
-    if difference.blind or not rendered:
+    if difference.blind or not rendered_appliers:
         text = f"{difference.verb}, and nothing in this tree shows what it applies"
-    elif difference.item.kind == "ApplicationSet" and not _is_set_rendered(difference, rendered):
+    elif difference.item.kind == "ApplicationSet" and not _is_application_set_rendered(difference, rendered_appliers):
         text = f"{difference.verb}, and not all that it generates is rendered"
     else:
         return
-    is_firm = any(applies_machines(applier) for _, applier in rendered)
-    sides = rendered or _hypothetical_appliers(commits, difference)
-    yield replace(doubt_about(difference, text), is_firm=is_firm, sides=sides)
+
+    concerns_machines = any(applies_machines(applier) for _, applier in rendered_appliers)
+    sides = rendered_appliers or _hypothetical_appliers(commits, difference)
+    yield replace(doubt_about(difference, text), is_firm=concerns_machines, sides=sides)
 
 
-def _is_set_rendered(difference: Difference, rendered: list[Side]) -> bool:
-    for _, applier in rendered:
+def _is_application_set_rendered(difference: Difference, rendered_appliers: list[Side]) -> bool:
+    """Return whether the generated Applications were all rendered, and show the whole change of the ApplicationSet."""
+    for _, applier in rendered_appliers:
         has_open_parameter = applier.by is not None and "{{" in repr(applier.by.root.plain())
         if applier.elsewhere or has_open_parameter:
             return False
@@ -236,5 +261,8 @@ def _hypothetical_appliers(commits: Range, difference: Difference) -> list[Side]
     sides = []
     for item in difference.versions:
         namespace = item.root.text("spec", "targetNamespace") or item.namespace
-        sides.append((commits.after, Applier(str(item), Engine.UNKNOWN, [], item, namespace, reached=False)))
+        applier = Applier(
+            label=str(item), engine=Engine.UNKNOWN, builds=[], by=item, namespace=namespace, reached=False
+        )
+        sides.append((commits.after, applier))
     return sides

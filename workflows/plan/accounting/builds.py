@@ -23,85 +23,102 @@ from workflows.verify.tree import Applied, Tree
 from workflows.yamls.ambiguous import ambiguous_change
 from workflows.yamls.located import Node, Place
 
-_FOLLOWED = {
+_SUPPORTED_KEYS = {
     *("apiVersion", "kind", "metadata", "resources", "bases", "components", "namespace", "namePrefix", "nameSuffix"),
     *("labels", "commonLabels", "commonAnnotations", "patches", "patchesStrategicMerge", "patchesJson6902"),
     *("configMapGenerator", "secretGenerator", "generatorOptions", "replicas", "sortOptions", "buildMetadata"),
     *("validators", "generators", "helmCharts", "helmGlobals", "helmChartInflationGenerator"),
 }
 """The kustomization keys that leave each built object as kustomize would. The last ones only add objects."""
-_COPYING = ("replacements", *CANNOT_FOLLOW)
-_IMAGES = {"images", "imageTags"}
+_VALUE_COPYING_KEYS = ("replacements", *CANNOT_FOLLOW)
+_IMAGE_KEYS = {"images", "imageTags"}
 
 
-def blind_spots(commits: Range, reader: Reader) -> Iterator[tuple[Applied, Blind]]:
-    """Yield the objects of either commit that may differ unseen. One object can come more than once."""
-    if not (reader.files or reader.is_edited):
+def blind_spots(commits: Range, change: Reader) -> Iterator[tuple[Applied, Blind]]:
+    """Yield each object of the applier that may change although its built manifest does not, with the reason.
+
+    The objects of both commits are included, and an object is yielded once for each reason.
+    """
+    if not (change.files or change.is_edited):
         return
-    for tree, applier in reader.sides:
-        for only_file, blind in _failures(commits, reader, tree, applier):
-            for _, owner in reader.sides:  # a failure in one commit hides the difference from the other too
-                yield from (((owner, item), blind) for item in owner.objects if only_file in ("", item.path))
-        for find in (_rewritten_objects, _generated_objects, _ambiguous_objects):
-            for item, blind in find(commits, reader, tree, applier):
-                yield (applier, item), blind
-    yield from _with_unknown_variables(reader)
+
+    for tree, applier in change.sides:
+        for only_file, blind_spot in _build_failures(commits, change, tree, applier):
+            for _, owner in change.sides:  # a failure in one commit hides the difference from the other too
+                for item in owner.objects:
+                    if only_file is None or item.path == only_file:
+                        yield (owner, item), blind_spot
+
+        for find_objects in (_rewritten_objects, _generated_objects, _ambiguous_objects):
+            for item, blind_spot in find_objects(commits, change, tree, applier):
+                yield (applier, item), blind_spot
+
+    yield from _objects_with_unknown_variables(change)
 
 
 def copies_values(tree: Tree, build: Build) -> bool:
-    """Return whether a change of one object can change another."""
-    return any(any(map(content.at, _COPYING)) for _, content in kustomizations(tree, build))
+    """Return whether kustomize may copy values between the build's objects, for example with `replacements`."""
+    return any(any(map(content.at, _VALUE_COPYING_KEYS)) for _, content in kustomizations(tree, build))
 
 
 def kustomizations(tree: Tree, build: Build) -> Iterator[tuple[str, Node]]:
+    """Yield the folder and the parsed content of each kustomization in the build."""
     for folder in sorted(build.folders):
         if content := tree.sources.kustomization(folder):
             yield folder, content
 
 
-def _failures(commits: Range, reader: Reader, tree: Tree, applier: Applier) -> Iterator[tuple[str, Blind]]:
-    """Yield why the build fails in one commit, with the only file that this affects, or "" if it affects all.
+def _build_failures(commits: Range, change: Reader, tree: Tree, applier: Applier) -> Iterator[tuple[str | None, Blind]]:
+    """Yield why the build fails in one commit, with the only file that this affects, or None if it affects all.
 
     A build that fails applies nothing, so its fix also applies every change since it broke.
     """
-    files = reader.files | reader.upstream
-    is_loose = applier.label.startswith("folder ")  # its files are not known to be applied together
-    for path in sorted(tree.sources.problems.keys() & (reader.files if is_loose else applier.files)):
-        only_file = path if is_loose else ""
-        yield only_file, Blind(path, tree.sources.problems[path][0].place, "cannot be parsed", files)
+    files = change.files | change.upstream
+    is_plain_folder = applier.label.startswith("folder ")  # its files are not known to be applied together
+    relevant_files = change.files if is_plain_folder else applier.files
+    for path in sorted(tree.sources.problems.keys() & relevant_files):
+        only_file = path if is_plain_folder else None
+        parse_error = tree.sources.problems[path][0]
+        yield only_file, Blind(name=path, at=parse_error.place, text="cannot be parsed", files=files)
+
     errors = [problem for problem in applier.problems if problem.level is Level.ERROR and problem.rule != "unread"]
     if errors:
         text = "does not build" if tree is commits.after else "did not build before, so earlier changes may be pending"
-        yield "", Blind(applier.label, errors[0].place, text, files)
+        yield None, Blind(name=applier.label, at=errors[0].place, text=text, files=files)
 
 
-def _rewritten_objects(commits: Range, reader: Reader, tree: Tree, applier: Applier) -> Iterator[tuple[Object, Blind]]:
+def _rewritten_objects(commits: Range, change: Reader, tree: Tree, applier: Applier) -> Iterator[tuple[Object, Blind]]:
     """Yield the objects that kustomize may rewrite with a feature that the built-in build lacks."""
     for build in applier.builds:
-        if build.by_kustomize:  # the real one follows every feature
+        if build.by_kustomize:  # the real kustomize has built it, and supports every feature
             continue
+
         if copies_values(tree, build):
             text = "its replacements, vars or transformers are not evaluated"
-            blind = Blind(applier.label, reader.at, text, reader.files | reader.upstream)
-            yield from ((item, blind) for item in build.objects if may_rewrite(tree.sources, build, item))
-        keys = _unfollowed_keys(tree, build)
+            blind_spot = Blind(name=applier.label, at=change.at, text=text, files=change.files | change.upstream)
+            yield from ((item, blind_spot) for item in build.objects if may_rewrite(tree.sources, build, item))
+
+        keys = _unsupported_keys(tree, build)
         if not keys:
             continue
-        # These keys only tell kustomize what to do with the settings, so a manifest or a patch does not bring them in.
-        settings = commits.among(_files_under_keys(tree, build, keys))
-        settings |= {path for path in reader.files if os.path.basename(path) in FILE_NAMES}
-        if settings or reader.is_edited:
+
+        # An unsupported key counts only if the build's settings have changed: a kustomization, a file that the key
+        # names, or the applier itself. Editing a manifest or a patch is not enough.
+        changed_settings = commits.among(_files_under_keys(tree, build, keys))
+        changed_settings |= {path for path in change.files if os.path.basename(path) in FILE_NAMES}
+        if changed_settings or change.is_edited:
             text = f"`{min(keys)}` in its kustomization is not evaluated"
-            blind = Blind(applier.label, reader.at, text, settings | reader.upstream)
+            blind_spot = Blind(name=applier.label, at=change.at, text=text, files=changed_settings | change.upstream)
             for item in build.objects:
-                if keys - _IMAGES or _has_containers(item):  # `images` rewrites only containers
-                    yield item, blind
+                if keys - _IMAGE_KEYS or _has_containers(item):  # `images` rewrites only containers
+                    yield item, blind_spot
 
 
-def _unfollowed_keys(tree: Tree, build: Build) -> set[str]:
+def _unsupported_keys(tree: Tree, build: Build) -> set[str]:
+    """Return the kustomization keys that the built-in build does not implement, apart from those that copy values."""
     keys = set()
     for _, content in kustomizations(tree, build):
-        keys |= content.entries().keys() - _FOLLOWED - set(_COPYING)
+        keys |= content.entries().keys() - _SUPPORTED_KEYS - set(_VALUE_COPYING_KEYS)
         if any(entry.at("fields") for entry in content.items("labels")):  # it can write to any field
             keys.add("labels")
     return keys
@@ -119,9 +136,9 @@ def _has_containers(item: Object) -> bool:
     return any("containers" in path or "initContainers" in path for path, _ in leaves(item.root))
 
 
-def _generated_objects(commits: Range, reader: Reader, tree: Tree, applier: Applier) -> Iterator[tuple[Object, Blind]]:
+def _generated_objects(commits: Range, change: Reader, tree: Tree, applier: Applier) -> Iterator[tuple[Object, Blind]]:
     """Yield the generated ConfigMaps and Secrets that have a changed input which the build did not read."""
-    if reader.files == reader.resources:  # only manifests have changed
+    if change.files == change.resources:  # only manifests have changed
         return
     for build in applier.builds:
         if build.by_kustomize:
@@ -130,14 +147,21 @@ def _generated_objects(commits: Range, reader: Reader, tree: Tree, applier: Appl
             files = _unread_inputs(commits, tree, folder, kind, entry)
             if not files:
                 continue
+
             name = entry.text("name")
-            blind = Blind(applier.label, entry.place, f"the files of the generated {kind} {name} are not read", files)
+            blind_spot = Blind(
+                name=applier.label,
+                at=entry.place,
+                text=f"the files of the generated {kind} {name} are not read",
+                files=files,
+            )
             for item in build.objects:
                 if item.kind == kind and name in item.name:  # it may have got a prefix or a suffix
-                    yield item, blind
+                    yield item, blind_spot
 
 
 def _generator_entries(tree: Tree, build: Build) -> Iterator[tuple[str, str, Node]]:
+    """Yield the folder, the generated kind and the YAML of each `configMapGenerator` or `secretGenerator` entry."""
     for folder, content in kustomizations(tree, build):
         for key, kind in generators.KINDS.items():
             for entry in content.items(key):
@@ -152,12 +176,13 @@ def _unread_inputs(commits: Range, tree: Tree, folder: str, kind: str, entry: No
     paths = [os.path.normpath(f"{folder}/{file}") for _, _, file in generators.sources(entry)]
     if kind != "Secret":
         return commits.among(path for path in paths if not tree.sources.text(path))
-    if paths and _names_other_files(commits, folder, entry):
+    if paths and _has_generator_entry_changed(commits, folder, entry):
         paths.append(entry.place.path)
     return commits.among(paths)
 
 
-def _names_other_files(commits: Range, folder: str, entry: Node) -> bool:
+def _has_generator_entry_changed(commits: Range, folder: str, entry: Node) -> bool:
+    """Return whether one of the two commits lacks this exact `secretGenerator` entry."""
     for tree in commits.trees:
         content = tree.sources.kustomization(folder)
         if content is None or entry.plain() not in [other.plain() for other in content.items("secretGenerator")]:
@@ -165,44 +190,51 @@ def _names_other_files(commits: Range, folder: str, entry: Node) -> bool:
     return False
 
 
-def _ambiguous_objects(commits: Range, reader: Reader, tree: Tree, applier: Applier) -> Iterator[tuple[Object, Blind]]:
+def _ambiguous_objects(commits: Range, change: Reader, tree: Tree, applier: Applier) -> Iterator[tuple[Object, Blind]]:
     """Yield the objects that depend on changed YAML which parsers read in different ways."""
-    for path in sorted(reader.files):
-        ambiguity = ambiguous_change(commits.after.sources.text(path) or "", commits.before.sources.text(path) or "")
+    for path in sorted(change.files):
+        new_text = commits.after.sources.text(path) or ""
+        old_text = commits.before.sources.text(path) or ""
+        ambiguity = ambiguous_change(new_text, old_text)
         if not ambiguity:
             continue
+
         text = f"parsers of YAML differ on {ambiguity.what}"
-        blind = Blind(path, Place(path, ambiguity.line), text, frozenset([path]))
+        blind_spot = Blind(name=path, at=Place(path, ambiguity.line), text=text, files=frozenset([path]))
         for item in applier.objects:
-            if path not in reader.resources or path in commits.among([item.path]):  # a patch reaches any object
-                yield item, blind
+            if path not in change.resources or path in commits.among([item.path]):  # a patch reaches any object
+                yield item, blind_spot
 
 
-def _with_unknown_variables(reader: Reader) -> Iterator[tuple[Applied, Blind]]:
+def _objects_with_unknown_variables(change: Reader) -> Iterator[tuple[Applied, Blind]]:
     """Yield the objects in which Flux's variable substitution may now give another result.
 
     A source of variables that is not read, such as a Secret, may set any variable. Even if the Secret stays the same,
     an object changes when it starts to use another of those variables.
     """
-    after, before = reader.after, reader.before
+    after, before = change.after, change.before
     if not (after and after.by and before and before.by):
         return
-    is_known = _knows_all_values(after) and _knows_all_values(before)
-    is_rewired = _post_build(after.by) != _post_build(before.by)
-    if is_known and not is_rewired:
+
+    knows_all_values = _knows_all_values(after) and _knows_all_values(before)
+    is_post_build_changed = _post_build(after.by) != _post_build(before.by)
+    if knows_all_values and not is_post_build_changed:
         return
-    earlier = {before.key(item): uses for item, uses in variable_uses(before)}
+
+    old_uses = {before.key(item): uses for item, uses in variable_uses(before)}
     for item, uses in variable_uses(after):
-        if is_known:  # only values are substituted here, but Flux substitutes keys too
-            is_unseen = any("${" in str(path) for path, _ in leaves(item.root))
+        if knows_all_values:  # only values are substituted here, but Flux substitutes keys too
+            may_differ = any("${" in str(path) for path, _ in leaves(item.root))
         else:
-            is_unseen = uses != earlier.get(after.key(item), uses) or (bool(uses) and is_rewired)
-        if is_unseen:
+            may_differ = uses != old_uses.get(after.key(item), uses) or (bool(uses) and is_post_build_changed)
+        if may_differ:
             text = "its variables, or their use, have changed, and not all their values are known"
-            yield (after, item), Blind(after.label, reader.at, text, reader.shared | (reader.files & {item.path}))
+            files = change.shared | (change.files & {item.path})
+            yield (after, item), Blind(name=after.label, at=change.at, text=text, files=files)
 
 
 def _knows_all_values(applier: Applier) -> bool:
+    """Return whether all of the applier's variables come from ConfigMaps in this repository."""
     return all(source and source.kind == "ConfigMap" for _, source in supplied_to(applier))
 
 

@@ -25,55 +25,68 @@ from workflows.verify.rules.topology import TOPOLOGY
 from workflows.verify.tree import BRINGS, Applied, Tree, name_of
 from workflows.yamls.located import Node
 
-_IN_CONTENT = re.compile(
+_MACHINE_HINTS_IN_CONTENT = re.compile(
     r"\b(capi|capm3|kubeadm\w*|metal3|ironic|sidero|tinkerbell|kamaji|k0smotron|turtles|bmc|clusterclass)\b"
     r"|\b(control_?plane\w*|(machine|node|worker)_?(pool|group|template|count)s?|machines|workers|talos\w*)[\"']?:"
     r"|(kubernetes|k8s)[\W_]{0,8}version|\bversion\W+v1\.(2[5-9]|[34]\d)\.\d|kind\W+Namespace\b",
     re.IGNORECASE,
 )
-"""Providers, the usual values of a cluster's chart, and a Namespace, which may be that of a pool."""
-_IN_NAME = re.compile(
+"""Matches provider names, typical values of a cluster's chart, and a Namespace manifest, which may contain pools."""
+_MACHINE_HINTS_IN_NAME = re.compile(
     r"(?<!ceph-)(?<!redis-)(?<!valkey-)(?<!rabbitmq-)(?<!postgres-)(?<!metrics-)\bclusters?\b"
     r"|\b(machines?|nodes|workers|(node|worker)?pools?|hosts|control-?planes?|talos|cap[a-z]|namespaces)\b"
     r"|\b(argo-?cd|flux2?|fleet|rancher)\b|\{\{|\$\{"
 )
-"""Words that are common in values but telling in a name, the tools that apply pools, and a name that is not known."""
+"""Matches the name of a chart or release that may concern machines.
+
+These are words such as `cluster` (too common in values to count there), GitOps tools, and unresolved variables.
+"""
 
 
 class ChartJudge:
-    """What the tree of one commit shows in and around its charts."""
+    """Classifies the unrendered charts of one commit, by searching their names and files for hints of Cluster API."""
 
     def __init__(self, tree: Tree) -> None:
         self._tree = tree
 
-    def is_application(self, applier: Applier, changed: Paths) -> bool:
+    def is_application(self, applier: Applier, changed_files: Paths) -> bool:
         """Return whether only charts of the applier are unrendered, and nothing about them points to Cluster API."""
-        if not self._shows_a_pool or not self._lacks_only_charts(applier):
+        if not self._tree_has_pools or not self._are_only_charts_unrendered(applier):
             return False
         if any(role_of(item) not in (Role.APPLICATION, Role.DATA) for item in applier.objects):
             return False
-        if self._is_near_machines(applier) or any(map(_IN_NAME.search, self._names(applier))):
+        if self._is_near_machines(applier) or any(map(_MACHINE_HINTS_IN_NAME.search, self._chart_names(applier))):
             return False
-        texts = *self._texts(applier, changed), *self._surroundings(applier)
-        return not any(map(_points_to_machines, texts))
+
+        texts = *self._chart_texts(applier, changed_files), *self._surrounding_texts(applier)
+        return not any(map(_has_machine_hint, texts))
 
     def is_harmless_add_on(self, item: Object) -> bool:
         """Judge a HelmChartProxy by its chart alone: its kind, namespace and selector always point to Cluster API."""
-        if not is_add_on(item) or not self._shows_a_pool or _IN_NAME.search(item.root.text("spec", "chartName")):
+        if not is_add_on(item) or not self._tree_has_pools:
             return False
-        keys = "chartName", "repoURL", "namespace", "valuesTemplate"
-        return not any(_points_to_machines(item.root.text("spec", key)) for key in keys)
+        if _MACHINE_HINTS_IN_NAME.search(item.root.text("spec", "chartName")):
+            return False
 
-    def _lacks_only_charts(self, applier: Applier) -> bool:
+        keys = "chartName", "repoURL", "namespace", "valuesTemplate"
+        return not any(_has_machine_hint(item.root.text("spec", key)) for key in keys)
+
+    def _are_only_charts_unrendered(self, applier: Applier) -> bool:
         """Return whether the applier has a chart, and everything but its charts and their values was rendered."""
         if applier.by and not applier.reached and not applier.builds:  # nothing applies it, so it was not read
             return applier.by.root.text("spec", "chart", "spec", "sourceRef", "kind") == "HelmRepository"
-        unread = [part for part in self._tree.elsewhere if applier.by and part.by.root.place == applier.by.root.place]
-        if not all(part.is_chart or part.is_values for part in unread):
+
+        unrendered_parts = [
+            part for part in self._tree.elsewhere if applier.by and part.by.root.place == applier.by.root.place
+        ]
+        if not all(part.is_chart or part.is_values for part in unrendered_parts):
             return False
-        if applier.elsewhere not in ("", *(part.what for part in unread)):  # an ApplicationSet is not resolved
+        # Any other reason for an incomplete rendering means an ApplicationSet that could not be resolved.
+        known_reasons = [part.what for part in unrendered_parts]
+        if applier.elsewhere and applier.elsewhere not in known_reasons:
             return False
-        has_chart = any(part.is_chart for part in unread)
+
+        has_chart = any(part.is_chart for part in unrendered_parts)
         for build in applier.builds:
             # A generator is a program, which may make any object.
             has_generator = any(content.at("generators") for _, content in kustomizations(self._tree, build))
@@ -87,6 +100,7 @@ class ChartJudge:
             yield from (content for _, content in kustomizations(self._tree, build))
 
     def _inflated_charts(self, applier: Applier) -> Iterator[Node]:
+        """Yield the kustomization entries that add objects which were not rendered, such as those of `helmCharts`."""
         for content in self._kustomizations(applier):
             for key in ADD_UNSEEN:
                 yield from content.items(key)
@@ -96,17 +110,26 @@ class ChartJudge:
         namespaces = {
             node.text("namespace") for node in (*self._kustomizations(applier), *self._inflated_charts(applier))
         }
-        namespaces = {applier.namespace, *namespaces} - {""} or {"default"}
+        namespaces.add(applier.namespace)
+        namespaces.discard("")
+        if not namespaces:
+            namespaces = {"default"}
+
         if applier.by:
             namespaces.add(applier.by.namespace)
             if applier.by.name in self._cluster_names:
                 return True
-            if any(os.path.dirname(item.path) == os.path.dirname(applier.by.path) for _, item in self._machine_objects):
+            folder = os.path.dirname(applier.by.path)
+            if any(os.path.dirname(item.path) == folder for _, item in self._machine_objects):
                 return True
-        # A namespace with a variable may be any.
-        return any(name in self._namespaces or "{" in name or OF_PROVIDERS.fullmatch(name) for name in namespaces)
 
-    def _names(self, applier: Applier) -> Iterator[str]:
+        for namespace in namespaces:
+            has_variable = "{" in namespace  # it could resolve to any namespace
+            if has_variable or namespace in self._machine_namespaces or OF_PROVIDERS.fullmatch(namespace):
+                return True
+        return False
+
+    def _chart_names(self, applier: Applier) -> Iterator[str]:
         """Yield the names of the release, of its charts and of their dependencies."""
         yield from (chart.text("name") or chart.text("chartName") for chart in self._inflated_charts(applier))
         if applier.by:
@@ -115,41 +138,50 @@ class ChartJudge:
             for source in named_by(self._tree, applier.by):  # these two kinds name the chart for the release
                 if source.kind in ("OCIRepository", "HelmChart"):
                     yield source.root.text("spec", "chart") or os.path.basename(source.root.text("spec", "url"))
-        for path in content_of(self._tree, applier)[1]:
+
+        _, text_by_path = content_of(self._tree, applier)
+        for path in text_by_path:
             if os.path.basename(path) in ("Chart.yaml", "requirements.yaml"):
                 for chart in self._tree.sources.documents(path) or ():
                     yield from (part.text("name") for part in (chart, *chart.items("dependencies")))
 
-    def _texts(self, applier: Applier, changed: Paths) -> Iterator[str]:
+    def _chart_texts(self, applier: Applier, changed_files: Paths) -> Iterator[str]:
         """Yield the release, what it refers to, and the path and text of each file of its chart and values."""
         tree = self._tree
         inputs, texts = content_of(tree, applier)
-        paths = {*texts, *changed}
+        paths = {*texts, *changed_files}
         if applier.by:
-            spec, referred, values = inputs
-            yield repr([applier.by.plain.get("metadata"), spec, *referred]).replace("\\n", " ")
+            spec, referenced_objects, values = inputs
+            yield repr([applier.by.plain.get("metadata"), spec, *referenced_objects]).replace("\\n", " ")
             texts |= values
             paths.add(applier.by.path)
-        for path in changed - self._manifests:  # such as the values of a generated Secret, which are in no object
+
+        # Some changed files, such as the inputs of a generated Secret, appear in no object.
+        for path in changed_files - self._manifest_paths:
             texts[path] = tree.sources.text(path)
+
         yield from (os.path.relpath(path, tree.folder) for path in paths)
         for path, text in texts.items():
-            # The `kind` of a kustomization would be taken for that of Flux.
-            yield (text or "").replace("Kustomization", "") if os.path.basename(path) in FILE_NAMES else text or ""
+            content = text or ""
+            if os.path.basename(path) in FILE_NAMES:
+                # The line `kind: Kustomization` of a kustomization.yaml would be mistaken for a Flux object.
+                content = content.replace("Kustomization", "")
+            yield content
 
-    def _surroundings(self, applier: Applier) -> Iterator[str]:
-        """Yield what applies the release, what that waits for, and the values files that lie beside the release."""
+    def _surrounding_texts(self, applier: Applier) -> Iterator[str]:
+        """Yield the names of the release's parent and its dependencies, and the text of nearby values files."""
         release = applier.by
         if release is None:
             return
+
         for parent, item in self._tree.around(applier, name_of).get(release.name, ()):
             if item.root.place != release.root.place:
                 continue
             if parent.by:
                 yield parent.by.name
                 yield from (entry.text("name") for entry in parent.by.root.items("spec", "dependsOn"))
-            for path in below(os.path.dirname(release.path) or ".", sorted(parent.files - self._manifests)):
-                # The settings of kustomize lie there too, and name the kind of the release.
+            for path in below(os.path.dirname(release.path) or ".", sorted(parent.files - self._manifest_paths)):
+                # A kustomize configuration in this folder may name the kind HelmRelease, which is no hint.
                 yield BRINGS.sub("", self._tree.sources.text(path) or "")
 
     @cached_property
@@ -161,7 +193,7 @@ class ChartJudge:
         return names
 
     @cached_property
-    def _manifests(self) -> set[str]:
+    def _manifest_paths(self) -> set[str]:
         return {item.path for item in self._tree.written}
 
     @cached_property
@@ -169,13 +201,13 @@ class ChartJudge:
         return [(applier, item) for applier, item in self._tree.applied if role_of(item) is Role.MACHINE]
 
     @cached_property
-    def _shows_a_pool(self) -> bool:
+    def _tree_has_pools(self) -> bool:
         """Whether the tree applies a pool. If it applies none, any unrendered chart may be the source of the pools."""
         applied = [item for applier, item in self._machine_objects if applier.reached]
         return any(item.is_pool or item.root.at(*TOPOLOGY) for item in applied)
 
     @cached_property
-    def _namespaces(self) -> set[str]:
+    def _machine_namespaces(self) -> set[str]:
         """Return the namespaces of the configured clusters, of Cluster API objects and hosts, and of their inputs."""
         namespaces = {entry.namespace for entry in entries_in(self._tree.documents)}
         for applier, item in self._machine_objects:
@@ -185,11 +217,12 @@ class ChartJudge:
                     str(value) for path, value in leaves(item.root) if path[-1] in ("namespace", "classNamespace")
                 }
             for build in applier.builds:
-                # A chart may make the source of variables that the tree lacks.
+                # The pool takes variables from an object that the repository lacks. A chart in the applier's
+                # namespace could create that object.
                 if applier.by and any(source is None for _, source in build.supplied):
                     namespaces.add(applier.by.namespace or "default")
         return namespaces
 
 
-def _points_to_machines(text: str) -> bool:
-    return any(pattern.search(text) for pattern in (NAMES_MACHINES, _IN_CONTENT, BRINGS))
+def _has_machine_hint(text: str) -> bool:
+    return any(pattern.search(text) for pattern in (NAMES_MACHINES, _MACHINE_HINTS_IN_CONTENT, BRINGS))

@@ -24,6 +24,7 @@ Values = dict[tuple[str, str, str], Any]
 
 
 def config_files(commits: Range) -> Iterator[Account | Doubt | Finding]:
+    """Yield a status for each changed input of `export`, and a doubt or warning if the export is out of date."""
     documents = *commits.after.documents, *commits.before.documents
     for path in sorted({document.place.path for document in documents if _is_config(document)}):
         yield from _account_for_config(commits, path)
@@ -35,15 +36,18 @@ def _account_for_config(commits: Range, path: str) -> Iterator[Account | Doubt |
     files = commits.among([path, *_referenced_files(config), *_referenced_files(old_config)])
     if not files:
         return
-    if any(path in tree.sources.problems for tree in commits.trees):  # without an account, it stays unread
+    # A config file that does not parse gets no status here, so the caller reports it as unread.
+    if any(path in tree.sources.problems for tree in commits.trees):
         return
+
     for file in files:
         yield Account(file, Status.UNDERSTOOD, "an input of `export`")
+
     text = "has changed, but the exported manifests have not"
     if setting := _unexported_setting(commits, config, old_config):
         text = f"{setting} {text}; exporting it may replace or delete machines"
         finding = warning("unread", path, config.place, text, next=export_of(path))
-        yield Doubt(path, config.place, text, files, is_firm=True, finding=finding)
+        yield Doubt(name=path, at=config.place, text=text, files=files, is_firm=True, finding=finding)
     elif not is_same(config, old_config):  # the setting shapes no machine, so this is no doubt
         is_exported = any(is_generated(commits.after.sources, file) for file in commits.changed)
         if not is_exported:
@@ -51,18 +55,22 @@ def _account_for_config(commits: Range, path: str) -> Iterator[Account | Doubt |
 
 
 def _config_in(tree: Tree, path: str) -> Node:
+    """Return the parsed config file, or an empty mapping if this commit does not have it."""
     documents = tree.sources.documents(path)
     return documents[0] if documents else Node({}, Place(path, 1))
 
 
 def _unexported_setting(commits: Range, config: Node, old_config: Node) -> str:
     """Name the first setting of machines that has changed while its manifest has not. Empty if there is none."""
-    wanted = _configured_values(commits.after, config)
-    wanted_before = _configured_values(commits.before, old_config)
+    configured = _configured_values(commits.after, config)
+    configured_before = _configured_values(commits.before, old_config)
     exported = _exported_values(commits.after)
     exported_before = _exported_values(commits.before)
-    for key in wanted | wanted_before:
-        if wanted.get(key) != wanted_before.get(key) and exported.get(key) == exported_before.get(key):
+
+    for key in configured | configured_before:
+        is_setting_changed = configured.get(key) != configured_before.get(key)
+        is_manifest_changed = exported.get(key) != exported_before.get(key)
+        if is_setting_changed and not is_manifest_changed:
             _, pool, part = key
             return f"the {part} of {pool}"
     return ""
@@ -74,16 +82,23 @@ def _is_config(document: Node) -> bool:
     A chart's values can have a `clusters` list too. So a file that is not named `rollout.yaml` counts only if one of
     its clusters has `infrastructure.machines`.
     """
-    is_named = os.path.basename(document.place.path) == CONFIG_FILE
-    clusters = [entry for entry in document.items("clusters") if is_named or entry.at("infrastructure", "machines")]
+    has_default_name = os.path.basename(document.place.path) == CONFIG_FILE
+    clusters = [
+        entry for entry in document.items("clusters") if has_default_name or entry.at("infrastructure", "machines")
+    ]
     return bool(clusters and not document.at("kind"))
 
 
 def _referenced_files(config: Node) -> Iterator[str]:
     """Yield the files of its patches and of its Python hooks."""
     for path, value in leaves(config):
-        if isinstance(value, str) and (path[-1] == "file" or value.partition(":")[0].endswith(".py")):
-            yield _resolve_path(config, value if path[-1] == "file" else value.partition(":")[0])
+        if not isinstance(value, str):
+            continue
+        hook_file, _, _function = value.partition(":")  # a hook is written as `hooks.py:drain`
+        if path[-1] == "file":
+            yield _resolve_path(config, value)
+        elif hook_file.endswith(".py"):
+            yield _resolve_path(config, hook_file)
 
 
 def _resolve_path(config: Node, name: str) -> str:
@@ -91,6 +106,7 @@ def _resolve_path(config: Node, name: str) -> str:
 
 
 def _configured_values(tree: Tree, config: Node) -> Values:
+    """Return the settings of each exported pool according to the config file."""
     values: Values = {}
     for cluster in config.items("clusters"):
         if not cluster.at("overlay"):  # its pools are not exported
@@ -103,7 +119,9 @@ def _configured_values(tree: Tree, config: Node) -> Values:
 
 
 def _configured_parts(tree: Tree, config: Node, cluster: Node, pool: Node) -> dict[str, Any]:
+    """Return one pool's settings with the defaults filled in, under the same keys as `_exported_parts`."""
     settings = {key: node.plain() for key, node in (config.entries("defaults") | pool.entries()).items()}
+
     patches = []
     for entry in (*config.items("defaults", "strategicPatches"), *pool.items("strategicPatches")):
         text = tree.sources.text(_resolve_path(config, entry.text("file"))) if entry.at("file") else None
@@ -118,6 +136,7 @@ def _configured_parts(tree: Tree, config: Node, cluster: Node, pool: Node) -> di
 
 
 def _exported_values(tree: Tree) -> Values:
+    """Return the settings of each pool according to the manifests that `export` has generated."""
     values: Values = {}
     for item in tree.written:
         if item.is_pool and is_generated(tree.sources, item.path):

@@ -19,104 +19,119 @@ from workflows.verify.rules.changes import both
 from workflows.verify.tree import Applied, Pair, Tree
 
 Ids = tuple[int, int]
+"""The `id()` of an applier and of one of its objects."""
 
 
-class _Causes:
+class _CauseIndex:
     """Why an object may differ. Each method takes the object's versions in one commit or in both."""
 
-    def __init__(self, commits: Range, readers: list[Reader], blind_readers: dict[Reader, Blind]) -> None:
+    def __init__(self, commits: Range, applier_changes: list[Reader], blind_appliers: dict[Reader, Blind]) -> None:
         self._commits = commits
-        self._blind_readers = blind_readers
-        self._readers: dict[Applier, Reader] = {}
+        self._blind_appliers = blind_appliers
+        self._changes: dict[Applier, Reader] = {}
         self._blind_objects: dict[Ids, Blind] = {}
-        for reader in readers:
-            for _, applier in reader.sides:
-                self._readers[applier] = reader
-            for applied, blind in blind_spots(commits, reader):
-                self._blind_objects.setdefault(_ids(applied), blind)
+        for change in applier_changes:
+            for _, applier in change.sides:
+                self._changes[applier] = change
+            for applied, blind in blind_spots(commits, change):
+                self._blind_objects.setdefault(_identity(applied), blind)
 
     def files(self, *versions: Applied) -> Paths:
+        """Return the changed files that may affect the object: its own, and its applier's patches and settings."""
         files = self._commits.among(item.path for _, item in versions)
         for applier, _ in versions:
-            files |= self._readers[applier].shared
+            files |= self._changes[applier].shared
         return files
 
     def blind(self, *versions: Applied) -> Blind | None:
+        """Return why the object may differ in more than its manifests show, or None."""
         for applied in versions:
-            blind = self._blind_objects.get(_ids(applied)) or self._blind_readers.get(self._readers[applied[0]])
+            applier, _ = applied
+            blind = self._blind_objects.get(_identity(applied)) or self._blind_appliers.get(self._changes[applier])
             if blind:
                 return blind
         return None
 
 
-def differences(commits: Range, readers: list[Reader], blind_readers: dict[Reader, Blind]) -> Iterator[Difference]:
+def differences(
+    commits: Range, applier_changes: list[Reader], blind_appliers: dict[Reader, Blind]
+) -> Iterator[Difference]:
     """Yield each object that is added, removed or edited, or that may be.
 
-    `blind_readers` are the appliers with an edit that `plan` does not evaluate. All their objects may differ.
+    `blind_appliers` are the appliers with an edit that `plan` does not evaluate. All their objects may differ.
     """
-    causes = _Causes(commits, readers, blind_readers)
-    heirs = {owner_of(applier): applier for applier in commits.after.appliers}
-    paired = set[Ids]()
+    causes = _CauseIndex(commits, applier_changes, blind_appliers)
+    later_appliers = {owner_of(applier): applier for applier in commits.after.appliers}
+
+    paired_ids = set[Ids]()
     for pair in both(commits.after, commits.before):
-        paired.update(map(_ids, pair))
-        yield from _compare_pair(pair, causes, heirs)
+        paired_ids.update(map(_identity, pair))
+        yield from _compare_pair(pair, causes, later_appliers)
+
     for applied in commits.after.applied:
-        if _ids(applied) not in paired:
-            yield Difference(applied, None, causes.files(applied), causes.blind(applied))
+        if _identity(applied) not in paired_ids:
+            yield Difference(after=applied, before=None, files=causes.files(applied), blind=causes.blind(applied))
     for applied in commits.before.applied:
-        if _ids(applied) not in paired:
-            yield Difference(None, applied, causes.files(applied), causes.blind(applied))
-    for reader in readers:
-        if reader.files:
-            yield from _encrypted_differences(commits, reader)
+        if _identity(applied) not in paired_ids:
+            yield Difference(after=None, before=applied, files=causes.files(applied), blind=causes.blind(applied))
+    for change in applier_changes:
+        if change.files:
+            yield from _encrypted_differences(commits, change)
 
 
-def _compare_pair(pair: Pair, causes: _Causes, heirs: dict[tuple[str, str], Applier]) -> Iterator[Difference]:
+def _compare_pair(
+    pair: Pair, causes: _CauseIndex, later_appliers: dict[tuple[str, str], Applier]
+) -> Iterator[Difference]:
+    """Yield a difference if an object that exists in both commits has changed, or may have."""
     (applier, item), (old_applier, old) = pair
     blind = causes.blind(*pair)
     if not blind and owner_of(applier) != owner_of(old_applier):
-        blind = _handover_risk(pair, heirs, causes.files(*pair))
+        blind = _handover_risk(pair, later_appliers, causes.files(*pair))
     if blind:
-        yield Difference(pair.now, pair.was, causes.files(*pair) | blind.files, blind)
+        yield Difference(after=pair.now, before=pair.was, files=causes.files(*pair) | blind.files, blind=blind)
     elif not is_same(item.root, old.root):
-        yield Difference(pair.now, pair.was, causes.files(*pair))
+        yield Difference(after=pair.now, before=pair.was, files=causes.files(*pair))
 
 
-def _ids(applied: Applied) -> Ids:
-    return id(applied[0]), id(applied[1])
+def _identity(applied: Applied) -> Ids:
+    applier, item = applied
+    return id(applier), id(item)
 
 
-def _handover_risk(pair: Pair, heirs: dict[tuple[str, str], Applier], files: Paths) -> Blind | None:
+def _handover_risk(pair: Pair, later_appliers: dict[tuple[str, str], Applier], files: Paths) -> Blind | None:
     """Describe the move of an object to another applier, if that may delete it or apply it for the first time.
 
-    `heirs` are the appliers of the later commit, by the name under which Argo CD or Flux tracks their objects.
+    `later_appliers` are the appliers of the later commit, by the name under which Argo CD or Flux tracks their objects.
     """
     (applier, item), (old_applier, old) = pair
-    heir = heirs.get(owner_of(old_applier))
+    old_owner_now = later_appliers.get(owner_of(old_applier))
+
     if old_applier.by:
-        if fate(old, old_applier.by, heir.by if heir else None) is Fate.KEPT:
+        if fate(old, old_applier.by, old_owner_now.by if old_owner_now else None) is Fate.KEPT:
             return None
-        if heir:
+        if old_owner_now:
             text = "no longer applies some objects, and may delete them"
         else:
             text = "is removed or renamed, and may delete everything that it applied"
-        return Blind(old_applier.label, old_applier.by.place(), text, files, may_delete=True)
+        return Blind(name=old_applier.label, at=old_applier.by.place(), text=text, files=files, may_delete=True)
+
     if applier.by:
         text = f"{applier.label} begins to apply it, and what is in the cluster is unknown"
-    elif heir and old_applier.label.startswith("kustomization "):  # it stays, so it has dropped the object
+    elif old_owner_now and old_applier.label.startswith("kustomization "):
+        # The old kustomization still exists, but no longer lists the object.
         text = f"leaves the {old_applier.label}, and may be pruned"
     else:  # without a known applier, a renamed folder is only a move
         return None
-    return Blind(str(item), item.place(), text, files, may_delete=True)
+    return Blind(name=str(item), at=item.place(), text=text, files=files, may_delete=True)
 
 
-def _encrypted_differences(commits: Range, reader: Reader) -> Iterator[Difference]:
+def _encrypted_differences(commits: Range, change: Reader) -> Iterator[Difference]:
     """Yield the differences of the objects that ksops decrypts, which no build contains."""
-    after = _encrypted_objects(commits.after, reader.after)
-    before = _encrypted_objects(commits.before, reader.before)
+    after = _encrypted_objects(commits.after, change.after)
+    before = _encrypted_objects(commits.before, change.before)
     for difference in as_written(commits, after, before):
-        # If its own file is the same, the list of the generator has changed.
-        yield replace(difference, files=difference.files or reader.shared)
+        # If the encrypted file itself is unchanged, the cause is an edit of the ksops generator's file list.
+        yield replace(difference, files=difference.files or change.shared)
 
 
 def _encrypted_objects(tree: Tree, applier: Applier | None) -> list[Applied]:
@@ -131,11 +146,12 @@ def _encrypted_objects(tree: Tree, applier: Applier | None) -> list[Applied]:
 
 def as_written(commits: Range, after: list[Applied], before: list[Applied]) -> Iterator[Difference]:
     """Yield the differences between two lists of objects that no build has changed."""
-    later = {item.key: (applier, item) for applier, item in after}
-    earlier = {item.key: (applier, item) for applier, item in before}
-    for key in later | earlier:
-        new = later.get(key)
-        old = earlier.get(key)
+    new_by_key = {item.key: (applier, item) for applier, item in after}
+    old_by_key = {item.key: (applier, item) for applier, item in before}
+    for key in new_by_key | old_by_key:
+        new = new_by_key.get(key)
+        old = old_by_key.get(key)
         if new and old and is_same(new[1].root, old[1].root):
             continue
-        yield Difference(new, old, commits.among(applied[1].path for applied in (new, old) if applied))
+        paths = [item.path for _, item in filter(None, (new, old))]
+        yield Difference(after=new, before=old, files=commits.among(paths))

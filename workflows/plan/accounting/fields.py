@@ -22,9 +22,10 @@ _UNDERSTOOD_MARKS = (
     *(f"argocd.argoproj.io/{name}" for name in ("sync-wave", "compare-options", "manifest-generate-paths")),
     *("notifications.argoproj.io/*", "kustomize.toolkit.fluxcd.io/prune", "helm.sh/resource-policy", "helm.sh/chart"),
 )
+"""The labels and annotations in those domains whose effect is harmless, or is predicted elsewhere."""
 _SYNC_OPTIONS = "argocd.argoproj.io/sync-options"
 _HARMLESS_SYNC_OPTIONS = ("Prune=", "Delete=", "PruneLast=", "SkipDryRunOnMissingResource=")
-_NOT_APPLIED = ("status", "sops")
+_UNAPPLIED_FIELDS = ("status", "sops")
 
 
 def is_same(new_node: Node, old_node: Node) -> bool:
@@ -42,16 +43,17 @@ def is_same(new_node: Node, old_node: Node) -> bool:
 
 
 def plain_at(node: Node, *path: str) -> Any:
+    """Return the value at the path as plain Python data, or None if there is none."""
     child = node.at(*path)
     return child.plain() if child else None
 
 
 def leaves(node: Node, path: Path = ()) -> Iterator[tuple[Path, Any]]:
     """Yield each scalar, empty list and empty mapping with its path."""
-    below: list[tuple[str | int, Node]] = [*node.entries().items(), *enumerate(node.items())]
-    if not below:
+    children: list[tuple[str | int, Node]] = [*node.entries().items(), *enumerate(node.items())]
+    if not children:
         yield path, node.value
-    for key, child in below:
+    for key, child in children:
         yield from leaves(child, (*path, key))
 
 
@@ -73,23 +75,29 @@ def is_inert(path: Path, values: tuple[Any, Any]) -> bool:
     """Return whether an edit of this leaf can be ignored. `values` are its new and its old value."""
     if is_mark(path):
         return not _is_directive(str(path[-1]), values)
-    return path[0] in _NOT_APPLIED or (path[0] == "metadata" and path[-1] != "namespace" and len(path) < 3)
+    is_metadata_field = path[0] == "metadata" and len(path) < 3
+    return path[0] in _UNAPPLIED_FIELDS or (is_metadata_field and path[-1] != "namespace")
 
 
 def is_mark(path: Path) -> bool:
-    """Return whether the path is that of a label or annotation, also of those that a pool passes on."""
-    return path[-3:-1] in (("metadata", "labels"), ("metadata", "annotations")) and "values" not in path[:2]
+    """Return whether the path leads to a label or annotation, including those in a pool's machine template."""
+    parent_keys = path[-3:-1]
+    is_helm_value = "values" in path[:2]
+    return parent_keys in (("metadata", "labels"), ("metadata", "annotations")) and not is_helm_value
 
 
 def _is_directive(key: str, values: tuple[Any, Any]) -> bool:
+    """Return whether editing this label or annotation may make a controller act in a way that `plan` cannot predict."""
     if key == _SYNC_OPTIONS:  # `Force` and `Replace` delete the object
-        changed_options = _options(values[0]) ^ _options(values[1])
+        new_value, old_value = values
+        changed_options = _parse_sync_options(new_value) ^ _parse_sync_options(old_value)
         return not all(option.startswith(_HARMLESS_SYNC_OPTIONS) for option in changed_options)
+
     domain = key.partition("/")[0]
     return is_in(domain, _DIRECTIVE_DOMAINS) and not any(fnmatchcase(key, pattern) for pattern in _UNDERSTOOD_MARKS)
 
 
-def _options(annotation: object) -> set[str]:
+def _parse_sync_options(annotation: object) -> set[str]:
     return {option.strip() for option in str(annotation or "").split(",")} - {""}
 
 

@@ -1,4 +1,9 @@
-"""How each kind of object can reach a machine. A kind that is not listed here can do so in unknown ways."""
+"""Classify Kubernetes objects by how a change to them can affect machines.
+
+An edited MachineDeployment affects machines directly, an edited ConfigMap only through its consumers, and an edited
+Ingress not at all. The lists here are allowlists: any other kind has the role `UNKNOWN`, and `plan` reports its
+change.
+"""
 
 import json
 import re
@@ -15,24 +20,28 @@ class Role(Enum):
     MACHINE = auto()
     """An object of Cluster API, of one of its providers, or of a host inventory."""
     ORCHESTRATOR = auto()
-    """A part of this tool. It can hold a machine, but replaces none for a commit."""
+    """A part of this tool. Changing it can delay a replacement, but cannot cause one."""
     APPLIER = auto()
     """An Argo CD or Flux object that applies other objects."""
     SOURCE = auto()
     """A Flux source."""
     DATA = auto()
-    """A ConfigMap, a Secret, or what makes one. It reaches what refers to it."""
+    """A ConfigMap, a Secret, or an object that generates a Secret. A change affects the objects that refer to it."""
     APPLICATION = auto()
-    """It reaches no machine, unless it names Cluster API."""
+    """A part of an ordinary application. It affects no machine, unless it mentions Cluster API."""
     UNKNOWN = auto()
 
 
 MACHINE_DOMAINS = (CLUSTER.group, "metal3.io", "sidero.dev", "tinkerbell.org")
-_COMMAND = r"\bkubectl\W.{0,80}\b(machines?|clusters?|servers?|bmh|md|kcp)\b"
-_WORDS = r"machinedeployment|baremetalhost|clusterctl|talosctl|\bcluster-?api\b"
-NAMES_MACHINES = re.compile("|".join((*map(re.escape, MACHINE_DOMAINS), _WORDS, _COMMAND)), re.IGNORECASE)
+_KUBECTL_PATTERN = r"\bkubectl\W.{0,80}\b(machines?|clusters?|servers?|bmh|md|kcp)\b"
+_KEYWORD_PATTERN = r"machinedeployment|baremetalhost|clusterctl|talosctl|\bcluster-?api\b"
+NAMES_MACHINES = re.compile(
+    "|".join((*map(re.escape, MACHINE_DOMAINS), _KEYWORD_PATTERN, _KUBECTL_PATTERN)), re.IGNORECASE
+)
+"""Matches text that suggests access to machines, such as `kubectl delete machine` in the script of a Job."""
 OF_PROVIDERS = re.compile(r"(baremetal-operator|capi|capi-[\w-]+|capm3|cabpt|cacppt|caph|capt|sidero|tink)-system")
 """The default namespaces of Cluster API and its bare-metal providers, which are mostly installed outside the tree."""
+
 _DATA_KINDS = {
     *(("", "ConfigMap"), ("", "Secret"), ("bitnami.com", "SealedSecret")),
     *(("external-secrets.io", kind) for kind in ("ExternalSecret", "SecretStore", "ClusterSecretStore")),
@@ -41,6 +50,7 @@ _CORE_APPLICATION_KINDS = {
     *("Endpoints", "LimitRange", "Namespace", "PersistentVolume", "PersistentVolumeClaim", "Pod", "PodTemplate"),
     *("ReplicationController", "ResourceQuota", "Service", "ServiceAccount"),
 }
+
 _PASSIVE_GROUPS = ("rbac.authorization.k8s.io", "monitoring.coreos.com", "grafana.integreatly.org")
 """The API groups whose objects only permit or observe, so that they may even name Cluster API."""
 _KUBERNETES_GROUPS = ("apiextensions", "apiregistration", "discovery", "networking", "node", "scheduling", "storage")
@@ -53,10 +63,11 @@ _APPLICATION_GROUPS = {
     *("networking.istio.io", "security.istio.io", "ceph.rook.io", "longhorn.io", "piraeus.io"),
     *("objectbucket.io", "gateway.kgateway.dev", "notification.toolkit.fluxcd.io", "image.toolkit.fluxcd.io"),
 }
-_ADMISSION = "admissionregistration.k8s.io"
+_ADMISSION_GROUP = "admissionregistration.k8s.io"
 
 
 def role_of(item: Object) -> Role:
+    """Classify the object by its API group and kind."""
     kind = item.group, item.kind
     if is_in(item.group, MACHINE_DOMAINS):
         return Role.MACHINE
@@ -66,26 +77,26 @@ def role_of(item: Object) -> Role:
         return Role.SOURCE
     if not item.group and item.version != "v1":  # such as a transformer of kustomize, or a document of Talos
         return Role.UNKNOWN
-    if _is_of_orchestrator(item):
+    if _belongs_to_orchestrator(item):
         return Role.ORCHESTRATOR
     if kind in _DATA_KINDS:
         return Role.DATA
-    return Role.APPLICATION if _is_of_application(item) else Role.UNKNOWN
+    return Role.APPLICATION if _is_application_kind(item) else Role.UNKNOWN
 
 
-def _is_of_orchestrator(item: Object) -> bool:
+def _belongs_to_orchestrator(item: Object) -> bool:
     if item.is_a(ROLLOUT_PERMIT):
         return True
     if OURS not in item.name:
         return False
     # The name alone does not make an unknown kind harmless.
-    return _is_of_application(item) or item.group == ARGO or (item.group, item.kind) == ("", "ConfigMap")
+    return _is_application_kind(item) or item.group == ARGO or (item.group, item.kind) == ("", "ConfigMap")
 
 
-def _is_of_application(item: Object) -> bool:
+def _is_application_kind(item: Object) -> bool:
     if not item.group:
         return item.kind in _CORE_APPLICATION_KINDS
-    if item.group == _ADMISSION:  # a mutating webhook or policy can rewrite a pool
+    if item.group == _ADMISSION_GROUP:  # a mutating webhook or policy can rewrite a pool
         return item.kind.startswith("Validating")
     return item.group in _APPLICATION_GROUPS or (item.group, item.kind) == (ARGO, "AppProject")
 

@@ -19,85 +19,90 @@ from workflows.verify.files import JSON, YAML, Unreadable, within
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Place
 
-_DOCUMENTATION = (
+_DOCUMENTATION_FILES = (
     *(f"*.{suffix}" for suffix in ("md", "mdx", "rst", "adoc", "pdf", "png", "jpg", "jpeg", "gif", "svg", "webp")),
     *("*.drawio", "*.excalidraw", "readme", "license", "notice", "changelog", "mkdocs.y*ml"),
 )
-_HOUSEKEEPING = (
+_TOOL_CONFIG_FILES = (
     *(settings.NAME, "rollout.schema.json", "codeowners", "owners", ".gitignore", ".gitkeep", ".editorconfig"),
     *("*renovate*.json*", ".renovaterc*", "dependabot.y*ml", ".pre-commit-config.y*ml", ".sops.yaml", "labeler.y*ml"),
     *(".yamllint*", ".markdownlint*", ".prettier*", ".shellcheckrc", ".gitleaks*"),
 )
-_HOUSEKEEPING_FOLDERS = (".vscode", ".idea", ".devcontainer", ".renovate", "issue_template")
+_TOOL_CONFIG_FOLDERS = (".vscode", ".idea", ".devcontainer", ".renovate", "issue_template")
 
 
 def loose(
-    commits: Range, path: str, deploying: Callable[[], Mapping[str, str]]
+    commits: Range, path: str, get_deploy_programs: Callable[[], Mapping[str, str]]
 ) -> Iterator[Account | Difference | Doubt]:
     """Yield the status of one changed file, the differences in its objects, or a doubt about it.
 
-    `deploying` returns the programs that take part in a deployment. It is called only if the file is a program.
+    `get_deploy_programs` finds the programs that deploy. That is slow, so it is called only for a program.
     """
     *folders, name = commits.changed[path].lower().split("/")
-    if _matches(name, _DOCUMENTATION):
+    if _matches_any(name, _DOCUMENTATION_FILES):
         yield Account(path, Status.UNRELATED, "documentation")
         return
-    if _matches(name, _HOUSEKEEPING) or any(folder in _HOUSEKEEPING_FOLDERS for folder in folders):
+    if _matches_any(name, _TOOL_CONFIG_FILES) or any(folder in _TOOL_CONFIG_FOLDERS for folder in folders):
         yield Account(path, Status.UNRELATED, "settings of a tool that applies nothing")
         return
-    new_text = _text(commits.after, path)
-    old_text = _text(commits.before, path)
+
+    new_text = _read_text(commits.after, path)
+    old_text = _read_text(commits.before, path)
     if new_text is None or old_text is None:
-        yield _unread(path, "has changed, and is a submodule, a symlink or not text")
+        yield _file_doubt(path, "has changed, and is a submodule, a symlink or not text")
     elif not (new_text or old_text):
         yield Account(path, Status.UNRELATED, "empty")
     elif not within(os.path.abspath(path), os.path.abspath(commits.after.folder)):
-        yield _unread(path, "has changed outside this folder; run plan in the root of the repository")
+        yield _file_doubt(path, "has changed outside this folder; run plan in the root of the repository")
     elif name.endswith((*YAML, JSON)) and _is_manifest(commits, path):  # somebody may apply it by hand
         yield Account(path, Status.UNRELATED, "its objects are the same")  # unless a difference follows
         yield from _manifest_differences(commits, path)
     elif not is_program(commits.changed[path]):
-        yield _unread(path, "has changed, and nothing in this tree shows what reads it")
+        yield _file_doubt(path, "has changed, and nothing in this tree shows what reads it")
     elif new_text != old_text and without_pins(new_text) == without_pins(old_text):
         yield Account(path, Status.UNRELATED, "only the versions of CI actions have changed")
     else:
-        yield _account_for_program(path, deploying().get(path))
+        yield _account_for_program(path, get_deploy_programs().get(path))
 
 
 def _is_manifest(commits: Range, path: str) -> bool:
+    """Return whether the file has only Kubernetes objects in both commits, and is not a template."""
     if any(path in tree.templates for tree in commits.trees):
         return False
     return all(has_only_objects(tree, path) for tree in commits.trees)
 
 
 def _manifest_differences(commits: Range, path: str) -> Iterator[Difference]:
-    nobody = Applier(path, Engine.UNKNOWN, [], reached=False)
-    after = [(nobody, item) for item in commits.after.sources.objects(path)]
-    before = [(nobody, item) for item in commits.before.sources.objects(path)]
+    placeholder_applier = Applier(label=path, engine=Engine.UNKNOWN, builds=[], reached=False)
+    after = [(placeholder_applier, item) for item in commits.after.sources.objects(path)]
+    before = [(placeholder_applier, item) for item in commits.before.sources.objects(path)]
     return as_written(commits, after, before)
 
 
 def _account_for_program(path: str, deployer: str | None) -> Account | Doubt:
+    """Classify a changed script. `deployer` is the linked program that names a deployment tool, if there is one."""
     if deployer is None:
         return Account(path, Status.UNRELATED, "a program that names no tool that applies manifests")
     if deployer == path:
-        return _unread(path, "has changed, and is a program that may apply manifests")
-    return _unread(path, f"has changed, and may pass values to {deployer}, which may apply manifests")
+        return _file_doubt(path, "has changed, and is a program that may apply manifests")
+    return _file_doubt(path, f"has changed, and may pass values to {deployer}, which may apply manifests")
 
 
-def _unread(path: str, why: str) -> Doubt:
-    return Doubt(path, Place(path, 1), why, frozenset([path]))
+def _file_doubt(path: str, reason: str) -> Doubt:
+    return Doubt(name=path, at=Place(path, 1), text=reason, files=frozenset([path]))
 
 
-def _matches(name: str, patterns: tuple[str, ...]) -> bool:
+def _matches_any(name: str, patterns: tuple[str, ...]) -> bool:
     return any(fnmatchcase(name, pattern) for pattern in patterns)
 
 
-def _text(tree: Tree, path: str) -> str | None:
-    """Return the text, which is empty if there is no such file. None if something else is at the path."""
+def _read_text(tree: Tree, path: str) -> str | None:
+    """Return the file's text, "" if it does not exist, or None if it is a submodule, a symlink or binary."""
     files = tree.sources.files
     try:
         text = files.text(path)
     except Unreadable:
         return None
-    return None if text is None and files.has(path) else text or ""
+    if text is None and files.has(path):
+        return None
+    return text or ""

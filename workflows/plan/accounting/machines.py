@@ -30,23 +30,23 @@ from workflows.verify.rules.references import cluster_of, referred
 from workflows.verify.rules.rejected import reported
 from workflows.verify.tree import Applied, Pair, Tree, name_of
 
-_FOR_NEW_MACHINES = ("spec.configPatches", "spec.strategicPatches", "spec.environmentRef", "spec.bootFromDiskMethod")
+_PROVISIONING_FIELDS = ("spec.configPatches", "spec.strategicPatches", "spec.environmentRef", "spec.bootFromDiskMethod")
 _UNDERSTOOD_FIELDS = {
     ("metal3.io", "BareMetalHost"): ("spec.online", "spec.description"),
-    (SIDERO, "Server"): (*_FOR_NEW_MACHINES, "spec.cordoned"),
-    (SIDERO, "ServerClass"): (*_FOR_NEW_MACHINES, "spec.selector", "spec.qualifiers"),
+    (SIDERO, "Server"): (*_PROVISIONING_FIELDS, "spec.cordoned"),
+    (SIDERO, "ServerClass"): (*_PROVISIONING_FIELDS, "spec.selector", "spec.qualifiers"),
     (SIDERO, "Environment"): ("spec",),
     (CLUSTER.group, MACHINE_HEALTH_CHECK.name): ("spec.nodeStartupTimeout", "spec.checks.nodeStartupTimeoutSeconds"),
     (CLUSTER.group, "MachineDrainRule"): ("spec",),
 }
 """The fields that are understood, by (group, kind). Those of pools, templates and Clusters are found otherwise."""
-_MAY_BE_ADDED = re.compile("(Template|Machine|Cluster|Class|Identity|Environment|Pool|Rule)$")
+_SAFE_TO_ADD_KINDS = re.compile("(Template|Machine|Cluster|Class|Identity|Environment|Pool|Rule)$")
 """The endings of the kinds that do nothing until another object refers to them, or that only add machines."""
 
 
 @dataclass
 class Machines:
-    """The judge of the differences in Cluster API objects and hosts, given what the rules have found."""
+    """The rollouts, pool removals and host losses that `plan` has predicted between two trees."""
 
     after: Tree
     before: Tree
@@ -55,43 +55,49 @@ class Machines:
     losses: Sequence[Loss]
 
     def doubts(self, difference: Difference) -> Iterator[Doubt]:
+        """Yield a doubt if the predictions do not cover this change of a Cluster API object or a host."""
         tree = self.after if difference.after else self.before
-        place = place_of(tree, difference.applied) if has_machines(difference.item) else ANYWHERE
+        cluster_key = place_of(tree, difference.applied) if has_machines(difference.item) else ANYWHERE
         if not any(applier.reached for applier, _ in difference.ends):
-            # This doubt is not firm, so that a folder of examples can be listed as unrelated.
+            # The user can silence this doubt, for example by listing a folder of examples as `unrelated`.
             text = f"{difference.verb}, but nothing in this tree applies it; applying it may replace machines"
-            yield replace(doubt_about(difference, text), cluster=place)
-        elif not self._is_reported(difference):
-            doubt = self._doubt(difference, place)
+            yield replace(doubt_about(difference, text), cluster=cluster_key)
+        elif not self._is_loss_reported(difference):
+            doubt = self._find_doubt(difference, cluster_key)
             if doubt:
-                yield replace(doubt, cluster=place, is_firm=True)
+                yield replace(doubt, cluster=cluster_key, is_firm=True)
 
-    def _is_reported(self, difference: Difference) -> bool:
+    def _is_loss_reported(self, difference: Difference) -> bool:
         """Return whether a rule reports that the object is no longer applied, or is powered off."""
         if difference.before is None:
             return False
-        old = difference.before[1]
+        _, old = difference.before
         if not has_machines(old):
-            return id(old) in self._lost_hosts
+            return id(old) in self._lost_host_ids
+
         removals = self.removed.get(place_of(self.before, difference.before), ())
         if old.is_a(CLUSTER):
             return any(removal.with_cluster or removal.torn_down for removal in removals)
-        emptied = {(removal.kind, removal.name) for removal in removals if not removal.remaining}
-        return (old.kind, old.name) in emptied
+        emptied_pools = {(removal.kind, removal.name) for removal in removals if not removal.remaining}
+        return (old.kind, old.name) in emptied_pools
 
-    def _doubt(self, difference: Difference, place: Place) -> Doubt | None:
+    def _find_doubt(self, difference: Difference, cluster_key: Place) -> Doubt | None:
+        """Return the doubt about a deployed object that is edited, added or removed, or None if that is understood."""
         if difference.blind:
-            return doubt_about(difference, "")  # it takes the text of the cause
+            return doubt_about(difference, "")  # the blind spot supplies the text
         if difference.is_edit:
-            return self._doubt_about_edit(difference, place)
+            return self._doubt_about_edit(difference, cluster_key)
         if difference.after and self._existed_before(difference.after):
             return doubt_about(difference, "is defined a second time, and the last one applied wins")
-        is_understood = self._may_be_added(difference.item) if difference.after else _may_be_removed(difference.item)
+
+        item = difference.item
+        is_understood = self._is_safe_to_add(item) if difference.after else _is_safe_to_remove(item)
         if is_understood:
             return None
         return doubt_about(difference, f"{difference.verb}, and plan does not evaluate that")
 
     def _existed_before(self, added: Applied) -> bool:
+        """Return whether the earlier commit already applied an object of this kind and name to the same namespace."""
         applier, item = added
         for namesake in self.before.around(applier, name_of).get(item.name, ()):
             old_applier, old = namesake
@@ -101,22 +107,26 @@ class Machines:
                 return True
         return False
 
-    def _may_be_added(self, item: Object) -> bool:
+    def _is_safe_to_add(self, item: Object) -> bool:
+        """Return whether creating this object leaves all existing machines alone."""
         if item.is_a(MACHINE_HEALTH_CHECK):  # it may find the machines of an existing cluster unhealthy
             return cluster_of(item) in self._new_clusters
-        return has_machines(item) or item.is_host or bool(_MAY_BE_ADDED.search(item.kind)) or item.group == BOOTSTRAP
+        if has_machines(item) or item.is_host:
+            return True
+        return bool(_SAFE_TO_ADD_KINDS.search(item.kind)) or item.group == BOOTSTRAP
 
-    def _doubt_about_edit(self, difference: Difference, place: Place) -> Doubt | None:
+    def _doubt_about_edit(self, difference: Difference, cluster_key: Place) -> Doubt | None:
         """Return the doubt about the first field that is not understood."""
         item, old = difference.versions
-        rolling = {(change.pool.kind, change.pool.name) for change in self.rolled.get(place, ())}
-        if (item.kind, item.name) in rolling:  # no other field can do more than replace its machines
+        rolling_pools = {(change.pool.kind, change.pool.name) for change in self.rolled.get(cluster_key, ())}
+        if (item.kind, item.name) in rolling_pools:  # no other field can do more than replace its machines
             return None
+
         has_pools = item.is_a(CLUSTER) or item.is_a(CLUSTER_CLASS)
         edits = topology.edits(item, old) if has_pools else meaningful(item, old)
         for path, values in edits.items():
-            if why := self._why_unknown(difference, path, values):
-                return doubt_about(difference, why, item.place(*path))
+            if reason := self._why_unknown(difference, path, values):
+                return doubt_about(difference, reason, item.place(*path))
         return None
 
     def _why_unknown(self, difference: Difference, path: Path, values: tuple[object, object]) -> str:
@@ -124,25 +134,31 @@ class Machines:
         item, old = difference.versions
         new_value, old_value = values
         name = str(path[-1]) if is_mark(path) else dotted(path[:8])
-        is_size = path[-1] == "replicas"
-        if is_size and old_value is None and topology.size_is_live(old, path):
+
+        is_replica_count = path[-1] == "replicas"
+        if is_replica_count and old_value is None and topology.size_is_live(old, path):
             return f"{name} is new, and the present number of machines is unknown"
-        if is_size and new_value is None and "topology" in path:
+        if is_replica_count and new_value is None and "topology" in path:
             return f"{name} is removed, and Cluster API may then scale the pool down to its default"
-        # What the edit of a template does is the same for every value.
+
+        # A value such as `${VERSION}` is unknown. For a template that does not matter, because only the fact that it
+        # was edited decides the effect.
         if any(map(is_open, values)) and not _is_template(item):
             return f"{name} has changed, and its value is filled in later"
         if path[0] == "metadata" and path[-1] == "namespace":
-            return "may move to another namespace, which deletes it in the old one" if _has_moved(difference) else ""
-        if is_size and not all(value is None or type(value) is int for value in values):
+            reason = "may move to another namespace, which deletes it in the old one"
+            return reason if _changes_namespace(difference) else ""
+        if is_replica_count and not all(value is None or type(value) is int for value in values):
             return f"{name} has changed, and is not written as a whole number"
-        if is_mark(path) and not _is_passed_on(item, path):
+        if is_mark(path) and not _is_for_future_machines(item, path):
             return f"{name} has changed, and plan does not evaluate that label or annotation"
+
         if path == ("apiVersion",) or self._is_understood(difference, path):
             return ""
         return f"{name} has changed, and plan does not evaluate that{self._unused_note(item)}"
 
     def _is_understood(self, difference: Difference, path: Path) -> bool:
+        """Return whether an edit of this field is harmless, or has an effect that another module predicts."""
         item, old = difference.versions
         if has_machines(item) and path == ("spec", "replicas"):
             return True
@@ -156,6 +172,7 @@ class Machines:
             return is_under(path, topology.OF_A_CLUSTER)
         if item.is_a(CLUSTER_CLASS):
             return id(item) in self._templates_in_use and is_under(path, topology.OF_A_CLASS)
+
         if item.is_machine_template and self._templates_in_use.get(id(item)) and refused(item, old):
             return False  # a provider without a webhook admits the edit, and the ClusterClass then rolls it out
         if _is_template(item):  # a ClusterClass elsewhere would roll out an edit that is not rejected
@@ -169,20 +186,20 @@ class Machines:
     @cached_property
     def _templates_in_use(self) -> dict[int, bool]:
         """Map the `id` of each template and ClusterClass in use to whether a Cluster's topology uses it."""
-        is_of_topology: dict[int, bool] = {}
+        used_by_topology: dict[int, bool] = {}
         for applier, item in self.after.applied:
             if not applier.reached:
                 continue
             if item.is_pool:
                 for _, template in referred(self.after, applier, item):
-                    is_of_topology.setdefault(id(template), False)
+                    used_by_topology.setdefault(id(template), False)
             elif item.is_a(CLUSTER):
                 for part in topology.made_from(self.after, applier, item):
-                    is_of_topology[id(part)] = True
-        return is_of_topology
+                    used_by_topology[id(part)] = True
+        return used_by_topology
 
     @cached_property
-    def _lost_hosts(self) -> set[int]:
+    def _lost_host_ids(self) -> set[int]:
         identities: set[int] = set()
         for loss in self.losses:
             identities.update(map(id, loss.hosts))
@@ -202,23 +219,26 @@ def _cluster_names(tree: Tree) -> set[str]:
     return {item.name for _, item in tree.applied if item.is_a(CLUSTER)}
 
 
-def _has_moved(difference: Difference) -> bool:
+def _changes_namespace(difference: Difference) -> bool:
     """Return whether adding or removing `metadata.namespace` changes the namespace that the object ends up in."""
     return len({namespace_of(applied) or "default" for applied in difference.ends}) > 1
 
 
 def _is_template(item: Object) -> bool:
     """Return whether this is a template of machines, whose edits the rules `immutable` and `no-effect` judge."""
-    is_of_machines = item.group == BOOTSTRAP or item.kind.endswith(("ControlPlaneTemplate", "DataTemplate"))
-    return item.is_machine_template or (is_of_machines and item.kind.endswith("Template"))
+    configures_machines = item.group == BOOTSTRAP or item.kind.endswith(("ControlPlaneTemplate", "DataTemplate"))
+    return item.is_machine_template or (configures_machines and item.kind.endswith("Template"))
 
 
-def _is_passed_on(item: Object, path: Path) -> bool:
+def _is_for_future_machines(item: Object, path: Path) -> bool:
     """Return whether a label or annotation is meant for future machines, or is judged by `of_controllers`."""
-    return path[0] == "spec" and (_is_template(item) or (item.is_pool and str(path[-1]).endswith("/remediate-machine")))
+    if path[0] != "spec":
+        return False
+    requests_remediation = item.is_pool and str(path[-1]).endswith("/remediate-machine")
+    return _is_template(item) or requests_remediation
 
 
-def _may_be_removed(item: Object) -> bool:
+def _is_safe_to_remove(item: Object) -> bool:
     """Return whether removing the object is understood. The rule `missing-template` covers templates in use."""
     return _is_template(item) or item.is_a(MACHINE_HEALTH_CHECK) or item.kind == "MachineDrainRule"
 
@@ -239,7 +259,7 @@ def _possible_rollouts(pair: Pair) -> Iterator[Doubt]:
     consequences = pair.consequences if item.is_pool else of_a_release(item, old)
     for consequence in consequences:
         if consequence.effect is Effect.MAY_REPLACE:
-            yield Doubt(str(item), item.place(*consequence.path), consequence.text, frozenset())
+            yield Doubt(name=str(item), at=item.place(*consequence.path), text=consequence.text, files=frozenset())
 
 
 def _possible_rejections(item: Object, old: Object) -> Iterator[Doubt]:
@@ -248,4 +268,4 @@ def _possible_rejections(item: Object, old: Object) -> Iterator[Doubt]:
     for objection in objections(item, old):
         if not objection.is_certain:
             finding = reported(item, objection)
-            yield Doubt(str(item), finding.place, finding.text, frozenset(), finding=finding)
+            yield Doubt(name=str(item), at=finding.place, text=finding.text, files=frozenset(), finding=finding)

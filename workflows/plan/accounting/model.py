@@ -13,8 +13,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import NamedTuple
 
-from workflows.plan.changes import ANYWHERE
-from workflows.plan.changes import Place as Cluster
+from workflows.plan import changes
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding
 from workflows.verify.objects import Object
@@ -33,16 +32,16 @@ class Range:
     after: Tree
     before: Tree
     changed: Mapping[str, str]
-    """Each changed file's name in the repository, by its path in the trees."""
+    """The changed files. Each key is a path as the trees know it, and its value is relative to the repository root."""
     aliases: Mapping[str, str] = field(default_factory=dict)
-    """The changed file behind each path that leads to one through a symlink."""
+    """Maps each path that reaches a changed file through a symlink to the path of that file."""
     is_listed: Callable[[str], bool] = lambda path: False
     """Whether the user has named a path as one that never concerns machines."""
     earlier_files: Callable[[], Mapping[str, str]] = dict
-    """Returns the same as `changed`, for every file of the earlier commit."""
+    """A function that lists every file of the earlier commit, in the same form as `changed`."""
 
     def among(self, paths: Iterable[str]) -> Paths:
-        """Return the changed files that are, or are behind, these paths."""
+        """Return those of the paths that have changed, with symlinks resolved."""
         return frozenset(self.aliases.get(path, path) for path in paths if path in self.changed or path in self.aliases)
 
     @property
@@ -58,7 +57,9 @@ class Blind(NamedTuple):
     at: Place
     text: str
     files: Paths
+    """The changed files that are the cause."""
     may_delete: bool = False
+    """True if the objects may also be deleted, for example because they move to another Application."""
 
 
 @dataclass(frozen=True)
@@ -66,10 +67,13 @@ class Difference:
     """An object that is added, removed or edited, or that may be."""
 
     after: Applied | None
+    """The object and its applier in the later commit. None if the object is removed."""
     before: Applied | None
+    """The object and its applier in the earlier commit. None if the object is new."""
     files: Paths
     """The changed files that may be the cause."""
     blind: Blind | None = None
+    """Why the object may differ in more than its manifests show. None if they show the whole change."""
 
     @property
     def ends(self) -> list[Applied]:
@@ -78,15 +82,18 @@ class Difference:
 
     @property
     def applied(self) -> Applied:
+        """The latest version of the object, with its applier."""
         return self.ends[0]
 
     @property
     def applier(self) -> Applier:
-        return self.applied[0]
+        applier, _ = self.applied
+        return applier
 
     @property
     def item(self) -> Object:
-        return self.applied[1]
+        _, item = self.applied
+        return item
 
     @property
     def versions(self) -> list[Object]:
@@ -108,19 +115,20 @@ class Doubt:
     """A change that may reach a machine or a host, and whose effect is unknown."""
 
     name: str
-    """The object, applier or file, as `unread` lists it."""
+    """The object, applier or file that the plan lists as not read."""
     at: Place
     text: str
     files: Paths
+    """The changed files that may be the cause. They get the status `UNREAD`."""
     affects: Object | None = None
     """The object that may differ, if `name` is the cause."""
-    cluster: Cluster = ANYWHERE
+    cluster: changes.Place = changes.ANYWHERE
     is_firm: bool = False
     """True if it is about an applied Cluster API object or host, so that no setting silences it."""
     finding: Finding | None = None
-    """How a rule reports it, if one does."""
+    """The finding to print for this doubt. If None, a generic warning is printed."""
     sides: Sequence[Side] = ()
-    """The appliers that may apply something else than was rendered, if that is the doubt."""
+    """The appliers that may apply objects which were not rendered. Empty for other kinds of doubt."""
 
     @property
     def needs_helm(self) -> bool:
@@ -140,11 +148,13 @@ def doubt_about(difference: Difference, text: str, at: Place | None = None) -> D
     """Return the doubt about an object. If it differs unseen, the doubt names the cause instead."""
     item = difference.item
     if blind := difference.blind:
-        return Doubt(blind.name, blind.at, blind.text, blind.files, item)
-    return Doubt(str(item), at or item.place(), text, difference.files)
+        return Doubt(name=blind.name, at=blind.at, text=blind.text, files=blind.files, affects=item)
+    return Doubt(name=str(item), at=at or item.place(), text=text, files=difference.files)
 
 
 class Status(StrEnum):
+    """Whether a changed file has a known effect, cannot affect machines, or has an unknown effect."""
+
     UNDERSTOOD = "understood"
     UNRELATED = "unrelated"
     UNREAD = "unread"

@@ -18,42 +18,50 @@ from workflows.verify.files import trail_of
 from workflows.verify.objects import grouped
 from workflows.verify.tree import Tree
 
-_PROGRAMS = ("*.sh", "*.bash", "makefile", "justfile", "taskfile.y*ml", ".gitlab-ci.yml", "dockerfile")
+_PROGRAM_FILES = ("*.sh", "*.bash", "makefile", "justfile", "taskfile.y*ml", ".gitlab-ci.yml", "dockerfile")
 _PROGRAM_FOLDERS = (".github", ".forgejo", ".gitea", ".taskfiles")
 _SCRIPT_SUFFIXES = ("", ".py", ".rb", ".pl", ".js", ".mjs", ".ts", ".ps1", ".zsh", ".mk")
 """The suffixes of the other files that a program may run."""
 _RUNNERS = {"makefile": "make", "justfile": "just", "taskfile.yml": "task", "taskfile.yaml": "task"}
 """The command that runs a file without naming it."""
-_DEPLOYS = re.compile(
+_DEPLOY_TOOLS = re.compile(
     r"\b(kubectl|kustomize|helm|helmfile|flux|argocd|envsubst|terraform|tofu|pulumi|ansible"
     r"|kapp|kpt|kluctl|kubecfg|skaffold|timoni|werf|ytt|(oc|tk) apply|k8s-deploy|(?i:kube_?config))\b"
 )
-_PIN = re.compile(r"^([ -]*uses: *[\"']?[\w./-]+)(?<!\.yml)(?<!\.yaml)@[\w./-]+[\"']? *(#.*)?$", re.MULTILINE)
+_ACTION_VERSION = re.compile(
+    r"^([ -]*uses: *[\"']?[\w./-]+)(?<!\.yml)(?<!\.yaml)@[\w./-]+[\"']? *(#.*)?$", re.MULTILINE
+)
 """Matches the version of a CI action, but not of a reusable workflow, which may be the deployment itself."""
-_NEVER_RUN = re.compile(r"renovate.*\.json5?$|(dependabot|labeler|labels)\.ya?ml$|\.md$|CODEOWNERS$")
+_NON_EXECUTABLE_FILES = re.compile(r"renovate.*\.json5?$|(dependabot|labeler|labels)\.ya?ml$|\.md$|CODEOWNERS$")
 _PATH = re.compile(r"[\w.-]+(?:/[\w.-]+)*")
 _WORD = re.compile(r"/?[\w.-]+")
 
 
 def is_program(name: str) -> bool:
     """Return whether a file is a script or a CI definition, judging by its path in the repository."""
-    *folders, last = name.lower().split("/")
+    *folders, file_name = name.lower().split("/")
     if any(folder in _PROGRAM_FOLDERS for folder in folders):
         return True
-    return any(fnmatchcase(last, pattern) for pattern in _PROGRAMS)
+    return any(fnmatchcase(file_name, pattern) for pattern in _PROGRAM_FILES)
 
 
 def without_pins(text: str) -> str:
     """Remove the versions of CI actions, so that `uses: actions/checkout@v4` becomes `uses: actions/checkout`."""
-    return _PIN.sub(r"\1", text)
+    return _ACTION_VERSION.sub(r"\1", text)
 
 
 def deploying(commits: Range) -> dict[str, str]:
-    """Return each program that takes part in a deployment, with the one that names the tool or a pool's file."""
+    """Map each program that takes part in a deployment to the program that names the tool or a pool's file.
+
+    In the example above, both the CI workflow and `deploy.sh` map to `deploy.sh`.
+    """
     names = {**commits.earlier_files(), **commits.changed}
-    names = {path: name for path, name in names.items() if "/workflows/" in name or not _NEVER_RUN.search(name)}
+    names = {
+        path: name for path, name in names.items() if "/workflows/" in name or not _NON_EXECUTABLE_FILES.search(name)
+    }
     inputs = _machine_inputs(commits.before, names)
-    scripts_by_word = grouped((_word_for(name), path) for path, name in names.items())
+    scripts_by_word = grouped((_invocation_word(name), path) for path, name in names.items())
+
     deployers: dict[str, str] = {}
     callees: dict[str, list[str]] = {}
     callers: dict[str, list[str]] = {}
@@ -62,18 +70,20 @@ def deploying(commits: Range) -> dict[str, str]:
         if path in callees:
             continue
         text = "\n".join(tree.sources.text(path) or "" for tree in commits.trees)
-        if _DEPLOYS.search(text) or NAMES_MACHINES.search(text) or _names_any(text, inputs):
+        if _DEPLOY_TOOLS.search(text) or NAMES_MACHINES.search(text) or _mentions_any_path(text, inputs):
             deployers[path] = path
-        callees[path] = list(_scripts_in(text, scripts_by_word))
+
+        callees[path] = list(_mentioned_scripts(text, scripts_by_word))
         for script in callees[path]:
             callers.setdefault(script, []).append(path)
             queue.append(script)
-    _spread(deployers, callers)  # a program passes values to those that it runs
-    _spread(deployers, callees)  # and takes values from those that it includes
+
+    _mark_reachable(deployers, callers)  # a program passes values to those that it runs
+    _mark_reachable(deployers, callees)  # and takes values from those that it includes
     return deployers
 
 
-def _scripts_in(text: str, scripts_by_word: dict[str, list[str]]) -> Iterator[str]:
+def _mentioned_scripts(text: str, scripts_by_word: dict[str, list[str]]) -> Iterator[str]:
     words = set(_WORD.findall(text.lower()))
     words |= {word.removeprefix("/") for word in words}
     for word in sorted(words):
@@ -86,29 +96,34 @@ def _machine_inputs(tree: Tree, names: dict[str, str]) -> set[str]:
     for applier in filter(applies_machines, tree.appliers):
         paths |= applier.files
         paths |= {source.path for source in variable_sources(applier)}
+
     inputs: set[str] = set()
     for path in paths & names.keys():
         inputs.update(trail_of(names[path]))
     return inputs - {"."}
 
 
-def _names_any(text: str, inputs: set[str]) -> bool:
+def _mentions_any_path(text: str, inputs: set[str]) -> bool:
     """Return whether a program mentions one of these paths. If so, it may rewrite or apply it with any tool."""
     without_roots = re.sub(r"\$\w+|\.+/", " ", text)  # as in $ROOT/lab and ../lab
     return not inputs.isdisjoint(_PATH.findall(without_roots))
 
 
-def _word_for(name: str) -> str:
-    """Return the word by which a program runs or includes this file. Empty if it is no script."""
-    folder, last = os.path.split(name.lower())
-    if last in ("action.yml", "action.yaml"):
+def _invocation_word(name: str) -> str:
+    """Return the word by which a program runs or includes this file. Empty if it is no script.
+
+    That is `make` for a Makefile, and `deploy.sh` for `scripts/deploy.sh`. A name without a suffix could be an
+    ordinary word, so it counts only after a slash: `/deploy` for `bin/deploy`.
+    """
+    folder, file_name = os.path.split(name.lower())
+    if file_name in ("action.yml", "action.yaml"):
         return f"/{os.path.basename(folder)}"
-    if not is_program(name) and os.path.splitext(last)[1] not in _SCRIPT_SUFFIXES:
+    if not is_program(name) and os.path.splitext(file_name)[1] not in _SCRIPT_SUFFIXES:
         return ""
-    return _RUNNERS.get(last) or (last if "." in last else f"/{last}")
+    return _RUNNERS.get(file_name) or (file_name if "." in file_name else f"/{file_name}")
 
 
-def _spread(deployers: dict[str, str], links: dict[str, list[str]]) -> None:
+def _mark_reachable(deployers: dict[str, str], links: dict[str, list[str]]) -> None:
     """Add to `deployers` every program that can be reached from one of them through `links`."""
     queue = list(deployers)
     for path in queue:

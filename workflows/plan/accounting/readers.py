@@ -23,7 +23,7 @@ from workflows.verify.objects import APPLIERS, Object, grouped, objects_in
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node, Place
 
-_NAMING_FILES = ("replacements", "transformers", "validators", "generators")
+_KEYS_WITH_FILES = ("replacements", "transformers", "validators", "generators")
 """The kustomization keys whose files a build does not record, because it does not follow them."""
 
 
@@ -36,14 +36,17 @@ class Reader:
     files: Paths
     """The changed files that it reads."""
     resources: Paths
-    """Those of them that only define objects. The others, such as a patch, can change any object."""
+    """The changed files that are plain manifests. Any other changed file, such as a patch, can affect every object."""
     upstream: Paths = frozenset()
     """The changed files that may have changed its own manifest or its variables."""
     sides: list[Side] = field(default_factory=list)
+    """The applier in each commit that has it, with that commit's tree. The later commit comes first."""
 
     @property
     def applier(self) -> Applier:
-        return self.sides[0][1]
+        """The latest version of the applier."""
+        _, applier = self.sides[0]
+        return applier
 
     @cached_property
     def is_edited(self) -> bool:
@@ -59,26 +62,29 @@ class Reader:
 
     @property
     def at(self) -> Place:
-        by = self.applier.by
-        return by.place() if by else Place(min(self.files, default=self.applier.folder), 1)
+        """The place at which to report the change: the applier's manifest, or else its first changed file."""
+        manifest = self.applier.by
+        return manifest.place() if manifest else Place(min(self.files, default=self.applier.folder), 1)
 
 
 def readers(commits: Range) -> list[Reader]:
-    """Return a reader for every applier of either commit, including those that read no changed file."""
-    inputs = _Inputs(commits)
-    all_readers = []
+    """Pair every applier of the two commits with its changed files. Appliers without any are included."""
+    inputs = _ChangedFileIndex(commits)
+    changes = []
     for after, before in _pair_appliers(commits.after.appliers, commits.before.appliers):
         sides = [(tree, applier) for tree, applier in ((commits.after, after), (commits.before, before)) if applier]
         files: Paths = frozenset()
         for tree, applier in sides:
             files |= inputs.read_by(tree, applier)
+
         resources: Paths = frozenset()
         if files:  # most appliers read no changed file, and a tree may have thousands
             for _, applier in sides:
                 resources |= files & commits.among(_manifest_files(applier))
-        all_readers.append(Reader(after, before, files, resources, sides=sides))
-    _follow_upstream(commits, all_readers)
-    return all_readers
+        changes.append(Reader(after=after, before=before, files=files, resources=resources, sides=sides))
+
+    _add_upstream_files(commits, changes)
+    return changes
 
 
 def _pair_appliers(after: list[Applier], before: list[Applier]) -> Iterator[tuple[Applier | None, Applier | None]]:
@@ -86,15 +92,18 @@ def _pair_appliers(after: list[Applier], before: list[Applier]) -> Iterator[tupl
 
     Moving a top-level folder changes the identity of its appliers, so those without a match are paired by name.
     """
-    later = _by_identity(after)
-    earlier = _by_identity(before)
-    unpaired = grouped((owner_of(applier), applier) for key, applier in earlier.items() if key not in later)
-    for key, applier in later.items():
+    new_by_identity = _by_identity(after)
+    old_by_identity = _by_identity(before)
+    unpaired = grouped(
+        (owner_of(applier), applier) for key, applier in old_by_identity.items() if key not in new_by_identity
+    )
+    for key, applier in new_by_identity.items():
         namesakes = unpaired.get(owner_of(applier))
-        if key not in earlier and namesakes:
+        if key not in old_by_identity and namesakes:
             yield applier, namesakes.pop(0)
         else:
-            yield applier, earlier.get(key)
+            yield applier, old_by_identity.get(key)
+
     for removed in unpaired.values():
         for applier in removed:
             yield None, applier
@@ -132,35 +141,38 @@ def _manifest_files(applier: Applier) -> Iterator[str]:
             yield from (item.path for item in build.objects if os.path.basename(item.path) not in FILE_NAMES)
 
 
-class _Inputs:
+class _ChangedFileIndex:
     """An index of the changed files, for finding those that an applier reads."""
 
     def __init__(self, commits: Range) -> None:
         self._commits = commits
         self._paths = [*commits.changed, *commits.aliases]
-        self._below: dict[str, list[str]] = {}
+        self._by_prefix: dict[str, list[str]] = {}
         for path in self._paths:
             for prefix in trail_of(path):
-                self._below.setdefault(prefix, []).append(path)
+                self._by_prefix.setdefault(prefix, []).append(path)
+
         self._by_chart = {}
         for tree in commits.trees:
             self._by_chart[id(tree)] = grouped((tree.charts.of(path), path) for path in self._paths)
 
     def read_by(self, tree: Tree, applier: Applier) -> Paths:
+        """Return the changed files that the applier reads in this tree."""
         paths: list[str] = []
         for build in applier.builds:
             paths += self._build_inputs(tree, build)
         if applier.by:
             paths += self._values_of_remote_charts(applier.by)
-        elif has_chart(applier):  # one applier stands for all that nothing refers to
+        elif has_chart(applier):  # this applier is a placeholder for all the charts that no release uses
             for chart in tree.charts.folders - tree.charts.used:
                 paths += self._by_chart[id(tree)].get(chart, ())
         return self._commits.among(paths)
 
     def _build_inputs(self, tree: Tree, build: Build) -> Iterator[str]:
+        """Yield the paths that a chart, a plugin or a kustomization reads. Some of them may be unchanged."""
         if build.is_chart:
             crds = os.path.normpath(f"{build.folder}/crds")  # applied, but not rendered
-            yield from set(self._by_chart[id(tree)].get(build.folder, ())) - set(self._below.get(crds, ()))
+            yield from set(self._by_chart[id(tree)].get(build.folder, ())) - set(self._by_prefix.get(crds, ()))
             yield from build.values
         elif build.by_plugin:
             yield from below(build.folder, self._paths)
@@ -170,13 +182,15 @@ class _Inputs:
                 # Of a plain folder, only manifests are applied. Any other file there has another purpose.
                 if build.folders or path in tree.sources.problems or has_only_objects(tree, path):
                     yield path
+
         unrecorded = list(_unrecorded_files(tree, build))
         if build.partial:
             unrecorded += of_charts(tree, build)
         for path in unrecorded:
-            yield from self._below.get(path, ())
+            yield from self._by_prefix.get(path, ())
 
     def _values_of_remote_charts(self, application: Object) -> Iterator[str]:
+        """Yield the changed values files that a multi-source Application passes to a chart."""
         for source in application.root.items("spec", "sources"):
             for entry in source.items("helm", "valueFiles"):
                 if entry.text().startswith("$"):  # `$values/PATH` starts at the root of another source
@@ -185,63 +199,68 @@ class _Inputs:
 
 
 def has_only_objects(tree: Tree, path: str) -> bool:
+    """Return whether the file parses, and each of its YAML documents has a Kubernetes object."""
     return all(map(objects_in, tree.sources.documents(path) or ())) and path not in tree.sources.problems
 
 
 def _unrecorded_files(tree: Tree, build: Build) -> Iterator[str]:
+    """Yield the files that the build's kustomizations name, but that the built-in build does not open."""
     for folder in build.folders:
         content = tree.sources.kustomization(folder)
         if content is None:
             continue
-        for key in _NAMING_FILES:
+        for key in _KEYS_WITH_FILES:
             for entry in content.items(key):
                 name = (entry.at("path") or entry).text()
                 if name:
                     yield os.path.normpath(f"{folder}/{name}")
 
 
-def _follow_upstream(commits: Range, all_readers: list[Reader]) -> None:
-    """Give each reader whose manifest or variables have changed the files that may be the cause."""
+def _add_upstream_files(commits: Range, changes: list[Reader]) -> None:
+    """Fill in the upstream files of each applier whose own manifest or variables have changed."""
     changed_inputs = {}
-    for reader in all_readers:
-        if places := _changed_inputs(reader):
-            changed_inputs[reader] = places
+    for change in changes:
+        if places := _changed_inputs(change):
+            changed_inputs[change] = places
     if not changed_inputs:
         return
-    parents = grouped(_applied_inputs(all_readers))
-    is_growing = True
-    while is_growing:  # an applier's parent may have changed through its own parent
-        is_growing = False
-        for reader, places in changed_inputs.items():
+
+    parents = grouped(_applied_inputs(changes))
+    has_grown = True
+    while has_grown:  # an applier's parent may have changed through its own parent
+        has_grown = False
+        for change, places in changed_inputs.items():
             files = commits.among(place.path for place in places)
             for place in places:
                 for parent in parents.get(place, ()):
                     files |= (parent.files - parent.resources) | parent.upstream  # `shared` would be cached too early
-            is_growing |= files != reader.upstream
-            reader.upstream = files
+            has_grown |= files != change.upstream
+            change.upstream = files
 
 
-def _applied_inputs(all_readers: list[Reader]) -> Iterator[tuple[Place, Reader]]:
-    """Yield the place of each object that can be an input of an applier, with the reader that applies it."""
-    for reader in all_readers:
-        for _, applier in reader.sides:
+def _applied_inputs(changes: list[Reader]) -> Iterator[tuple[Place, Reader]]:
+    """Yield the place of each object that can be an input of an applier, with the applier that deploys it."""
+    for change in changes:
+        for _, applier in change.sides:
             for item in applier.objects:
                 if item.kind == "ConfigMap" or (item.group, item.kind) in APPLIERS:
-                    yield item.root.place, reader
+                    yield item.root.place, change
 
 
-def _changed_inputs(reader: Reader) -> set[Place]:
+def _changed_inputs(change: Reader) -> set[Place]:
+    """Return the places of the applier's manifest and of its variable sources, as far as they have changed."""
     places = set()
-    if reader.is_edited:
-        places = {applier.by.root.place for _, applier in reader.sides if applier.by}
-    after = variable_sources(reader.after)
-    before = variable_sources(reader.before)
+    if change.is_edited:
+        places = {applier.by.root.place for _, applier in change.sides if applier.by}
+    after = variable_sources(change.after)
+    before = variable_sources(change.before)
     if len(after) != len(before) or not all(map(_are_same, after, before)):
         places |= {source.root.place for source in (*after, *before)}
     return places
 
 
 def variable_sources(applier: Applier | None) -> list[Object]:
+    """Return the objects in the repository from which the applier takes Flux variables or Helm values."""
     if applier is None:
         return []
     return [source for _, source in supplied_to(applier) if source]

@@ -24,53 +24,64 @@ from workflows.verify.rules.references import inline_templates_of, templates_of
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
 
-_UPGRADE_DELAYS = ("topology.cluster.x-k8s.io/defer-upgrade", "topology.cluster.x-k8s.io/hold-upgrade-sequence")
+_UPGRADE_DELAY_ANNOTATIONS = (
+    "topology.cluster.x-k8s.io/defer-upgrade",
+    "topology.cluster.x-k8s.io/hold-upgrade-sequence",
+)
 """The annotations that hold back the upgrade of a pool in a Cluster's `spec.topology`.
 
 Removing one starts that upgrade.
 """
-_IN_PLACE = (
+_IN_PLACE_FIELDS = (
     *("metadata", "deletion", "nodeDrainTimeout", "nodeVolumeDetachTimeout", "nodeDeletionTimeout"),
     *("minReadySeconds", "readinessGates", "strategy.rollingUpdate", "rollout.strategy.rollingUpdate"),
     *("machineHealthCheck.nodeStartupTimeout", "healthCheck.checks.nodeStartupTimeoutSeconds"),
 )
-_POOL_FIELDS = (*_IN_PLACE, "replicas", "variables", "version", "class", "failureDomain", "rollout.after")
-_REFERENCES = ("ref", "templateRef", "template")
+"""The pool fields that Cluster API applies without replacing a machine."""
+_POOL_FIELDS = (*_IN_PLACE_FIELDS, "replicas", "variables", "version", "class", "failureDomain", "rollout.after")
+_REFERENCE_FIELDS = ("ref", "templateRef", "template")
+
 OF_A_CLUSTER = (
     *(f"spec.{name}" for name in ("paused", "availabilityGates", "controlPlaneRef")),
     *(f"spec.infrastructureRef.{name}" for name in ("apiVersion", "apiGroup", "namespace")),
     *(f"spec.topology.{name}" for name in ("version", "variables", "class", "classRef", "classNamespace")),
-    *(f"spec.topology.controlPlane.{name}" for name in (*_IN_PLACE, "replicas", "variables", "rollout")),
+    *(f"spec.topology.controlPlane.{name}" for name in (*_IN_PLACE_FIELDS, "replicas", "variables", "rollout")),
     *(f"spec.topology.workers.machineDeployments.*.{name}" for name in _POOL_FIELDS),
     "spec.topology.workers.machinePools.*.replicas",
 )
+"""The fields of a Cluster whose change replaces no machine, or is reported by another part of `plan`."""
 OF_A_CLASS = (
     *(f"spec.{name}" for name in ("patches", "variables", "availabilityGates")),
-    *(f"spec.controlPlane.{name}" for name in (*_IN_PLACE, *_REFERENCES, "machineInfrastructure")),
+    *(f"spec.controlPlane.{name}" for name in (*_IN_PLACE_FIELDS, *_REFERENCE_FIELDS, "machineInfrastructure")),
     *(
         f"spec.workers.machineDeployments.*.{name}"
-        for name in (*_IN_PLACE, "template", "bootstrap", "infrastructure", "failureDomain")
+        for name in (*_IN_PLACE_FIELDS, "template", "bootstrap", "infrastructure", "failureDomain")
     ),
 )
-"""The fields that replace no machine, or whose effect `rolled`, `removed` or `of_classes` finds."""
+"""The fields of a ClusterClass whose change replaces no machine, or is reported by another part of `plan`."""
 
 
 def edits(item: Object, old: Object) -> dict[Path, tuple[Any, Any]]:
-    """Compare the pools of a Cluster or a ClusterClass by name, and leave out those that only one version has."""
+    """Return the new and old value of each changed field of a Cluster or a ClusterClass.
+
+    Pools are matched by name, so reordering them is no change. Pools that only one version has are left out.
+    """
     workers = (*topology.TOPOLOGY, "workers") if item.is_a(CLUSTER) else ("spec", "workers")
     root, old_root = item.root, old.root
     for field in ("machineDeployments", "machinePools"):
         path = (*workers, field)
         root = _replace_at(root, path, _shared_pools(item, old, path))
         old_root = _replace_at(old_root, path, _shared_pools(old, item, path))
-    edited = {}
+
+    changed_leaves = {}
     for leaf, values in fields.meaningful(Object(root), Object(old_root)).items():
         if any(value not in (None, {}) for value in values):  # an empty mapping is the same as none
-            edited[leaf] = values
-    return edited
+            changed_leaves[leaf] = values
+    return changed_leaves
 
 
 def _shared_pools(item: Object, other: Object, path: tuple[str, ...]) -> dict[str, Node]:
+    """Return the pools of `item` that `other` has too, by name."""
     names = {_pool_name(pool) for pool in other.root.items(*path)}
     return {_pool_name(pool): pool for pool in item.root.items(*path) if _pool_name(pool) in names}
 
@@ -80,10 +91,11 @@ def _pool_name(pool: Node) -> str:
 
 
 def _replace_at(node: Node, path: tuple[str, ...], content: dict[str, Node]) -> Node:
+    """Return a copy of the node that has `content` at the path."""
     if not path:
         return Node(content, node.place)
-    below = node.at(path[0]) or Node({}, node.place)
-    return Node(node.entries() | {path[0]: _replace_at(below, path[1:], content)}, node.place)
+    child = node.at(path[0]) or Node({}, node.place)
+    return Node(node.entries() | {path[0]: _replace_at(child, path[1:], content)}, node.place)
 
 
 def size_is_live(old: Object, path: Path) -> bool:
@@ -97,6 +109,7 @@ def made_from(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]
     if cluster_class is None:
         return
     yield cluster_class
+
     used_classes = {pool.text("class") for pool in topology.pools_of(cluster)}
     for (pool_class, _), reference in templates_of(cluster_class).items():
         if pool_class and pool_class not in used_classes:  # a template without a pool class is always used
@@ -111,61 +124,73 @@ def of_classes(after: Tree, before: Tree) -> Iterator[tuple[Doubt, list[Object]]
         applier, item = pair.now
         if not item.is_a(CLUSTER):
             continue
-        new = _inputs(Seen(after, *pair.now))
-        former = _inputs(Seen(before, *pair.was))
-        changed = [key for key in new | former if _differs(key, new, former)]
+
+        new_inputs = _rollout_inputs(Seen(after, *pair.now))
+        old_inputs = _rollout_inputs(Seen(before, *pair.was))
+        changed = [key for key in new_inputs | old_inputs if _has_input_changed(key, new_inputs, old_inputs)]
         if changed:
             text = f"{changed[0]} has changed, and plan does not evaluate that"
             cluster = place_of(after, pair.now)
-            doubt = Doubt(str(item), item.place("spec"), text, frozenset(), cluster=cluster, is_firm=True)
+            doubt = Doubt(
+                name=str(item), at=item.place("spec"), text=text, files=frozenset(), cluster=cluster, is_firm=True
+            )
             yield doubt, [item, *made_from(after, applier, item)]
 
 
-def _differs(key: str, new: dict[str, Any], former: dict[str, Any]) -> bool:
+def _has_input_changed(key: str, new_inputs: dict[str, Any], old_inputs: dict[str, Any]) -> bool:
     """Return whether an input has changed. A pool that is added or removed does not count as a changed input."""
-    if key.startswith("pool ") and not (key in new and key in former):
+    if key.startswith("pool ") and not (key in new_inputs and key in old_inputs):
         return False
-    return bool(new.get(key) != former.get(key))
+    return bool(new_inputs.get(key) != old_inputs.get(key))
 
 
-def _inputs(seen: Seen) -> dict[str, Any]:
+def _rollout_inputs(revision: Seen) -> dict[str, Any]:
     """Return the Cluster's fields whose change can start a rollout, but whose effect `plan` cannot predict."""
-    root = seen.cluster.root
+    root = revision.cluster.root
     inputs = {"spec.controlPlaneRef": [root.text("spec", "controlPlaneRef", key) for key in ("kind", "name")]}
     if spec := root.at(*topology.TOPOLOGY):
-        inputs |= _topology_inputs(seen, spec)
+        inputs |= _topology_inputs(revision, spec)
     return inputs
 
 
-def _topology_inputs(seen: Seen, spec: Node) -> dict[str, Any]:
-    cluster_class = topology.class_of(seen.tree, seen.applier, seen.cluster)
+def _topology_inputs(revision: Seen, spec: Node) -> dict[str, Any]:
+    """Return the unevaluated parts of `spec.topology` and of its class, by the name that a message gives them."""
+    cluster_class = topology.class_of(revision.tree, revision.applier, revision.cluster)
     inputs = {"topology.variables": plain_at(spec, "variables")}
     inputs["topology.controlPlane"] = [plain_at(spec, "controlPlane", key) for key in ("variables", "rollout")]
-    if not any(topology.control_plane(seen.tree, seen.applier, seen.cluster)):  # else `rolled` predicts the upgrade
+
+    # `rolled` predicts an upgrade only if it can reconstruct the control plane from the class.
+    if not any(topology.control_plane(revision.tree, revision.applier, revision.cluster)):
         inputs["topology.version"] = spec.text("version")
     for field in ("machineDeployments", "machinePools"):
         keys = ["variables", "version"]
         if field == "machinePools" or cluster_class is None:  # else `rolled` compares the templates of the classes
             keys.append("class")
         for pool in spec.items("workers", field):
-            holds = pool.entries("metadata", "annotations").keys() & _UPGRADE_DELAYS
-            inputs[f"pool {pool.text('name')}"] = [holds, *(plain_at(pool, key) for key in keys)]
+            upgrade_delays = pool.entries("metadata", "annotations").keys() & _UPGRADE_DELAY_ANNOTATIONS
+            inputs[f"pool {pool.text('name')}"] = [upgrade_delays, *(plain_at(pool, key) for key in keys)]
     if cluster_class is None:
         return inputs | {"its ClusterClass": spec.text("classRef", "name") or spec.text("class")}
-    return inputs | _class_inputs(seen, spec, cluster_class)
+    return inputs | _class_inputs(revision, spec, cluster_class)
 
 
-def _class_inputs(seen: Seen, spec: Node, cluster_class: Object) -> dict[str, Any]:
+def _class_inputs(revision: Seen, spec: Node, cluster_class: Object) -> dict[str, Any]:
+    """Return the unevaluated parts of the ClusterClass, such as its patches and variables."""
     paths = ("patches",), ("variables",), ("workers", "machinePools")
     unevaluated = [plain_at(cluster_class.root, "spec", *path) for path in paths]
     inputs: dict[str, Any] = {"its ClusterClass": unevaluated}
+
     # A patch can copy these into a template, so that a harmless edit of the Cluster starts a rollout.
     if re.search(r"builtin\.[\w.]*\b(replicas|metadata)", repr(unevaluated)):
-        inputs["a size or a label that its ClusterClass uses"] = [plain_at(seen.cluster.root, "metadata"), spec.plain()]
+        inputs["a size or a label that its ClusterClass uses"] = [
+            plain_at(revision.cluster.root, "metadata"),
+            spec.plain(),
+        ]
+
     inputs["an inline template of its class"] = inline_templates_of(cluster_class)
     for (pool_class, part), reference in templates_of(cluster_class).items():
         if not pool_class and part != "infrastructure":
-            template = topology.there(seen.tree, seen.applier, reference)
+            template = topology.there(revision.tree, revision.applier, reference)
             content = plain_at(template.root, "spec") if template else reference.name
             inputs[f"the {part} template of its class"] = content
     return inputs

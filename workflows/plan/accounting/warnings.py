@@ -11,26 +11,30 @@ from workflows.verify.rules.pruned import has_machines
 from workflows.yamls.located import Place
 
 
-def warnings(doubts: Iterable[Doubt], since: str) -> Iterator[Finding]:
+def warnings(doubts: Iterable[Doubt], base_revision: str) -> Iterator[Finding]:
     """Yield one warning for each cause, which names the objects that it may affect. Machines come first."""
-    by_cause = grouped(((doubt.name, doubt.text), doubt) for doubt in sorted(doubts, key=_rank))
+    by_cause = grouped(((doubt.name, doubt.text), doubt) for doubt in sorted(doubts, key=_sort_key))
     for same_cause in by_cause.values():
-        yield same_cause[0].finding or _warning(same_cause, since)
+        yield same_cause[0].finding or _build_warning(same_cause, base_revision)
 
 
-def _rank(doubt: Doubt) -> tuple[bool, bool]:
+def _sort_key(doubt: Doubt) -> tuple[bool, bool]:
+    """Sort the doubts that affect a pool or a Cluster first, and then those that cannot be silenced."""
     affects_machines = doubt.affects is not None and has_machines(doubt.affects)
     return not affects_machines, not doubt.is_firm
 
 
-def _warning(same_cause: list[Doubt], since: str) -> Finding:
+def _build_warning(same_cause: list[Doubt], base_revision: str) -> Finding:
+    """Merge doubts with the same cause into one warning, whose next command shows the diff of that cause."""
     first = same_cause[0]
     affected = dict.fromkeys(str(doubt.affects) for doubt in same_cause if doubt.affects)
     affected.pop(first.name, None)
     text = first.text
     if affected:
         text += f"; this may affect {few(affected)}"
+
     file = first.at.path
-    if first.files and file not in first.files:  # its diff would be empty
+    # The doubt may point at a file that has not changed, whose diff would be empty.
+    if first.files and file not in first.files:
         file = min(first.files)
-    return warning("unread", first.name, first.at, text, next=diff(since, Place(file, 1)))
+    return warning("unread", first.name, first.at, text, next=diff(base_revision, Place(file, 1)))
