@@ -20,7 +20,7 @@ from workflows.init import management
 from workflows.install import access, gates, objects, sync_period
 from workflows.install.objects import Reference
 from workflows.install.steps import Step
-from workflows.live.situation import labels_of
+from workflows.live.polling import labels_of
 from workflows.manifests.admission import crd
 from workflows.manifests.metadata import BACKSTOP
 from workflows.site import Cluster, Site

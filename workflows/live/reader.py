@@ -8,7 +8,7 @@ from guards.parameters import ASKED
 
 if TYPE_CHECKING:
     from guards.kube.api.client import Client
-    from workflows.live.situation import Reader
+    from workflows.live.polling import Reader
     from workflows.terminal.options import Target
 
 OF_A_RUN = tuple(spec.name for spec in ASKED if spec.name not in ("clusterName", "clusterNamespace"))
@@ -22,7 +22,7 @@ def reader(client: "Client", target: "Target", name: str = "") -> "Reader":
     from guards.output.journal import Journal
     from guards.runner.poller import Poller
     from workflows.live.mode import detect
-    from workflows.live.situation import Reader
+    from workflows.live.polling import Reader
 
     client.served_version(CLUSTER)  # fail at once if the API is unreachable, instead of retrying
     mode = detect(client, target.namespace, target.parameters)

@@ -21,8 +21,8 @@ from workflows.terminal.options import (
 
 if TYPE_CHECKING:
     from workflows.live.insight import Insight
-    from workflows.plan.ahead import Ahead
     from workflows.plan.model import Commits, Plan
+    from workflows.plan.preview import Ahead
     from workflows.plan.range_analysis import Files
 
 EXAMPLES = """\b

@@ -23,7 +23,7 @@ from guards.shared.workload_access import KUBECONFIGS
 from guards.storage.volumes import NODE, POD
 from workflows.live.checks import secrets_in
 from workflows.live.insight import Insight, Level
-from workflows.plan.ahead import Ahead
+from workflows.plan.preview import Ahead
 
 CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
 DRAIN_HOOK = "docs/hooks.md#drain-a-talos-control-plane-node"

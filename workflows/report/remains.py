@@ -11,8 +11,9 @@ from guards.kube.capi.events import REPORTER
 from guards.kube.errors import Forbidden, Malformed
 from guards.kube.fields import created, instant, text
 from guards.kube.ports import Object
+from workflows.live.polling import Reader, labels_of, latest
 from workflows.live.run import Run, read_run
-from workflows.live.situation import Reader, Situation, labels_of, latest
+from workflows.live.situation import Situation
 from workflows.status.runs import remembered
 
 

@@ -78,9 +78,8 @@ def status(
 
     if output in (Form.TABLE, Form.WIDE):
         return show(cluster_status, console(), wide=output is Form.WIDE)
-    return emit(
-        cluster_status.model_dump(mode="json", by_alias=True), Output(output), table="", name=cluster_status.cluster
-    )
+    content = cluster_status.model_dump(mode="json", by_alias=True)
+    return emit(content, Output(output), table="", name=cluster_status.cluster)
 
 
 def _status_of_all(which: Which, output: Output) -> None:
@@ -98,9 +97,8 @@ def _status_of_all(which: Which, output: Output) -> None:
 
     if failed := [row for row in rows if row.exit]:
         status_command = f"capi-rollout status --cluster {failed[0].namespace}/{failed[0].cluster}"
-        raise Problem(
-            Exit(failed[0].exit), f"{len(failed)} of {len(rows)} clusters are unreadable. Next: {status_command}"
-        )
+        cause = f"{len(failed)} of {len(rows)} clusters are unreadable"
+        raise Problem(Exit(failed[0].exit), f"{cause}. Next: {status_command}")
 
 
 @reported

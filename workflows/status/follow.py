@@ -13,9 +13,10 @@ from guards.shared.durations import format_duration
 from guards.shared.text import printable
 from workflows.live.document import Status, document
 from workflows.live.gate_status import ReplacementStatus
+from workflows.live.polling import Reader
 from workflows.live.progress import Phase
 from workflows.live.screen import activity
-from workflows.live.situation import Reader, Situation
+from workflows.live.situation import Situation
 
 PERIOD = timedelta(seconds=10)
 """Longest time between two polls. A watch event triggers one earlier."""
@@ -78,9 +79,11 @@ def changes(before: Status | None, current: Status) -> Iterator[str]:
 
     At the first poll, yield everything except up-to-date machines.
     """
-    previous_states = (
-        dict(_subject_states(before)) if before else {machine.name: Phase.DONE for machine in current.machines}
-    )
+    if before:
+        previous_states = dict(_subject_states(before))
+    else:
+        previous_states = {machine.name: Phase.DONE for machine in current.machines}
+
     for subject, state in _subject_states(current):
         if previous_states.get(subject) != state:
             yield f"{subject}  {state}".rstrip()

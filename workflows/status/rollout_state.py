@@ -43,9 +43,8 @@ def activity(situation: Situation, notices: Sequence[Insight]) -> str:
         return state
     if busy_machines := _machines_in_transition(situation.poll):
         # Prefer a machine of the scope that the run is working on.
-        featured = max(
-            busy_machines, key=lambda machine: bool(run) and machine.scope == situation.lease_state.progress_step
-        )
+        current_scope = situation.lease_state.progress_step
+        featured = max(busy_machines, key=lambda machine: bool(run) and machine.scope == current_scope)
         return f"The rollout is in progress: {featured.name} is {state_of(situation, featured)}"
     if wait := next(_current_waits(situation), None):
         return f"The rollout is waiting for {traits(wait.rule).awaits or 'its preconditions'}"

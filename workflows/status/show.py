@@ -60,9 +60,7 @@ def _display(console: "Console", wide: bool) -> "Iterator[Callable[[Status], Non
             yield lambda status: live.update(_rich_text(partial(_live_lines, status, wide), console), refresh=True)
         return
     if wide:
-        yield _change_printer(
-            console, lambda status, change_lines: (_with_timestamp(status, line) for line in change_lines)
-        )
+        yield _change_printer(console, _timestamp_lines)
     else:
         yield partial(_print_log_entries, console, ProgressLog())
 
@@ -73,6 +71,10 @@ def _print_log_entries(console: "Console", log: ProgressLog, status: "Status") -
         for command in entry.commands:
             lines.append(_COMMAND_INDENT + as_typed(printable(command, UNLIMITED)))
         print(*lines, sep="\n", file=console.file, flush=True)
+
+
+def _timestamp_lines(status: "Status", lines: list[str]) -> Iterator[str]:
+    return (_with_timestamp(status, line) for line in lines)
 
 
 def _with_timestamp(status: "Status", line: str) -> str:

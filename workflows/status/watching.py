@@ -13,7 +13,8 @@ if TYPE_CHECKING:
 
     from guards.core.verdict import Result
     from workflows.live.hook_log import LogSource
-    from workflows.live.situation import Reader, Situation
+    from workflows.live.polling import Reader
+    from workflows.live.situation import Situation
 
 
 NO_ACTIVE_RUN = "no run is active; waiting for the next one. For the last one: capi-rollout report"
@@ -60,9 +61,8 @@ def followed(  # noqa: PLR0913 - the options of two commands
         stop_result = with_undone(result, left_undone(last_situation), ways_on(last_situation))
         return result, ending(stop_result, log=None, explain_command=explain_command)
 
-    is_from_the_run = (
-        last_situation.run is not None and result is last_situation.run.result
-    )  # and not, for example, from --timeout
+    # The result can also come from the CLI itself, for example after --timeout.
+    is_from_the_run = last_situation.run is not None and result is last_situation.run.result
     if result.exit is Exit.DONE or not is_from_the_run:
         return result, []
     return result, ending(result, hook_log(client, last_situation.namespace, last_situation.run), explain_command)

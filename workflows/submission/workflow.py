@@ -25,8 +25,8 @@ from guards.shared.naming import (
     name_prefix,
 )
 from guards.shared.resources import WORKFLOWS
+from workflows.live.polling import labels_of
 from workflows.live.run import read_run
-from workflows.live.situation import labels_of
 from workflows.submission.backend import Backend
 from workflows.terminal.person import whoami
 from workflows.terminal.problem import Problem

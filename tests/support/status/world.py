@@ -21,7 +21,7 @@ from guards.simulator import Simulation
 from guards.simulator.records import MachineRecord, Pool, SetRecord
 from guards.simulator.scenarios import SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE
-from workflows.live.situation import Reader
+from workflows.live.polling import Reader
 
 T = TypeVar("T")
 RUN = "capi-homelab-x7k2p"

@@ -18,8 +18,8 @@ from guards.simulator.simulation import RUN_NAMESPACE
 from tests.support.status.world import RUN, parameters, put, reader, run, supervised, world
 from workflows.live.document import document
 from workflows.live.insights import insights
+from workflows.live.polling import Reader
 from workflows.live.run import read_run
-from workflows.live.situation import Reader
 from workflows.status.explain import explanation
 
 

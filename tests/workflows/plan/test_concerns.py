@@ -18,9 +18,10 @@ from tests.support.status.world import Person, parameters, reader, supervised, w
 from tests.support.talos.certificates import TALOS
 from tests.support.talos.pki import NOW
 from tests.workflows.plan.test_screens import next_roll
-from workflows.plan.ahead import Ahead, certificate_ends, look_ahead
+from workflows.plan.ahead import certificate_ends, look_ahead
 from workflows.plan.concerns import concerns
 from workflows.plan.document import of_cluster
+from workflows.plan.preview import Ahead
 
 
 def ahead(simulation: Person | None = None, **changes: str) -> Ahead:

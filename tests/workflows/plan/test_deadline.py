@@ -12,8 +12,9 @@ from tests.support.status.world import Person, parameters, reader
 from tests.workflows.plan.test_screens import next_roll
 from workflows.live.insight import Level
 from workflows.live.insights import insights
-from workflows.plan.ahead import Ahead, look_ahead
+from workflows.plan.ahead import look_ahead
 from workflows.plan.concerns import concerns
+from workflows.plan.preview import Ahead
 from workflows.submission.limits import limits_ahead
 from workflows.terminal.target import Target
 

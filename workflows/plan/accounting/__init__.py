@@ -7,8 +7,8 @@ Reading order:
 - `readers`: which changed files each Application, Kustomization, HelmRelease or folder reads.
 - `appliers` and `builds`: what such an applier may do that its manifests do not show.
 - `differences`: the objects that differ.
-- `kinds`, `machines` and `topology`: which differences are understood.
-- `consumers`: what depends on a ConfigMap, a Secret or a Flux source. It searches the index in `mentions`.
+- `kinds`, `machines`, `controllers` and `topology`: which differences are understood.
+- `consumers`, `mentions` and `dependencies`: what depends on a ConfigMap, a Secret or a Flux source.
 - `steering`: what an autoscaler, a runtime extension or an image automation rewrites.
 - `charts`: which unrendered charts are assumed to be applications.
 - `loose`, `programs` and `config_file`: the files that no applier reads.

@@ -14,10 +14,11 @@ from workflows.plan.accounting import appliers, topology
 from workflows.plan.accounting.charts import ChartJudge
 from workflows.plan.accounting.config_file import config_files
 from workflows.plan.accounting.consumers import Consumers
+from workflows.plan.accounting.controllers import of_controllers
 from workflows.plan.accounting.differences import differences
 from workflows.plan.accounting.kinds import Role, names_machines, role_of
 from workflows.plan.accounting.loose import loose
-from workflows.plan.accounting.machines import Machines, of_controllers
+from workflows.plan.accounting.machines import Machines
 from workflows.plan.accounting.model import Account, Blind, Difference, Doubt, Range, Side, Status, doubt_about
 from workflows.plan.accounting.programs import deploying
 from workflows.plan.accounting.readers import Reader, readers

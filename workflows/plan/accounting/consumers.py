@@ -8,14 +8,20 @@ A consumer that `plan` has rendered becomes a new `Difference`, which the caller
 object whose output is unknown becomes a `Doubt`.
 """
 
-import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from workflows.plan.accounting import steering
 from workflows.plan.accounting.appliers import TIMING, applies_machines, unrendered
-from workflows.plan.accounting.builds import variable_uses
-from workflows.plan.accounting.fields import edits, is_same, is_under, leaves, meaningful
+from workflows.plan.accounting.dependencies import (
+    affects_consumer,
+    changed_data_keys,
+    find_variable_users,
+    is_rendered_with,
+    refers_to_source,
+    uses_variables,
+)
+from workflows.plan.accounting.fields import is_under, meaningful
 from workflows.plan.accounting.kinds import Role, names_machines, role_of
 from workflows.plan.accounting.mentions import MentionIndex, is_workload, known_names, look_up, mentioned_names
 from workflows.plan.accounting.model import Blind, Difference, Doubt, doubt_about, namespace_of
@@ -24,15 +30,10 @@ from workflows.verify.appliers.argo_cds import SETTINGS
 from workflows.verify.appliers.model import Applier, Engine
 from workflows.verify.kustomize.generators import HASHED
 from workflows.verify.objects import Object, same_namespace
-from workflows.verify.rules.references import secrets_of
 from workflows.verify.tree import Applied, Tree, name_of
-from workflows.yamls.located import Node
 
-_DATA_FIELDS = ("data", "stringData", "binaryData")
 _ARGO_CD_LABEL = "argocd.argoproj.io/secret-type"
 """The label of the Secrets that define Argo CD's clusters and repositories, and that an ApplicationSet reads."""
-_NON_DATA_REFERENCES = {"metadata", "selector", "clusterName", "serverClassRef", "serverRef", "environmentRef"}
-"""The fields of machine objects that name no ConfigMap or Secret."""
 
 Effects = Iterator[Doubt | Difference]
 
@@ -81,11 +82,13 @@ class Consumers:
             part = self._find_part_mentioning_machines(workload)
             if part:
                 text = f"{difference.verb}, and is used with {part}, which names Cluster API or a host"
-                yield replace(doubt_about(difference, text.replace(HASHED, "")), affects=workload[1])
+                _, manifest = workload
+                yield replace(doubt_about(difference, text.replace(HASHED, "")), affects=manifest)
 
     def _find_part_mentioning_machines(self, workload: Applied) -> Object | None:
         """Return the workload, or one of its ConfigMaps or Secrets, if it mentions Cluster API or a host."""
-        data = _filter_same_namespace(workload, look_up(self._index.data_by_name, mentioned_names(workload[1])))
+        _, manifest = workload
+        data = _filter_same_namespace(workload, look_up(self._index.data_by_name, mentioned_names(manifest)))
         for _, part in (workload, *data):
             # This tool and Argo CD's health checks name Cluster API, but replace no machine for a commit.
             if role_of(part) is not Role.ORCHESTRATOR and part.name != SETTINGS and names_machines(part):
@@ -115,14 +118,14 @@ class Consumers:
     def _follow_source(self, difference: Difference, source: Object) -> Effects:
         """Yield the effects of a changed Flux source, such as a GitRepository that now points to another tag."""
         is_visible_edit = difference.is_edit and not difference.blind
-        if is_visible_edit and all(
-            is_under(path, (*TIMING, "apiVersion")) for path in meaningful(*difference.versions)
-        ):
-            return
+        if is_visible_edit:
+            harmless_fields = (*TIMING, "apiVersion")
+            if all(is_under(path, harmless_fields) for path in meaningful(*difference.versions)):
+                return
 
         is_used = False
         for applier in self._index.appliers_by_mention.get(source.name, ()):
-            if _refers_to_source(applier, source):
+            if refers_to_source(applier, source):
                 is_used = True
                 doubt = self._applier_doubt(difference, applier, "and plan does not fetch it")
                 yield replace(doubt, is_firm=applies_machines(applier))
@@ -138,8 +141,9 @@ class Consumers:
     def _follow_data(self, difference: Difference, applied: Applied) -> Effects:
         """Yield the effects of a changed ConfigMap or Secret on Argo CD, on appliers and on other objects."""
         _, item = applied
-        keys = _changed_keys(difference)
-        if item.label(_ARGO_CD_LABEL) or (item.name == SETTINGS and not _are_health_checks(keys)):
+        keys = changed_data_keys(difference)
+        configures_argo_cd = item.label(_ARGO_CD_LABEL) or (item.name == SETTINGS and not _are_health_checks(keys))
+        if configures_argo_cd:
             doubt = doubt_about(difference, f"{difference.verb}, and may change what Argo CD applies")
             sides = [(self._tree, applier) for applier in self._tree.appliers if applier.engine is Engine.ARGO_CD]
             yield replace(doubt, sides=sides)
@@ -150,12 +154,13 @@ class Consumers:
         for applier in dict.fromkeys(look_up(self._index.appliers_by_mention, names)):
             yield from self._follow_into_applier(difference, applied, applier, keys)
         for consumer in look_up(self._index.objects_by_mention, names):
-            if consumer[1] is not item and _affects_consumer(difference, applied, consumer):
+            _, consumer_object = consumer
+            if consumer_object is not item and affects_consumer(difference, applied, consumer):
                 yield _possible_difference(difference, consumer)
 
         if keys:  # Flux may substitute them through a Kustomization that is not in this tree
             for consumer, text in self._index.objects_with_variables:
-                if _uses_variables(text, keys):
+                if uses_variables(text, keys):
                     yield _possible_difference(difference, consumer)
         if self._index.has_unrendered_manifests and names.isdisjoint(self._index.all_mentions):
             yield doubt_about(difference, f"{difference.verb}, and manifests that are not rendered may use it")
@@ -180,9 +185,9 @@ class Consumers:
                 continue
             if source and is_in_other_cluster:  # the applier's management cluster has its own object of that name
                 continue
-            is_rendered = not difference.blind and _is_rendered_with(source, item)
+            is_rendered = not difference.blind and is_rendered_with(source, item)
             if not has_chart(applier):
-                for user in _users_of_variables(applier, keys, is_substituted=is_rendered):
+                for user in find_variable_users(applier, keys, is_substituted=is_rendered):
                     yield _possible_difference(difference, (applier, user))
             elif not is_rendered:
                 yield self._applier_doubt(difference, applier, "and the chart was not rendered with it")
@@ -190,7 +195,9 @@ class Consumers:
     def _applier_doubt(self, difference: Difference, applier: Applier, reason: str) -> Doubt:
         assert applier.by
         text = f"its {_describe_cause(difference)}, {reason}"
-        return Doubt(applier.label, applier.by.place(), text, difference.files, sides=[(self._tree, applier)])
+        return Doubt(
+            name=applier.label, at=applier.by.place(), text=text, files=difference.files, sides=[(self._tree, applier)]
+        )
 
     def _has_local_namesake(self, applier: Applier, applied: Applied) -> bool:
         """Return whether the changed object is in another namespace, and the applier's has one of the same name.
@@ -201,8 +208,8 @@ class Consumers:
         _, item = applied
         if same_namespace(namespace_of(applied), applier.by.namespace):
             return False
-        for namesake in self._tree.around(applier, name_of).get(item.name, ()):
-            if namesake[1].kind == item.kind and namespace_of(namesake) == applier.by.namespace:
+        for owner, namesake in self._tree.around(applier, name_of).get(item.name, ()):
+            if namesake.kind == item.kind and namespace_of((owner, namesake)) == applier.by.namespace:
                 return True
         return False
 
@@ -211,85 +218,8 @@ def _filter_same_namespace(applied: Applied, candidates: Iterable[Applied]) -> l
     return [other for other in candidates if same_namespace(namespace_of(applied), namespace_of(other))]
 
 
-def _users_of_variables(applier: Applier, keys: set[str] | None, *, is_substituted: bool) -> list[Object]:
-    """Return the objects in which the variables may change something that the build does not show."""
-    if not is_substituted:
-        return [item for item, fields in variable_uses(applier) if _uses_variables(str(fields), keys)]
-    # Only what the substitution has left is unseen, such as a variable in a key.
-    return [item for item in applier.objects if keys and _uses_variables(repr(item.root.plain()), keys)]
-
-
-def _changed_keys(difference: Difference) -> set[str] | None:
-    """Return the keys whose values differ, or None if any may. SOPS keeps the ciphertext of an unchanged value."""
-    if difference.blind or difference.item.kind not in ("ConfigMap", "Secret"):
-        return None
-    if difference.is_edit:
-        new, old = difference.versions
-        return {str(path[1]) for path in edits(new.root, old.root) if path[0] in _DATA_FIELDS and len(path) > 1}
-    keys: set[str] = set()
-    for field in _DATA_FIELDS:
-        keys.update(difference.item.root.entries(field))
-    return keys or None  # a controller may fill an empty one
-
-
 def _are_health_checks(keys: set[str] | None) -> bool:
     return keys is not None and all(key.startswith("resource.customizations.health.") for key in keys)
-
-
-def _uses_variables(text: str, keys: set[str] | None) -> bool:
-    """Return whether the text has a `${NAME}` variable for one of `keys`. If `keys` is None, any variable counts."""
-    return any(keys is None or name in keys for name in re.findall(r"\$\{#?(\w+)", text))
-
-
-def _refers_to_source(applier: Applier, source: Object) -> bool:
-    assert applier.by
-    for path in (("sourceRef",), ("chartRef",), ("chart", "spec", "sourceRef")):
-        reference = applier.by.root.at("spec", *path)
-        if reference and reference.text("kind") == source.kind and reference.text("name") == source.name:
-            return True
-    return False
-
-
-def _is_rendered_with(source: Object | None, item: Object) -> bool:
-    """Return whether `source`, from which the build took its values, is a ConfigMap with the same data as `item`."""
-    if source is None or source.kind != item.kind or item.kind != "ConfigMap":  # a build reads no Secret
-        return False
-    absent = Node(None, item.root.place)
-    return is_same(source.root.at("data") or absent, item.root.at("data") or absent)
-
-
-def _affects_consumer(difference: Difference, applied: Applied, consumer: Applied) -> bool:
-    """Return whether the change affects `consumer`, an object that mentions the changed object's name."""
-    _, item = applied
-    _, user = consumer
-    role = role_of(user)
-    if role is Role.DATA:  # an ExternalSecret depends on its store
-        return item.kind.endswith("Store")
-    if role is not Role.MACHINE:
-        return role is not Role.SOURCE  # credentials do not change what a source has
-
-    if item.name.endswith(HASHED):  # its name follows its content, and kustomize may rewrite references
-        return True
-    if difference.before is None:  # no machine was made with it
-        return False
-    if difference.after and item.name in secrets_of(user):  # only new machines get the content of a bootstrap Secret
-        return False
-    return item.name not in _names_of_other_kinds(user)
-
-
-def _names_of_other_kinds(item: Object) -> set[str]:
-    """Return the strings that an object has only as a label, or as the name of its cluster or of another kind."""
-    other_names = set()
-    possible_references = set()
-    for path, value in leaves(item.root):
-        if not isinstance(value, str) or path[0] == "metadata":
-            continue
-        kind = item.root.text(*path[:-1], "kind") if len(path) > 1 else ""
-        if kind in ("", "ConfigMap", "Secret") and _NON_DATA_REFERENCES.isdisjoint(path):
-            possible_references.add(value)
-        else:
-            other_names.add(value)
-    return other_names - possible_references
 
 
 def _describe_cause(difference: Difference) -> str:
@@ -302,4 +232,4 @@ def _possible_difference(difference: Difference, consumer: Applied) -> Differenc
     name = str(difference.item).replace(HASHED, "")
     text = f"{difference.verb}, and plan does not evaluate what that does to its users"
     blind = difference.blind or Blind(name, difference.item.place(), text, difference.files)
-    return Difference(consumer, consumer, difference.files, blind)
+    return Difference(after=consumer, before=consumer, files=difference.files, blind=blind)

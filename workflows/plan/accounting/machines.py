@@ -16,19 +16,15 @@ from workflows.plan.accounting.fields import is_mark, is_under, meaningful
 from workflows.plan.accounting.model import Difference, Doubt, doubt_about, namespace_of
 from workflows.plan.changes import ANYWHERE, Place, place_of
 from workflows.plan.commit import Change, Removal
-from workflows.verify.edits.effect import Effect, of_a_release
 from workflows.verify.edits.schema import is_field, schema_of
 from workflows.verify.edits.values import Path, dotted, is_open
-from workflows.verify.edits.webhooks import objections
 from workflows.verify.objects import CLUSTER_CLASS, Object, same_namespace
-from workflows.verify.rules.changes import both, edited, refused
-from workflows.verify.rules.groups import old_shapes
+from workflows.verify.rules.changes import edited, refused
 from workflows.verify.rules.hosts import Loss
 from workflows.verify.rules.losses import is_same_cluster
 from workflows.verify.rules.pruned import has_machines
 from workflows.verify.rules.references import cluster_of, referred
-from workflows.verify.rules.rejected import reported
-from workflows.verify.tree import Applied, Pair, Tree, name_of
+from workflows.verify.tree import Applied, Tree, name_of
 
 _PROVISIONING_FIELDS = ("spec.configPatches", "spec.strategicPatches", "spec.environmentRef", "spec.bootFromDiskMethod")
 _UNDERSTOOD_FIELDS = {
@@ -241,31 +237,3 @@ def _is_for_future_machines(item: Object, path: Path) -> bool:
 def _is_safe_to_remove(item: Object) -> bool:
     """Return whether removing the object is understood. The rule `missing-template` covers templates in use."""
     return _is_template(item) or item.is_a(MACHINE_HEALTH_CHECK) or item.kind == "MachineDrainRule"
-
-
-def of_controllers(after: Tree, before: Tree) -> Iterator[tuple[Doubt, list[Object]]]:
-    """Yield the edits of pools and Clusters whose effect depends on the cluster. The doubts have no files yet."""
-    for pair in both(after, before):
-        (_, item), (_, old) = pair
-        if old.is_pool or old.is_a(CLUSTER):
-            for doubt in (*_possible_rollouts(pair), *_possible_rejections(item, old)):
-                yield replace(doubt, cluster=place_of(after, pair.now), is_firm=True), [item]
-
-
-def _possible_rollouts(pair: Pair) -> Iterator[Doubt]:
-    if pair.paths(Effect.REPLACES):  # the rollout is certain
-        return
-    (_, item), (_, old) = pair
-    consequences = pair.consequences if item.is_pool else of_a_release(item, old)
-    for consequence in consequences:
-        if consequence.effect is Effect.MAY_REPLACE:
-            yield Doubt(name=str(item), at=item.place(*consequence.path), text=consequence.text, files=frozenset())
-
-
-def _possible_rejections(item: Object, old: Object) -> Iterator[Doubt]:
-    if any(old_shapes(item)):  # a rule reports the fields of another API version
-        return
-    for objection in objections(item, old):
-        if not objection.is_certain:
-            finding = reported(item, objection)
-            yield Doubt(name=str(item), at=finding.place, text=finding.text, files=frozenset(), finding=finding)

@@ -1,0 +1,49 @@
+"""Find the edits of pools and Clusters whose effect cannot be decided from the manifests alone.
+
+Whether a controller replaces machines for an edit, or a webhook rejects it, can depend on the live cluster, for
+example on its release of Cluster API. Each such edit becomes a `Doubt`, so that `plan` says "cannot tell".
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from guards.kube.access import CLUSTER
+from workflows.plan.accounting.model import Doubt
+from workflows.plan.changes import place_of
+from workflows.verify.edits.effect import Effect, of_a_release
+from workflows.verify.edits.webhooks import objections
+from workflows.verify.objects import Object
+from workflows.verify.rules.changes import both
+from workflows.verify.rules.groups import old_shapes
+from workflows.verify.rules.rejected import reported
+from workflows.verify.tree import Pair, Tree
+
+
+def of_controllers(after: Tree, before: Tree) -> Iterator[tuple[Doubt, list[Object]]]:
+    """Yield each doubt with the objects that it concerns. The caller adds the changed files of those objects."""
+    for pair in both(after, before):
+        (_, item), (_, old) = pair
+        if old.is_pool or old.is_a(CLUSTER):
+            for doubt in (*_possible_rollouts(pair), *_possible_rejections(item, old)):
+                yield replace(doubt, cluster=place_of(after, pair.now), is_firm=True), [item]
+
+
+def _possible_rollouts(pair: Pair) -> Iterator[Doubt]:
+    """Yield a doubt for each edited field that may replace machines, unless another field certainly does."""
+    if pair.paths(Effect.REPLACES):  # the rollout is certain
+        return
+    (_, item), (_, old) = pair
+    consequences = pair.consequences if item.is_pool else of_a_release(item, old)
+    for consequence in consequences:
+        if consequence.effect is Effect.MAY_REPLACE:
+            yield Doubt(name=str(item), at=item.place(*consequence.path), text=consequence.text, files=frozenset())
+
+
+def _possible_rejections(item: Object, old: Object) -> Iterator[Doubt]:
+    """Yield a doubt for each edit that a webhook may reject."""
+    if any(old_shapes(item)):  # a rule reports the fields of another API version
+        return
+    for objection in objections(item, old):
+        if not objection.is_certain:
+            finding = reported(item, objection)
+            yield Doubt(name=str(item), at=finding.place, text=finding.text, files=frozenset(), finding=finding)

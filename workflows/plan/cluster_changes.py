@@ -1,0 +1,91 @@
+"""Match the changes in a git range with one live Cluster, for `plan --git --context ...`.
+
+A range may change the pools of several clusters, but a live plan covers only one. This module selects that cluster's
+changes, and lists the others, so that the plan can say what it leaves out.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, TypeVar
+
+from guards.core.model import ClusterFacts, Snapshot
+from guards.parameters import Parameters, Scope
+from workflows.live.gate import exempt_deployments
+from workflows.live.insight import Insight
+from workflows.plan.commit import Change
+from workflows.plan.preview import Ahead
+
+if TYPE_CHECKING:
+    from workflows.plan.changes import Place
+    from workflows.plan.range_analysis import Files
+
+T = TypeVar("T")
+
+
+def split_exempt_changes(
+    analysis: "Files", parameters: Parameters, snapshot: Snapshot
+) -> "tuple[Files, tuple[Change, ...]]":
+    """Split off the changes of exempt MachineDeployments, whose machines a run does not read."""
+    exempt_names = exempt_deployments(parameters)
+    changes: Iterable[Change] = select_for_cluster(analysis.rolled, snapshot.cluster)
+    exempt = tuple(
+        change for change in changes if change.pool.scope is Scope.WORKERS and change.pool.name in exempt_names
+    )
+
+    gated_changes = {}
+    for cluster_key, changes in analysis.rolled.items():
+        gated_changes[cluster_key] = [change for change in changes if change not in exempt]
+    return replace(analysis, rolled=gated_changes), exempt
+
+
+def add_range_analysis(preview: Ahead, analysis: "Files", snapshot: Snapshot) -> Ahead:
+    """Add the notices and the unevaluated changes of the git range to the preview."""
+    return replace(
+        preview,
+        commits=analysis.commits,
+        written=_git_notices(analysis, snapshot),
+        elsewhere=tuple(_pools_of_other_clusters(analysis, snapshot)),
+        unread=tuple(dict.fromkeys((*preview.unread, *_unread_changes(analysis, snapshot)))),
+        breaks_gate=any(gap.is_fault for gap in select_for_cluster(analysis.gaps, snapshot.cluster)),
+    )
+
+
+def _git_notices(analysis: "Files", snapshot: Snapshot) -> tuple[Insight, ...]:
+    """Return the notices from git, with those about `protect` checked against the live RolloutPermit."""
+    from workflows.plan import protection  # it imports the readers of git trees, which a plain `plan` does not need
+
+    return protection.of_snapshot(snapshot, select_for_cluster(analysis.removed, snapshot.cluster), analysis.objections)
+
+
+def _unread_changes(analysis: "Files", snapshot: Snapshot) -> Iterator[str]:
+    """Yield the changes in git to this Cluster whose effect `plan` cannot predict.
+
+    One example is a change to a pool whose name does not exist in the live cluster. That happens with ClusterClass
+    pools, whose names are generated.
+    """
+    yield from select_for_cluster(analysis.unread, snapshot.cluster)
+    names = {(pool.kind, pool.name) for pool in snapshot.pools}
+    for change in select_for_cluster(analysis.rolled, snapshot.cluster):
+        if (change.pool.kind, change.pool.name) not in names:
+            yield str(change.pool)
+
+
+def select_for_cluster(by_cluster: "Mapping[Place, Sequence[T]]", cluster: ClusterFacts) -> Iterator[T]:
+    """Yield the items that `by_cluster` lists for this Cluster.
+
+    Each key identifies a Cluster by name and namespace. An empty name or namespace matches any.
+    """
+    for cluster_key, changes in by_cluster.items():
+        if cluster_key.cluster in ("", cluster.name) and cluster_key.namespace in ("", cluster.namespace):
+            yield from changes
+
+
+def _pools_of_other_clusters(analysis: "Files", snapshot: Snapshot) -> Iterator[str]:
+    """Yield the pools that the commits change, but that this Cluster does not have."""
+    names = {(pool.kind, pool.name) for pool in snapshot.pools}
+    candidates = select_for_cluster(analysis.rolled, snapshot.cluster)
+    previewed = [change for change in candidates if (change.pool.kind, change.pool.name) in names]
+    for cluster_key, changes in analysis.rolled.items():
+        for change in changes:
+            if change not in previewed:
+                yield f"{change.pool} of {cluster_key.cluster}"
