@@ -77,7 +77,7 @@ def resumed(run_state: RunState, renewed_at: datetime, now: datetime) -> RunStat
     """Return the saved run state for a new pod, with its timers corrected for the gap since the last Lease renewal.
 
     A change of the API server's clock can make that gap negative or very long. The saved timestamps are shifted so that
-    it counts as between zero and LONGEST_GAP. Such a gap also resets the measured ages of objects, and how long
+    it counts as between zero and `LONGEST_GAP`. Such a gap also resets the measured ages of objects, and how long
     machines have been unreachable.
     """
     if run_state.suspended_until is not None:

@@ -50,11 +50,9 @@ class State(StrEnum):
 
 
 REFUSALS = 3
+"""The number of refused reboots after which a run gives up on a machine."""
 REFUSED_AGAIN_AFTER = timedelta(minutes=10)
-"""The delay before retrying a reboot that Talos refused.
-
-The run gives up after three refusals (`REFUSALS`). A refused reboot is the only remediation action that is retried.
-"""
+"""The delay before retrying a reboot that Talos refused. No other remediation action is retried."""
 
 OPEN = (State.INTENDED, State.SENT, State.UNKNOWN)
 """The states in which a remediation action still awaits confirmation."""

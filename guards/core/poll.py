@@ -197,8 +197,8 @@ def updated_at(machine: Machine) -> datetime | None:
 def is_settling(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine has finished an in-place update but is not yet stable.
 
-    It is stable once it runs its new version and has been Ready for 90 s (AFTER_UPDATE). Each change of its Ready
-    condition restarts the 90 s. Changes later than one progress timeout after the update are ignored.
+    It is stable once it runs its new version and has been Ready for `AFTER_UPDATE`. Each change of its Ready
+    condition restarts that time. Changes later than one progress timeout after the update are ignored.
     """
     update_ended_at = updated_at(machine)
     if update_ended_at is None:
@@ -216,7 +216,7 @@ def is_settling(machine: Machine, poll: Poll) -> bool:
 def is_in_update(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is being updated in place, or has not yet recovered from such an update.
 
-    It has recovered once it runs its new version and has been Ready for AFTER_UPDATE.
+    It has recovered once it runs its new version and has been Ready for `AFTER_UPDATE`.
     """
     return bool(machine.updating) or is_settling(machine, poll)
 

@@ -169,7 +169,8 @@ def with_generation(record: RequestRecord, snapshot: Snapshot, generation: int |
 
 def with_request(record: RequestRecord, snapshot: Snapshot, request: RolloutRequest | None) -> RequestRecord:
     """Replace the request, and forget how the earlier one ended."""
-    notified = {topic: at for topic, at in record.notified.items() if topic not in (ENDED, RECOVERED, HELD)}
+    request_topics = (ENDED, RECOVERED, HELD)
+    notified = {topic: at for topic, at in record.notified.items() if topic not in request_topics}
     return replace(
         record,
         cluster_uid=snapshot.cluster.uid,

@@ -94,8 +94,8 @@ class HookRun:
 class Preparation:
     """The latest call of before hooks for a machine that has not left yet. Times are the API server's.
 
-    The effect of a hook can wear off. If the machine is held for more than LONGEST_HOLD after its hooks, the
-    preparation is stale and the hooks run again. After MOST_REPEATS repeats it is exhausted, and an operator must
+    The effect of a hook can wear off. If the machine is held for more than `LONGEST_HOLD` after its hooks, the
+    preparation is stale and the hooks run again. After `MOST_REPEATS` repeats it is exhausted, and an operator must
     decide.
     """
 
@@ -111,7 +111,7 @@ class Preparation:
     """How often the hooks have run again because they had become stale."""
     ended_at: datetime | None = None
     disturbed: bool = False
-    """Whether a hold began while the hooks ran, or within SIDE_EFFECTS."""
+    """Whether a hold began while the hooks ran, or within `SIDE_EFFECTS`."""
     stable_at: datetime | None = None
     """If the hooks have disturbed a health check, when its restarted `stableFor` period ends."""
     needs_a_person: bool = False

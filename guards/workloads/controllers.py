@@ -65,7 +65,8 @@ def read_controller(item: Object, kind: str) -> Controller:
     status = mapping(item, "status")
     is_observed = whole(status, "observedGeneration") == whole(item, "metadata", "generation")
     has_all_pods = whole(status, "currentNumberScheduled") == whole(status, "desiredNumberScheduled")
-    failures = [condition for condition in items(status, "conditions") if text(condition, "type") == "ReplicaFailure"]
+    conditions = items(status, "conditions")
+    failures = [condition for condition in conditions if text(condition, "type") == "ReplicaFailure"]
     return Controller(
         kind=kind,
         namespace=required(item, "metadata", "namespace"),

@@ -160,9 +160,8 @@ def _explain_status(pod: Object, now: datetime) -> str:
             return f"container {text(container, 'name')}: {problem}"
 
     status = mapping(pod, "status")
-    return (
-        _format_reason(status) or _format_reason(_find_condition(pod, "Ready")) or text(status, "phase") or "no status"
-    )
+    reason = _format_reason(status) or _format_reason(_find_condition(pod, "Ready"))
+    return reason or text(status, "phase") or "no status"
 
 
 def _container_problem(container: Object, now: datetime) -> str:

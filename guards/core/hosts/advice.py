@@ -165,7 +165,8 @@ def _build_remedies(poll: Poll, host: FreedHost) -> tuple[Remedy, ...]:
     """Return what an operator can do about the host at its current stage."""
     describe = f"kubectl describe {SERVER} {host.server}"
     if host.stage is HostStage.WIPING:
-        return (inspection(f"read the errors of Sidero's agent on the console of {host}, and its events", describe),)
+        text = f"read the errors of Sidero's agent on the console of {host}, and its events"
+        return (inspection(text, describe),)
     if host.stage is HostStage.RETURNED:
         return (_old_installation_remedy(poll, host),)
     if host.stage is HostStage.REBOOTED and not host.obstacle:

@@ -54,9 +54,8 @@ def _lost_peer_risks(poll: Poll, host: FreedHost) -> list[DataRisk]:
     failed = [name for name in machines_that_are_down(poll) if name not in host.down_before]
     if failed:
         fix = safe(f"bring {few(failed)} back with its disks; deleting a Machine restores no data")
-        risks.append(
-            DataRisk(name="", text=f"{few(failed)} has failed or was paused since the permit", remedies=(fix,))
-        )
+        text = f"{few(failed)} has failed or was paused since the permit"
+        risks.append(DataRisk(name="", text=text, remedies=(fix,)))
     if host.serving is None:
         cause = "the Lease had no room for the names of the Machines that served at the permit"
         return [*risks, DataRisk(name=pool_name(poll, host), text=cause)] if host.installation else risks

@@ -46,7 +46,8 @@ def due_hosts(poll: Poll) -> list[FreedHost]:
     for host in left_hosts(poll):
         needs_request = host.stage is HostStage.RELEASED and not why_by_hand(poll, host)
         # Even if a spare host has ended the replacement, the old installation must not return unnoticed.
-        needs_follow_up = host.stage is HostStage.REBOOTED and age(host.rebooted_at or host.since, poll) >= RESEND_AFTER
+        waited = age(host.rebooted_at or host.since, poll)
+        needs_follow_up = host.stage is HostStage.REBOOTED and waited >= RESEND_AFTER
         if needs_request or needs_follow_up:
             due.append(host)
     return due

@@ -1,7 +1,7 @@
 """Decide whether and how to remediate a stuck machine: reboot first, and delete only if that did not help.
 
-The function `candidate` finds the stuck machine, `rung` chooses between reboot and delete, and `objections` lists the
-reasons that forbid the action. If any data is missing, old or ambiguous, the run waits and takes no action.
+The decision has three steps: find the stuck machine, choose between reboot and delete, and check that no rule
+forbids the action. If any data is missing, old or ambiguous, the run waits and takes no action.
 """
 
 from collections.abc import Iterator

@@ -15,19 +15,21 @@ VALID_FOR = timedelta(minutes=10)
 def unusable(credential: Credential, now: datetime, parameters: Parameters) -> str | None:
     """Return why the credential must not be used and how to fix that, or None if it is usable."""
     roles = ", ".join(credential.roles) or "no role"
+    issue_command = f"talosctl config new --roles {OPERATOR}"
+
     if ADMIN in credential.roles and not parameters.allow_talos_admin:
         return (
-            f"the Talos credential has {roles}: os:operator is enough (talosctl config new --roles {OPERATOR}), or "
+            f"the Talos credential has {roles}: os:operator is enough ({issue_command}), or "
             "submit with --allow-talos-admin"
         )
     if ADMIN not in credential.roles and OPERATOR not in credential.roles:
-        return f"the Talos credential has {roles}, a reboot needs {OPERATOR}: talosctl config new --roles {OPERATOR}"
+        return f"the Talos credential has {roles}, a reboot needs {OPERATOR}: {issue_command}"
 
     remaining = credential.not_after - now
     if remaining < VALID_FOR:
         expiry = f"expires in {format_duration(remaining)}" if remaining > timedelta(0) else "has expired"
         return (
-            f"the Talos credential {expiry} ({credential.not_after:%Y-%m-%d %H:%M} UTC), {format_duration(VALID_FOR)} "
-            f"needed: talosctl config new --roles {OPERATOR}"
+            f"the Talos credential {expiry} ({credential.not_after:%Y-%m-%d %H:%M} UTC), "
+            f"{format_duration(VALID_FOR)} needed: {issue_command}"
         )
     return None

@@ -147,7 +147,7 @@ def _can_start_unattended(poll: Poll) -> bool:
 
 
 def has_rested(snapshot: Snapshot) -> bool:
-    """Return whether no pool's spec is known to have changed within REST."""
+    """Return whether no pool's spec is known to have changed within `REST`."""
     return all(snapshot.server_time - pool.changed_at >= REST for pool in snapshot.pools if pool.changed_at)
 
 

@@ -84,7 +84,8 @@ def _store_secret_remedy(parameters: Parameters, secret: str, file: str, *earlie
     """Return the remedy that stores `file` in the Secret. It uses a patch, to keep the keys of the other clusters."""
     kubectl = f"kubectl -n {parameters.workflow_namespace}"
     content = f"{kubectl} create secret generic {secret} --from-file={file} --dry-run=client -o json"
-    return safe("store it", f"{content} | {kubectl} patch secret {secret} --patch-file /dev/stdin", *earlier_steps)
+    command = f"{content} | {kubectl} patch secret {secret} --patch-file /dev/stdin"
+    return safe("store it", command, *earlier_steps)
 
 
 def _rotation_remedy(parameters: Parameters) -> Remedy:

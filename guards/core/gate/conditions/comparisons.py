@@ -54,7 +54,7 @@ def regressions_of(poll: Poll, record: Replacement) -> tuple[Regression, ...]:
 
 
 def comparison_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
-    """Yield a reason to wait until the record's baseline has worked for STABLE_FOR."""
+    """Yield a reason to wait until the record's baseline has worked for `STABLE_FOR`."""
     if record.baseline is None or not owes_workloads(poll, record):
         return
 

@@ -114,8 +114,9 @@ def _silent_nodes_wait(poll: Poll, leases: Heartbeats, machines: list[Machine]) 
         cause = _FAILURE_TEXTS[leases.pulse(machine.node)]
         causes.append(f"Node {machine.node} of Machine {machine.name} {cause}")
 
+    nodes = few(machine.node for machine in machines)
     remedies = (
-        safe(f"check the power, network and kubelet of Node {few(machine.node for machine in machines)}"),
+        safe(f"check the power, network and kubelet of Node {nodes}"),
         safe("if the Machine stays Ready, bring Cluster API's controller back", commands.CORE_CONTROLLER),
         _ignore_heartbeats_remedy(poll),
     )

@@ -48,7 +48,8 @@ def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
 
     to_wipe = with_data(removal)
     if len(to_wipe) > 1:
-        text = f"Cluster API would remove {names(to_wipe)} in one write, and a repair run allows one machine at a time"
+        listed = names(to_wipe)
+        text = f"Cluster API would remove {listed} in one write, and a repair run allows one machine at a time"
         yield Finding("scale-down", text)
     yield from _check_deletion_order(poll, pool, removal)
     if pool.scope is Scope.WORKERS and removal.loss is not Loss.NOTHING:
@@ -71,7 +72,8 @@ def needs_a_name(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
         if is_broken(machine, poll) or unchanged_for(machine, poll) >= poll.parameters.repair_after:
             yield Finding("repair", last_copy(machine), remedies=remedies)
         else:
-            yield Finding("repair-after", f"{last_copy(machine)}, and it may still come back", remedies=remedies)
+            text = f"{last_copy(machine)}, and it may still come back"
+            yield Finding("repair-after", text, remedies=remedies)
 
 
 def recovery(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
@@ -151,7 +153,8 @@ def _check_deletion_order(poll: Poll, pool: Pool, removal: Removal) -> Iterator[
     chosen = next_to_go(poll, pool, removal)
     if not chosen:
         pronoun = "it" if len(down) == 1 else "them"
-        yield Finding("repair", f"{names(down)} may go only if you name {pronoun}: {why_named(poll, down[0])}")
+        reason = why_named(poll, down[0])
+        yield Finding("repair", f"{names(down)} may go only if you name {pronoun}: {reason}")
         return
 
     too_recent = [machine for machine in chosen if _may_come_back(poll, machine)]
@@ -161,19 +164,19 @@ def _check_deletion_order(poll: Poll, pool: Pool, removal: Removal) -> Iterator[
 
     # These are the machines that the controller could pick instead of a chosen one.
     alternatives = [machine for machine in could_go(poll, pool, removal) if machine not in chosen]
+    chosen_names = names(chosen)
     if alternatives:
         named_machines = poll.parameters.repair_machines
         all_go_soon = all(
             other in down and other.name in named_machines and _may_come_back(poll, other) for other in alternatives
         )
+        other_names = names(alternatives)
         if all_go_soon and not is_empty(poll, chosen[0]):  # it then does not matter which one goes first
-            yield Finding("repair-after", f"{names(alternatives)} may still come back")
+            yield Finding("repair-after", f"{other_names} may still come back")
         else:
-            yield Finding(
-                "delete-machine", f"the controller could remove {names(alternatives)} instead of {names(chosen)}"
-            )
+            yield Finding("delete-machine", f"the controller could remove {other_names} instead of {chosen_names}")
     elif not (removal.only_unavailable and _precede_available_machines(poll, pool, chosen)):
-        yield Finding("delete-machine", f"the controller could remove an available machine instead of {names(chosen)}")
+        yield Finding("delete-machine", f"the controller could remove an available machine instead of {chosen_names}")
 
 
 def _may_come_back(poll: Poll, machine: Machine) -> bool:

@@ -118,7 +118,8 @@ def baseline_waits(poll: Poll, removal: Removal) -> Iterator[Wait]:
         reading = poll.snapshot.workloads.baselines.get(machine.node)
         if reading and reading.error:
             reason = f"{subject} cannot be read"
-            yield Wait("baseline", reason, seen=reading.error, key=machine.name, remedies=(connecting(poll),))
+            connect = connecting(poll)
+            yield Wait("baseline", reason, seen=reading.error, key=machine.name, remedies=(connect,))
         else:
             yield Wait("baseline", f"{subject} are being read", key=ROUTINE)
 

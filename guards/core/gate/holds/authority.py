@@ -26,14 +26,16 @@ def not_ours_to_permit(request: Request) -> Iterator[Finding]:
     if is_open(poll.snapshot, pool):
         yield Finding("override", f"the pool is {'exempt' if pool.exempt else 'open'} and rolls without permits")
     if pool.wrong_strategy:  # the predictions hold only for maxSurge 0 and maxUnavailable 1
-        yield Finding("strategy", pool.wrong_strategy, remedies=(safe(f"correct the strategy of {pool} in git"),))
+        fix_strategy = safe(f"correct the strategy of {pool} in git")
+        yield Finding("strategy", pool.wrong_strategy, remedies=(fix_strategy,))
     if overridden(poll, request.removal.permit):
         yield Finding("override", "an operator has permitted it")
     if not poll.parameters.covers(pool.scope):
         submit = commands.submit(poll, scope=pool.scope)
         yield Finding("scope", "not in this run's scope", remedies=(new_run(submit),))
     if poll.run_state.restored:  # what this run remembers may be newer than the restored objects
-        yield Finding("new-run", "the management cluster was restored", remedies=(new_run(commands.submit(poll)),))
+        start_again = new_run(commands.submit(poll))
+        yield Finding("new-run", "the management cluster was restored", remedies=(start_again,))
 
 
 def stopped_by_operator(request: Request) -> Iterator[Finding]:

@@ -105,8 +105,8 @@ def no_longer_free(request: Request) -> Iterator[Finding]:
     # A machine that has only just become Ready is not relied on, but its removal is a loss all the same.
     available = [machine for machine in poll.snapshot.machines_in(pool) if is_available(machine)]
     staying = [machine for machine in available if machine not in removal.machines]
-    takes_a_needed_one = len(staying) < min(len(available), pool.replicas)
-    if not takes_a_needed_one and unavailable(poll, pool, [removal.permit]) <= unavailable(poll, pool):
+    loses_replica = len(staying) < min(len(available), pool.replicas)
+    if not loses_replica and unavailable(poll, pool, [removal.permit]) <= unavailable(poll, pool):
         return
 
     kept_down = []

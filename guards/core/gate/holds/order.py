@@ -79,7 +79,9 @@ def _control_plane_unsettled(poll: Poll) -> Iterator[Finding]:
 def needs_control_plane_run(poll: Poll) -> Iterator[Finding]:
     """Ask for another run if the control plane needs permits, and this run covers only the workers."""
     for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
-        if not poll.parameters.covers(pool.scope) and removals(poll, pool) and not is_open(poll.snapshot, pool):
+        if poll.parameters.covers(pool.scope):
+            continue
+        if removals(poll, pool) and not is_open(poll.snapshot, pool):
             run = _new_run_remedy(commands.submit(poll, scope=Scope.ALL))
             yield Finding("new-run", f"{pool} must roll first", remedies=(run,))
 

@@ -33,7 +33,8 @@ def quorum(request: Request) -> Iterator[Finding]:
 
     # While the target is down, etcd as a whole is unhealthy. Some providers report each member, and so can tell
     # that all the others are healthy.
-    etcd_can_spare_it = target.name in (pool.expendable or ()) and removal.only_unavailable and not is_ready(target)
+    is_expendable = target.name in (pool.expendable or ())
+    etcd_can_spare_it = is_expendable and removal.only_unavailable and not is_ready(target)
     if not target.node and not etcd_can_spare_it:
         yield Finding("quorum", f"{target.name} has no Node")
     if not is_ready(target) and not removal.only_unavailable:

@@ -96,7 +96,7 @@ def _either_is_guarded(request: Request, other: Pool) -> bool:
 
     Data can be replicated across pools, so a safeguard in one of them makes both wait for each other.
     """
-    return is_guarded(request.poll, key_of(request.pool)) or is_guarded(request.poll, key_of(other))
+    return any(is_guarded(request.poll, key_of(pool)) for pool in (request.pool, other))
 
 
 def _rolling_without_permits(request: Request) -> list[Pool]:

@@ -81,7 +81,9 @@ def unpermitted_updates(snapshot: Snapshot) -> list[Machine]:
         if is_open(snapshot, pool):
             continue  # its updates need no permit
         for machine in snapshot.machines_in(pool):
-            if machine.updating and not any(is_for(permit, machine) for permit in _permits_and_overrides(snapshot)):
+            if not machine.updating:
+                continue
+            if not any(is_for(permit, machine) for permit in _permits_and_overrides(snapshot)):
                 machines.append(machine)
     return machines
 

@@ -1,7 +1,7 @@
 """Decide when a machine that was down no longer counts as holding a last copy.
 
 Such a machine is removed only if an operator names it (see `damage`). Becoming Ready does not end this protection at
-once, because a failing host can come back briefly. The machine must stay available for RECOVERED_AFTER.
+once, because a failing host can come back briefly. The machine must stay available for `RECOVERED_AFTER`.
 """
 
 from datetime import timedelta

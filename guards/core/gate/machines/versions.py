@@ -24,8 +24,9 @@ def waits_for_control_plane(snapshot: Snapshot, workers: Pool) -> bool:
     if not heeds_control_plane(workers):
         return False
     for control_plane in snapshot.pools_of(Scope.CONTROL_PLANE):
+        target_version = numbers(control_plane.version)
         for machine in snapshot.machines_in(control_plane):
-            if machine.version and numbers(machine.version) < numbers(control_plane.version):
+            if machine.version and numbers(machine.version) < target_version:
                 return True
     return False
 
