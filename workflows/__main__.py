@@ -21,8 +21,8 @@ def main() -> None:
 
 
 def _run_app() -> None:
-    """Run the Typer app. Shell completion is for the installed command, so that it does not attach to `python`."""
-    # Imported here, because Ctrl-C prints a traceback until `main` runs.
+    """Run the Typer app, with the program name in its help as the user has typed it."""
+    # These imports are slow. Here, `main` catches a Ctrl-C during them, which would otherwise print a traceback.
     import typer
 
     from guards.shared.cli_hints import PROGRAM
@@ -32,8 +32,10 @@ def _run_app() -> None:
     root = typer.main.get_command(app)
     for command in (root, *root.commands.values()):  # type: ignore[attr-defined]
         command.epilog = program.as_typed(command.epilog or "")
-    completion = any(word.startswith(("--show-completion", "--install-completion")) for word in sys.argv[1:])
-    root(prog_name=PROGRAM if completion else program.name())
+
+    # Shell completion is always set up for `capi-rollout`. Under `python -m workflows` it would attach to `python`.
+    is_completion_setup = any(word.startswith(("--show-completion", "--install-completion")) for word in sys.argv[1:])
+    root(prog_name=PROGRAM if is_completion_setup else program.name())
 
 
 if __name__ == "__main__":

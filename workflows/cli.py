@@ -59,8 +59,8 @@ app = typer.Typer(
 )
 
 
-def _print_version(asked: bool) -> None:
-    if asked:
+def _print_version(is_requested: bool) -> None:
+    if is_requested:
         typer.echo(f"capi-rollout {__version__}")
         raise typer.Exit
 
@@ -106,12 +106,12 @@ def schema(
     typer.echo(site.schema() if of is Schema.SITE else document.schema(), nl=False)
 
 
-def _epilog(examples: str) -> str:
+def _with_exit_codes(examples: str) -> str:
     return f"{examples.rstrip()}\n\n{CODES}"
 
 
 def _register(command: Callable[..., None], summary: str, examples: str, cls: type[TyperCommand] | None = None) -> None:
-    app.command(short_help=summary, epilog=_epilog(examples), cls=cls)(command)
+    app.command(short_help=summary, epilog=_with_exit_codes(examples), cls=cls)(command)
 
 
 _register(install, "Install, or apply a changed rollout.yaml.", INSTALL_EXAMPLES)
@@ -137,9 +137,11 @@ _register(plan, "Preview which machines would be replaced.", PLAN_EXAMPLES)
 _register(rehearse, "Simulate a rollout.", REHEARSE_EXAMPLES, cls=WithFaults)
 
 gate_app = typer.Typer(
-    help="Override the admission gate (enforce mode).", epilog=_epilog(gate.OPEN_EXAMPLES), no_args_is_help=True
+    help="Override the admission gate (enforce mode).",
+    epilog=_with_exit_codes(gate.OPEN_EXAMPLES),
+    no_args_is_help=True,
 )
-gate_app.command("open", epilog=_epilog(gate.OPEN_EXAMPLES))(gate.open_gate)
-gate_app.command("close", epilog=_epilog(gate.CLOSE_EXAMPLES))(gate.close_gate)
-gate_app.command("skip", epilog=_epilog(gate.SKIP_EXAMPLES))(gate.skip)
+gate_app.command("open", epilog=_with_exit_codes(gate.OPEN_EXAMPLES))(gate.open_gate)
+gate_app.command("close", epilog=_with_exit_codes(gate.CLOSE_EXAMPLES))(gate.close_gate)
+gate_app.command("skip", epilog=_with_exit_codes(gate.SKIP_EXAMPLES))(gate.skip)
 app.add_typer(gate_app, name="gate")

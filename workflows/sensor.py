@@ -37,6 +37,10 @@ local function cluster(metadata)
   return false
 end
 """
+"""Two versions of the Lua function `cluster`, which says whether a control plane belongs to a Cluster.
+
+Depending on its provider, a control plane names its Cluster in a label or in an owner reference.
+"""
 _SKIP_BY_LABEL = f"""\
 if (event.body.metadata.labels or {{{{}}}})["{CLUSTER_LABEL}"] == "{{}}" then return false end
 """
@@ -77,16 +81,20 @@ KEYS = {
 }
 """The path in the Argo Events payload from which the Sensor fills each Workflow argument, by argument name."""
 
-_LABELLED = f'{{{{ index .Input.body.metadata.labels "{CLUSTER_LABEL}" }}}}'
-_OWNER = '{{ range .Input.body.metadata.ownerReferences }}{{ if eq .kind "Cluster" }}{{ .name }}{{ end }}{{ end }}'
+_CLUSTER_FROM_LABEL = f'{{{{ index .Input.body.metadata.labels "{CLUSTER_LABEL}" }}}}'
+_CLUSTER_FROM_OWNER = (
+    '{{ range .Input.body.metadata.ownerReferences }}{{ if eq .kind "Cluster" }}{{ .name }}{{ end }}{{ end }}'
+)
 """A Go template that reads the Cluster's name from the owner references of the object in the event.
 
-`_LABELLED` reads the name from the cluster-name label instead.
+`_CLUSTER_FROM_LABEL` reads the name from the cluster-name label instead.
 """
 
 FILLED_IN = "set-by-the-sensor"
+"""The value of those fields of the Sensor's Workflow that a trigger parameter overwrites."""
 
-_Events = dict[str, tuple[str, Adapter]]
+_WatchedEvents = dict[str, tuple[str, Adapter]]
+"""The namespace and the control-plane provider that each event watches, by event name."""
 
 
 def trigger(site: Site | str | os.PathLike[str]) -> list[Manifest]:
@@ -100,16 +108,17 @@ def trigger(site: Site | str | os.PathLike[str]) -> list[Manifest]:
     site = as_site(site)
     if not site.has_trigger:
         return []
+
     jetstream = site.events.event_bus.jetstream
-    watched = _events(site)
-    sources = _sources(watched)
-    source_of = {}
+    watched_events = _list_watched_events(site)
+    sources = _watches_by_source(watched_events)
+    source_by_event = {}
     for name, resources in sources.items():
-        source_of.update(dict.fromkeys(resources, name))
+        source_by_event.update(dict.fromkeys(resources, name))
 
     manifests = [event_bus(site, jetstream)] if jetstream else []
-    manifests += _sensors(site, watched, source_of)
-    manifests += [_event_source(site, name, resources) for name, resources in sources.items()]
+    manifests += _build_sensors(site, watched_events, source_by_event)
+    manifests += [_build_event_source(site, name, resources) for name, resources in sources.items()]
     return manifests
 
 
@@ -127,20 +136,20 @@ def runs_namespace(sensor: Manifest) -> str:
     return text(triggers[0], "template", "k8s", "source", "resource", "metadata", "namespace")
 
 
-def _sources(watched: _Events) -> dict[str, dict[str, events.ControlPlaneGeneration]]:
+def _watches_by_source(watched_events: _WatchedEvents) -> dict[str, dict[str, events.ControlPlaneGeneration]]:
     """Return the control-plane watches of each EventSource, keyed by EventSource name.
 
     They are split over several EventSources if one would be too large.
     """
-    resources = {event: _resource_watch(namespace, adapter) for event, (namespace, adapter) in watched.items()}
+    resources = {event: _resource_watch(namespace, adapter) for event, (namespace, adapter) in watched_events.items()}
     contents = {event: [event, resource.written()] for event, resource in resources.items()}
     sources = {}
-    for name, part in numbered(NAME, packed(contents.items(), ENVIRONMENT)):
-        sources[name] = {event: resources[event] for event in part}
+    for name, batch in numbered(NAME, packed(contents.items(), ENVIRONMENT)):
+        sources[name] = {event: resources[event] for event in batch}
     return sources
 
 
-def _event_source(site: Site, name: str, resources: dict[str, events.ControlPlaneGeneration]) -> Manifest:
+def _build_event_source(site: Site, name: str, resources: dict[str, events.ControlPlaneGeneration]) -> Manifest:
     """Return an EventSource that watches the control planes in the Clusters' namespaces."""
     return events.EventSource(
         # The Sensor misses events that are sent before it subscribes, so the EventSource is in a later sync wave.
@@ -154,7 +163,7 @@ def _event_source(site: Site, name: str, resources: dict[str, events.ControlPlan
     ).written()
 
 
-def _sensors(site: Site, watched: _Events, source_of: dict[str, str]) -> Iterator[Manifest]:
+def _build_sensors(site: Site, watched_events: _WatchedEvents, source_by_event: dict[str, str]) -> Iterator[Manifest]:
     """Yield the Argo Events Sensors that create a Workflow whenever a control plane's `metadata.generation` changes.
 
     The Sensors set only the Workflow's metadata and three arguments: `clusterName`, `clusterNamespace` and
@@ -162,18 +171,19 @@ def _sensors(site: Site, watched: _Events, source_of: dict[str, str]) -> Iterato
     """
     dependencies = {}
     triggers = {}
-    for event, (namespace, adapter) in watched.items():
-        dependencies[event] = _dependency(event, source_of[event], adapter, site.untriggered_in(namespace))
-        triggers[event] = _trigger(site, event, adapter)
-    contents = {event: [dependencies[event].written(), triggers[event].written()] for event in watched}
-    for name, part in numbered(NAME, packed(contents.items(), ENVIRONMENT)):
+    for event, (namespace, adapter) in watched_events.items():
+        dependencies[event] = _build_dependency(event, source_by_event[event], adapter, site.untriggered_in(namespace))
+        triggers[event] = _build_trigger(site, event, adapter)
+
+    contents = {event: [dependencies[event].written(), triggers[event].written()] for event in watched_events}
+    for name, batch in numbered(NAME, packed(contents.items(), ENVIRONMENT)):
         yield events.Sensor(
             metadata=metadata(name, site.trigger_namespace, annotations={SYNC_WAVE: "1"}),
             spec=events.SensorSpec(
                 event_bus_name=site.events.event_bus.name,
                 template=events.Account(service_account_name=SENSOR),
-                dependencies=[dependencies[event] for event in part],
-                triggers=[triggers[event] for event in part],
+                dependencies=[dependencies[event] for event in batch],
+                triggers=[triggers[event] for event in batch],
             ),
         ).written()
 
@@ -186,27 +196,27 @@ def event_bus(site: Site, jetstream: JetStream) -> Manifest:
     # The bus shares wave 0 with the Roles. In an earlier wave, a Degraded bus would fail the sync before the Roles are
     # applied, and `submit` would not work either.
     volume = events.Persistence(volume_size=jetstream.volume_size) if jetstream.volume_size else None
-    servers = events.RestrictedJetStream if jetstream.restricted else events.JetStream
+    jetstream_class = events.RestrictedJetStream if jetstream.restricted else events.JetStream
     return events.EventBus(
         metadata=metadata(site.events.event_bus.name, site.trigger_namespace, annotations={SYNC_WAVE: "0"}),
         spec=events.EventBusSpec(
-            jetstream=servers(version=jetstream.version, replicas=jetstream.replicas, persistence=volume)
+            jetstream=jetstream_class(version=jetstream.version, replicas=jetstream.replicas, persistence=volume)
         ),
     ).written()
 
 
-def _events(site: Site) -> _Events:
+def _list_watched_events(site: Site) -> _WatchedEvents:
     """Map each Argo Events event name to the namespace and the control-plane provider (adapter) that it watches.
 
     Each namespace has its own event, because watching all namespaces would need a ClusterRole.
     """
-    watched = {}
+    watched_events = {}
     namespaces = site.namespaces
     for namespace in namespaces:
         suffix = "" if len(namespaces) == 1 else f"-{namespace}"
         for adapter in site.adapters_in(namespace):
-            watched[f"{adapter.event}-upsert{suffix}"] = (namespace, adapter)
-    return watched
+            watched_events[f"{adapter.event}-upsert{suffix}"] = (namespace, adapter)
+    return watched_events
 
 
 def _resource_watch(namespace: str, adapter: Adapter) -> events.ControlPlaneGeneration:
@@ -219,53 +229,55 @@ def _resource_watch(namespace: str, adapter: Adapter) -> events.ControlPlaneGene
     )
 
 
-def _dependency(event: str, source: str, adapter: Adapter, untriggered: Sequence[str]) -> events.Dependency:
+def _build_dependency(event: str, source: str, adapter: Adapter, untriggered: Sequence[str]) -> events.Dependency:
     """Return the Sensor's subscription to one event. Its filter drops the clusters in `untriggered`."""
-    without_trigger = ""
+    skip_statements = ""
     for name in untriggered:  # a Kubernetes name, so it needs no escaping
         if adapter.labelled:
-            without_trigger += _SKIP_BY_LABEL.format(name)
+            skip_statements += _SKIP_BY_LABEL.format(name)
         else:
-            without_trigger += _SKIP_BY_OWNER.format(name)
-    finder = _HAS_LABEL if adapter.labelled else _HAS_OWNER
-    script = events.Filters(script=finder + without_trigger + ONLY_NEW_GENERATIONS)
+            skip_statements += _SKIP_BY_OWNER.format(name)
+
+    cluster_function = _HAS_LABEL if adapter.labelled else _HAS_OWNER
+    script = events.Filters(script=cluster_function + skip_statements + ONLY_NEW_GENERATIONS)
     return events.Dependency(name=event, event_source_name=source, event_name=event, filters=script)
 
 
-def _trigger(site: Site, event: str, adapter: Adapter) -> events.Trigger:
+def _build_trigger(site: Site, event: str, adapter: Adapter) -> events.Trigger:
+    """Return the Sensor's trigger that creates a run's Workflow for one event."""
     run = triggered_run(FILLED_IN, site.argo.namespace, dict.fromkeys(ARGUMENTS, FILLED_IN), site.argo.instance_id)
     return events.Trigger(
         retry_strategy=events.Retry(steps=3, duration="2s", factor=2),
         template=events.TriggerTemplate(
             name=f"submit-{event}",
             conditions=event,
-            k8s=events.Creation(source=events.Source(resource=run), parameters=_fills(event, adapter)),
+            k8s=events.Creation(source=events.Source(resource=run), parameters=_trigger_parameters(event, adapter)),
         ),
     )
 
 
-def _fills(event: str, adapter: Adapter) -> list[events.Fill]:
+def _trigger_parameters(event: str, adapter: Adapter) -> list[events.Fill]:
     """Return the Sensor's trigger parameters, which copy values from the event into the new Workflow.
 
     They refer to the Workflow's arguments by index, because Argo Events cannot select them by name.
     """
-    cluster = _LABELLED if adapter.labelled else _OWNER
+    cluster = _CLUSTER_FROM_LABEL if adapter.labelled else _CLUSTER_FROM_OWNER
     templates = run_metadata(cluster, namespace="{{ .Input.body.metadata.namespace }}", scope=Scope.ALL.value)
     origins = {argument: events.Origin(dependency_name=event, data_key=key) for argument, key in KEYS.items()}
     if not adapter.labelled:
         origins["clusterName"] = events.Origin(dependency_name=event, data_template=cluster)
 
-    fills = [_template_fill(event, WORKFLOW_NAME, "metadata", "name")]
+    parameters = [_template_parameter(event, WORKFLOW_NAME, "metadata", "name")]
     for section, entries in (("labels", templates["labels"]), ("annotations", templates["annotations"])):
         for key, template in entries.items():
             if "{{" in template:  # the Workflow has the constant ones already
-                fills.append(_template_fill(event, template, "metadata", section, key))
+                parameters.append(_template_parameter(event, template, "metadata", section, key))
     for place, argument in enumerate(ARGUMENTS):
-        fills.append(events.Fill(src=origins[argument], dest=f"spec.arguments.parameters.{place}.value"))
-    return fills
+        parameters.append(events.Fill(src=origins[argument], dest=f"spec.arguments.parameters.{place}.value"))
+    return parameters
 
 
-def _template_fill(event: str, template: str, *path: str) -> events.Fill:
+def _template_parameter(event: str, template: str, *path: str) -> events.Fill:
     """Return a trigger parameter that stores the result of a Go template in the field at `path`.
 
     A dot within a key is escaped, because Argo Events would read it as a path separator.

@@ -182,9 +182,8 @@ def of_drills(site: Site, hook_templates: list[Manifest]) -> Manifest:
         service_account_name=DRILLER,
         **steps.pod(site),
     ) as template:
-        drill = steps.step(
-            site, DRILL, steps.output(ROWS, default="[]"), steps.output(CALL, default=""), runs_checks=True
-        )
+        outputs = [steps.output(ROWS, default="[]"), steps.output(CALL, default="")]
+        drill = steps.step(site, DRILL, *outputs, runs_checks=True)
 
         with Steps(name="all"):
             if talosctl.image(site):

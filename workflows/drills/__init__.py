@@ -1,1 +1,1 @@
-"""The `drill` command: it submits the drill's Workflow, and reads the rows from it."""
+"""The `drill` command, which tries a cluster's checks and hooks in real pods without replacing a machine."""

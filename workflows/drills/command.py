@@ -20,12 +20,14 @@ examples:
 
 Exits with code 3 if an item fails (✖). One that was not tried (⚠) is not a pass, but does not change the exit code."""
 COLOURS = {"good": "green", "bad": "red", "unknown": "yellow", "": "cyan"}
+_ROLLOUT_PARAMETERS = tuple(spec.name for spec in ASKED if not spec.name.startswith("cluster"))
+"""The run parameters that get no flag, because a drill only needs to know its cluster."""
 
 
 @reported
-@parameter_flags(without=tuple(spec.name for spec in ASKED if not spec.name.startswith("cluster")))
+@parameter_flags(without=_ROLLOUT_PARAMETERS)
 def drill(
-    which: Which,
+    options: Which,
     timeout: Annotated[str | None, typer.Option(metavar="DURATION", help="Maximum wait, such as 5m.")] = None,
     output: OutputOption = Output.TABLE,
 ) -> None:
@@ -40,19 +42,22 @@ def drill(
     from workflows.drills.workflow import perform
     from workflows.submission.backend import argo_server
 
-    limit = timeout_of(timeout) if timeout is not None else None
-    target = which.target()
+    max_wait = timeout_of(timeout) if timeout is not None else None
+    target = options.target()
     if target.warning:
         say(f"warning: {target.warning}")
-    server = argo_server(which.kubeconfig, which.context)
-    with closing(server) if server else which.connected() as backend:
-        name, rows = perform(backend, target, limit, say)
-        if isinstance(backend, Client):
+
+    server = argo_server(options.kubeconfig, options.context)
+    with closing(server) if server else options.connected() as backend:
+        workflow_name, rows = perform(backend, target, max_wait, say)
+        if isinstance(backend, Client):  # the gate cannot be checked through Argo Server
             rows = [*rows, *gate_rows(backend, target)]
+
     shown_rows = [replace(row, next=program.as_typed(row.next)) for row in rows]
-    failed = [row.item for row in rows if row.result == "bad"]
+    failed_items = [row.item for row in rows if row.result == "bad"]
     table = coloured((line, COLOURS[result]) for line, result in lines(shown_rows, readable_width()))
-    emit({"workflow": name, "rows": list(map(asdict, rows))}, output, table=table, name="\n".join(failed))
+    document = {"workflow": workflow_name, "rows": [asdict(row) for row in rows]}
+    emit(document, output, table=table, name="\n".join(failed_items))
     say(tally(rows))
-    if failed:
+    if failed_items:
         raise typer.Exit(Exit.REFUSED)

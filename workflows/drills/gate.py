@@ -22,6 +22,7 @@ def gate_rows(client: Client, target: Target) -> Iterator[DrillRow]:
     except KubeError as error:
         yield DrillRow("gate", "unknown", f"not checked: {error}", DOCTOR)
         return
+
     if reason := gate_of(situation.poll.snapshot).missing:
         yield DrillRow("gate", "bad", f"the gate is not live: {reason}", DOCTOR)
     for gap in situation.faults:

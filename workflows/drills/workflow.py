@@ -30,28 +30,29 @@ PAUSE = 2.0
 
 
 def perform(
-    backend: Backend, target: Target, timeout: timedelta | None, tell: Callable[[str], object]
+    backend: Backend, target: Target, timeout: timedelta | None, on_progress: Callable[[str], object]
 ) -> tuple[str, list[DrillRow]]:
-    """Run a drill, and return the name of its Workflow and its rows. Raises Problem and KubeError."""
-    created = runs.submit(backend, target, _manifest(target), dry_run=False)
+    """Run a drill, and return the name of its Workflow and its rows. Raises `Problem` and KubeError."""
+    created = runs.submit(backend, target, _build_drill_workflow(target), dry_run=False)
     name = text(created, "metadata", "name")
-    tell(f"workflow.argoproj.io/{name} created")
-    began = backend.now()
+    on_progress(f"workflow.argoproj.io/{name} created")
+    submitted_at = backend.now()
 
-    def is_late(node: Object) -> bool:
+    def is_stuck_pending(node: Object) -> bool:
         return _is_step_pod(node) and pending_for(node, backend.now()) > PATIENCE
 
-    while timeout is None or backend.now() - began < timeout:
+    while timeout is None or backend.now() - submitted_at < timeout:
         workflow = backend.get(WORKFLOW, target.namespace, name)
-        workflow = with_causes(backend if isinstance(backend, Client) else None, workflow, is_late)
-        if rows := rows_of(workflow, backend.now(), began):
+        workflow = with_causes(backend if isinstance(backend, Client) else None, workflow, is_stuck_pending)
+        if rows := rows_of(workflow, backend.now(), submitted_at):
             return name, rows
         backend.wait(PAUSE)
+
     command = f"argo get -n {target.namespace} {name}"
     raise Problem(Exit.CLI_TIMEOUT, f"the drill has no result after {format_duration(timeout)}. Next: {command}")
 
 
-def _manifest(target: Target) -> Object:
+def _build_drill_workflow(target: Target) -> Object:
     """Return the Workflow of a drill, which has the arguments of a run."""
     body = runs.submission(target)
     metadata = body["metadata"]
@@ -62,7 +63,7 @@ def _manifest(target: Target) -> Object:
     return body
 
 
-def rows_of(workflow: Object, now: datetime, began: datetime) -> list[DrillRow]:
+def rows_of(workflow: Object, now: datetime, submitted_at: datetime) -> list[DrillRow]:
     """Return a drill's rows, or none while it runs. A drill that ends without a verdict has one row, which fails.
 
     A verdict with a failure is returned before the Workflow ends, because a pod that cannot start keeps the Workflow
@@ -71,24 +72,30 @@ def rows_of(workflow: Object, now: datetime, began: datetime) -> list[DrillRow]:
     namespace = text(workflow, "metadata", "namespace")
     name = text(workflow, "metadata", "name")
     phase = text(workflow, "status", "phase")
+
     pods = [node for node in nodes_of(workflow) if _is_step_pod(node)]
     pods.sort(key=lambda node: (position(node), text(node, "startedAt")))
     last_pod = pods[-1] if pods else {}
     rows = parse_rows(output(last_pod, ROWS)) if text(last_pod, "templateName") == VERDICT else []
     if any(row.result == "bad" for row in rows) or (rows and phase == "Succeeded"):
         return rows
-    if text(last_pod, "message").startswith(CANNOT_START):
-        describe = f"kubectl -n {namespace} describe pod -l workflows.argoproj.io/workflow={name}"
-        return [DrillRow("step pod", "bad", text(last_pod, "message"), describe)]
-    if "is forbidden" in text(last_pod, "message") and text(last_pod, "phase") == "Error":  # Argo would retry for long
-        return [DrillRow("step pod", "bad", text(last_pod, "message"), "capi-rollout doctor")]
-    if not phase and now - began > 2 * PATIENCE:
+
+    pod_message = text(last_pod, "message")
+    if pod_message.startswith(CANNOT_START):
+        describe_command = f"kubectl -n {namespace} describe pod -l workflows.argoproj.io/workflow={name}"
+        return [DrillRow("step pod", "bad", pod_message, describe_command)]
+    # The API server has rejected the pod. Argo would keep retrying for a long time, so the drill fails at once.
+    if "is forbidden" in pod_message and text(last_pod, "phase") == "Error":
+        return [DrillRow("step pod", "bad", pod_message, "capi-rollout doctor")]
+
+    if not phase and now - submitted_at > 2 * PATIENCE:
         return [DrillRow("drill", "bad", f"no workflow controller has started {name}", "capi-rollout doctor")]
     if phase not in ("Succeeded", *FAILED):
         return []
-    reason = text(last_pod, "message") or text(workflow, "status", "message") or "no message"
+    reason = pod_message or text(workflow, "status", "message") or "no message"
     return [DrillRow("drill", "bad", f"{name} ended without a verdict: {reason}", "capi-rollout doctor")]
 
 
 def _is_step_pod(node: Object) -> bool:
+    """Return whether a Workflow node is one of the drill's own pods, and not the trial of a hook."""
     return text(node, "type") == "Pod" and text(node, "templateName") in (DRILL, VERDICT)

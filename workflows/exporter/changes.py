@@ -29,12 +29,13 @@ class Change:
         return "delete" if self.new is None else "update"
 
     def against(self, saved: str | None) -> "Change":
-        """Return this change with `saved`, the file's text on disk, as its old text.
+        """Return this change with `saved`, the file's unnormalized text, as its old text.
 
-        The new text gets the same line endings and byte order mark as `saved`.
+        The new text gets the same line endings and byte order mark, so that a Windows checkout keeps its format.
         """
         if saved is None or self.new is None:
             return Change(self.path, saved, self.new)
+
         new = self.new
         first_line = saved.partition("\n")[0]
         if first_line.endswith("\r"):
@@ -47,7 +48,7 @@ class Change:
         """Return the change as a unified diff, with /dev/null as the other side of a created or deleted file."""
         before = "/dev/null" if self.old is None else f"a/{self.path}"
         after = "/dev/null" if self.new is None else f"b/{self.path}"
-        lines = difflib.unified_diff(_lines(self.old), _lines(self.new), before, after)
+        lines = difflib.unified_diff(_split_lines(self.old), _split_lines(self.new), before, after)
         return "".join(_mark_missing_newlines(lines))
 
     def apply(self, root: Path) -> None:
@@ -59,7 +60,7 @@ class Change:
         target.write_bytes(self.new.encode())
 
 
-def _lines(text: str | None) -> list[str]:
+def _split_lines(text: str | None) -> list[str]:
     """Split text at line feeds only, as diff and patch do. YAML text may contain other line separators."""
     return io.StringIO(text or "").readlines()
 

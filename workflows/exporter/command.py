@@ -44,12 +44,16 @@ def export(  # noqa: PLR0913 - a parameter is a flag
     """
     if output is not Output.TABLE:
         warn(no_effect(f"beyond --check with -o {output}", diff=diff))
+
     config = load_site(site, for_export=True)
     exported = export_files(config, site.parent, check=check or diff, image=image, only=only)
     _print_changes(exported, output, diff=diff)
     _print_notes(exported)
-    if (check or diff) and (exported.changes or exported.todos):
-        raise Problem(Exit.REFUSED, _out_of_date(exported, _write_command(site, only, image)))
+
+    is_out_of_date = exported.changes or exported.todos
+    if (check or diff) and is_out_of_date:
+        command = _format_export_command(site, only, image)
+        raise Problem(Exit.REFUSED, _out_of_date_message(exported, command))
     if exported.changes:
         say(f"{len(exported.files)} files, {len(exported.changes)} written")
     else:
@@ -65,6 +69,7 @@ def _print_changes(exported: "Exported", output: Output, *, diff: bool) -> None:
             for todo in exported.todos
         ],
     }
+
     if diff:
         text = "".join(change.diff() for change in exported.changes)
     else:
@@ -81,7 +86,7 @@ def _print_notes(exported: "Exported") -> None:
             say(note)
 
 
-def _write_command(site: Path, only: str | None, image: bool) -> str:
+def _format_export_command(site: Path, only: str | None, image: bool) -> str:
     """Return the command that writes exactly what a check with these flags has compared."""
     words = ["capi-rollout", "export"]
     if site != SITE:
@@ -93,7 +98,7 @@ def _write_command(site: Path, only: str | None, image: bool) -> str:
     return shlex.join(words)
 
 
-def _out_of_date(exported: "Exported", command: str) -> str:
+def _out_of_date_message(exported: "Exported", command: str) -> str:
     parts = []
     if exported.changes:
         parts.append(f"{len(exported.changes)} of {len(exported.files)} files differ. Next: {command}")

@@ -27,16 +27,7 @@ from workflows.exporter.hand_written import (
     with_earlier_default_image,
 )
 from workflows.exporter.hook_notes import notes as hook_notes
-from workflows.exporter.overlay import (
-    BUNDLE,
-    CLUSTER_FILES,
-    HEADER,
-    ROOT,
-    TEMPLATE_FILE,
-    folders,
-    rendered,
-    starters,
-)
+from workflows.exporter.overlay import BUNDLE, CLUSTER_FILES, HEADER, ROOT, TEMPLATE_FILE, folders, rendered, starters
 from workflows.exporter.patch_checks import check_patches
 from workflows.exporter.placeholder_notes import hook_placeholders, step_placeholder
 from workflows.exporter.pool_by_pool import of_pool, patches_in, pools
@@ -109,40 +100,41 @@ def export_to(  # noqa: PLR0913 - the flags of the command
 ) -> Exported:
     """Export as `export` does, for both the CLI and the Python API.
 
-    With `is_cli`, raise OfAProgram instead of overwriting what a Python program has added to an earlier export.
+    With `is_cli`, raise `OfAProgram` instead of overwriting what a Python program has added to an earlier export.
     """
     if only is not None and only not in pools(site):
         raise SiteError(f"the config file exports no pool {only}. Next: choose one of {', '.join(pools(site))}")
-    patch_report = check_patches(site, partial(_exported_patches, root), only)
+    patch_report = check_patches(site, partial(_read_exported_patches, root), only)
     if site.bundle:
         _require_generated_bundle(root)
 
-    hand_written = read_kustomizations(site, root)
-    # Ask first: `with_earlier_default_image` can change the site, which would look like a change by a user's program.
-    of_a_program = is_of_a_program(site)
-    site = with_earlier_default_image(site, hand_written)
-    texts = _render(site, hand_written, of_a_program=of_a_program)
+    user_kustomizations = read_kustomizations(site, root)
+    # This must come before `with_earlier_default_image`, whose change to the site would look like a program's change.
+    is_from_program = is_of_a_program(site)
+    site = with_earlier_default_image(site, user_kustomizations)
+    texts = _render_files(site, user_kustomizations, is_from_program=is_from_program)
 
-    changes = _updates(root, texts)
-    changes += _deletions(site, root, texts)
-    changes += pin_changes(site, root, hand_written, may_update=image)
+    changes = _plan_updates(root, texts)
+    changes += _plan_deletions(site, root, texts)
+    changes += pin_changes(site, root, user_kustomizations, may_update=image)
     if only:
         changes = list(of_pool(changes, only))
     if is_cli:
         require_nothing_dropped(changes)
 
-    deleted = {change.path for change in changes if change.new is None}
-    files_afterwards = {*_existing_files(site, root), *texts} - deleted
+    deleted_paths = {change.path for change in changes if change.new is None}
+    files_afterwards = {*_existing_files(site, root), *texts} - deleted_paths
     changes_on_disk = tuple(change.against(read_saved(root / change.path)) for change in changes)
     if not check:
         write_changes(root, changes_on_disk)
 
-    todos = tuple(required_edits(site, hand_written, files_afterwards, texts))
+    todos = tuple(required_edits(site, user_kustomizations, files_afterwards, texts))
     templates = _hook_templates(site, texts)
-    notes = (*patch_report.warnings, *_notes(site, root, hand_written, changes, templates))
-    step_warning = step_placeholder(site, hand_written)
+    notes = (*patch_report.warnings, *_collect_notes(site, root, user_kustomizations, changes, templates))
+
+    step_warning = step_placeholder(site, user_kustomizations)
     placeholders = [step_warning] if step_warning else []
-    placeholders += hook_placeholders(site, templates, hand_written)
+    placeholders += hook_placeholders(site, templates, user_kustomizations)
     return Exported(
         files=tuple(texts),
         changes=changes_on_disk,
@@ -156,24 +148,28 @@ def export_to(  # noqa: PLR0913 - the flags of the command
 
 
 def _require_generated_bundle(root: Path) -> None:
+    """Raise HandWritten if the user has their own kustomization in the bundle's folder."""
     for name in kustomize.FILE_NAMES:
         text = read_normalized(root / BUNDLE / name)
         if text and not text.startswith(HEADER):
             raise HandWritten(BUNDLE / name)
 
 
-def _render(site: Site, hand_written: Kustomizations, *, of_a_program: bool) -> dict[PurePosixPath, str]:
+def _render_files(
+    site: Site, user_kustomizations: Kustomizations, *, is_from_program: bool
+) -> dict[PurePosixPath, str]:
     """Return the text of each exported file, except the kustomizations that the user already maintains."""
     texts = rendered(site) | starters(site)
-    if of_a_program:
+    if is_from_program:
         texts[TEMPLATE_PATH] = HEADER + OF_A_PROGRAM + texts[TEMPLATE_PATH].removeprefix(HEADER)
-    return {path: text for path, text in texts.items() if path not in hand_written}
+    return {path: text for path, text in texts.items() if path not in user_kustomizations}
 
 
-def _exported_patches(root: Path, cluster: Cluster, pool: Pool) -> list[str] | None:
+def _read_exported_patches(root: Path, cluster: Cluster, pool: Pool) -> list[str] | None:
     """Return a pool's Talos patches from the overlay on disk, or None if the pool has not been exported."""
-    templates, _, control_plane = CLUSTER_FILES
-    path = ROOT / str(cluster.overlay) / (control_plane if pool is cluster.control_plane else templates)
+    worker_file, _, control_plane_file = CLUSTER_FILES
+    file_name = control_plane_file if pool is cluster.control_plane else worker_file
+    path = ROOT / str(cluster.overlay) / file_name
     text = read_normalized(root / path)
     try:
         return patches_in(text, pool.name) if text and text.startswith(HEADER) else None
@@ -181,7 +177,8 @@ def _exported_patches(root: Path, cluster: Cluster, pool: Pool) -> list[str] | N
         raise Unreadable(path, "it is not as export wrote it, so the exported patches are unknown") from error
 
 
-def _updates(root: Path, texts: dict[PurePosixPath, str]) -> list[Change]:
+def _plan_updates(root: Path, texts: dict[PurePosixPath, str]) -> list[Change]:
+    """Return a change for each file whose text differs on disk. Raise HandWritten if one is not a generated file."""
     changes = []
     for path, new in texts.items():
         old = read_normalized(root / path)
@@ -192,7 +189,7 @@ def _updates(root: Path, texts: dict[PurePosixPath, str]) -> list[Change]:
     return changes
 
 
-def _deletions(site: Site, root: Path, texts: dict[PurePosixPath, str]) -> Iterator[Change]:
+def _plan_deletions(site: Site, root: Path, texts: dict[PurePosixPath, str]) -> Iterator[Change]:
     """Yield the deletions of generated files that the config file no longer produces."""
     for path in _existing_files(site, root):
         if path.suffix != ".yaml":
@@ -215,11 +212,11 @@ def _hook_templates(site: Site, texts: dict[PurePosixPath, str]) -> dict[str, Ma
     return {template["name"]: template for template in exported["spec"]["templates"]}
 
 
-def _notes(
-    site: Site, root: Path, hand_written: Kustomizations, changes: list[Change], templates: dict[str, Manifest]
+def _collect_notes(
+    site: Site, root: Path, user_kustomizations: Kustomizations, changes: list[Change], templates: dict[str, Manifest]
 ) -> Iterator[str]:
-    yield from kustomization_notes(site, hand_written)
-    yield from _abandoned_overlays(site, root)
+    yield from kustomization_notes(site, user_kustomizations)
+    yield from _abandoned_overlay_notes(site, root)
     yield from gate_notes(site, root, changes)
     if warning := uncompiled_warning(site):
         yield warning
@@ -227,7 +224,7 @@ def _notes(
     yield from removed_hooks(changes)
 
 
-def _abandoned_overlays(site: Site, root: Path) -> Iterator[str]:
+def _abandoned_overlay_notes(site: Site, root: Path) -> Iterator[str]:
     """Yield a note for each generated overlay folder that no cluster in rollout.yaml uses any more."""
     existing = {ROOT / folder.name for folder in (root / ROOT).glob("*/")}
     for path in sorted(existing - set(folders(site))):

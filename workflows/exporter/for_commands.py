@@ -1,4 +1,4 @@
-"""The export as `export` and `install` run it."""
+"""Run an export for the commands `export` and `install`, and turn its errors into exit codes."""
 
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -12,8 +12,9 @@ if TYPE_CHECKING:
 
 
 def export_files(site: "Site", root: Path, *, check: bool, image: bool = False, only: str | None = None) -> "Exported":
-    """Export for a command, which reports each refusal as a Problem."""
-    from workflows.exporter.files import HandWritten, OtherImage, Unreadable, Unwritable, export_to  # slow: Hera
+    """Export the site, and raise `Problem` if that fails. The arguments are those of `workflows.export`."""
+    # Imported here, because Hera takes a second to load and most commands do not need it.
+    from workflows.exporter.files import HandWritten, OtherImage, Unreadable, Unwritable, export_to
     from workflows.exporter.programs import OfAProgram
     from workflows.site import SiteError
 

@@ -34,10 +34,11 @@ def notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
         if change.path.name == CRD_FILE and change.old is None:
             yield crd_first(root)
         if change.path.name == POLICY_FILE:
-            yield from _removed_bindings(change)
-    yield from _unknown_workers(site)
-    yield from _unexpected_order(site)
-    yield from _misspelt_exemptions(site)
+            yield from _removed_binding_notes(change)
+
+    yield from _unknown_worker_notes(site)
+    yield from _worker_order_notes(site)
+    yield from _exemption_typo_notes(site)
     yield from settings_without_effect(site)
     yield from contradicted_storage(site)
     yield from doubtful_volumes(site)
@@ -52,68 +53,72 @@ def crd_first(root: Path) -> str:
     )
 
 
-def _removed_bindings(change: Change) -> Iterator[str]:
+def _removed_binding_notes(change: Change) -> Iterator[str]:
+    """Yield a warning for each kind of protection that ends because the export removes its policy binding."""
     for prefix, effect in _REMOVAL_WARNINGS.items():
-        removed = sorted(_bindings(prefix, change.old) - _bindings(prefix, change.new))
-        if not removed:
+        bindings = sorted(_find_binding_names(prefix, change.old) - _find_binding_names(prefix, change.new))
+        if not bindings:
             continue
-        subjects = ", ".join(binding.removeprefix(prefix).replace(".", "/", 1) for binding in removed)
+        # After its prefix, a binding's name is NAMESPACE.CLUSTER or only NAMESPACE.
+        subjects = ", ".join(binding.removeprefix(prefix).replace(".", "/", 1) for binding in bindings)
         yield (
             f"{effect.format(subjects)} If you did not intend that, correct the config file and export again. "
-            f"Unless your GitOps tool prunes: kubectl delete validatingadmissionpolicybinding {' '.join(removed)}"
+            f"Unless your GitOps tool prunes: kubectl delete validatingadmissionpolicybinding {' '.join(bindings)}"
         )
 
 
-def _bindings(prefix: str, text: str | None) -> set[str]:
+def _find_binding_names(prefix: str, text: str | None) -> set[str]:
     """Return the names of the policy bindings in an exported file that start with `prefix`."""
     binding = rf"^kind: ValidatingAdmissionPolicyBinding\nmetadata:\n  name: ({re.escape(prefix)}[a-z0-9.-]+)$"
     return set(re.findall(binding, text or "", re.MULTILINE))
 
 
-def _unknown_workers(site: Site) -> Iterator[str]:
+def _unknown_worker_notes(site: Site) -> Iterator[str]:
     """Yield a note for each name in `workerOrder` that is not a worker pool in the config file.
 
     This is not an error, because the user may define more MachineDeployments in their own manifests.
     """
     for cluster in site.enforced:
-        known = [pool.name for pool in cluster.workers]
+        pool_names = [pool.name for pool in cluster.workers]
+        # Without `replicas`, the entries only add settings to some pools, so the list is likely to be incomplete.
         lists_pools = any(pool.replicas for pool in cluster.workers)
         for name in cluster.worker_order:
-            if name in known:
+            if name in pool_names:
                 continue
-            hint = did_you_mean(name, known)
+            hint = did_you_mean(name, pool_names)
             if lists_pools or hint:
                 key = f"workerOrder of {cluster.namespace}/{cluster.name}"
                 yield f"{key}: {name} is not listed in its workers{hint}"
 
 
-def _unexpected_order(site: Site) -> Iterator[str]:
+def _worker_order_notes(site: Site) -> Iterator[str]:
     """Yield a note if pools do not roll out as `workers` lists them. Only entries with `replicas` set the order."""
     for cluster in site.enforced:
         if cluster.worker_order:
             continue
+
         pools = [pool for pool in cluster.workers if pool.name not in cluster.exempt.machine_deployments]
-        listed = [pool.name for pool in pools]
-        order = [pool.name for pool in pools if pool.replicas]
-        order += sorted(pool.name for pool in pools if not pool.replicas)
-        if order != listed:
+        listed_order = [pool.name for pool in pools]
+        rollout_order = [pool.name for pool in pools if pool.replicas]
+        rollout_order += sorted(pool.name for pool in pools if not pool.replicas)
+        if rollout_order != listed_order:
             yield (
-                f"the workers of {cluster.namespace}/{cluster.name} roll out in the order {', '.join(order)}; "
-                f"for the listed order, set workerOrder: [{', '.join(listed)}]"
+                f"the workers of {cluster.namespace}/{cluster.name} roll out in the order {', '.join(rollout_order)}; "
+                f"for the listed order, set workerOrder: [{', '.join(listed_order)}]"
             )
 
 
-def _misspelt_exemptions(site: Site) -> Iterator[str]:
+def _exemption_typo_notes(site: Site) -> Iterator[str]:
     """Yield a "did you mean" note for each name under `exempt` that looks like a typo of a configured worker pool.
 
     This is only a note, because the name may belong to a real pool that the user defines outside the config file.
     """
     for cluster in site.clusters:
-        known = [pool.name for pool in cluster.workers]
+        pool_names = [pool.name for pool in cluster.workers]
         exempt = cluster.exempt.machine_deployments
-        candidates = [name for name in known if name not in exempt]
+        candidates = [name for name in pool_names if name not in exempt]
         for name in exempt:
-            if name in known:
+            if name in pool_names:
                 continue
             hint = did_you_mean(name, candidates)
             if hint:

@@ -51,9 +51,9 @@ class Todo:
     add: Manifest
     remove: Manifest
     namespace: str = ""
-    """Its `namespace:`, if that moves exported objects."""
+    """The kustomization's `namespace:`, if it would move exported objects out of their own namespaces."""
     moved: tuple[str, ...] = ()
-    """Those objects, each as `Kind namespace/name`."""
+    """The objects that `namespace` would move, each as `Kind namespace/name`."""
 
     def text(self) -> str:
         """Return a message that lists, as YAML, the entries to add and to remove."""
@@ -69,7 +69,7 @@ class Todo:
 
 def read_kustomizations(site: Site, root: Path) -> Kustomizations:
     """Read the kustomizations of the exported folders that `export` does not generate. Raises Unreadable."""
-    hand_written = {}
+    user_kustomizations = {}
     for default_path in kustomization_paths(site):
         for name in kustomize.FILE_NAMES:
             path = default_path.with_name(name)
@@ -78,11 +78,11 @@ def read_kustomizations(site: Site, root: Path) -> Kustomizations:
                 continue
             is_generated = name == KUSTOMIZATION and text.startswith(HEADER)
             if not is_generated:
-                hand_written[default_path] = Kustomization(path, _parse(path, text))
-    return hand_written
+                user_kustomizations[default_path] = Kustomization(path, _parse_kustomization(path, text))
+    return user_kustomizations
 
 
-def _parse(path: PurePosixPath, text: str) -> Manifest:
+def _parse_kustomization(path: PurePosixPath, text: str) -> Manifest:
     try:
         content = yamls.load(text)
     except yaml.YAMLError as error:
@@ -93,62 +93,61 @@ def _parse(path: PurePosixPath, text: str) -> Manifest:
 
 
 def required_edits(
-    site: Site, hand_written: Kustomizations, files: set[PurePosixPath], texts: dict[PurePosixPath, str]
+    site: Site, user_kustomizations: Kustomizations, files: set[PurePosixPath], texts: dict[PurePosixPath, str]
 ) -> Iterator[Todo]:
     """Yield the edits that the user's kustomizations need. `files` are the paths that exist after the export."""
-    if not hand_written:
+    if not user_kustomizations:
         return  # building the required content is slow
     required = kustomizations(site)
     names_by_folder = defaultdict(set)
     for file in files:
         names_by_folder[file.parent].add(file.name)
 
-    for default_path, (path, content) in hand_written.items():
+    for default_path, (path, content) in user_kustomizations.items():
         missing = kustomize.missing_entries(required[default_path], content)
         dangling = kustomize.dangling_entries(content, names_by_folder[path.parent])
         todo = Todo(path, add=missing, remove=dangling)
         if namespace := str(content.get("namespace") or ""):
-            exported = (text for file, text in texts.items() if file.parent == path.parent)
-            if moved := moves.moved_by(namespace, exported):
+            folder_texts = (text for file, text in texts.items() if file.parent == path.parent)
+            if moved := moves.moved_by(namespace, folder_texts):
                 todo = replace(todo, namespace=namespace, moved=moved)
         if todo.add or todo.remove or todo.moved:
             yield todo
 
 
-def with_earlier_default_image(site: Site, hand_written: Kustomizations) -> Site:
+def with_earlier_default_image(site: Site, user_kustomizations: Kustomizations) -> Site:
     """Return the site with the former default of `image.name`, if a user's kustomization still refers to that name.
 
     Such a kustomization replaces the default image with the user's own. Under the new default name, its `images:` entry
     would no longer match, and the steps would get a placeholder.
     """
-    is_matched = any(kustomize.pins(content, UNPUBLISHED) for _, content in hand_written.values())
-    if "name" in site.image.model_fields_set or not is_matched:
+    uses_former_name = any(kustomize.pins(content, UNPUBLISHED) for _, content in user_kustomizations.values())
+    if "name" in site.image.model_fields_set or not uses_former_name:
         return site
     return site.model_copy(update={"image": site.image.model_copy(update={"name": UNPUBLISHED})})
 
 
-def pin_changes(site: Site, root: Path, hand_written: Kustomizations, *, may_update: bool) -> Iterator[Change]:
+def pin_changes(site: Site, root: Path, user_kustomizations: Kustomizations, *, may_update: bool) -> Iterator[Change]:
     """Yield edits that update the step image in the user's kustomizations to the version in rollout.yaml.
 
     If a version differs and `may_update` is false, raise OtherImage.
     """
-    for path, content in hand_written.values():
+    for path, content in user_kustomizations.values():
         versions = [kustomize.pinned(entry) for entry in kustomize.pins(content, site.image.name)]
-        different = [version for version in versions if version and version != site.image.pin]
-        if not different:
+        other_versions = [version for version in versions if version and version != site.image.pin]
+        if not other_versions:
             continue
         if not may_update:
-            raise OtherImage(path, different[0], site.image)
+            raise OtherImage(path, other_versions[0], site.image)
         old = read_normalized(root / path) or ""
         yield Change(path, old, kustomize.with_pin(old, site.image))
 
 
-def kustomization_notes(site: Site, hand_written: Kustomizations) -> Iterator[str]:
+def kustomization_notes(site: Site, user_kustomizations: Kustomizations) -> Iterator[str]:
     """Yield optional advice on the user's kustomizations. Unlike a Todo, it does not fail `export --check`."""
-    for path, content in hand_written.values():
-        if kustomize.missing_entries({"resources": [TEMPLATE_FILE, DRILL_FILE]}, content) == {
-            "resources": [DRILL_FILE]
-        }:
+    for path, content in user_kustomizations.values():
+        missing = kustomize.missing_entries({"resources": [TEMPLATE_FILE, DRILL_FILE]}, content)
+        if missing == {"resources": [DRILL_FILE]}:
             yield f"To install `capi-rollout drill`, add {DRILL_FILE} to the resources of {path}"
         for entry in kustomize.pins(content, site.image.name):
             if "newTag" in entry and "digest" in entry:

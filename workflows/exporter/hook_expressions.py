@@ -1,4 +1,8 @@
-"""Trace the values in a hook's source code, without running it."""
+"""Trace the values in a hook's source code, without running it.
+
+`export` warns about a hook that returns False, or that runs `kubectl` in an image without it. Such a value often
+passes through a variable or a helper function first, so the warnings follow it back through the syntax tree.
+"""
 
 import ast
 from collections.abc import Iterator
@@ -27,14 +31,15 @@ def origins(value: ast.expr, scope: ast.AST, visited: frozenset[str] = frozenset
             sources = operands
         case ast.Name(name) | ast.Call(ast.Name(name)) if name not in visited:
             visited |= {name}
-            sources = list(_definitions(name, scope, is_called=isinstance(value, ast.Call)))
+            sources = list(_find_definitions(name, scope, is_called=isinstance(value, ast.Call)))
+
     if not sources:
         yield value
     for source in sources:
         yield from origins(source, scope, visited)
 
 
-def _definitions(name: str, scope: ast.AST, *, is_called: bool) -> Iterator[ast.expr]:
+def _find_definitions(name: str, scope: ast.AST, *, is_called: bool) -> Iterator[ast.expr]:
     """Yield what is assigned to a variable of this name, and what a function of this name returns."""
     for node in ast.walk(scope):
         match node:

@@ -1,7 +1,8 @@
 """The warnings that `export` prints about hooks: likely mistakes, which a working hook could also contain.
 
-Certain mistakes stop the export earlier, in `hook_template`. A hook's *values* are the inputs that a run gives it,
-such as `machine`. The value `prepared` passes the result of a `beforeMachine` hook to an `afterMachine` hook.
+A mistake that is sure to fail the hook stops the export instead (`manifests.hook_template`). A hook's *values* are the
+inputs that a run gives it, such as `machine`. The value `prepared` passes the result of a `beforeMachine` hook to an
+`afterMachine` hook.
 """
 
 import ast
@@ -12,9 +13,7 @@ from pathlib import Path
 from guards.shared.hooks import VALUES, Phase
 from workflows.exporter.hook_account_notes import account_warnings
 from workflows.exporter.hook_expressions import calls_with_arguments, leading_text, origins
-from workflows.exporter.hook_status_notes import (
-    status_warnings,
-)
+from workflows.exporter.hook_status_notes import status_warnings
 from workflows.manifests import step_image
 from workflows.manifests.hook_imports import DEFINE, OWN_IMAGE, Need, imports_of, program_of, undefined_names
 from workflows.manifests.hook_source import return_values
@@ -25,8 +24,10 @@ from workflows.site import Site
 from workflows.site.hook_levels import in_order, phases_of, pools_without_prepared
 from workflows.site.hooks import Hook
 
-_PLAIN_PYTHON = re.compile(r"(docker\.io/)?(library/)?python([:@].*)?")
-_PROGRAMS = re.compile(r"\s*(argo|aws|ceph|clusterctl|curl|etcdctl|flux|git|helm|jq|kubectl|ssh|talosctl|wget)(\s|$)")
+_OFFICIAL_PYTHON_IMAGE = re.compile(r"(docker\.io/)?(library/)?python([:@].*)?")
+_UNAVAILABLE_PROGRAMS = re.compile(
+    r"\s*(argo|aws|ceph|clusterctl|curl|etcdctl|flux|git|helm|jq|kubectl|ssh|talosctl|wget)(\s|$)"
+)
 """Commands that start a program which hooks often want, and which the step image lacks."""
 _STARTS_A_PROCESS = re.compile(r"run|call|check_call|check_output|[Pp]open|system")
 _MAY_PRINT = re.compile(r"print|stdout|subprocess|\bos\.|importlib")
@@ -37,28 +38,30 @@ def notes(site: Site, templates: dict[str, Manifest]) -> Iterator[str]:
     for phase in Phase:
         for hook in in_order(site, phase):
             source = f" ({hook.python})" if isinstance(hook.python, str) else ""
-            for warning in dict.fromkeys(_warnings(site, phase, hook, templates)):
+            for warning in dict.fromkeys(_hook_warnings(site, phase, hook, templates)):
                 yield f"warning: {phase} hook {hook.name}{source}: {warning}"
 
 
-def _warnings(site: Site, phase: Phase, hook: Hook, templates: dict[str, Manifest]) -> Iterator[str]:
+def _hook_warnings(site: Site, phase: Phase, hook: Hook, templates: dict[str, Manifest]) -> Iterator[str]:
     template = templates[phase.template_of(hook.name)]
-    function = _user_function(template)
-    yield from _missing_modules(site, hook, template)
-    yield from _missing_programs(site, template)
-    yield from _empty_values(site, phase, hook, function)
+    function = _find_user_function(template)
+
+    yield from _missing_module_warnings(site, hook, template)
+    yield from _missing_program_warnings(site, template)
+    yield from _empty_value_warnings(site, phase, hook, function)
     for name in undefined_names(template):
         yield f"it uses {name}, which is not defined. Next: {DEFINE}"
     yield from tag_warnings(hook, template)
     yield from account_warnings(site, hook, template)
+
     if phase is Phase.AFTER_MACHINE and "prepared" in _used_values(hook, function):
-        yield from _missing_result(site, hook, templates)
+        yield from _missing_result_warnings(site, hook, templates)
     if function:
         is_result_read = phase is Phase.BEFORE_MACHINE and bool(in_order(site, Phase.AFTER_MACHINE))
         yield from status_warnings(function, is_result_read=is_result_read)
 
 
-def _user_function(template: Manifest) -> ast.FunctionDef | None:
+def _find_user_function(template: Manifest) -> ast.FunctionDef | None:
     """Return the user's function in a generated program, where it precedes `_run_hook`."""
     program = program_of(template)
     if program is None:
@@ -69,11 +72,12 @@ def _user_function(template: Manifest) -> ast.FunctionDef | None:
     return next((function for function in functions if function.name != "_run_hook"), None)
 
 
-def _missing_modules(site: Site, hook: Hook, template: Manifest) -> Iterator[str]:
+def _missing_module_warnings(site: Site, hook: Hook, template: Manifest) -> Iterator[str]:
     folder = site.hook_files.folder
     if isinstance(hook.python, str):
         file = hook.python.rpartition(":")[0]
         folder = (folder / file).parent
+
     image = template.get("script", {}).get("image", "")
     for imported in imports_of(template):
         if imported.need is Need.OPTIONAL:
@@ -87,6 +91,7 @@ def _missing_modules(site: Site, hook: Hook, template: Manifest) -> Iterator[str
 
 
 def _why_not_in_step_image(module: str) -> str:
+    """Return a clause that says why the step image may lack the module, or "" if it has the module."""
     package = module.partition(".")[0]
     if package in step_image.OF_SOME_BUILDS:
         return "which only some builds of the step image have"
@@ -96,20 +101,27 @@ def _why_not_in_step_image(module: str) -> str:
 
 
 def _why_not_in_other_image(module: str, image: str, hook_folder: Path) -> str:
+    """Return a clause that says why the hook's own image may lack the module, or "" if no reason is known."""
     package = module.partition(".")[0]  # empty for a relative import
     if step_image.is_standard(module) or package in step_image.OF_SOME_BUILDS:
         return ""
-    if not package or (hook_folder / f"{package}.py").exists() or any((hook_folder / package).glob("*.py")):
+    if not package or _is_local_package(package, hook_folder):
         return "but no file beside the hook is exported"
-    if _PLAIN_PYTHON.fullmatch(image):
+    if _OFFICIAL_PYTHON_IMAGE.fullmatch(image):
         return f"which {image} may lack"
     return ""
 
 
-def _missing_programs(site: Site, template: Manifest) -> Iterator[str]:
+def _is_local_package(package: str, folder: Path) -> bool:
+    return (folder / f"{package}.py").exists() or any((folder / package).glob("*.py"))
+
+
+def _missing_program_warnings(site: Site, template: Manifest) -> Iterator[str]:
+    """Warn about a call such as `subprocess.run(["kubectl", ...])` in a hook that uses the step image."""
     program = program_of(template)
     if not program or template["script"].get("image") != site.image.reference:
         return
+
     for call in calls_with_arguments(program):
         function_name = ast.unparse(call.func).rpartition(".")[2]
         if not _STARTS_A_PROCESS.fullmatch(function_name):
@@ -117,7 +129,7 @@ def _missing_programs(site: Site, template: Manifest) -> Iterator[str]:
         for command in origins(call.args[0], program):
             if isinstance(command, ast.List | ast.Tuple) and command.elts:
                 command = command.elts[0]
-            if match := _PROGRAMS.match(leading_text(command)):
+            if match := _UNAVAILABLE_PROGRAMS.match(leading_text(command)):
                 yield f"it runs {match[1]}, which the step image lacks. Next: {OWN_IMAGE}"
 
 
@@ -126,6 +138,7 @@ def _used_values(hook: Hook, function: ast.FunctionDef | None) -> list[str]:
     if function is None:
         text = hook.container.model_dump_json() if hook.container else ""
         return [name for name in VALUES if re.search(rf"ROLLOUT_{name.upper()}\b|inputs\.parameters\.{name}\b", text)]
+
     variables = {node.id for node in ast.walk(function) if isinstance(node, ast.Name)}
     parameters = {parameter.arg for parameter in function.args.args + function.args.kwonlyargs}
     used = variables & parameters
@@ -135,8 +148,11 @@ def _used_values(hook: Hook, function: ast.FunctionDef | None) -> list[str]:
     return [name for name in VALUES if name in used]
 
 
-def _empty_values(site: Site, phase: Phase, hook: Hook, function: ast.FunctionDef | None) -> Iterator[str]:
-    """Warn about an empty value, unless it is optional and the same code gets it in another phase."""
+def _empty_value_warnings(site: Site, phase: Phase, hook: Hook, function: ast.FunctionDef | None) -> Iterator[str]:
+    """Warn about a value that is always empty in the hook's phase, such as `successor` in `beforeMachine`.
+
+    There is no warning if the parameter is optional, and the same code also runs in a phase that sets the value.
+    """
     required = list(hook.inputs)
     if function:
         required += _parameters_without_default(function.args)
@@ -155,23 +171,25 @@ def _parameters_without_default(signature: ast.arguments) -> Iterator[str]:
             yield parameter.arg
 
 
-def _missing_result(site: Site, hook: Hook, templates: dict[str, Manifest]) -> Iterator[str]:
+def _missing_result_warnings(site: Site, hook: Hook, templates: dict[str, Manifest]) -> Iterator[str]:
     """Warn if no `beforeMachine` hook has a result for a hook that uses `prepared`."""
     pools = [pool for pool, _ in pools_without_prepared(site, hook.name)]
     if pools:
         yield f"it uses prepared, which is always empty in {pools[0]}. Next: add a beforeMachine hook named {hook.name}"
 
-    candidates = [earlier.name for earlier in in_order(site, Phase.BEFORE_MACHINE)]
+    # The result comes from the `beforeMachine` hook of the same name, or else from the only `beforeMachine` hook.
+    candidates = [before_hook.name for before_hook in in_order(site, Phase.BEFORE_MACHINE)]
     if hook.name in candidates:
         source = hook.name
     elif len(candidates) == 1:
         source = candidates[0]
     else:
         return
+
     template = templates[Phase.BEFORE_MACHINE.template_of(source)]
     if "outputs" in template:
         return
-    function = _user_function(template)
+    function = _find_user_function(template)
     # What a hook prints is a result too.
     if function and not return_values(function) and not _MAY_PRINT.search(ast.unparse(function)):
         yield f"it uses prepared, but the beforeMachine hook {source} has no result. Next: return one there"

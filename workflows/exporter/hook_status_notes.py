@@ -22,12 +22,13 @@ _STATUS_KEYS = ("ok", "success", "error", "failed")
 
 def status_warnings(function: ast.FunctionDef, *, is_result_read: bool) -> Iterator[str]:
     """Yield the warnings about a hook's function. `is_result_read` is true if another hook can read its result."""
-    status = _returned_status(function, is_result_read=is_result_read)
+    status = _find_returned_status(function, is_result_read=is_result_read)
     if status:
         yield (
             f"it returns {status}, but a hook that returns succeeds, even with False. "
             "Next: raise an exception to fail, and return only text"
         )
+
     for call in calls_with_arguments(function):
         if ast.unparse(call.func) not in ("sys.exit", "exit", "SystemExit"):
             continue
@@ -35,7 +36,7 @@ def status_warnings(function: ast.FunctionDef, *, is_result_read: bool) -> Itera
             yield "it exits with False, which is exit code 0. Next: raise an exception to fail"
 
 
-def _returned_status(function: ast.FunctionDef, *, is_result_read: bool) -> str:
+def _find_returned_status(function: ast.FunctionDef, *, is_result_read: bool) -> str:
     """Return the declared type or the returned expression that looks like a status, or an empty string."""
     values: list[ast.expr] = []
     for expression in return_values(function):
@@ -44,38 +45,41 @@ def _returned_status(function: ast.FunctionDef, *, is_result_read: bool) -> str:
     if values and _STATUS_TYPE.fullmatch(declared_type.removesuffix(" | None")):
         return declared_type
 
-    suspects = [value for value in values if _is_status(value)]
+    suspects = [value for value in values if _looks_like_status(value)]
     # If no other hook can read the result, a value that is not clearly text can only be meant as a status.
-    if not suspects and not is_result_read and not re.search(r"\bstr\b", declared_type):
-        suspects = [value for value in values if not _is_text(value)]
+    may_be_a_result = is_result_read or re.search(r"\bstr\b", declared_type)
+    if not suspects and not may_be_a_result:
+        suspects = [value for value in values if not _looks_like_text(value)]
     if not suspects:
         return ""
     return f"`{shorten(ast.unparse(suspects[0]), 60)}`"
 
 
-def _is_status(value: ast.expr) -> bool:
+def _looks_like_status(value: ast.expr) -> bool:
+    """Return whether an expression looks like a status, such as `False`, `a == b` or `process.returncode`."""
     match value:
         case ast.Constant(int()) | ast.Compare() | ast.UnaryOp():
             return True
         case ast.Attribute(attr="returncode" | "ok" | "status" | "status_code"):
             return True
-        case ast.Call(called):
-            return bool(_STATUS_CALL.fullmatch(ast.unparse(called)))
+        case ast.Call(callee):
+            return bool(_STATUS_CALL.fullmatch(ast.unparse(callee)))
         case ast.Tuple([first, *_]):
-            return _is_status(first)
+            return _looks_like_status(first)
         case ast.Dict(keys):
             return any(key and leading_text(key) in _STATUS_KEYS for key in keys)
     return bool(_STATUS_WORD.match(leading_text(value)))
 
 
-def _is_text(value: ast.expr) -> bool:
+def _looks_like_text(value: ast.expr) -> bool:
+    """Return whether an expression is evidently a string or None."""
     match value:
         case ast.Constant(str() | None) | ast.JoinedStr():
             return True
         case ast.Name(name):
             return name in VALUES
         case ast.BinOp(left, _, right):
-            return _is_text(left) or _is_text(right)
-        case ast.Call(ast.Name(called) | ast.Attribute(attr=called)):
-            return called in ("str", "dumps", "join", "format", "decode", "strip", "isoformat")
+            return _looks_like_text(left) or _looks_like_text(right)
+        case ast.Call(ast.Name(callee) | ast.Attribute(attr=callee)):
+            return callee in ("str", "dumps", "join", "format", "decode", "strip", "isoformat")
     return False

@@ -1,6 +1,7 @@
 """Report a `namespace:` in a user's kustomization that moves exported objects out of their own namespaces.
 
-No exported file can opt out of that field, so only the user can fix it.
+Kustomize applies that field to every object in the folder. A Role or a RolloutPermit would then end up in a
+namespace where nothing looks for it. No exported file can opt out, so the user must remove the field.
 """
 
 from collections.abc import Iterable
@@ -27,7 +28,7 @@ OF_A_CLUSTER = """\
 def moved_by(namespace: str, texts: Iterable[str]) -> tuple[str, ...]:
     """Return the objects in these exported files that name another namespace, RolloutPermits first."""
     permits: list[str] = []
-    others: list[str] = []
+    other_objects: list[str] = []
     for text in texts:
         for manifest in yaml.safe_load_all(text):
             metadata = manifest.get("metadata", {})
@@ -37,12 +38,15 @@ def moved_by(namespace: str, texts: Iterable[str]) -> tuple[str, ...]:
             if manifest["kind"] == ROLLOUT_PERMIT.name:
                 permits.append(name)
             else:
-                others.append(name)
-    return (*permits, *others)
+                other_objects.append(name)
+    return (*permits, *other_objects)
 
 
-def advice(path: PurePosixPath, namespace: str, moved: Iterable[str]) -> str:
-    """Return the cause and the edits, in an order that moves none of the user's objects."""
-    cause = f"{path} is yours and sets `namespace: {namespace}`, which moves {few(list(moved))} there."
-    steps = KEEP_YOUR_OWN if path.parent.name in RESERVED_OVERLAYS else OF_A_CLUSTER + KEEP_YOUR_OWN
+def advice(path: PurePosixPath, namespace: str, moved_objects: Iterable[str]) -> str:
+    """Return the message for the user. Its steps are ordered so that the user's own objects keep their namespace."""
+    cause = f"{path} is yours and sets `namespace: {namespace}`, which moves {few(list(moved_objects))} there."
+    steps = KEEP_YOUR_OWN
+    is_cluster_overlay = path.parent.name not in RESERVED_OVERLAYS
+    if is_cluster_overlay:
+        steps = OF_A_CLUSTER + steps
     return f"{cause} Before you commit or apply this folder:\n{steps.format(namespace=namespace)}"

@@ -52,7 +52,7 @@ GENERATED = ("capi-rollout", "argo-cd")
 """The exported folders whose kustomization file is overwritten by every `export`. Users have no reason to edit it."""
 
 _File = tuple[str, list[Manifest]]
-"""A path below ROOT, and the documents of that file."""
+"""A path below `ROOT`, and the documents of that file."""
 
 
 def rendered(site: Site) -> dict[PurePosixPath, str]:
@@ -60,7 +60,7 @@ def rendered(site: Site) -> dict[PurePosixPath, str]:
 
     Raises SiteError if a generated Kubernetes object is too large.
     """
-    files = {ROOT / path: documents for path, documents in _files(site)}
+    files = {ROOT / path: documents for path, documents in _build_files(site)}
     if site.bundle:
         files[BUNDLE / KUSTOMIZATION] = [kustomize.bundle("../management/argo-workflows", "../management/capi-rollout")]
     return {path: HEADER + "---\n".join(map(_dump, documents)) for path, documents in files.items()}
@@ -76,13 +76,13 @@ def kustomizations(site: Site) -> dict[PurePosixPath, Manifest]:
     The drill is not required: runs work without it.
     """
     rollout_files = dict(_capi_rollout_files(site))
-    by_folder = _kustomizations(site, rollout_files, drill=False)
+    by_folder = _build_kustomizations(site, rollout_files, with_drill=False)
     return {ROOT / folder / KUSTOMIZATION: content for folder, content in by_folder}
 
 
 def kustomization_paths(site: Site) -> list[PurePosixPath]:
     """Return the path of each overlay folder's kustomization file, without the cost of building any manifests."""
-    return [ROOT / folder / KUSTOMIZATION for folder, _ in _kustomizations(site, ())]
+    return [ROOT / folder / KUSTOMIZATION for folder, _ in _build_kustomizations(site, rollout_files=())]
 
 
 def starters(site: Site) -> dict[PurePosixPath, str]:
@@ -92,7 +92,7 @@ def starters(site: Site) -> dict[PurePosixPath, str]:
     cluster.
     """
     texts = {}
-    for folder, content in _kustomizations(site, ()):
+    for folder, content in _build_kustomizations(site, rollout_files=()):
         if folder not in GENERATED:
             texts[ROOT / folder / KUSTOMIZATION] = YOURS + yamls.dump(content)
     return texts
@@ -104,17 +104,20 @@ def folders(site: Site) -> tuple[PurePosixPath, ...]:
     return (*(ROOT / name for name in (*RESERVED_OVERLAYS, *clusters)), BUNDLE)
 
 
-def _files(site: Site) -> Iterator[_File]:
+def _build_files(site: Site) -> Iterator[_File]:
     rollout_files = dict(_capi_rollout_files(site))
     installation = [*_argo_workflows_files(site), *rollout_files.items()]
     _check_sizes(installation)
     yield from installation
+
     for cluster in site.clusters:
         yield from _cluster_files(cluster, site.adapter_of(cluster))
+
     yield f"argo-cd/{HEALTH_FILE}", [argocd.health_patch(health.checks(site))]
     if site.windows:
         yield f"argo-cd/{WINDOWS_FILE}", [argocd.sync_windows(site.windows)]
-    for folder, content in _kustomizations(site, rollout_files):
+
+    for folder, content in _build_kustomizations(site, rollout_files):
         if folder in GENERATED:
             yield f"{folder}/{KUSTOMIZATION}", [content]
 
@@ -128,6 +131,7 @@ def _check_sizes(files: Iterable[_File]) -> None:
                 continue
             if excess := sizes.excess(document):
                 errors.append(f"{ROOT / path}: {document['kind']} {document['metadata']['name']} {excess}")
+
     if errors:
         subject = "1 object is" if len(errors) == 1 else f"{len(errors)} objects are"
         heading = f"{subject} too large. Nothing was written."
@@ -155,19 +159,22 @@ def _capi_rollout_files(site: Site) -> Iterator[_File]:
         yield "capi-rollout/semaphore.yaml", semaphore
     if config_maps := settings.config_maps(site):
         yield f"capi-rollout/{SETTINGS_FILE}", config_maps
-    yield from _by_kind(TRIGGER_FILES, trigger(site))
+
+    yield from _files_by_kind(TRIGGER_FILES, trigger(site))
     if site.backstop:
         yield f"capi-rollout/{BACKSTOP_FILE}", [backstop.cron_workflow(site)]
     if site.monitoring:
-        yield from _by_kind(MONITORING_FILES, monitoring.build(site))
+        yield from _files_by_kind(MONITORING_FILES, monitoring.build(site))
 
 
-def _by_kind(names: dict[str, str], documents: Iterable[Manifest]) -> Iterator[_File]:
-    for kind, of_kind in groupby(documents, itemgetter("kind")):
-        yield f"capi-rollout/{names[kind]}", list(of_kind)
+def _files_by_kind(file_name_by_kind: dict[str, str], documents: Iterable[Manifest]) -> Iterator[_File]:
+    """Yield one file for each kind of document. Documents of the same kind must be adjacent."""
+    for kind, group in groupby(documents, itemgetter("kind")):
+        yield f"capi-rollout/{file_name_by_kind[kind]}", list(group)
 
 
 def _cluster_files(cluster: Cluster, adapter: Adapter | None) -> Iterator[_File]:
+    """Yield the files with a cluster's pools, or nothing if the cluster sets no `overlay`."""
     if not (cluster.overlay and cluster.control_plane):
         return
     talos = adapter if isinstance(adapter, Talos) else TALOS
@@ -180,7 +187,9 @@ def _cluster_files(cluster: Cluster, adapter: Adapter | None) -> Iterator[_File]
         yield f"{cluster.overlay}/{name}", content
 
 
-def _kustomizations(site: Site, rollout_files: Iterable[str], *, drill: bool = True) -> Iterator[tuple[str, Manifest]]:
+def _build_kustomizations(
+    site: Site, rollout_files: Iterable[str], *, with_drill: bool = True
+) -> Iterator[tuple[str, Manifest]]:
     """Yield the name and the kustomization of each exported overlay folder.
 
     `rollout_files` lists the files of the capi-rollout folder. It is an argument because generating those files again
@@ -189,9 +198,10 @@ def _kustomizations(site: Site, rollout_files: Iterable[str], *, drill: bool = T
     templates = [TEMPLATE_FILE]
     if site.backstop:
         templates.append(BACKSTOP_TEMPLATE_FILE)
-    if drill:
+    if with_drill:
         templates.append(DRILL_FILE)
     yield "argo-workflows", kustomize.template_kustomization(site, *templates)
+
     resources = (PurePosixPath(path).name for path in rollout_files)
     yield "capi-rollout", kustomize.kustomization(*resources)
     for cluster in site.clusters:

@@ -22,6 +22,7 @@ from workflows.yamls.input_files import BOM, MIB, OverLimit, parse
 from workflows.yamls.located import Place
 from workflows.yamls.reading import NotYaml
 
+_MAX_NAMED_POOLS = 3
 MAX_POOL_BYTES = MIB
 """Maximum total size of a pool's Talos patches.
 
@@ -76,21 +77,22 @@ class PatchReport(NamedTuple):
     not_checked: list[str]
 
 
-def check_patches(site: Site, exported: ExportedPatches, only: str | None = None) -> PatchReport:
+def check_patches(site: Site, read_exported: ExportedPatches, only: str | None = None) -> PatchReport:
     """Validate the Talos patches of the exported pools, and raise BadPatches if any has an error."""
     pools = list(_exported_pools(site, only))
-    with_patches = [pool for pool in pools if pool.sources]
+    patched_pools = [pool for pool in pools if pool.sources]
     findings = _Findings()
-    for pool in with_patches:
+    for pool in patched_pools:
         _check_size(pool, findings)
         _check_spelling(pool, findings)
-        _check_boms(pool, exported, findings)
+        _check_boms(pool, read_exported, findings)
     validation = _apply_rules(site, pools, findings)
+
     if findings.errors:
-        raise BadPatches(_lines(findings.errors))
+        raise BadPatches(_format_messages(findings.errors))
     return PatchReport(
-        warnings=[f"warning: {line}" for line in _lines(findings.warnings)],
-        validation=validation if with_patches else "",
+        warnings=[f"warning: {line}" for line in _format_messages(findings.warnings)],
+        validation=validation if patched_pools else "",
         not_checked=_summarize_unchecked(findings.not_checked),
     )
 
@@ -101,7 +103,7 @@ def _exported_pools(site: Site, only: str | None) -> Iterator[_PoolPatches]:
             continue
         for pool in (cluster.control_plane, *cluster.workers):
             if pool and only in (None, pool.name):
-                yield _PoolPatches(cluster, pool, list(_sources(site, cluster, pool)))
+                yield _PoolPatches(cluster, pool, list(_locate_patches(site, cluster, pool)))
 
 
 def _summarize_unchecked(findings: Sequence[Finding]) -> list[str]:
@@ -115,22 +117,26 @@ def _summarize_unchecked(findings: Sequence[Finding]) -> list[str]:
     return lines
 
 
-def _lines(messages: dict[str, list[str]]) -> list[str]:
+def _format_messages(messages: dict[str, list[str]]) -> list[str]:
+    """Return each message followed by the first names of its pools, as in `MESSAGE [a, b, c and 2 more]`."""
     lines = []
     for message, pools in messages.items():
-        names = ", ".join(pools[:3])
-        if len(pools) > 3:
-            names += f" and {len(pools) - 3} more"
+        names = ", ".join(pools[:_MAX_NAMED_POOLS])
+        if len(pools) > _MAX_NAMED_POOLS:
+            names += f" and {len(pools) - _MAX_NAMED_POOLS} more"
         lines.append(f"{message} [{names}]")
     return lines
 
 
-def _sources(site: Site, cluster: Cluster, pool: Pool) -> Iterator[PatchSource]:
-    in_file = site.patch_sources(cluster, pool)
-    if tuple(source.text for source in in_file) == pool.strategic_patches:
-        yield from in_file
+def _locate_patches(site: Site, cluster: Cluster, pool: Pool) -> Iterator[PatchSource]:
+    """Yield a pool's patches with their locations. A patch that a Python program has set is named by its index."""
+    file_sources = site.patch_sources(cluster, pool)
+    if tuple(source.text for source in file_sources) == pool.strategic_patches:
+        yield from file_sources
         return
-    by_text = {source.text: source for source in in_file}  # built or changed in Python
+
+    # A Python program has built or changed the pool, so some patches may have no place in the config file.
+    by_text = {source.text: source for source in file_sources}
     for number, text in enumerate(pool.strategic_patches):
         name = f"{pool.name}.strategicPatches[{number}]"
         try:
@@ -155,6 +161,7 @@ def _check_size(patches: _PoolPatches, findings: _Findings) -> None:
 
 
 def _check_spelling(patches: _PoolPatches, findings: _Findings) -> None:
+    """Report unquoted values that would change when the patch is serialized, such as `off` to `false`."""
     for source in patches.sources:
         if not source.serialized:
             continue  # its text reaches Talos unchanged
@@ -167,32 +174,37 @@ def _check_spelling(patches: _PoolPatches, findings: _Findings) -> None:
             findings.add(patches.pool, value.place, text)
 
 
-def _check_boms(patches: _PoolPatches, exported: ExportedPatches, findings: _Findings) -> None:
+def _check_boms(patches: _PoolPatches, read_exported: ExportedPatches, findings: _Findings) -> None:
     """Report Talos patch files that start with a byte order mark, which `export` strips.
 
     Earlier releases kept the mark, so stripping it can change a pool's spec and replace its machines.
     """
-    keep = f"add `{KEEP_BOM}: true` beside `file`"
+    keep_advice = f"add `{KEEP_BOM}: true` beside `file`"
     for source in patches.sources:
         if not source.dropped_bom:
             continue
-        before = exported(patches.cluster, patches.pool)
-        if before is None:
+
+        exported_patches = read_exported(patches.cluster, patches.pool)
+        if exported_patches is None:
             text = (
                 "the file's byte order mark is not exported. If an earlier release exported this file with it, "
-                f"{keep}, or the pool's machines are replaced"
+                f"{keep_advice}, or the pool's machines are replaced"
             )
             findings.add(patches.pool, source.place, text, error=False)
-        elif BOM + source.text in before:
+        elif BOM + source.text in exported_patches:
             text = (
                 "the file was exported with its byte order mark, and dropping it replaces the pool's machines. "
-                f"To keep them, {keep}. To replace them, save the file without the mark"
+                f"To keep them, {keep_advice}. To replace them, save the file without the mark"
             )
             findings.add(patches.pool, source.place, text)
 
 
 def _apply_rules(site: Site, pools: Sequence[_PoolPatches], findings: _Findings) -> str:
-    """Apply the rules, and return whether talosctl has validated the patches, as a message."""
+    """Add what the rules of `guards.judge` find in each pool to `findings`.
+
+    Return the message that says whether talosctl has validated the patches. It is empty if talosctl has a finding
+    of its own, because the message would then contradict that finding.
+    """
     with ExitStack() as stack:
         try:
             program = stack.enter_context(talosctl.session())
@@ -204,6 +216,7 @@ def _apply_rules(site: Site, pools: Sequence[_PoolPatches], findings: _Findings)
                 f"Talos patches are not validated: {reason}. The built-in checks miss unknown nested keys and "
                 "invalid values (docs/configuration.md)"
             )
+
         for patches in pools:
             waivers = (*site.preconditions.waive, *patches.cluster.preconditions.waive)
             successor = successor_of(site, patches.cluster, patches.pool, patches.sources, means)

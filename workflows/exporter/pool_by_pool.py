@@ -1,4 +1,7 @@
-"""Export only one pool's manifests. The other pools' manifests in the same files stay as they are on disk."""
+"""Implement `export --only POOL`, which lets the user roll a change out to one pool at a time.
+
+A cluster's worker pools share their exported files, so only the pool's own YAML documents are replaced in them.
+"""
 
 import re
 from collections.abc import Iterable, Iterator
@@ -28,27 +31,30 @@ def of_pool(changes: Iterable[Change], pool: str) -> Iterator[Change]:
     In each file, only that pool's YAML document is updated. The documents of the other pools stay as they are on disk.
     """
     for change in changes:
-        if change.path.name in CLUSTER_FILES and change.new is not None:
-            rendered = _documents(change.new)
-            documents = _documents(change.old or HEADER)
-            if pool in rendered:
-                documents[pool] = rendered[pool]
-            new = HEADER + "---\n".join(documents.values())
-            if documents and new != change.old:
-                yield Change(change.path, change.old, new)
+        if change.path.name not in CLUSTER_FILES or change.new is None:
+            continue
+        new_documents = _split_by_pool(change.new)
+        documents = _split_by_pool(change.old or HEADER)
+        if pool in new_documents:
+            documents[pool] = new_documents[pool]
+
+        new_text = HEADER + "---\n".join(documents.values())
+        if documents and new_text != change.old:
+            yield Change(change.path, change.old, new_text)
 
 
 def patches_in(text: str, pool: str) -> list[str] | None:
     """Return a pool's Talos patches from the text of an exported file, or None if the pool is not in it."""
-    document = _documents(text).get(pool)
+    document = _split_by_pool(text).get(pool)
     if document is None:
         return None
     spec = yamls.load(document)["spec"]
+    # The document is either a worker pool's TalosConfigTemplate or a TalosControlPlane.
     config = spec["template"]["spec"] if "template" in spec else spec["controlPlaneConfig"]["controlplane"]
     return list(config.get("strategicPatches", ()))
 
 
-def _documents(text: str) -> dict[str, str]:
+def _split_by_pool(text: str) -> dict[str, str]:
     """Return the YAML documents of an exported file by the name of their pool, in file order."""
     if text == HEADER:
         return {}

@@ -16,22 +16,26 @@ from workflows.yamls.header import OF_A_PROGRAM, TEMPLATE_PATH
 class OfAProgram(Exception):
     """A program's export would be overwritten. Nothing was written."""
 
-    def __init__(self, steps: Sequence[str]) -> None:
-        among = f", among them {', '.join(steps)}" if steps else ""
+    def __init__(self, lost_hooks: Sequence[str]) -> None:
+        examples = f", among them {', '.join(lost_hooks)}" if lost_hooks else ""
         super().__init__(
             f"{TEMPLATE_PATH} was exported by a Python program that changed the config, as with `with_hooks`, and this "
-            f"export would drop those changes{among}. Nothing was written. Next: export with that program; or move its "
-            f"changes into the config file, and delete the second line of {TEMPLATE_PATH.name}"
+            f"export would drop those changes{examples}. Nothing was written. "
+            "Next: export with that program; or move its changes into the config file, "
+            f"and delete the second line of {TEMPLATE_PATH.name}"
         )
 
 
 def require_nothing_dropped(changes: Sequence[Change]) -> None:
-    """Raise OfAProgram if the changes overwrite a program's export with anything but the same content."""
+    """Raise `OfAProgram` if the changes overwrite a program's export with anything but the same content."""
     for change in changes:
-        if change.path == TEMPLATE_PATH and change.old and OF_A_PROGRAM in change.old:
-            is_same = len(changes) == 1 and change.old.replace(OF_A_PROGRAM, "") == change.new
-            if not is_same:
-                raise OfAProgram(sorted(_hooks_in(change.old) - _hooks_in(change.new)))
+        if change.path != TEMPLATE_PATH:
+            continue
+        if not change.old or OF_A_PROGRAM not in change.old:
+            continue
+        only_removes_marker = len(changes) == 1 and change.old.replace(OF_A_PROGRAM, "") == change.new
+        if not only_removes_marker:
+            raise OfAProgram(_removed_hook_names(change))
 
 
 def removed_hooks(changes: Iterable[Change]) -> Iterator[str]:
@@ -41,9 +45,14 @@ def removed_hooks(changes: Iterable[Change]) -> Iterator[str]:
     """
     for change in changes:
         if change.path == TEMPLATE_PATH:
-            for name in sorted(_hooks_in(change.old) - _hooks_in(change.new)):
+            for name in _removed_hook_names(change):
                 yield f"This export removes the step {name}. If a program of yours added it, export with that program."
 
 
-def _hooks_in(text: str | None) -> set[str]:
+def _removed_hook_names(change: Change) -> list[str]:
+    return sorted(_find_hook_names(change.old) - _find_hook_names(change.new))
+
+
+def _find_hook_names(text: str | None) -> set[str]:
+    """Return the names of the hook templates in the text of an exported WorkflowTemplate."""
     return set(re.findall(rf"(?m)^ *(?:- )?name: ({PREFIX}(?:before|after)-[a-z0-9-]+)$", text or ""))

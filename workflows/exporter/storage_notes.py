@@ -15,24 +15,28 @@ from workflows.site.storage_expansion import entries_of
 
 
 def contradicted_storage(site: Site) -> Iterator[str]:
-    """Yield a warning for each contradiction. It is no error, because only a run can see which machines have data."""
-    clusters_of: dict[Contradiction, set[str]] = {}
+    """Yield one warning for each contradiction, with the clusters that have it.
+
+    A contradiction does not fail the export, because only a run can see which machines have data.
+    """
+    affected_clusters: dict[Contradiction, set[str]] = {}
     for cluster in site.enforced:
         for entry in entries_of(site, cluster):
-            for contradiction in contradictions(entry, _circumstances(site, cluster)):
-                clusters_of.setdefault(contradiction, set()).add(f"{cluster.namespace}/{cluster.name}")
-    for contradiction, clusters in clusters_of.items():
+            for contradiction in contradictions(entry, _erasure_circumstances(site, cluster)):
+                affected_clusters.setdefault(contradiction, set()).add(f"{cluster.namespace}/{cluster.name}")
+
+    for contradiction, clusters in affected_clusters.items():
         text = f"warning: in {few(sorted(clusters))}, {contradiction.text}"
         if contradiction.holds:
             text += f". Runs hold its machines with data, unless storage-setup/{contradiction.name} is waived"
         yield advised(text, contradiction.remedies)
 
 
-def _circumstances(site: Site, cluster: Cluster) -> Circumstances:
+def _erasure_circumstances(site: Site, cluster: Cluster) -> Circumstances:
     """Return what the config file reveals about the ways in which the cluster's disks can be erased."""
     parameters = site.parameters_of(cluster.namespace, cluster.name)
     remediates = site.remediation.enabled and int(parameters.get("maxRemediations", "1")) > 0
-    uses_sidero = any(kinds.machines == "MetalMachine" for kinds in cluster.infrastructure)
+    uses_sidero = any(provider.machines == "MetalMachine" for provider in cluster.infrastructure)
     return Circumstances(
         erasure=BY_SIDERO if uses_sidero else None,
         remediation_deletes=remediates and parameters.get("remediate") != Remediate.REBOOT,

@@ -19,7 +19,10 @@ CONFIG_FILE = Place("", 0)
 
 
 def successor_of(site: Site, cluster: Cluster, pool: Pool, patches: Sequence[PatchSource], means: Means) -> Successor:
-    """Return a pool's next machine, from the manifests that are exported for it."""
+    """Describe a pool's next machine, from the manifests that are exported for the pool.
+
+    `means` holds the tools that the rules may use, such as talosctl.
+    """
     adapter = site.adapter_of(cluster)
     talos = adapter if isinstance(adapter, Talos) else TALOS
     if isinstance(pool, ControlPlane):
@@ -33,28 +36,31 @@ def successor_of(site: Site, cluster: Cluster, pool: Pool, patches: Sequence[Pat
 
     # The rules get the patches as they were read, so that a finding names the user's file and line.
     config_spec = dict(written(config, CONFIG_FILE).entries(*config_path))
-    texts = [Node(patch.text, patch.place) for patch in patches]
-    if texts:
-        config_spec["strategicPatches"] = Node(texts, CONFIG_FILE)
-    documents = {id(text): list(patch.documents) for text, patch in zip(texts, patches, strict=True)}
+    patch_nodes = [Node(patch.text, patch.place) for patch in patches]
+    if patch_nodes:
+        config_spec["strategicPatches"] = Node(patch_nodes, CONFIG_FILE)
+    documents_by_node_id = {id(text): list(patch.documents) for text, patch in zip(patch_nodes, patches, strict=True)}
 
-    def documents_of(text: Node) -> list[Node]:
-        if id(text) in documents:
-            return documents[id(text)]
+    def parse_documents(text: Node) -> list[Node]:
+        """Return the YAML documents in a text. The user's patches were already parsed, with their lines."""
+        if id(text) in documents_by_node_id:
+            return documents_by_node_id[id(text)]
         return parsed(text)
 
     is_control_plane = isinstance(pool, ControlPlane)
     successor = Successor(
-        Part(manifest["kind"], pool.name, written(manifest["spec"], CONFIG_FILE)),
-        is_control_plane,
-        Node(pool.version, CONFIG_FILE),
-        talos.bootstrap.name,
-        Part(config["kind"], config["metadata"]["name"], Node(config_spec, CONFIG_FILE)),
-        cluster.infrastructure[0].templates,
+        pool=Part(manifest["kind"], pool.name, written(manifest["spec"], CONFIG_FILE)),
+        is_control_plane=is_control_plane,
+        version=Node(pool.version, CONFIG_FILE),
+        bootstrap_kind=talos.bootstrap.name,
+        bootstrap=Part(config["kind"], config["metadata"]["name"], Node(config_spec, CONFIG_FILE)),
+        infrastructure_kind=cluster.infrastructure[0].templates,
         provider=talos.provider,
-        means=replace(means, documents=documents_of),
+        means=replace(means, documents=parse_documents),
     )
     if is_control_plane or cluster.control_plane is None:
         return successor
-    control_plane = successor_of(site, cluster, cluster.control_plane, (), means)
+
+    # Some rules compare a worker with its control plane, for example their Kubernetes versions.
+    control_plane = successor_of(site, cluster, cluster.control_plane, patches=(), means=means)
     return replace(successor, control_plane=control_plane)

@@ -1,4 +1,8 @@
-"""The warnings of `export` about lines of `volumes` that contradict what is known of their driver."""
+"""The warnings of `export` about entries of `volumes` that contradict what is known of their driver.
+
+`data: external` tells runs that a driver's data survives the wipe of a machine. For a driver that keeps its data on
+the machines' own disks, such as Longhorn's, that is probably a mistake which could lose data.
+"""
 
 from collections.abc import Iterator
 
@@ -17,8 +21,11 @@ def doubtful_volumes(site: Site) -> Iterator[str]:
     drivers = set()
     for cluster in site.enforced:
         for declaration in declarations_of(site, cluster):
-            if declaration.data is Data.EXTERNAL and declaration.driver and _is_on_the_machines(declaration.driver):
+            if declaration.data is not Data.EXTERNAL:
+                continue
+            if declaration.driver and _stores_data_on_machines(declaration.driver):
                 drivers.add(declaration.driver)
+
     for driver in sorted(drivers):
         yield (
             f"warning: volumes calls the driver {driver} external, but it usually keeps its data on the machines. "
@@ -26,5 +33,7 @@ def doubtful_volumes(site: Site) -> Iterator[str]:
         )
 
 
-def _is_on_the_machines(driver: str) -> bool:
-    return not backend_of(Source(driver=driver), frozenset(), Cephs()).can_be_external()
+def _stores_data_on_machines(driver: str) -> bool:
+    """Judge a driver by its name alone, because `export` cannot read the cluster."""
+    backend = backend_of(Source(driver=driver), frozenset(), Cephs())
+    return not backend.can_be_external()

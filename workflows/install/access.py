@@ -32,8 +32,10 @@ class Route:
     server: str | None = None
 
     def require_one_cluster(self, site: Site) -> None:
+        """Raise `Problem` if the flags are invalid, or are given although several clusters need connecting."""
         require_url(self.server)
-        if self != Route() and len(site.enforced) > 1:
+        has_flags = self != Route()
+        if has_flags and len(site.enforced) > 1:
             advice = "pass --no-connect instead, and run `capi-rollout connect` for each cluster"
             cause = "--workload-kubeconfig, --workload-context and --server describe one cluster, but there are several"
             raise Problem(Exit.USAGE, f"{cause}. Next: {advice}")
@@ -44,8 +46,15 @@ def connect_step(
 ) -> tuple[Step, list[ClusterNote]]:
     """Return the step that connects a cluster, with its warnings and the notes on its storage."""
     may_lack_hooks = was_exported_by_a_program(root)
-    request = Request(site, site.argo.namespace, cluster.namespace, cluster.name, cluster, may_lack_hooks)
-    preview, storage_notes = _preview(client, request, route)
+    request = Request(
+        site,
+        home=site.argo.namespace,
+        namespace=cluster.namespace,
+        name=cluster.name,
+        cluster=cluster,
+        may_lack_hooks=may_lack_hooks,
+    )
+    preview, storage_notes = _preview_request(client, request, route)
 
     details = []
     for account in request.accounts:
@@ -56,7 +65,7 @@ def connect_step(
 
     name = f"{cluster.namespace}/{cluster.name}"
     shown_notes = [f"{name}: {note}" for note in storage_notes]
-    run = partial(_run, client, request, route, preview.warnings, shown_notes, store_only=False)
+    run = partial(_run_request, client, request, route, warnings=preview.warnings, notes=shown_notes, store_only=False)
     step = Step(f"Give runs their own ServiceAccounts in cluster {name}", run, tuple(details))
     warnings = [f"warning: {warning}" for warning in preview.warnings]
     return step, [ClusterNote(name, note) for note in (*warnings, *storage_notes)]
@@ -64,19 +73,19 @@ def connect_step(
 
 def disconnect_step(client: Client, site: Site, cluster: Cluster, route: Route, *, store_only: bool) -> Step:
     """Return the step that undoes `connect`. With `store_only`, the accounts stay in the workload cluster."""
-    request = Request(site, site.argo.namespace, cluster.namespace, cluster.name, None)
+    request = Request(site, home=site.argo.namespace, namespace=cluster.namespace, name=cluster.name, cluster=None)
     details = [f"delete its kubeconfigs in namespace {request.home}"]
     if not store_only:
-        preview, _ = _preview(client, request, route)
+        preview, _ = _preview_request(client, request, route)
         details += (f"workload cluster: {removal}" for removal in objects.removals((), preview.live))
-    run = partial(_run, client, request, route, [], [], store_only=store_only)
+    run = partial(_run_request, client, request, route, warnings=[], notes=[], store_only=store_only)
     return Step(f"Remove the access to cluster {cluster.namespace}/{cluster.name}", run, tuple(details))
 
 
-def _preview(client: Client, request: Request, route: Route) -> tuple[Preview, list[str]]:
+def _preview_request(client: Client, request: Request, route: Route) -> tuple[Preview, list[str]]:
     """Return what `connect` would change, and its notes on the cluster's storage."""
     workload = Workload(client, request.namespace, request.name)
-    connector = Connector(workload, request.home, partial(_require_shown, []), say, request.may_lack_hooks)
+    connector = Connector(workload, request.home, partial(_reject_new_warnings, []), say, request.may_lack_hooks)
     try:
         with workload.opened(route.kubeconfig, route.context) as workload_client:
             preview = connector.examine(workload_client, request.accounts, store_only=False)
@@ -86,7 +95,7 @@ def _preview(client: Client, request: Request, route: Route) -> tuple[Preview, l
         raise Problem(error.exit, str(error)) from error
 
 
-def _run(  # noqa: PLR0913 - the request, and what was shown of it
+def _run_request(  # noqa: PLR0913 - the request, and what was shown of it
     client: Client, request: Request, route: Route, warnings: list[str], notes: list[str], *, store_only: bool
 ) -> None:
     """Carry out the request. `warnings` and `notes` are those that the operator has already seen."""
@@ -96,12 +105,12 @@ def _run(  # noqa: PLR0913 - the request, and what was shown of it
             say(f"   {line}")
 
     access = route.kubeconfig, route.context
-    agree = partial(_require_shown, warnings)
-    request.run(client, access, route.server, store_only=store_only, agree=agree, tell=print_if_new)
+    check_warnings = partial(_reject_new_warnings, warnings)
+    request.run(client, access, route.server, store_only=store_only, agree=check_warnings, tell=print_if_new)
 
 
-def _require_shown(shown: list[str], warnings: list[str]) -> None:
+def _reject_new_warnings(shown_warnings: list[str], warnings: list[str]) -> None:
     """Refuse a warning that the operator has not seen, and so has not agreed to."""
     for warning in warnings:
-        if warning not in shown:
+        if warning not in shown_warnings:
             raise Problem(Exit.REFUSED, f"the cluster has changed since you agreed: {warning}")

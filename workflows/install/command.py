@@ -80,6 +80,7 @@ def install(  # noqa: PLR0913 - a parameter is a flag
     route = access.Route(*workload_access(kubeconfig, workload_kubeconfig, workload_context), server)
     if not connects:
         warn(no_effect("with --no-connect", server=server))
+
     step_image = None if image is None else parse(image)
     flags = config.Asked(
         path=site,
@@ -91,6 +92,7 @@ def install(  # noqa: PLR0913 - a parameter is a flag
         access=(route.kubeconfig, route.context),
         pull_secrets=pull_secrets(image_pull_secret),
     )
+
     with management_cluster(kubeconfig, context) as client:
         installation = setup.prepare(client, flags, route if connects else None, kubeconfig)
         if installation.steps:
@@ -99,37 +101,41 @@ def install(  # noqa: PLR0913 - a parameter is a flag
             say("\n".join([*merged(installation.notes), "There is nothing to change."]))
         if applies:
             _run_doctor(client, installation)
+
     say("Installed. Next:" if applies else "Nothing is gated until the manifests are applied. Next:")
     for number, step in enumerate(_next_steps(installation, site, applies=applies), 1):
         say(f"  {number}. {step}")
 
 
-def _next_steps(installed: "Setup", path: Path, *, applies: bool) -> Iterator[str]:
-    flag = "" if path == SITE else f" --site {shlex.quote(str(path))}"
-    for cluster in installed.to_connect:
-        yield f"Connect the cluster: capi-rollout connect{flag} --cluster {cluster.namespace}/{cluster.name}"
+def _next_steps(plan: "Setup", path: Path, *, applies: bool) -> Iterator[str]:
+    """Yield what the operator should do after `install`. `applies` is false with --no-apply."""
+    site_flag = "" if path == SITE else f" --site {shlex.quote(str(path))}"
+    for cluster in plan.to_connect:
+        yield f"Connect the cluster: capi-rollout connect{site_flag} --cluster {cluster.namespace}/{cluster.name}"
     if applies:
-        first = installed.site.clusters[0]
-        drill = f"capi-rollout drill{flag} --cluster {first.namespace}/{first.name}"
+        first = plan.site.clusters[0]
+        drill = f"capi-rollout drill{site_flag} --cluster {first.namespace}/{first.name}"
         yield f"Try it in real pods, which replaces nothing: {drill}"
     yield f"Commit the files in {path.parent.absolute()}, without a change to machines."
     if not applies:
-        yield f"After the sync, check the installation: capi-rollout doctor{flag}"
+        yield f"After the sync, check the installation: capi-rollout doctor{site_flag}"
 
 
-def _run_doctor(client: "Client", installed: "Setup") -> None:
+def _run_doctor(client: "Client", plan: "Setup") -> None:
+    """Run the checks of `doctor`, print those that need attention, and raise `Problem` if any has failed."""
     from workflows.doctor.rows import Mark
     from workflows.doctor.table import lines, marked, summary
     from workflows.install import setup
 
     say("Checking the installation, which may take a minute to start")
-    findings = setup.check(client, installed.site, installed.to_connect)
-    problems = setup.left_to_show(findings, installed.notes)
+    findings = setup.check(client, plan.site, plan.to_connect)
+    problems = setup.left_to_show(findings, plan.notes)
     if problems:
         emit(None, Output.TABLE, table=coloured(lines(problems, readable_width())), name="")
     say(summary(findings))
-    if failed := marked(findings, Mark.BAD):
-        cause = f"the manifests are applied, but these checks failed: {', '.join(failed)}"
+
+    if failed_checks := marked(findings, Mark.BAD):
+        cause = f"the manifests are applied, but these checks failed: {', '.join(failed_checks)}"
         raise Problem(Exit.REFUSED, f"{cause}. Next: the commands above, then repeat this one")
 
 
@@ -154,10 +160,13 @@ def uninstall(  # noqa: PLR0913 - a parameter is a flag
 
     if not connects:
         warn(no_effect("with --no-connect", workload_kubeconfig=workload_kubeconfig, workload_context=workload_context))
+
     config = load_site(site)
     route = access.Route(*workload_access(kubeconfig, workload_kubeconfig, workload_context))
     with management_cluster(kubeconfig, context) as client:
-        steps.carry_out(removal.prepare(client, config, route if connects else None), (), yes=yes)
+        removal_steps = removal.prepare(client, config, route if connects else None)
+        steps.carry_out(removal_steps, notes=(), yes=yes)
+
     say("Uninstalled. Next: remove these from git, except for files that you have added to them:")
     for name in (site.name, SCHEMA_FILE, BUNDLE, *objects.FOLDERS):
         if (site.parent / name).exists():

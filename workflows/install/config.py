@@ -33,7 +33,7 @@ and repeat this command with --image "$IMAGE". If the management cluster runs on
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """The flags that describe the config file."""
+    """The flags of `install` that determine a new config file, or that an existing file must agree with."""
 
     path: Path
     image: Image | None
@@ -43,11 +43,14 @@ class Asked:
     """Whether `install` applies the manifests itself. False with --no-apply."""
     shortens_sync_period: bool
     access: Access = (None, None)
+    """The kubeconfig and the context with which to read the workload cluster."""
     pull_secrets: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class Config:
+    """The config to install, with the notes that the operator sees before agreeing."""
+
     site: Site
     steps: tuple[Step, ...]
     """The step that writes the file, if it is new."""
@@ -59,27 +62,35 @@ def new(client: Client, controllers: list[Object], flags: Asked) -> Config:
     step_image = flags.image or image.released()
     if step_image is None:
         raise Problem(Exit.USAGE, NO_IMAGE)
+
     clusters = config_file.clusters(client, controllers, flags.cluster, flags.access)
-    runs = argo.detect(client, controllers, flags.namespace)
+    argo_settings = argo.detect(client, controllers, flags.namespace)
+
     gated_providers = [cluster.provider for cluster in clusters if cluster.enforce]
     period = sync_period.detect(controllers, gated_providers)
     if period and flags.shortens_sync_period and gated_providers:
         # The file states the period that the controllers will have after the installation.
         period = min(period, parse_duration(sync_period.RECOMMENDED))
+
     bundle = flags.applies or register.is_established(client)
-    content = text.site(runs, clusters, step_image, bundle=bundle, sync_period=period, pull_secrets=flags.pull_secrets)
+    content = text.site(
+        argo_settings, clusters, step_image, bundle=bundle, sync_period=period, pull_secrets=flags.pull_secrets
+    )
 
     # Nothing may be written into the user's folder before they have agreed.
     with TemporaryDirectory() as folder:
         draft = Path(folder, flags.path.name)
         draft.write_text(content, encoding="utf-8")
         site = load_site(draft, for_export=True)
+
     write = partial(config_file.write, flags.path, content)
-    step = Step(f"Write {flags.path}", write, (*_summary(read(client, site)), text.BACKSTOP))
-    return Config(site, (step,), (*found.notes_of(clusters), *runs.notes))
+    details = (*_summarize_config(read(client, site)), text.BACKSTOP)
+    step = Step(f"Write {flags.path}", write, details)
+    return Config(site, steps=(step,), notes=(*found.notes_of(clusters), *argo_settings.notes))
 
 
-def _summary(facts: Facts) -> Iterator[str]:
+def _summarize_config(facts: Facts) -> Iterator[str]:
+    """Yield one line for each cluster, with its provider and mode, and one line for the runs."""
     site = facts.site
     for cluster in site.clusters:
         mode = _describe_mode(facts, cluster)
@@ -88,11 +99,12 @@ def _summary(facts: Facts) -> Iterator[str]:
 
 
 def _describe_mode(facts: Facts, cluster: Cluster) -> str:
+    """Return whether the gate will hold the cluster's machines, as a phrase such as "gated"."""
     if not facts.site.enforces(cluster):
         return "NOT gated (watch mode)"
     try:
-        if disabled := next(namespace_label(facts, cluster), None):
-            return f"enforce mode, but {disabled.seen}"
+        if opt_out := next(namespace_label(facts, cluster), None):
+            return f"enforce mode, but {opt_out.seen}"
         if gap := control_plane_gap(facts, cluster, applied=False):
             return f"enforce mode, but {gap}"
     except KubeError as error:
@@ -103,28 +115,34 @@ def _describe_mode(facts: Facts, cluster: Cluster) -> str:
 def existing(client: Client, controllers: list[Object], flags: Asked) -> Config:
     """Return the config file as it is. It is the user's, so a flag that contradicts it is an error."""
     site = load_site(flags.path, for_export=True)
-    if contradiction := next(_contradictions(site, flags), None):
+    if contradiction := next(_find_conflicts(site, flags), None):
         raise Problem(Exit.USAGE, f"{flags.path} {contradiction}")
-    listed = {(cluster.namespace, cluster.name) for cluster in site.clusters}
-    notes: list[Note] = [f"{flags.path}: {line}" for line in _summary(read(client, site))]
+
+    listed_clusters = {(cluster.namespace, cluster.name) for cluster in site.clusters}
+    notes: list[Note] = [f"{flags.path}: {line}" for line in _summarize_config(read(client, site))]
     for cluster in found.clusters(client, controllers, site):
-        if (cluster.namespace, cluster.name) in listed:
+        if (cluster.namespace, cluster.name) in listed_clusters:
             notes += found.notes_of([cluster])
         else:
             notes.append(ClusterNote(str(cluster), f"left out: {flags.path} does not list it"))
-    return Config(site, (), tuple(notes))
+    return Config(site, steps=(), notes=tuple(notes))
 
 
-def _contradictions(site: Site, flags: Asked) -> Iterator[str]:
+def _find_conflicts(site: Site, flags: Asked) -> Iterator[str]:
     """Yield how the file conflicts with the flags or this release, as sentences that lack the file's name."""
-    released = image.released()
+    released_image = image.released()
     if flags.image and flags.image.reference != site.image.reference:
-        yield f"has the image {site.image.reference}. Next: omit --image, or set {_as_yaml(flags.image)}"
-    if not flags.image and released and released.name == site.image.name and released.tag != site.image.tag:
-        yield f"has the image of release {site.image.tag}, and this is {released.tag}. Next: set {_as_yaml(released)}"
-    configured = {secret.name for secret in site.pod_template.image_pull_secrets}
-    for secret in sorted(set(flags.pull_secrets) - configured):
+        yield f"has the image {site.image.reference}. Next: omit --image, or set {_format_image_key(flags.image)}"
+    if released_image and not flags.image:
+        is_other_release = released_image.name == site.image.name and released_image.tag != site.image.tag
+        if is_other_release:
+            cause = f"has the image of release {site.image.tag}, and this is {released_image.tag}"
+            yield f"{cause}. Next: set {_format_image_key(released_image)}"
+
+    configured_secrets = {secret.name for secret in site.pod_template.image_pull_secrets}
+    for secret in sorted(set(flags.pull_secrets) - configured_secrets):
         yield f'lacks the pull Secret {secret}. Next: add {{name: "{secret}"}} to the list podTemplate.imagePullSecrets'
+
     names = []
     for cluster in site.clusters:
         names += [cluster.name, f"{cluster.namespace}/{cluster.name}"]
@@ -132,11 +150,12 @@ def _contradictions(site: Site, flags: Asked) -> Iterator[str]:
         yield f"does not list the cluster {flags.cluster}. Next: add it to `clusters`, or omit --cluster"
     if flags.namespace and flags.namespace != site.argo.namespace:
         yield f"has argo.namespace {site.argo.namespace}. Next: change that key, or omit --namespace"
+
     if flags.applies and site.secrets:
         yield "has `secrets`, which kubectl would omit. Next: pass --no-apply, and let Argo CD apply the manifests"
     if flags.applies and not site.bundle:
         yield "lacks `bundle: true`. Next: add it; or, if Argo CD or Flux applies the manifests, pass --no-apply"
 
 
-def _as_yaml(wanted: Image) -> str:
-    return f"image: {json.dumps(wanted.model_dump(exclude_none=True))}"
+def _format_image_key(expected_image: Image) -> str:
+    return f"image: {json.dumps(expected_image.model_dump(exclude_none=True))}"

@@ -36,12 +36,14 @@ def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[Step], 
     export = export_files(site, path.parent, check=True)
     if not export.has_image:
         raise Problem(Exit.REFUSED, f"{site.image.placeholder_warning} Nothing was changed")
+
     todos = [todo.text().rstrip() for todo in export.todos]
     # A todo is an edit that `export` leaves to the user. Until it is made, kubectl would install only a part of the
     # objects. A kustomization that moves objects to another namespace is refused even without kubectl, because a
     # binding whose RolloutPermit is elsewhere rejects every update.
     if (todos and applies) or any(todo.moved for todo in export.todos):
         raise Problem(Exit.REFUSED, "\n".join([*todos, "Nothing was changed. Next: make these edits"]))
+
     notes = [*todos, *export.notes, export.validation, *export.not_checked, export.placeholder]
     notes = [note for note in notes if note and note != crd_first(path.parent)]  # `_apply` installs the CRD
     if not export.changes:
@@ -58,15 +60,17 @@ def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[Step], 
 
 
 def apply_step(client: Client, facts: Facts, root: Path, kubeconfig: str | None) -> Step:
-    """Return the step that applies the export with kubectl. Raise Problem if kubectl or a permission is missing."""
+    """Return the step that applies the export with kubectl. Raise `Problem` if kubectl or a permission is missing."""
     if not shutil.which("kubectl"):
         raise Problem(Exit.USAGE, "kubectl is not on PATH. Nothing was changed. Next: install it, or pass --no-apply")
-    wanted = objects.exported(facts.site)
-    missing = [reference for reference in wanted if not _exists(client, reference)]
+
+    references = objects.exported(facts.site)
+    missing = [reference for reference in references if not _exists(client, reference)]
     _require_permissions(client, missing)
+
     details = [f"create {line}" for line in objects.by_kind(missing)]
-    if len(missing) < len(wanted):
-        details.append(f"bring {plural(len(wanted) - len(missing), 'existing object')} in line with the files")
+    if len(missing) < len(references):
+        details.append(f"bring {plural(len(references) - len(missing), 'existing object')} in line with the files")
     run = partial(_apply, client, facts, root / BUNDLE, kubeconfig)
     return Step(f"Apply {root / BUNDLE} to the management cluster", run, tuple(details))
 
@@ -79,18 +83,21 @@ def may_create_a_namespace(root: Path) -> bool:
 
 def _require_permissions(client: Client, missing: list[objects.Reference]) -> None:
     """Refuse an installation of which kubectl could create only a part."""
-    places = []
+    kinds_and_namespaces = []
     for reference in missing:
         # The kind RolloutPermit cannot be discovered before its CRD exists.
         kind = ROLLOUT_PERMIT if reference.kind == ROLLOUT_PERMIT.name else objects.kind_of(client, reference)
-        places.append((kind, reference.namespace))
-    denied = []
-    for kind, namespace in dict.fromkeys(places):
+        kinds_and_namespaces.append((kind, reference.namespace))
+
+    denied_resources = []
+    for kind, namespace in dict.fromkeys(kinds_and_namespaces):
         if not client.allowed("create", kind.group, kind.plural, namespace):
-            denied.append(f"{kind.resource} in {namespace}" if namespace else kind.resource)
-    if denied:
+            denied_resources.append(f"{kind.resource} in {namespace}" if namespace else kind.resource)
+    if denied_resources:
         advice = "use an administrator's --context, or pass --no-apply"
-        raise Problem(Exit.FORBIDDEN, f"you may not create {few(denied)}. Nothing was changed. Next: {advice}")
+        raise Problem(
+            Exit.FORBIDDEN, f"you may not create {few(denied_resources)}. Nothing was changed. Next: {advice}"
+        )
 
 
 def _exists(client: Client, reference: objects.Reference) -> bool:
@@ -104,17 +111,20 @@ def _exists(client: Client, reference: objects.Reference) -> bool:
 
 
 def _apply(client: Client, facts: Facts, folder: Path, kubeconfig: str | None) -> None:
-    manifests = _kubectl(["kustomize", str(folder.absolute())])
+    """Build the kustomization in `folder`, and apply it. The RolloutPermit CRD is installed first."""
+    manifests = _run_kubectl(["kustomize", str(folder.absolute())])
     gates.require_safe_apply(client, facts)  # a commit may have arrived while the operator was reading
     if facts.site.enforced:
         register.install(client)
+
     connection_flags = ["--kubeconfig", kubeconfig] if kubeconfig else []
-    if client.connection.context != IN_CLUSTER:  # the context that was shown, even if the current one has changed
+    if client.connection.context != IN_CLUSTER:
+        # Name the context that the operator has agreed to, because the kubeconfig's current context may have changed.
         connection_flags += ["--context", client.connection.context]
-    _kubectl([*connection_flags, "apply", "-f", "-"], manifests)
+    _run_kubectl([*connection_flags, "apply", "-f", "-"], manifests)
 
 
-def _kubectl(arguments: list[str], stdin: str = "") -> str:
+def _run_kubectl(arguments: list[str], stdin: str = "") -> str:
     """Return kubectl's output, and print its warnings and errors."""
     command = ["kubectl", *arguments]
     try:
@@ -123,6 +133,7 @@ def _kubectl(arguments: list[str], stdin: str = "") -> str:
         )
     except subprocess.TimeoutExpired as error:
         raise Problem(Exit.TIMED_OUT, f"{shlex.join(command)} has not finished after {TIMEOUT} s") from error
+
     if process.stderr:
         say(process.stderr.rstrip())
     if process.returncode:

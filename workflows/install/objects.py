@@ -15,11 +15,14 @@ from workflows.manifests.kustomize import SECRET_GENERATOR
 from workflows.site import Site
 
 FOLDERS = (ROOT / "argo-workflows", ROOT / "capi-rollout")
+"""The exported folders that hold the orchestrator's own objects."""
 MAX_NAMES = 12
 
 
 @dataclass(frozen=True, slots=True)
 class Reference:
+    """Identifies a Kubernetes object. `namespace` is empty if the object is cluster-scoped."""
+
     api_version: str
     kind: str
     namespace: str

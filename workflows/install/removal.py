@@ -38,26 +38,30 @@ WARNINGS = (
 
 
 def prepare(client: Client, site: Site, route: access.Route | None) -> list[Step]:
-    """Read all that `uninstall` needs, and change nothing. Without a `route`, no workload cluster is changed."""
+    """Return the steps of `uninstall` without running them. Without a `route`, they change no workload cluster."""
     if route:
         route.require_one_cluster(site)
-    _require_rest(client, site)
+    _require_idle(client, site)
+
     steps = []
-    if backstop := _backstop_objects(client, site):
-        steps.append(Step("Stop the backstop", partial(_stop_backstop, client, site), _deletions(backstop)))
-    permits, foreign_permits = _permits(client, site)
-    if gate := _gate_objects(client, site, permits):
+    if backstop := _list_backstop_objects(client, site):
+        steps.append(Step("Stop the backstop", partial(_stop_backstop, client, site), _describe_deletions(backstop)))
+
+    permits, foreign_permits = _partition_permits(client, site)
+    if gate := _list_gate_objects(client, site, permits):
         remove = partial(_remove_gate, client, site, gate)
-        steps.append(Step("Remove the gate", remove, _deletions(gate), WARNINGS))
-    others = [reference for reference in _other_objects(client, site) if reference not in backstop]
-    if others:
+        steps.append(Step("Remove the gate", remove, _describe_deletions(gate), warnings=WARNINGS))
+
+    other_objects = [reference for reference in _list_other_objects(client, site) if reference not in backstop]
+    if other_objects:
         title = "Delete the orchestrator's other objects, with the records of its runs"
-        # They are listed again, because a pass may have created a Lease while the operator was reading.
-        steps.append(Step(title, lambda: _delete(client, _other_objects(client, site)), _deletions(others)))
+        steps.append(Step(title, partial(_delete_other_objects, client, site), _describe_deletions(other_objects)))
+
     for cluster in site.clusters:
         has_accounts = site.enforces(cluster) and gates.exists(client, cluster.namespace, cluster.name)
         store_only = route is None or not has_accounts
         steps.append(access.disconnect_step(client, site, cluster, route or access.Route(), store_only=store_only))
+
     if not foreign_permits:  # installations share the CRD and the controllers
         steps += sync_period.restore_steps(client, management.deployments(client))
         if objects.get(client, THE_CRD):
@@ -65,9 +69,9 @@ def prepare(client: Client, site: Site, route: access.Route | None) -> list[Step
     return steps
 
 
-def _require_rest(client: Client, site: Site) -> None:
-    """Raise Problem unless the gate holds nothing, and no run is active."""
-    gated = gates.gated(client, site)
+def _require_idle(client: Client, site: Site) -> None:
+    """Raise `Problem` unless the gate holds nothing, and no run is active."""
+    gated_clusters = gates.gated(client, site)
     for cluster in site.clusters:
         target = gates.target(site, cluster)
         name = f"{cluster.namespace}/{cluster.name}"
@@ -75,36 +79,36 @@ def _require_rest(client: Client, site: Site) -> None:
         if runs:
             stop = cli_hint("stop", cluster.name, cluster.namespace)
             raise Problem(Exit.REFUSED, f"{name} has the active run {runs[0].name}. Next: wait for it, or {stop}")
-        if (cluster.namespace, cluster.name) in gated:
+        if (cluster.namespace, cluster.name) in gated_clusters:
             gates.require_rest(client, site, cluster)
 
 
-def _backstop_objects(client: Client, site: Site) -> list[Reference]:
+def _list_backstop_objects(client: Client, site: Site) -> list[Reference]:
     """Return the backstop's CronWorkflow, RoleBindings and passes.
 
     Deleting the RoleBindings keeps a pod that is still running from writing anything. The objects are listed whatever
     the key `backstop` says, because it may have been turned off since they were applied.
     """
-    argo = site.argo.namespace
-    references = objects.listed(client, CRON_WORKFLOW, argo, gates.OURS)
-    for namespace in dict.fromkeys((argo, *site.namespaces)):
+    run_namespace = site.argo.namespace
+    references = objects.listed(client, CRON_WORKFLOW, run_namespace, gates.OURS)
+    for namespace in dict.fromkeys((run_namespace, *site.namespaces)):
         references += objects.listed(client, ROLE_BINDING, namespace, gates.OURS)
-    passes = objects.listed(client, WORKFLOW, argo, f"workflows.argoproj.io/cron-workflow={BACKSTOP}")
+    passes = objects.listed(client, WORKFLOW, run_namespace, f"workflows.argoproj.io/cron-workflow={BACKSTOP}")
     return [*(reference for reference in references if reference.name.startswith(BACKSTOP)), *passes]
 
 
 def _stop_backstop(client: Client, site: Site) -> None:
-    _require_rest(client, site)  # a refusal should leave the installation whole
-    _delete(client, _backstop_objects(client, site))
-    _require_rest(client, site)  # its last pass may have started a run
+    _require_idle(client, site)  # check before the first deletion, so that a refusal changes nothing
+    _delete_all(client, _list_backstop_objects(client, site))
+    _require_idle(client, site)  # the backstop's last pass may have started a run
 
 
-def _permits(client: Client, site: Site) -> tuple[list[Reference], list[Reference]]:
+def _partition_permits(client: Client, site: Site) -> tuple[list[Reference], list[Reference]]:
     """Return the RolloutPermits of this installation, and those of others."""
     configured = {(cluster.namespace, permit_name(cluster.name)) for cluster in site.clusters}
     permits = []
     foreign_permits = []
-    for permit in objects.listed(client, ROLLOUT_PERMIT, EVERYWHERE, ""):
+    for permit in objects.listed(client, ROLLOUT_PERMIT, EVERYWHERE, labels=""):
         if (permit.namespace, permit.name) in configured:
             permits.append(permit)
         else:
@@ -112,7 +116,7 @@ def _permits(client: Client, site: Site) -> tuple[list[Reference], list[Referenc
     return permits, foreign_permits
 
 
-def _gate_objects(client: Client, site: Site, permits: list[Reference]) -> list[Reference]:
+def _list_gate_objects(client: Client, site: Site, permits: list[Reference]) -> list[Reference]:
     """Return the objects of the gate, bindings first: without its RolloutPermit, a binding rejects every update."""
     bindings = gates.policies_or_bindings(client, site, BINDING)
     policies = gates.policies_or_bindings(client, site, POLICY)
@@ -120,18 +124,28 @@ def _gate_objects(client: Client, site: Site, permits: list[Reference]) -> list[
 
 
 def _remove_gate(client: Client, site: Site, gate: list[Reference]) -> None:
-    _require_rest(client, site)  # a commit may have arrived while the operator was reading
-    _delete(client, gate)
+    _require_idle(client, site)  # a commit may have arrived while the operator was reading
+    _delete_all(client, gate)
 
 
-def _other_objects(client: Client, site: Site) -> list[Reference]:
-    """Return the other objects that exist. The trigger comes before the template and the Roles that its runs need."""
+def _delete_other_objects(client: Client, site: Site) -> None:
+    # They are listed again, because the backstop may have created a Lease while the operator was reading the plan.
+    _delete_all(client, _list_other_objects(client, site))
+
+
+def _list_other_objects(client: Client, site: Site) -> list[Reference]:
+    """Return the installation's existing objects outside the gate, in the order in which to delete them.
+
+    That is the reverse of the order in which they were applied, so the Sensor goes before the WorkflowTemplate and
+    the Roles that its runs need.
+    """
     candidates = [reference for reference in reversed(objects.exported(site)) if reference.kind not in GATE_KINDS]
     runs = []
     for cluster in site.clusters:
         for name in (lease_name(cluster.name), attention_lease_name(cluster.name)):
             candidates.append(Reference(f"{LEASE.group}/v1", LEASE.name, cluster.namespace, name))
         runs += _runs_and_drills(client, site, cluster)
+
     existing = []
     for reference in candidates:
         with suppress(NotServed):
@@ -148,11 +162,11 @@ def _runs_and_drills(client: Client, site: Site, cluster: Cluster) -> list[Refer
     return workflows
 
 
-def _deletions(references: list[Reference]) -> tuple[str, ...]:
+def _describe_deletions(references: list[Reference]) -> tuple[str, ...]:
     return tuple(f"delete {line}" for line in objects.by_kind(references))
 
 
-def _delete(client: Client, references: list[Reference]) -> None:
+def _delete_all(client: Client, references: list[Reference]) -> None:
     for reference in references:
         _delete_with_retries(client, reference)
 
@@ -176,6 +190,6 @@ def _delete_once(client: Client, reference: Reference) -> None:
 
 
 def _delete_crd(client: Client) -> None:
-    if permits := objects.listed(client, ROLLOUT_PERMIT, EVERYWHERE, ""):  # deleting the CRD would delete them
+    if permits := objects.listed(client, ROLLOUT_PERMIT, EVERYWHERE, labels=""):  # deleting the CRD would delete them
         raise Problem(Exit.REFUSED, f"the CRD is in use by RolloutPermit {permits[0]}, and stays")
-    _delete(client, [THE_CRD])
+    _delete_all(client, [THE_CRD])

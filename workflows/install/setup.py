@@ -50,6 +50,8 @@ PAUSE_SECONDS = 3
 
 @dataclass(frozen=True, slots=True)
 class Setup:
+    """What `install` is about to do, and the notes that the operator sees before agreeing."""
+
     site: Site
     steps: list[Step]
     notes: list[Note]
@@ -58,10 +60,11 @@ class Setup:
 
 
 def prepare(client: Client, flags: config.Asked, route: access.Route | None, kubeconfig: str | None) -> Setup:
-    """Read all that `install` needs, and change nothing. Without a `route`, no workload cluster is connected."""
-    client.served_version(CLUSTER)
+    """Return the steps of `install` without running them. Without a `route`, they connect no workload cluster."""
+    client.served_version(CLUSTER)  # raises if Cluster API is not installed
     if not management.has_argo(client):
         raise Problem(Exit.REFUSED, NO_ARGO)
+
     controllers = management.deployments(client)
     if flags.path.exists():
         config_file = config.existing(client, controllers, flags)
@@ -69,6 +72,7 @@ def prepare(client: Client, flags: config.Asked, route: access.Route | None, kub
         config_file = config.new(client, controllers, flags)
     site = config_file.site
     root = flags.path.parent
+
     export_steps, export_notes = manifests.export_steps(site, flags.path, applies=flags.applies)
     facts = read(client, site, build_template(site) if site.has_hooks else None)
     warnings = _require_installable(client, facts, flags, connects=route is not None)
@@ -86,30 +90,35 @@ def prepare(client: Client, flags: config.Asked, route: access.Route | None, kub
         steps.append(manifests.apply_step(client, facts, root, kubeconfig))
     if flags.shortens_sync_period:
         steps += sync_period.shorten_steps(client, controllers, site)
+
     to_connect = [] if route else stored_access.unconnected(client, site)
     notes += (ClusterNote(name, unconnected.EFFECT) for name in unconnected.names(to_connect))
     return Setup(site, steps, notes, to_connect)
 
 
 def _require_installable(client: Client, facts: Facts, flags: config.Asked, *, connects: bool) -> list[str]:
-    """Raise Problem if the installation could not work, or would damage one that exists. Return the warnings."""
+    """Raise `Problem` if the installation could not work, or would damage one that exists. Return the warnings."""
     site = facts.site
     version_warnings = _require_supported_versions(unconnected.postponed(facts, site.enforced), flags.path)
     if site.enforced and not management.can_gate(client):
         raise Problem(Exit.REFUSED, NO_POLICIES)
+
     gate_warnings = gates.require_safe_apply(client, facts)
     _require_namespaces(client, site, flags, connects=connects)
-    _require_own_trigger(client, site)
-    template_warnings = _require_own_template(client, site, flags.path)
+    _reject_foreign_sensor(client, site)
+    template_warnings = _check_existing_template(client, site, flags.path)
     return [*version_warnings, *template_warnings, *gate_warnings]
 
 
 def _require_namespaces(client: Client, site: Site, flags: config.Asked, *, connects: bool) -> None:
-    """Refuse a missing namespace. kubectl would apply the gate, but not the template of the runs that open it."""
-    needed = [site.argo.namespace] if connects and site.enforced else []
+    """Raise `Problem` if a required namespace is missing.
+
+    kubectl would otherwise apply the gate but fail on the WorkflowTemplate, so no run could grant a permit.
+    """
+    required_namespaces = [site.argo.namespace] if connects and site.enforced else []
     if flags.applies and not manifests.may_create_a_namespace(flags.path.parent):
-        needed = namespaces(site)
-    for name in needed:
+        required_namespaces = namespaces(site)
+    for name in required_namespaces:
         if management.lacks_namespace(client, name):
             cause = f"namespace {name} does not exist. Nothing was changed"
             raise Problem(Exit.REFUSED, f"{cause}. Next: kubectl create namespace {name}")
@@ -124,13 +133,14 @@ def _require_supported_versions(facts: Facts, path: Path) -> list[str]:
         raise Problem(
             Exit.REFUSED, f"the management cluster's controllers are too old. Nothing was changed. Next, {steps}"
         )
+
     if not unmet.upgrades:
         return list(unmet.warnings)
     steps = prerequisites.in_order(site, unmet.upgrades, f"Enable `enforce` in {path}, and repeat this command.")
     return [*unmet.warnings, f"To gate the clusters, {steps}"]
 
 
-def _require_own_template(client: Client, site: Site, path: Path) -> list[str]:
+def _check_existing_template(client: Client, site: Site, path: Path) -> list[str]:
     """Refuse a new config file for an existing installation, whose checks and hooks it would drop.
 
     Return a warning if a hand-written WorkflowTemplate has the name of ours.
@@ -140,6 +150,7 @@ def _require_own_template(client: Client, site: Site, path: Path) -> list[str]:
         template = client.get(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, WORKFLOW_TEMPLATE)
     except NotFound:
         return []
+
     if any(label(template, key) != value for key, value in PART_OF.items()):
         return [f"warning: {name} was not exported by capi-rollout, and will be replaced"]
     if not path.exists():
@@ -149,18 +160,21 @@ def _require_own_template(client: Client, site: Site, path: Path) -> list[str]:
     return []
 
 
-def _require_own_trigger(client: Client, site: Site) -> None:
+def _reject_foreign_sensor(client: Client, site: Site) -> None:
+    """Raise `Problem` if applying the manifests would overwrite the Sensor of another installation."""
     if not site.has_trigger:
         return
     namespace = site.trigger_namespace
-    if other := event_bus.other_installation(client, namespace, site.argo.namespace):
-        cause = f"the Sensor in {namespace} starts the runs of the installation in {other}, and would be replaced"
+    if other_namespace := event_bus.other_installation(client, namespace, site.argo.namespace):
+        cause = (
+            f"the Sensor in {namespace} starts the runs of the installation in {other_namespace}, and would be replaced"
+        )
         advice = "set events.eventBus to a bus in another namespace, or uninstall the other installation"
         raise Problem(Exit.REFUSED, f"{cause}. Nothing was changed. Next: {advice}")
 
 
 def check(client: Client, site: Site, to_connect: Sequence[Cluster] = ()) -> list[tuple[Check, Row]]:
-    """Return what `doctor` finds, once the installation has started."""
+    """Return the results of `doctor`. Checks that fail while an installation starts are repeated for a while."""
     deadline = client.now() + STARTUP
     while True:
         findings = list(examine(unconnected.postponed(look(client, site), to_connect)))

@@ -23,7 +23,7 @@ class Step:
 
 
 def carry_out(steps: Sequence[Step], notes: Iterable[Note], *, yes: bool) -> None:
-    """Show the steps and then the notes, ask, and run the steps in order."""
+    """Show the steps and the notes, ask for confirmation unless `yes` is set, and run the steps in order."""
     say("\nThis will:")
     for number, step in enumerate(steps, 1):
         say(f"{number}. {step.title}", bold=True)
@@ -34,7 +34,9 @@ def carry_out(steps: Sequence[Step], notes: Iterable[Note], *, yes: bool) -> Non
     say("")
     for note in merged(notes):
         say(note)
+
     confirm(yes=yes)
+
     for number, step in enumerate(steps, 1):
         say(f"[{number}/{len(steps)}] {step.title}")
         try:

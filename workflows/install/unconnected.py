@@ -20,25 +20,27 @@ def names(clusters: Sequence[Cluster]) -> list[str]:
 
 
 def postponed(facts: Facts, clusters: Sequence[Cluster]) -> Facts:
-    """Return the facts without those that need access to these clusters."""
-    unconnected = names(clusters)
+    """Return a copy of the `doctor` facts without the results that need access to these clusters."""
+    unconnected_names = names(clusters)
     secrets: set[str] = set()
     for cluster in clusters:
         secrets.update(account.secret for account in accounts_of(facts.site, cluster))
+
     accesses = []
     for access in facts.access:
         if access.cluster in clusters:
             accesses.append(replace(access, reviews=(), unknown="it awaits `connect`"))
         else:
             accesses.append(access)
+
     health_checks = [
-        result for result in facts.health_checks if f"{result.namespace}/{result.cluster}" not in unconnected
+        result for result in facts.health_checks if f"{result.namespace}/{result.cluster}" not in unconnected_names
     ]
     return replace(
         facts,
         awaited_secrets=frozenset(secrets),
         access=tuple(accesses),
         health_checks=tuple(health_checks),
-        volumes={name: survey for name, survey in facts.volumes.items() if name not in unconnected},
-        undrained={name: survey for name, survey in facts.undrained.items() if name not in unconnected},
+        volumes={name: survey for name, survey in facts.volumes.items() if name not in unconnected_names},
+        undrained={name: survey for name, survey in facts.undrained.items() if name not in unconnected_names},
     )

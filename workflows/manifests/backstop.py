@@ -82,7 +82,8 @@ def exported_templates(site: Site) -> list[Manifest]:
 
     manifests = [unsplit | {"spec": unsplit["spec"] | {"templates": [entrypoint]}}]
     for name, templates in numbered(f"{BACKSTOP}-steps", packed(scripts, ANNOTATION)):
-        manifests.append(unsplit | {"metadata": unsplit["metadata"] | {"name": name}, "spec": {"templates": templates}})
+        metadata = unsplit["metadata"] | {"name": name}
+        manifests.append(unsplit | {"metadata": metadata, "spec": {"templates": templates}})
         for template in templates:
             call = calls[template["name"]]
             call["templateRef"] = {"name": name, "template": call.pop("template")}
@@ -138,7 +139,10 @@ def _clusters_by_step(site: Site) -> list[list[Cluster]]:
     cluster_batches: list[list[Cluster]] = []
     mounted_secrets: set[str] = set()
     for cluster in site.clusters:
-        secrets = kubeconfig_secrets(site, cluster) | set(filter(None, [site.notify_secret_of(cluster)]))
+        secrets = kubeconfig_secrets(site, cluster)
+        if notify_secret := site.notify_secret_of(cluster):
+            secrets.add(notify_secret)
+
         fits_last_step = (
             cluster_batches
             and len(cluster_batches[-1]) < CLUSTERS_PER_STEP
@@ -154,9 +158,9 @@ def _clusters_by_step(site: Site) -> list[list[Cluster]]:
 
 def _add_parallel_steps(site: Site, cluster_batches: list[list[Cluster]]) -> None:
     """Add an entrypoint to the open Hera context that checks the batches in parallel, and then pings."""
-    scripts = {
-        name: _build_step(site, name, clusters, ping_secret=None) for name, clusters in numbered(VERB, cluster_batches)
-    }
+    scripts = {}
+    for name, clusters in numbered(VERB, cluster_batches):
+        scripts[name] = _build_step(site, name, clusters, ping_secret=None)
     ping = _build_step(site, PING, clusters=[], ping_secret=site.backstop_ping) if site.backstop_ping else None
 
     with Steps(name="all") as steps:

@@ -55,7 +55,7 @@ def report(site: Site) -> Script:
         timeline(),
         *metric_outputs,
         *artifacts,
-        retried=False,
+        is_retried=False,
         metrics=METRICS,
     )
 

@@ -44,7 +44,7 @@ class Loader:
 
     @isolated
     def load(self, hook: Hook) -> tuple[Manifest, Any]:
-        """Return the Argo template of a `python` hook and the hook's function. Raises Unusable.
+        """Return the Argo template of a `python` hook and the hook's function. Raises `Unusable`.
 
         The second value is None if the hook is not a Python function.
         """
@@ -67,7 +67,7 @@ class Loader:
         return template, function
 
     def _require_imports(self, template: Manifest, *, has_explicit_image: bool) -> None:
-        """Raise Unusable if the template's script is certain to fail on an import.
+        """Raise `Unusable` if the template's script is certain to fail on an import.
 
         Only the modules of the standard step image are known. If the hook's author has set an image in the decorator
         (`has_explicit_image`), or the step image has an unusual name or tag, it may have further packages.
@@ -78,7 +78,7 @@ class Loader:
 
 
 def _as_inline_script(definition: Script, function: Callable[..., Any], hook: Hook) -> Script:
-    """Return a copy of a Script whose source is a standalone program that calls the function. Raises Unusable."""
+    """Return a copy of a Script whose source is a standalone program that calls the function. Raises `Unusable`."""
     script = copy(definition)
     is_for_runner = isinstance(script.constructor, RunnerScriptConstructor)
     try:
@@ -109,7 +109,7 @@ def _unwrap_script(definition: Any) -> Any:
 
 
 def _require_plain_signature(function: Callable[..., Any]) -> None:
-    """Raise Unusable for an annotation that only Hera's runner would act on, and that would silently do nothing."""
+    """Raise `Unusable` for an annotation that only Hera's runner would act on, and that would silently do nothing."""
     advice = "use plain `str` parameters that are named after the run's values, and return the result"
     function = inspect.unwrap(function)
     for name, raw_annotation in inspect.get_annotations(function).items():
@@ -155,7 +155,7 @@ def _is_hera_template(definition: Any) -> bool:
 
 
 def _build_manifest(definition: Any) -> Manifest:
-    """Return the manifest of a Hera template. Raise Unusable if the object is no template, or cannot be a hook."""
+    """Return the manifest of a Hera template. Raise `Unusable` if the object is no template, or cannot be a hook."""
     if not _is_hera_template(definition):
         advice = "decorate a function with @script(), or name an object such as hera.workflows.Container"
         raise Unusable(f"it is of type {type(definition).__name__}, not a Hera template", advice)

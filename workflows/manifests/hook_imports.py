@@ -93,7 +93,7 @@ def undefined_names(template: Manifest) -> dict[str, Need]:
 
 
 def require_importable(template: Manifest, *, in_step_image: bool) -> None:
-    """Raise Unusable if a template's script is certain to fail on an import.
+    """Raise `Unusable` if a template's script is certain to fail on an import.
 
     `in_step_image` says that the script runs in the standard step image, whose modules are known.
     """
@@ -107,7 +107,8 @@ def require_importable(template: Manifest, *, in_step_image: bool) -> None:
     if undefined := [name for name, need in undefined_names(template).items() if need is Need.ALWAYS]:
         raise Unusable(f"it uses {', '.join(undefined)} without importing or defining it", DEFINE)
 
-    if in_step_image and (missing := [module for module in required_modules if not step_image.may_have(module)]):
+    missing = [module for module in required_modules if not step_image.may_have(module)]
+    if in_step_image and missing:
         raise Unusable(
             f"it imports {', '.join(missing)}, which the step image lacks; no file beside the hook is exported either",
             f"{OWN_IMAGE}, or move the code into the function",

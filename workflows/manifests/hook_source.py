@@ -64,7 +64,7 @@ class Unusable(Exception):
 
 
 def require_known(parameters: Mapping[str, bool], constants: Collection[str], values: Collection[str] = VALUES) -> None:
-    """Raise Unusable if a hook function's parameters do not match the values that it would receive.
+    """Raise `Unusable` if a hook function's parameters do not match the values that it would receive.
 
     Each key under `with` in the hook's config must be a parameter of the function. A parameter that receives no value
     must have a default, and its name must not look like a misspelling of a value that the run provides.
@@ -93,7 +93,7 @@ def require_known(parameters: Mapping[str, bool], constants: Collection[str], va
 
 
 def program(function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str] = VALUES) -> str:
-    """Return a Python program that calls the function and prints what it returns. Raises Unusable.
+    """Return a Python program that calls the function and prints what it returns. Raises `Unusable`.
 
     `constants` is the hook's `with` mapping, which is written into the program. `values` names what a run passes to the
     hook, such as `machine` and `pool`.
@@ -177,7 +177,7 @@ def _find_external_names(function: Callable[..., Any], code: CodeType) -> set[st
 def _format_arguments(
     function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str]
 ) -> Iterator[str]:
-    """Yield the source text of each keyword argument with which the program calls the function. Raises Unusable."""
+    """Yield the source text of each keyword argument with which the program calls the function. Raises `Unusable`."""
     parameters = inspect.signature(function).parameters
     for name, parameter in parameters.items():
         if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):

@@ -23,7 +23,7 @@ _SUBSTITUTION = re.compile(r"\{\{.*?\}\}|\$\(\w+\)|\$\$", re.DOTALL)
 
 
 def require_declared(hook: Hook, template: Manifest) -> None:
-    """Raise Unusable if a tag refers to an input that is not declared."""
+    """Raise `Unusable` if a tag refers to an input that is not declared."""
     input_names = _declared_inputs(template)
     for name in _referenced_inputs(json.dumps(template)):
         if name in input_names:

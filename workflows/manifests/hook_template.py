@@ -77,7 +77,7 @@ def _build_user_template(phase: Phase, hook: Hook, loader: Loader | None) -> tup
 
 
 def _require_supplied(site: Site, phase: Phase, hook: Hook, required: Collection[str]) -> None:
-    """Raise Unusable if a hook requires an input that is never set in its phase or for its pools.
+    """Raise `Unusable` if a hook requires an input that is never set in its phase or for its pools.
 
     Without this check at export time, the hook would fail only after a machine had been removed.
     """
@@ -142,9 +142,9 @@ def _python_template(hook: Hook, loader: Loader) -> tuple[Manifest, list[str]]:
     _require_pod(template)
     _require_account(hook, template)
 
-    declared = {entry["name"]: entry for entry in input_parameters(template)}
+    declared_inputs = {entry["name"]: entry for entry in input_parameters(template)}
     is_required_by_name = {
-        name: not entry.keys() & {"default", "value", "valueFrom"} for name, entry in declared.items()
+        name: not entry.keys() & {"default", "value", "valueFrom"} for name, entry in declared_inputs.items()
     }
     if function:
         is_required_by_name |= {name: False for name in hook.with_ if accepts(function, name)}
@@ -158,8 +158,9 @@ def _python_template(hook: Hook, loader: Loader) -> tuple[Manifest, list[str]]:
     require_known(is_required_by_name, hook.with_, hook.values)
 
     if function:
-        added = [{"name": name} for name in ("machine", ENCODED) if name not in declared]
-        template["inputs"] = template.get("inputs", {}) | {"parameters": [*added, *declared.values()]}
+        # The generated script reads all its values from one environment variable.
+        extra_inputs = [{"name": name} for name in ("machine", ENCODED) if name not in declared_inputs]
+        template["inputs"] = template.get("inputs", {}) | {"parameters": [*extra_inputs, *declared_inputs.values()]}
         template["script"]["env"] = [
             *name_value_pairs({VARIABLE: input_tag(ENCODED)}),
             *template["script"].get("env", []),
@@ -194,7 +195,7 @@ def images_in(template: Manifest) -> Iterator[str]:
 
 
 def _require_account(hook: Hook, template: Manifest) -> None:
-    """Raise Unusable if a hook's template names a different ServiceAccount than the config file sets for that hook.
+    """Raise `Unusable` if a hook's template names a different ServiceAccount than the config file sets for that hook.
 
     The exported RBAC and the `doctor` command consider only the ServiceAccount in the config file.
     """

@@ -19,12 +19,7 @@ from workflows.manifests.hook_code import Loader
 from workflows.manifests.hook_template import ENCODED, build_hook_template
 from workflows.manifests.key_order import names_first
 from workflows.manifests.metadata import Manifest
-from workflows.manifests.template_fields import (
-    input_parameters,
-    inputs_section,
-    name_value_pairs,
-    result_output,
-)
+from workflows.manifests.template_fields import input_parameters, inputs_section, name_value_pairs, result_output
 from workflows.site import Site
 from workflows.site.hooks import HOOK_ACCOUNT, Hook
 

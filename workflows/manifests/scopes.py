@@ -75,8 +75,11 @@ def supervised(site: Site, preflight_template: Script) -> Sequence[Script | Step
     supervisors = [build_supervisor(name) for name in SCOPES]
     if not site.enforced:
         return supervisors
+
     shared = Shared(
-        preflight=preflight_template, rounds=rounds(site), waiting=_build_wait_template(site) if site.suspends else None
+        preflight=preflight_template,
+        rounds=rounds(site),
+        waiting=_build_wait_template(site) if site.suspends else None,
     )
     return [_build_scope_template(site, template, shared) for template in supervisors]
 

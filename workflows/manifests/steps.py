@@ -7,15 +7,7 @@ ever interpolated into a program or a command line.
 from collections.abc import Iterable
 from typing import Any
 
-from hera.workflows import (
-    Artifact,
-    EmptyDirVolume,
-    NoneArchiveStrategy,
-    Resources,
-    RetryStrategy,
-    SecretVolume,
-    models,
-)
+from hera.workflows import Artifact, EmptyDirVolume, NoneArchiveStrategy, Resources, RetryStrategy, SecretVolume, models
 from hera.workflows.env import FieldEnv
 from hera.workflows.parameter import Parameter
 from hera.workflows.script import Script as HeraScript
@@ -88,7 +80,7 @@ def step(  # noqa: PLR0913 - one switch for each kind of Secret
     may_remediate: bool = False,
     runs_checks: bool = False,
     notifies: bool = True,
-    retried: bool = True,
+    is_retried: bool = True,
     **script_options: Any,
 ) -> Script:
     """Return the Argo template of the step that runs `python -m guards VERB`.
@@ -97,7 +89,7 @@ def step(  # noqa: PLR0913 - one switch for each kind of Secret
     - `runs_checks`: it mounts the Secrets of the health checks and preconditions. `may_remediate` implies this,
       and preflight always gets those of the preconditions.
     - `notifies`: it mounts the notification Secrets.
-    - `retried`: Argo starts it again after a lost pod or an interruption.
+    - `is_retried`: Argo starts it again after a lost pod or an interruption.
 
     Further keyword arguments go to Hera's Script.
     """
@@ -117,7 +109,7 @@ def step(  # noqa: PLR0913 - one switch for each kind of Secret
         outputs=[*outputs, output("events", default="[]")],
         volumes=volumes,
         service_account_name=REMEDIATOR if remediates else None,
-        retry_strategy=RETRY if retried else None,
+        retry_strategy=RETRY if is_retried else None,
         **script_options,
     )
 

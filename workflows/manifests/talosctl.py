@@ -26,16 +26,19 @@ def image(site: Site) -> str | None:
     """Return the sidecar's image. None if the `talosctl` precondition is off, or no enforced cluster uses Talos."""
     adapters = filter(None, map(site.adapter_of, site.enforced))
     configured_image = site.preconditions.talosctl
-    return configured_image.reference if configured_image and any(adapter.uses_talos for adapter in adapters) else None
+    if configured_image and any(adapter.uses_talos for adapter in adapters):
+        return configured_image.reference
+    return None
 
 
 def with_talosctl(site: Site, template: Manifest) -> Manifest:
     """Return the WorkflowTemplate with the sidecar added to each step that evaluates preconditions."""
     if (image_reference := image(site)) is None:
         return template
-    steps = [
-        with_sidecar(step, image_reference) if _needs_talosctl(step) else step for step in template["spec"]["templates"]
-    ]
+
+    steps = []
+    for step in template["spec"]["templates"]:
+        steps.append(with_sidecar(step, image_reference) if _needs_talosctl(step) else step)
     return template | {"spec": template["spec"] | {"templates": steps}}
 
 

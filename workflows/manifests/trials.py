@@ -186,9 +186,8 @@ def _build_verdict_template(site: Site, trials: list[Trial], drill: bool) -> Man
     fixed_inputs |= {"trials": encode_trials(trials), "drill": str(drill).lower()}
     parameters = [*inputs(CALL), *(Parameter(name=name, value=value) for name, value in fixed_inputs.items())]
     progress = {} if drill else EXPECTS_MORE
-    return _to_manifest(
-        script(site, VERDICT, parameters, outputs=[output(ROWS, default="[]")], retry_strategy=RETRY, **progress)
-    )
+    rows = output(ROWS, default="[]")
+    return _to_manifest(script(site, VERDICT, parameters, outputs=[rows], retry_strategy=RETRY, **progress))
 
 
 def _to_manifest(step: object) -> Manifest:

@@ -31,7 +31,7 @@ class UserFiles:
         self._modules: dict[Path, ModuleType] = {}
 
     def attribute(self, location: str) -> Any:
-        """Return what `FILE:ATTRIBUTE` names. Raises Unusable."""
+        """Return what `FILE:ATTRIBUTE` names. Raises `Unusable`."""
         file, _, name = location.rpartition(":")
         attributes = vars(self._load_module(file))
         if name not in attributes:
@@ -40,7 +40,7 @@ class UserFiles:
         return attributes[name]
 
     def call(self, location: str, argument: object) -> object:
-        """Call the function `FILE:ATTRIBUTE` in the surroundings in which its file is imported. Raises Unusable."""
+        """Call the function `FILE:ATTRIBUTE` in the surroundings in which its file is imported. Raises `Unusable`."""
         function = self.attribute(location)
         module = self._load_module(location.rpartition(":")[0])
         try:
@@ -60,7 +60,7 @@ class UserFiles:
 
 
 def _import_file(path: Path, image: str) -> ModuleType:
-    """Execute a Python file and return it as a module. Raises Unusable, with the line that failed."""
+    """Execute a Python file and return it as a module. Raises `Unusable`, with the line that failed."""
     try:
         source = read_limited(path)
     except OSError as error:

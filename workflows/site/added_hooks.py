@@ -4,9 +4,10 @@ from typing import Any
 
 from guards.parameters import Scope
 from guards.shared.text import described
-from workflows.site.clusters import Cluster, ControlPlane, Pool, listed_pools
+from workflows.site.clusters import Cluster, listed_pools
 from workflows.site.hooks import Hooks
 from workflows.site.keys import SiteKeys
+from workflows.site.pools import ControlPlane, Pool
 
 
 def changes(site: SiteKeys, hooks: Hooks, cluster: str | None, pool: str | None) -> dict[str, Any]:
@@ -16,11 +17,14 @@ def changes(site: SiteKeys, hooks: Hooks, cluster: str | None, pool: str | None)
     """
     if cluster is None and pool is None:
         return {"hooks": site.hooks + hooks}
+
     target = _find_cluster(site, cluster)
-    if pool == Scope.CONTROL_PLANE and not (target.control_plane or site.adapter_of(target)):
+    has_control_plane = target.control_plane or site.adapter_of(target)
+    if pool == Scope.CONTROL_PLANE and not has_control_plane:
         raise ValueError(f"cluster {target.name} has controlPlaneProvider: other, so only its workers have hooks")
-    changed = Cluster.model_validate(dict(target) | _cluster_changes(target, hooks, pool))
-    return {"clusters": tuple(changed if entry is target else entry for entry in site.clusters)}
+
+    updated_cluster = Cluster.model_validate(dict(target) | _updated_cluster_fields(target, hooks, pool))
+    return {"clusters": tuple(updated_cluster if entry is target else entry for entry in site.clusters)}
 
 
 def _find_cluster(site: SiteKeys, name: str | None) -> Cluster:
@@ -32,19 +36,24 @@ def _find_cluster(site: SiteKeys, name: str | None) -> Cluster:
     return matches[0]
 
 
-def _cluster_changes(cluster: Cluster, hooks: Hooks, name: str | None) -> dict[str, Any]:
+def _updated_cluster_fields(cluster: Cluster, hooks: Hooks, pool_name: str | None) -> dict[str, Any]:
+    """Return the cluster's fields that change when the hooks are added to a pool, or to the cluster itself."""
+
     def with_hooks(pool: Pool) -> Pool:
         return pool.model_copy(update={"hooks": pool.hooks + hooks})
 
-    if name is None:
+    if pool_name is None:
         return {"hooks": cluster.hooks + hooks}
-    if any(pool.name == name for pool in cluster.workers):
-        return {"workers": tuple(with_hooks(pool) if pool.name == name else pool for pool in cluster.workers)}
-    control_plane = cluster.control_plane or ControlPlane(name=str(Scope.CONTROL_PLANE))  # only an overlay needs more
-    if name in (Scope.CONTROL_PLANE, control_plane.name):
+    if any(pool.name == pool_name for pool in cluster.workers):
+        return {"workers": tuple(with_hooks(pool) if pool.name == pool_name else pool for pool in cluster.workers)}
+
+    # If the config file does not list the control plane, an entry with only a name is enough to carry the hooks.
+    control_plane = cluster.control_plane or ControlPlane(name=str(Scope.CONTROL_PLANE))
+    if pool_name in (Scope.CONTROL_PLANE, control_plane.name):
         return {"control_plane": with_hooks(control_plane)}
-    known = ", ".join(listed.pool.name for listed in listed_pools(cluster)) or "none"
+
+    pool_names = ", ".join(entry.pool.name for entry in listed_pools(cluster)) or "none"
     raise ValueError(
-        f"cluster {cluster.name} lists no pool {described(name)}; its pools: {known}. "
-        f"Add a MachineDeployment to its `workers` as {{name: {name}}}; the control plane is {Scope.CONTROL_PLANE}"
+        f"cluster {cluster.name} lists no pool {described(pool_name)}; its pools: {pool_names}. "
+        f"Add a MachineDeployment to its `workers` as {{name: {pool_name}}}; the control plane is {Scope.CONTROL_PLANE}"
     )

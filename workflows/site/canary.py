@@ -15,14 +15,16 @@ from pydantic import AfterValidator
 from guards.shared.durations import parse_duration
 from workflows.site.forms import Duration, Part
 
+_EVERY_POOL = ""
 
-def _usable_soak(text: str) -> str:
+
+def _validate_soak(text: str) -> str:
     if parse_duration(text) > timedelta(days=7):
         raise ValueError(f"{text!r} is out of range, expected 0s to 168h")
     return text
 
 
-Soak = Annotated[Duration, AfterValidator(_usable_soak)]
+Soak = Annotated[Duration, AfterValidator(_validate_soak)]
 
 
 class PoolApproval(Part):
@@ -50,15 +52,16 @@ def canary_parameter(site: Level, cluster: Level, pools: dict[str, Level]) -> st
 
     `pools` is keyed by `control-plane` or `workers/NAME`.
     """
-    shared = _settings_of(site) | _settings_of(cluster)
-    settings = {"": shared}
+    cluster_settings = _explicit_settings(site) | _explicit_settings(cluster)
+    settings = {_EVERY_POOL: cluster_settings}
     for key, pool in pools.items():
-        if overrides := _settings_of(pool):
-            settings[key] = shared | overrides
+        if overrides := _explicit_settings(pool):
+            settings[key] = cluster_settings | overrides
     return json.dumps(settings, separators=(",", ":")) if any(settings.values()) else ""
 
 
-def _settings_of(level: Level) -> dict[str, str | bool]:
+def _explicit_settings(level: Level) -> dict[str, str | bool]:
+    """Return the soak time and the approvals that one level sets itself."""
     settings: dict[str, str | bool] = {}
     if level.soak:
         settings["soak"] = level.soak

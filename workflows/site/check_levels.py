@@ -1,4 +1,7 @@
-"""The checks of all levels of the config file: the top level, a cluster and its pools."""
+"""Collect and validate the health checks of the config file's three levels: the top level, a cluster and a pool.
+
+The levels add up: a pool gets its own checks, those of its cluster and those of the top level.
+"""
 
 from collections.abc import Iterator
 
@@ -18,7 +21,7 @@ def uncompiled_warning(site: SiteKeys) -> str:
         for cluster in site.clusters:
             for check in checks_of(site, cluster):
                 if isinstance(check.source, ObjectCheck):
-                    why_invalid(check.source.expression)
+                    why_invalid(check.source.expression)  # called only to see whether it raises CelMissing
     except CelMissing as error:
         return f"the expressions of `checks` were not evaluated or type-checked: {error}"
     return ""
@@ -32,41 +35,45 @@ def checks_of(site: SiteKeys, cluster: Cluster) -> tuple[Check, ...]:
     if not site.enforces(cluster):
         return ()
     checks = [check.spec() for check in (*site.checks, *cluster.checks)]
-    for listed in listed_pools(cluster):
-        checks += [check.spec(listed.key) for check in listed.pool.checks]
+    for entry in listed_pools(cluster):
+        checks += [check.spec(entry.key) for check in entry.pool.checks]
     checks += storage_checks(site, cluster)
     return tuple(checks)
 
 
 def require_valid_checks(site: SiteKeys) -> None:
     """Raise a ValidationError for each duplicate check name and each use of an admin kubeconfig Secret."""
-    raise_mistakes(_mistakes(site))
+    raise_mistakes(_find_mistakes(site))
 
 
-def _mistakes(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
+def _find_mistakes(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
+    """Yield the path of each invalid key, with its error message."""
     admin_secrets = {admin_secret(cluster.name) for cluster in site.clusters}
     budgets = site.preconditions.disruption_budgets
     if budgets and budgets.secret in admin_secrets:
         text = f"{budgets.secret} is Cluster API's admin kubeconfig; use {KUBECONFIGS} and run `connect`"
         yield ("preconditions", "disruptionBudgets", "secret"), text
-    yield from _mistakes_in((), site.checks, (), admin_secrets)
+
+    yield from _find_level_mistakes(path=(), checks=site.checks, inherited=(), admin_secrets=admin_secrets)
     for index, cluster in enumerate(site.clusters):
         path = ("clusters", index)
-        yield from _mistakes_in(path, cluster.checks, site.checks, admin_secrets)
+        yield from _find_level_mistakes(path, cluster.checks, site.checks, admin_secrets)
         inherited = (*site.checks, *cluster.checks)
-        for listed in listed_pools(cluster):
-            yield from _mistakes_in((*path, *listed.path), listed.pool.checks, inherited, admin_secrets)
+        for entry in listed_pools(cluster):
+            yield from _find_level_mistakes((*path, *entry.path), entry.pool.checks, inherited, admin_secrets)
 
 
-def _mistakes_in(
+def _find_level_mistakes(
     path: KeyPath, checks: Checks, inherited: Checks, admin_secrets: set[str]
 ) -> Iterator[tuple[KeyPath, str]]:
     """Yield the mistakes in the checks of one level. `inherited` are the checks of the levels above it."""
     for number, check in enumerate(checks):
-        here = (*path, "checks", number)
+        check_path = (*path, "checks", number)
         if any(check.name == other.name for other in (*inherited, *checks[:number])):
-            yield (*here, "name"), f"another check is named {check.name}; checks add up and never override each other"
+            text = f"another check is named {check.name}; checks add up and never override each other"
+            yield (*check_path, "name"), text
+
         secret = check.spec().source.secret
         if secret in admin_secrets:
             text = f"{secret} is Cluster API's admin kubeconfig; remove the key and run `connect`"
-            yield (*here, "objects" if check.objects else "prometheus", "secret"), text
+            yield (*check_path, "objects" if check.objects else "prometheus", "secret"), text

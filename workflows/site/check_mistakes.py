@@ -53,8 +53,8 @@ unknown resource of such a group is reported as a mistake.
 _WORD = r"[A-Za-z0-9](?:[\w.-]{0,61}[A-Za-z0-9])?"
 _KEY = rf"(?:[a-z0-9](?:[a-z0-9.-]{{0,251}}[a-z0-9])?/)?{_WORD}"
 _VALUE = rf"\s*(?:{_WORD}\s*)?"
-_TEST = rf"(?:==?|!=){_VALUE}|[<>]\s*\d+\s*|(?<=\s)(?:in|notin)\s*\({_VALUE}(?:,{_VALUE})*\)\s*"
-_REQUIREMENT = rf"\s*(?:!\s*{_KEY}\s*|{_KEY}\s*(?:{_TEST})?)"
+_OPERATOR_AND_VALUE = rf"(?:==?|!=){_VALUE}|[<>]\s*\d+\s*|(?<=\s)(?:in|notin)\s*\({_VALUE}(?:,{_VALUE})*\)\s*"
+_REQUIREMENT = rf"\s*(?:!\s*{_KEY}\s*|{_KEY}\s*(?:{_OPERATOR_AND_VALUE})?)"
 
 _NEVER_BOOLEAN = re.compile(r"\s*object\.(apiVersion|kind|spec|status(\.(conditions|phase))?|metadata(\.\w+)*)\s*")
 _TIME_LITERAL = re.compile(r"""(?<![\w.'"])(?:duration|timestamp)\(\s*(?:'[^'\\]*'|"[^"\\]*")\s*\)""")
@@ -67,7 +67,7 @@ _COMPARISONS = {
     ">": operator.gt,
     ">=": operator.ge,
 }
-_FILTER = re.compile(r"([=!<>]=|[<>])\s*(\d+(?:\.\d+)?)\s*$")
+_TRAILING_COMPARISON = re.compile(r"([=!<>]=|[<>])\s*(\d+(?:\.\d+)?)\s*$")
 _WEAKER_THAN_A_COMPARISON = re.compile(r"\b(and|or|unless|default|if|ifnot)\b|#", re.IGNORECASE)
 """Regex for the PromQL and MetricsQL operators that bind more weakly than a comparison, and for a comment.
 
@@ -106,7 +106,7 @@ def passable_query(text: str) -> str:
     A check passes only if the query returns samples with the value 1. For example, a query that ends in `== 0` returns
     only samples with the value 0, so it must use `== bool 0`.
     """
-    comparison = _FILTER.search(text)
+    comparison = _TRAILING_COMPARISON.search(text)
     if comparison is None or _WEAKER_THAN_A_COMPARISON.search(text):
         return text
     symbol, number = comparison.groups()
@@ -128,19 +128,25 @@ def object_mistakes(check: ObjectCheck) -> Iterator[tuple[str, str]]:
 
 
 def _request_mistakes(check: ObjectCheck) -> Iterator[_Mistake]:
+    """Yield the mistakes that would make the check's request to the API server fail."""
     group = check.api_version.rpartition("/")[0]
-    namespaced = check.resource in _NAMESPACED.get(group, "").split()
-    cluster_scoped = check.resource in _CLUSTER_SCOPED.get(group, "").split()
-    if "." not in group and not (namespaced or cluster_scoped):
+    is_namespaced = check.resource in _NAMESPACED.get(group, "").split()
+    is_cluster_scoped = check.resource in _CLUSTER_SCOPED.get(group, "").split()
+    is_builtin_group = "." not in group
+    reads_workload_cluster = bool(check.secret)  # the Secret holds that cluster's kubeconfig
+    is_name_without_namespace = bool(check.name) and not check.namespace
+
+    if is_builtin_group and not (is_namespaced or is_cluster_scoped):
         cause = f"Kubernetes serves no {check.resource} in {check.api_version}"
         yield _Mistake("apiVersion", cause, "see `kubectl api-resources` for apiVersion, kind and resource")
-    elif cluster_scoped and not check.secret:
+    elif is_cluster_scoped and not reads_workload_cluster:
         cause = f"{check.kind} is cluster-scoped and the management cluster is read with a namespaced Role"
         yield _Mistake("cluster", cause, "check a namespaced kind, or use a workload cluster's kubeconfig")
-    elif cluster_scoped and check.namespace:
+    elif is_cluster_scoped and check.namespace:
         yield _Mistake("namespace", f"{check.kind} is cluster-scoped", "remove namespace")
-    elif namespaced and check.secret and check.name and not check.namespace:
+    elif is_namespaced and reads_workload_cluster and is_name_without_namespace:
         yield _Mistake("name", f"a {check.kind} cannot be read by its name alone", "add namespace")
+
     if re.search(r"[/%]", check.name):
         yield _Mistake("name", f"no object can be named {check.name!r}", "give the name without its kind or namespace")
 
@@ -148,11 +154,13 @@ def _request_mistakes(check: ObjectCheck) -> Iterator[_Mistake]:
 def _expression_mistakes(check: ObjectCheck) -> Iterator[_Mistake]:
     text = check.expression
     for literal in _TIME_LITERAL.findall(text):
+        # A valid literal equals itself. An invalid one, such as duration('1d'), makes the comparison fail.
         if Expression(f"{literal} == {literal}").is_never_true():
             yield _Mistake(
                 "expression", f"{literal} is invalid", "write duration('24h') or timestamp('2030-01-31T12:00:00Z')"
             )
             return
+
     if check.allow_empty:
         return  # it passes while no such object exists
     if _NEVER_BOOLEAN.fullmatch(text):

@@ -33,7 +33,7 @@ Other commands do not pass it, because they must still be able to load a config 
 """
 
 
-def _on_export(validate: Callable[[str], str]) -> Callable[[str, ValidationInfo], str]:
+def _only_on_export(validate: Callable[[str], str]) -> Callable[[str, ValidationInfo], str]:
     """Return a validator that applies `validate` only when the config file is loaded for `export`."""
     return lambda text, info: validate(text) if info.context == FOR_EXPORT else text
 
@@ -42,38 +42,40 @@ LONGEST = 4000
 """Maximum length of an expression or query, in characters."""
 
 
-def _short_text(text: str) -> str:
+def _validate_length(text: str) -> str:
     if len(text) > LONGEST:
         raise ValueError(f"{len(text)} characters, expected at most {LONGEST}")
     return text
 
 
-def _valid_expression(text: str) -> str:
+def _validate_expression(text: str) -> str:
     with suppress(CelMissing):  # without CEL, `export` only warns, and the step compiles the expression
         if reason := why_invalid(text):
             raise ValueError(reason)
     return text
 
 
-def _valid_url(text: str) -> str:
+def _validate_url(text: str) -> str:
     parts = urlsplit(text)
     if parts.username is not None:
         raise ValueError("the URL contains a login; put it into a Secret and name that in `secret`")
-    plain = text.isascii() and text.isprintable() and not set(text) & set(" ?#")
-    if parts.scheme not in ("http", "https") or not parts.hostname or parts.port == 0 or not plain:
+
+    has_safe_characters = text.isascii() and text.isprintable() and not set(text) & set(" ?#")
+    has_address = bool(parts.hostname) and parts.scheme in ("http", "https")
+    if not has_address or parts.port == 0 or not has_safe_characters:
         raise ValueError(f"seen {text!r}, expected a base URL like https://prometheus.example.org:9090")
     if parts.path.rstrip("/").endswith(("/api/v1", "/api/v1/query")):
         raise ValueError(f"seen {text!r}, expected the base URL {text.rpartition('/api/v1')[0]}")
     return text
 
 
-def _at_most_a_day(text: str) -> str:
+def _validate_stable_for(text: str) -> str:
     if parse_duration(text) > timedelta(days=1):
         raise ValueError(f"{text!r} is out of range, expected 0s to 24h")
     return text
 
 
-_Text = Annotated[str, Field(pattern=NOT_BLANK), AfterValidator(_short_text)]
+_Text = Annotated[str, Field(pattern=NOT_BLANK), AfterValidator(_validate_length)]
 
 
 class Objects(Part):
@@ -94,9 +96,9 @@ class Objects(Part):
     """
     name: _Text | None = None
     """Name of the single object to check. If omitted, all objects of the kind are checked."""
-    selector: Annotated[_Text, AfterValidator(_on_export(valid_selector))] | None = None
+    selector: Annotated[_Text, AfterValidator(_only_on_export(valid_selector))] | None = None
     """Label selector in kubectl's syntax, such as `app=db,tier!=test`."""
-    expression: Annotated[_Text, AfterValidator(_valid_expression)]
+    expression: Annotated[_Text, AfterValidator(_validate_expression)]
     """CEL expression that must be true for every selected object. It can use the variables `object` and `now`."""
     secret: Name = KUBECONFIGS
     """Name of a Secret in `argo.namespace` whose key `<namespace>.<cluster>` holds the workload cluster's read-only
@@ -109,7 +111,7 @@ class Objects(Part):
     """
 
     @model_validator(mode="after")
-    def _is_consistent(self, info: ValidationInfo) -> "Objects":
+    def _check_consistency(self, info: ValidationInfo) -> "Objects":
         if self.name and self.selector:
             raise ValueError("name and selector exclude each other")
         if self.name and self.allow_empty:
@@ -119,7 +121,8 @@ class Objects(Part):
             )
         if self.cluster == "management" and "secret" in self.model_fields_set:
             raise ValueError("secret is for a workload cluster; the management cluster is read with exported RBAC")
-        check = self.spec()  # refuses Secrets
+
+        check = self.spec()  # raises ValueError if the check would read Secrets
         if info.context == FOR_EXPORT:
             raise_mistakes(((key,), text) for key, text in object_mistakes(check))
         return self
@@ -144,9 +147,9 @@ class Prometheus(Part):
     It passes if the result has at least one sample and every sample is 1.
     """
 
-    url: Annotated[str, AfterValidator(_valid_url)]
+    url: Annotated[str, AfterValidator(_validate_url)]
     """Base URL that the step pods can reach, without `/api/v1`."""
-    query: Annotated[_Text, AfterValidator(_on_export(passable_query))]
+    query: Annotated[_Text, AfterValidator(_only_on_export(passable_query))]
     """PromQL query whose samples must all be 1.
 
     Write comparisons with `bool`, such as `max(ceph_health_status) == bool 0`.
@@ -176,7 +179,7 @@ class HealthCheck(Part):
 
     name: Name
     """Name of the check in status messages."""
-    stable_for: Annotated[Duration, AfterValidator(_at_most_a_day)] = "1m"
+    stable_for: Annotated[Duration, AfterValidator(_validate_stable_for)] = "1m"
     """How long the check must pass without interruption, counted from when the most recent new machine became
     available.
     """
@@ -191,12 +194,13 @@ class HealthCheck(Part):
     """
 
     @model_validator(mode="after")
-    def _has_one_source(self) -> "HealthCheck":
+    def _require_one_source(self) -> "HealthCheck":
         if (self.objects is None) == (self.prometheus is None):
             raise ValueError("expected exactly one of objects and prometheus")
         return self
 
     def spec(self, pool: str = "") -> Check:
+        """Return the check in the form that the steps evaluate. Without a `pool` key, it applies to every pool."""
         source = self.objects or self.prometheus
         assert source is not None
         seconds = int(parse_duration(self.stable_for).total_seconds())

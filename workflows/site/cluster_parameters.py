@@ -37,20 +37,25 @@ def own_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
         parameters["windows"] = "; ".join(cluster.windows)
     if cluster.exempt.keys:
         parameters["exempt"] = ",".join(cluster.exempt.keys)
-    if waived := (*site.preconditions.waive, *cluster.preconditions.waive, *storage_waivers(site, cluster)):
-        parameters["waive"] = ",".join(waived)
+
+    waivers = (*site.preconditions.waive, *cluster.preconditions.waive, *storage_waivers(site, cluster))
+    if waivers:
+        parameters["waive"] = ",".join(waivers)
+
     if site.enforces(cluster):
-        parameters |= _enforce_parameters(site, cluster)
+        parameters |= _enforce_mode_parameters(site, cluster)
     return parameters
 
 
-def _enforce_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
+def _enforce_mode_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
     """Return the parameters that only a cluster in enforce mode has."""
     parameters = {}
-    if probes := site.preconditions_of(cluster).probes_with(storage=bool(entries_of(site, cluster))):
+    has_storage = bool(entries_of(site, cluster))
+    if probes := site.preconditions_of(cluster).probes_with(storage=has_storage):
         parameters["preconditions"] = probes
     if site.reboots_hosts(cluster):
         parameters["rebootFreed"] = "true"
+
     if canary := canary_of(site, cluster):
         parameters["canary"] = canary
     if checks := checks_of(site, cluster):
@@ -58,10 +63,13 @@ def _enforce_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
     if hooks := hooks_parameter(site, cluster):
         parameters["hooks"] = hooks
     parameters |= _storage_parameters(site, cluster)
+
     if site.sync_period:
         parameters["syncPeriod"] = site.sync_period
     parameters["enforce"] = "true"
-    if order := cluster.worker_order or [pool.name for pool in cluster.workers if pool.replicas]:
+
+    order = cluster.worker_order or [pool.name for pool in cluster.workers if pool.replicas]
+    if order:
         parameters["workerOrder"] = ",".join(order)
     return parameters
 
@@ -77,5 +85,5 @@ def _storage_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
 
 def canary_of(site: SiteKeys, cluster: Cluster) -> str:
     """Return the run parameter `canary`, which holds the cluster's soak times and approvals."""
-    pools: dict[str, Level] = {listed.key: listed.pool for listed in listed_pools(cluster)}
+    pools: dict[str, Level] = {entry.key: entry.pool for entry in listed_pools(cluster)}
     return canary_parameter(site, cluster, pools)

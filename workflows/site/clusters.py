@@ -1,12 +1,9 @@
-"""The entries of `clusters` in the config file: a Cluster, its pools and its infrastructure."""
+"""The entries of `clusters` in the config file: a Cluster, its infrastructure and its exempt pools."""
 
 from collections.abc import Iterator
-from functools import cache
 from typing import Annotated, Any, Literal, NamedTuple
-from zoneinfo import ZoneInfoNotFoundError, available_timezones
 
 from pydantic import (
-    AfterValidator,
     BeforeValidator,
     Field,
     ValidationError,
@@ -22,12 +19,10 @@ from pydantic.config import JsonDict
 from guards.kube.access import INFRASTRUCTURE, Kind, infrastructure_kind, no_infrastructure
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
-from guards.shared.windows import parse_window, time_zone
-from workflows.site.canary import Approval, PoolApproval, Soak
+from workflows.site.canary import Approval, Soak
 from workflows.site.checks import Checks
 from workflows.site.forms import (
     API_VERSION,
-    NOTIFY,
     OBJECT_NAME,
     KeyPath,
     KindName,
@@ -35,16 +30,16 @@ from workflows.site.forms import (
     Part,
     Provider,
     ServiceAccount,
-    TalosVersion,
-    Version,
     require_unique,
 )
 from workflows.site.hooks import Hooks
-from workflows.site.image_factory import ImageFactory
+from workflows.site.notification import OptionalNotification
+from workflows.site.pools import ControlPlane, Pool
 from workflows.site.preconditions import ClusterPreconditions
 from workflows.site.run_values import OF_THE_SITE, RunValues
 from workflows.site.storage import ClusterStorageList
 from workflows.site.volumes import VolumesList
+from workflows.site.windows import WindowText
 
 RESERVED_OVERLAYS = ("argo-workflows", "capi-rollout", "argo-cd")
 """The folder names under overlay/management that `export` uses for the orchestrator's own manifests, so a cluster's
@@ -65,7 +60,7 @@ class Infrastructure(Part):
     """Kind of the infrastructure provider's machine templates, such as `MetalMachineTemplate`."""
 
     @model_validator(mode="after")
-    def _may_be_granted(self) -> "Infrastructure":
+    def _validate_kinds(self) -> "Infrastructure":
         """Validate the API group and the kinds, because the generated Role grants access to them."""
         if reason := no_infrastructure(self.group, self.machines):
             raise ValueError(reason)
@@ -79,78 +74,7 @@ class Infrastructure(Part):
         return infrastructure_kind(self.machines, self.group, self.version)
 
 
-Patch = Annotated[
-    str,
-    WithJsonSchema(
-        {
-            "anyOf": [
-                {"type": "string", "description": "YAML text"},
-                {"type": "object", "description": "A strategic merge patch, or `file:` with the path of one"},
-                {"type": "array", "items": {"type": "object"}, "description": "JSON6902 operations"},
-            ]
-        }
-    ),
-]
-"""A Talos patch. It is always a string after loading, whatever its form in the config file."""
-
-
-class Defaults(Part):
-    """Default values for every pool."""
-
-    version: Version | None = None
-    """Kubernetes version, such as `v1.36.1`."""
-    talos_version: TalosVersion | None = None
-    """Talos version to generate the machine configuration for, such as `v1.12`."""
-    machine_template: Name | None = None
-    """Name of the infrastructure machine template."""
-    strategic_patches: tuple[Patch, ...] = Field(default=(), strict=False)
-    """Talos machine configuration patches, applied before a pool's own. Changing them replaces every machine."""
-    image_factory: ImageFactory | None = None
-    """Image Factory schematic for pools without their own. Needs `controlPlaneProvider: talos-community`."""
-
-
-class Pool(Part):
-    """The config of a control plane or one MachineDeployment.
-
-    If the cluster has no `overlay` to generate manifests into, only `name` is required.
-    """
-
-    name: Name
-    """Name of the TalosControlPlane or MachineDeployment."""
-    replicas: Annotated[int, Field(ge=1, le=1000)] | None = None
-    """Number of machines in the pool. Required if the cluster sets `overlay`."""
-    version: Version | None = None
-    """Kubernetes version, such as `v1.36.1`."""
-    talos_version: TalosVersion | None = None
-    """Talos version to generate the machine configuration for, such as `v1.12`."""
-    machine_template: Name | None = None
-    """Name of the infrastructure machine template."""
-    strategic_patches: tuple[Patch, ...] = Field(default=(), strict=False)
-    """Talos machine configuration patches. Changing them replaces every machine of the pool."""
-    image_factory: ImageFactory | None = None
-    """Talos Image Factory schematic for this pool; `{}` for none.
-
-    Requires `controlPlaneProvider: talos-community`. Changing it rolls out every machine of the pool.
-    """
-    soak: Soak | None = None
-    """Time to wait after each new machine of this pool becomes available. Overrides the cluster's `soak`."""
-    approval: PoolApproval | None = None
-    """Where a run waits for a person's approval in this pool. Overrides the cluster's `approval`."""
-    checks: Checks = ()
-    """Health checks for this pool, in addition to the cluster's."""
-    hooks: Hooks = Hooks()
-    """Hooks for this pool. They run after the top-level and cluster hooks."""
-
-
-class ControlPlane(Pool):
-    replicas: Annotated[int, Field(ge=3, le=9)] | None = None
-    """Number of control-plane machines.
-
-    Required if the cluster sets `overlay`. Without a spare machine, etcd needs at least 3 to keep quorum.
-    """
-
-
-def _missing_keys(pool: object, *path: int) -> Iterator[dict[str, Any]]:
+def _missing_key_errors(pool: object, *path: int) -> Iterator[dict[str, Any]]:
     """Yield an error for each key that the pool lacks, and that `export` needs to generate its manifests."""
     if not isinstance(pool, dict | Pool):
         return
@@ -160,61 +84,17 @@ def _missing_keys(pool: object, *path: int) -> Iterator[dict[str, Any]]:
             yield {"type": "missing", "loc": (*path, to_camel(key)), "input": pool}
 
 
-class Notification(Part):
-    receiver: Annotated[str, Field(pattern=NOTIFY)]
-    """Where to send notifications: `ntfy`, `slack`, `discord`, `webhook`, `alertmanager` or `nobody`."""
-    secret: Name = "capi-rollout-notify"  # noqa: S105 - the name of a Secret
-    """Name of a Secret in `argo.namespace`.
-
-    Its `url` entry holds the notification URL, and its `key` entry holds the signing key for a `webhook` receiver.
-    """
-
-
-def _absent_if_empty(value: object) -> object:
-    """Treat `notify: {}` and an empty `urlSecret` as unset, because early releases accepted them."""
-    return None if value in ({}, {"urlSecret": None}) else value
-
-
-class _Empty(Part):
-    """An empty mapping, equivalent to omitting `notify`."""
-
-
-OptionalNotification = Annotated[
-    Notification | None, BeforeValidator(_absent_if_empty, json_schema_input_type=Notification | _Empty | None)
-]
-
-
-def _known_window(text: str) -> str:
-    written = parse_window(text).zone
-    zone = _zones().get(written.lower(), written)  # the pods' file system is case-sensitive
-    if zone.lower() == "localtime":
-        raise ValueError(f"{text!r}: {zone} is another time zone in a pod than here, expected one like Europe/Berlin")
-    try:
-        time_zone(zone)
-    except ZoneInfoNotFoundError as error:
-        raise ValueError(f"{text!r}: unknown time zone {zone}, expected one like Europe/Berlin") from error
-    text = " ".join(text.split())
-    return text if zone == written else f"{text.rpartition(' ')[0]} {zone}"
-
-
-@cache
-def _zones() -> dict[str, str]:
-    return {name.lower(): name for name in available_timezones()}
-
-
-WindowText = Annotated[str, AfterValidator(_known_window)]
-
-
-def _known_protection(value: object) -> object:
+def _validate_protect(value: object) -> object:
     if not (isinstance(value, bool) or value == "strict"):
         raise ValueError(f"seen {value!r}, expected true, false or strict")
     return value
 
 
 _Strict = Annotated[Literal["strict"], WithJsonSchema({"type": "string", "enum": ["strict"]})]
-Protect = Annotated[bool | _Strict, BeforeValidator(_known_protection)]
+Protect = Annotated[bool | _Strict, BeforeValidator(_validate_protect)]
 
 OF_RUNS: JsonDict = {"propertyNames": {"enum": list(OF_THE_SITE)}}
+"""The part of the JSON schema that limits the keys of `parameters` to the configurable run parameters."""
 
 
 class Exempt(Part):
@@ -327,9 +207,7 @@ class Cluster(Part):
 
     @field_validator("control_plane", "workers", mode="wrap")
     @classmethod
-    def _exported_pools_are_complete(
-        cls, value: Any, validate: ValidatorFunctionWrapHandler, info: ValidationInfo
-    ) -> Any:
+    def _require_complete_pools(cls, value: Any, validate: ValidatorFunctionWrapHandler, info: ValidationInfo) -> Any:
         """Require all manifest fields of every pool if the cluster sets `overlay`.
 
         Leaving an incomplete pool out of the generated manifests would make the GitOps tool delete it.
@@ -338,11 +216,13 @@ class Cluster(Part):
         if info.data.get("overlay"):
             if isinstance(value, list | tuple):
                 for number, pool in enumerate(value):
-                    errors += _missing_keys(pool, number)
+                    errors += _missing_key_errors(pool, number)
             else:
-                errors += _missing_keys(value)
+                errors += _missing_key_errors(value)
         if not errors:
             return validate(value)
+
+        # Report the pools' other errors together with the missing keys.
         try:
             validate(value)
         except ValidationError as error:
@@ -350,20 +230,21 @@ class Cluster(Part):
         raise ValidationError.from_exception_data("Cluster", errors)
 
     @model_validator(mode="after")
-    def _overlay_is_complete(self) -> "Cluster":
+    def _check_consistency(self) -> "Cluster":
         if not self.infrastructure:
             raise ValueError("infrastructure: empty, expected at least one")
         if self.overlay in RESERVED_OVERLAYS:
             raise ValueError(f"overlay {self.overlay!r} is reserved for the orchestrator; choose another folder")
         if self.overlay and not (self.control_plane and self.workers):
             raise ValueError("an overlay needs controlPlane and at least one entry of workers")
+
         require_unique("workers", [pool.name for pool in self.workers])
         require_unique("workerOrder", self.worker_order)
         require_unique("exempt.machineDeployments", self.exempt.machine_deployments)
         return self
 
     @model_validator(mode="after")
-    def _exempt_pools_have_no_safeguards(self) -> "Cluster":
+    def _reject_safeguards_on_exempt_pools(self) -> "Cluster":
         exempt = [pool for pool in self.workers if pool.name in self.exempt.machine_deployments]
         if self.control_plane and self.exempt.control_plane:
             exempt.append(self.control_plane)
@@ -379,6 +260,8 @@ class Cluster(Part):
 
 
 class ListedPool(NamedTuple):
+    """A pool that the config file lists, with its position in the file and its key in the run parameters."""
+
     path: KeyPath
     """Where the pool is within its cluster's entry."""
     key: str

@@ -12,11 +12,13 @@ class SiteError(Exception):
 
 
 def listed_errors(path: Path, errors: list[str]) -> str:
+    """Return a heading with the number of errors in the file, followed by one indented line for each."""
     noun = "error" if len(errors) == 1 else "errors"
     return "\n  ".join([f"{path}: {len(errors)} {noun}", *errors])
 
 
 def read_document(path: Path) -> Node:
+    """Return the file's only YAML document, in which each value knows its line. Raises SiteError."""
     try:
         documents = parse(read_text(path), str(path))
     except (OSError, UnicodeDecodeError) as error:
@@ -26,6 +28,7 @@ def read_document(path: Path) -> Node:
         raise SiteError(f"{path}:{error.place.line}: not YAML: {error}") from error
     except OverLimit as error:
         raise SiteError(f"{path}:{error.place.line}: {error} (docs/configuration.md)") from error
+
     if len(documents) != 1:
         raise SiteError(f"{path}: {len(documents)} documents, expected one with the keys image and clusters")
     return documents[0]

@@ -18,26 +18,31 @@ def require_enforce(site: SiteKeys) -> None:
     """Raise a ValidationError that lists every key that needs enforce mode, and lacks it."""
     errors: list[InitErrorDetails] = []
     if not site.enforced:
-        errors += _errors_in(site, (), "at least one cluster")
-    watched = {index: cluster for index, cluster in enumerate(site.clusters) if not site.enforces(cluster)}
-    for index, cluster in watched.items():
+        errors += _section_errors(site, path=(), subject="at least one cluster")
+
+    watch_mode_clusters = {index: cluster for index, cluster in enumerate(site.clusters) if not site.enforces(cluster)}
+    for index, cluster in watch_mode_clusters.items():
         subject = f"cluster {cluster.name}"
-        errors += _errors_in(cluster, ("clusters", index), subject)
-        for listed in listed_pools(cluster):
-            errors += _errors_in(listed.pool, ("clusters", index, *listed.path), subject)
-    for index, cluster in watched.items():
+        errors += _section_errors(cluster, ("clusters", index), subject)
+        for entry in listed_pools(cluster):
+            errors += _section_errors(entry.pool, ("clusters", index, *entry.path), subject)
+
+    for index, cluster in watch_mode_clusters.items():
         if not cluster.trigger:  # without a gate, Cluster API would still roll out, and no run would watch
-            errors.append(_error(("clusters", index, "trigger"), cluster.trigger, f"cluster {cluster.name}"))
+            path = ("clusters", index, "trigger")
+            errors.append(_needs_enforce_error(path, cluster.trigger, subject=f"cluster {cluster.name}"))
+
     if errors:
         raise ValidationError.from_exception_data("Site", errors)
 
 
-def _errors_in(level: Part, path: KeyPath, subject: str) -> Iterator[InitErrorDetails]:
+def _section_errors(section: Part, path: KeyPath, subject: str) -> Iterator[InitErrorDetails]:
+    """Yield an error for each enforce-only key that a section sets. `subject` names what needs `enforce: true`."""
     for key in KEYS:
-        if value := getattr(level, key, None):  # not every level has every key
-            yield _error((*path, to_camel(key)), value, subject)
+        if value := getattr(section, key, None):  # not every level has every key
+            yield _needs_enforce_error((*path, to_camel(key)), value, subject)
 
 
-def _error(path: KeyPath, value: object, subject: str) -> InitErrorDetails:
+def _needs_enforce_error(path: KeyPath, value: object, subject: str) -> InitErrorDetails:
     text = f"needs enforce: true for {subject}, because a run in watch mode cannot hold a machine (docs/install.md)"
     return value_error(path, text, value)

@@ -120,7 +120,7 @@ class Part(BaseModel):
 
     @model_validator(mode="before")
     @classmethod
-    def _without_extensions(cls, mapping: Any) -> Any:
+    def _drop_extension_keys(cls, mapping: Any) -> Any:
         if not isinstance(mapping, dict):
             return mapping
         return {key: value for key, value in mapping.items() if not str(key).startswith(EXTENSION)}
@@ -155,10 +155,10 @@ def empty_if_blank(value: object) -> object:
     return () if value is None else value
 
 
-def _with_unit(value: Any) -> Any:
+def _require_unit(value: Any) -> Any:
     if re.fullmatch(r"[0-9]+(\.[0-9]+)?", str(value)):
         raise ValueError(f"{value} has no unit; write {value}s, {value}m or {value}h")
     return value
 
 
-Duration = Annotated[str, BeforeValidator(_with_unit)]
+Duration = Annotated[str, BeforeValidator(_require_unit)]

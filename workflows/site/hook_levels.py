@@ -6,9 +6,9 @@ The levels add up. In each phase, a machine gets these steps, in this order:
 2. the storage steps, which are built-in hooks that the key `storage` adds;
 3. the hooks with `afterStorage`, again level by level.
 
-All clusters share one WorkflowTemplate, which has a single list of hooks for each phase (`in_order`). The run parameter
-`hooks` says which of them apply to each pool (`hooks_parameter`). Within a phase, a name must therefore mean the same
-hook everywhere, and no two pools may list hooks in opposite orders.
+All clusters share one WorkflowTemplate, which has a single list of hooks for each phase (`in_order`). The
+run parameter `hooks` says which of them apply to each pool (`hooks_parameter`). Within a phase, a name must therefore
+mean the same hook everywhere, and no two pools may list hooks in opposite orders.
 """
 
 import json
@@ -20,10 +20,11 @@ from typing import Any
 
 from guards.shared.hooks import Phase
 from guards.shared.text import described
-from workflows.site.clusters import Cluster, Pool, listed_pools
+from workflows.site.clusters import Cluster, listed_pools
 from workflows.site.forms import KeyPath, raise_mistakes
 from workflows.site.hooks import Hook, Hooks
 from workflows.site.keys import SiteKeys
+from workflows.site.pools import Pool
 from workflows.site.storage_expansion import entries_of, storage_steps
 
 _EVERY_POOL = ""
@@ -38,31 +39,31 @@ class HookFiles:
     importable: bool = True
 
 
-def _all_levels(site: SiteKeys) -> Iterator[tuple[KeyPath, Hooks]]:
+def _all_hook_sections(site: SiteKeys) -> Iterator[tuple[KeyPath, Hooks]]:
     """Yield every `hooks` section of the config file, with its path."""
     yield ("hooks",), site.hooks
     for index, cluster in enumerate(site.clusters):
         yield ("clusters", index, "hooks"), cluster.hooks
-        for listed in listed_pools(cluster):
-            yield ("clusters", index, *listed.path, "hooks"), listed.pool.hooks
+        for pool_entry in listed_pools(cluster):
+            yield ("clusters", index, *pool_entry.path, "hooks"), pool_entry.pool.hooks
 
 
 def _ordered_names(phase: Phase, *levels: Hooks) -> list[str]:
     """Return the names of the user's hooks in the order in which they run."""
-    early, late = _split_at_storage(phase, *levels)
-    return list(dict.fromkeys(early + late))
+    before_storage, after_storage = _split_at_storage(phase, *levels)
+    return list(dict.fromkeys(before_storage + after_storage))
 
 
 def _split_at_storage(phase: Phase, *levels: Hooks) -> tuple[list[str], list[str]]:
     """Return the names of the hooks that run before the storage steps, and of those that run after them."""
-    early: list[str] = []
-    late: list[str] = []
+    before_storage: list[str] = []
+    after_storage: list[str] = []
     for level in levels:
         for hook in level.of(phase):
-            names = late if hook.after_storage else early
+            names = after_storage if hook.after_storage else before_storage
             if hook.name not in names:
                 names.append(hook.name)
-    return early, late
+    return before_storage, after_storage
 
 
 def hooks_parameter(site: SiteKeys, cluster: Cluster) -> str:
@@ -73,8 +74,8 @@ def hooks_parameter(site: SiteKeys, cluster: Cluster) -> str:
         {"":{"beforeMachine":["backup"]},"workers/gpu":{"beforeMachine":["evict"]}}
     """
     by_pool = {_EVERY_POOL: _cluster_hooks(site, cluster)}
-    for listed in listed_pools(cluster):
-        by_pool[listed.key] = _pool_hooks(site, cluster, listed.pool)
+    for pool_entry in listed_pools(cluster):
+        by_pool[pool_entry.key] = _pool_hooks(site, cluster, pool_entry.pool)
     with_hooks = {key: phases for key, phases in by_pool.items() if phases}
     return json.dumps(with_hooks, separators=(",", ":")) if with_hooks else ""
 
@@ -83,8 +84,8 @@ def _cluster_hooks(site: SiteKeys, cluster: Cluster) -> dict[Phase, list[str]]:
     """Return the names of the hooks and storage steps that every pool of the cluster runs, by phase."""
     by_phase = {}
     for phase in Phase:
-        early, late = _split_at_storage(phase, site.hooks, cluster.hooks)
-        if names := early + storage_steps(site, cluster, phase) + late:
+        before_storage, after_storage = _split_at_storage(phase, site.hooks, cluster.hooks)
+        if names := before_storage + storage_steps(site, cluster, phase) + after_storage:
             by_phase[phase] = names
     return by_phase
 
@@ -98,9 +99,9 @@ def _pool_hooks(site: SiteKeys, cluster: Cluster, pool: Pool) -> dict[Phase, lis
     by_phase = {}
     for phase in Phase:
         if names := _ordered_names(phase, pool.hooks):
-            early, late = _split_at_storage(phase, site.hooks, cluster.hooks, pool.hooks)
-            early_in_pool = [name for name in early if name in names]
-            by_phase[phase] = early_in_pool + storage_steps(site, cluster, phase) + late
+            before_storage, after_storage = _split_at_storage(phase, site.hooks, cluster.hooks, pool.hooks)
+            pool_before_storage = [name for name in before_storage if name in names]
+            by_phase[phase] = pool_before_storage + storage_steps(site, cluster, phase) + after_storage
     return by_phase
 
 
@@ -115,16 +116,17 @@ def pools_without_prepared(site: SiteKeys, name: str) -> Iterator[tuple[str, lis
     for cluster in site.enforced:
         for pool, pool_hooks in _gated_pools(site, cluster).items():
             levels = site.hooks, cluster.hooks, pool_hooks
-            before = _ordered_names(Phase.BEFORE_MACHINE, *levels)
-            has_supplier = name in before or len(before) == 1
+            before_hooks = _ordered_names(Phase.BEFORE_MACHINE, *levels)
+            has_supplier = name in before_hooks or len(before_hooks) == 1
             if name in _ordered_names(Phase.AFTER_MACHINE, *levels) and not has_supplier:
-                yield f"{pool} of cluster {cluster.name}", before
+                yield f"{pool} of cluster {cluster.name}", before_hooks
 
 
 def _gated_pools(site: SiteKeys, cluster: Cluster) -> dict[str, Hooks]:
     """Return the pool-level hooks of each pool that needs permits, by the pool's description for a message."""
-    gated = [listed.pool for listed in listed_pools(cluster) if listed.key not in cluster.exempt.keys]
-    pools = {f"pool {pool.name}": pool.hooks for pool in gated}
+    gated_pools = [pool_entry.pool for pool_entry in listed_pools(cluster) if pool_entry.key not in cluster.exempt.keys]
+    pools = {f"pool {pool.name}": pool.hooks for pool in gated_pools}
+
     # A pool that the config file does not list still runs the hooks of the upper levels.
     if not (cluster.control_plane or cluster.exempt.control_plane) and site.adapter_of(cluster):
         pools["the control plane"] = Hooks()
@@ -140,10 +142,11 @@ def in_order(site: SiteKeys, phase: Phase) -> tuple[Hook, ...]:
     contradictory orders.
     """
     remaining: dict[str, Hook] = {}
-    for _, level in _all_levels(site):
+    for _, level in _all_hook_sections(site):
         remaining.update({hook.name: hook for hook in level.of(phase)})
     if not remaining:
         return ()
+
     pairs = _consecutive_pairs(site, phase)
     # A topological sort that keeps the order of the file wherever the pairs leave a choice.
     ordered = []
@@ -164,8 +167,8 @@ def _consecutive_pairs(site: SiteKeys, phase: Phase) -> set[tuple[str, str]]:
     pairs: set[tuple[str, str]] = set()
     for cluster in site.clusters:
         pairs.update(pairwise(_ordered_names(phase, site.hooks, cluster.hooks)))
-        for listed in listed_pools(cluster):
-            pairs.update(pairwise(_ordered_names(phase, site.hooks, cluster.hooks, listed.pool.hooks)))
+        for pool_entry in listed_pools(cluster):
+            pairs.update(pairwise(_ordered_names(phase, site.hooks, cluster.hooks, pool_entry.pool.hooks)))
     return pairs
 
 
@@ -175,15 +178,17 @@ def require_valid_hooks(site: SiteKeys) -> None:
     They conflict if a name is listed twice or has two different definitions, or if clusters or pools list the hooks of
     one phase in contradictory orders.
     """
-    raise_mistakes(_mistakes(site))
+    raise_mistakes(_find_conflicts(site))
 
 
-def _mistakes(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
+def _find_conflicts(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
+    """Yield the path of each conflicting hook, with its error message."""
     definitions: dict[tuple[Phase, str], tuple[KeyPath, Hook]] = {}
     storage_names: set[str] = set()
     for cluster in site.clusters:
         storage_names.update(entry.name for entry in entries_of(site, cluster))
-    for path, level in _all_levels(site):
+
+    for path, level in _all_hook_sections(site):
         for phase, number, hook in level.each():
             hook_path = (*path, phase.value, number)
             first_path, first_hook = definitions.setdefault((phase, hook.name), (hook_path, hook))
@@ -194,8 +199,9 @@ def _mistakes(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
             elif any(hook.name == earlier.name for earlier in level.of(phase)[:number]):
                 yield hook_path, f"{hook.name} is listed more than once; give each {phase} hook its own name"
             elif dict(hook) != dict(first_hook):
-                where = _format_path(first_path)
-                yield hook_path, f"{hook.name} is defined differently at {where}; hooks add up, so rename one of them"
+                cause = f"{hook.name} is defined differently at {_format_path(first_path)}"
+                yield hook_path, f"{cause}; hooks add up, so rename one of them"
+
     for phase in Phase:
         try:
             in_order(site, phase)

@@ -28,13 +28,13 @@ LONGEST_NAME = 40
 """Maximum length of a hook's name, so that its template's name with the prefix stays within 63 characters."""
 
 
-def _short_name(name: str) -> str:
+def _validate_name_length(name: str) -> str:
     if len(name) > LONGEST_NAME:
         raise ValueError(f"{len(name)} characters, expected at most {LONGEST_NAME}")
     return name
 
 
-def _valid_code(code: Any) -> Any:
+def _validate_python(code: Any) -> Any:
     """Accept FILE:ATTRIBUTE, or an object from a program, such as a function."""
     is_bad_location = isinstance(code, str) and not re.fullmatch(LOCATION, code)
     if is_bad_location or isinstance(code, dict | list | int | float):
@@ -42,7 +42,8 @@ def _valid_code(code: Any) -> Any:
     return code
 
 
-def _valid_constants(constants: dict[str, str]) -> dict[str, str]:
+def _validate_constants(constants: dict[str, str]) -> dict[str, str]:
+    """Validate the keys of a hook's `with`. A key must not hide a value that the run provides."""
     for key in constants:
         if not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_-]*", key):
             raise ValueError(f"seen the key {key!r}, expected letters, digits, underscores and hyphens")
@@ -51,20 +52,20 @@ def _valid_constants(constants: dict[str, str]) -> dict[str, str]:
     return constants
 
 
-def _known_value(name: str) -> str:
+def _validate_input_name(name: str) -> str:
     if name not in VALUES:
         hint = did_you_mean(name, list(VALUES)) or f", expected one of {', '.join(VALUES)}"
         raise ValueError(f"{name} is not a value of the run{hint}")
     return name
 
 
-def _not_reserved(name: str) -> str:
+def _reject_reserved_account(name: str) -> str:
     if name in RESERVED_ACCOUNTS:
         raise ValueError(f"{name} belongs to the orchestrator; create a ServiceAccount for the hook, or remove the key")
     return name
 
 
-def _usable_timeout(text: str) -> str:
+def _validate_timeout(text: str) -> str:
     if not timedelta(seconds=10) <= parse_duration(text) <= timedelta(days=1):
         raise ValueError(f"{text!r} is out of range, expected 10s to 24h")
     return text
@@ -81,7 +82,7 @@ class HookEnv(Part):
     """A Kubernetes `EnvVarSource`, such as `secretKeyRef`."""
 
     @model_validator(mode="after")
-    def _has_one_source(self) -> "HookEnv":
+    def _require_one_source(self) -> "HookEnv":
         if (self.value is None) == (self.value_from is None):
             raise ValueError("expected exactly one of value and valueFrom")
         return self
@@ -119,12 +120,14 @@ class Hook(Part):
     An invalid argument raises `ValueError`.
     """
 
-    name: Annotated[Name, AfterValidator(_short_name)]
+    name: Annotated[Name, AfterValidator(_validate_name_length)]
     """Name of the step, up to 40 characters.
 
     If the config file uses one name for several hooks of the same phase, they must be defined identically.
     """
-    python: Annotated[Any, AfterValidator(_valid_code), WithJsonSchema({"type": "string", "pattern": LOCATION})] = None
+    python: Annotated[
+        Any, AfterValidator(_validate_python), WithJsonSchema({"type": "string", "pattern": LOCATION})
+    ] = None
     """A hook written in Python, as `FILE:ATTRIBUTE` of a Hera `@script` function or template.
 
     The path is relative to the config file. `export` imports the file, also with `--check`. Set exactly one
@@ -137,20 +140,20 @@ class Hook(Part):
     """
     template_ref: TemplateRef | None = None
     """A template in a separately installed WorkflowTemplate to run as the hook."""
-    inputs: tuple[Annotated[str, AfterValidator(_known_value)], ...] = Field(default=(), strict=False)
+    inputs: tuple[Annotated[str, AfterValidator(_validate_input_name)], ...] = Field(default=(), strict=False)
     """For a `templateRef` hook: which of the values available to hooks, such as `machine`, to pass to the template as
     input parameters.
     """
-    with_: Annotated[dict[str, str], AfterValidator(_valid_constants), Field(alias="with")] = Field(default={})
+    with_: Annotated[dict[str, str], AfterValidator(_validate_constants), Field(alias="with")] = Field(default={})
     """Additional inputs for the hook, as constant strings."""
-    service_account_name: Annotated[ObjectName, AfterValidator(_not_reserved)] | None = None
+    service_account_name: Annotated[ObjectName, AfterValidator(_reject_reserved_account)] | None = None
     """The ServiceAccount that the hook runs as, which you create in `argo.namespace`.
 
     The default, `capi-rollout-hook`, may only report results to Argo.
     """
     workload_rules: tuple[WorkloadRule, ...] = Field(default=(), strict=False)
     """What the hook may do in the workload cluster. It gets `$KUBECONFIG` for an account that `connect` creates."""
-    timeout: Annotated[Duration, AfterValidator(_usable_timeout)] = "10m"
+    timeout: Annotated[Duration, AfterValidator(_validate_timeout)] = "10m"
     """Time limit for each attempt of the hook.
 
     All `templateRef` hooks share one limit, the longest that any of them sets.
@@ -172,7 +175,7 @@ class Hook(Part):
     """
 
     @model_validator(mode="after")
-    def _is_consistent(self) -> "Hook":
+    def _check_consistency(self) -> "Hook":
         if sum(kind is not None for kind in (self.python, self.container, self.template_ref)) != 1:
             raise ValueError("expected exactly one of python, container and templateRef")
         if self.template_ref:

@@ -4,26 +4,11 @@ import re
 from datetime import timedelta
 from typing import Annotated, Literal
 
-from pydantic import (
-    AfterValidator,
-    BeforeValidator,
-    Field,
-    model_validator,
-)
+from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
 from guards.shared.durations import parse_duration
 from guards.shared.naming import RUN_DEADLINE
-from workflows.site.forms import (
-    BUS_VERSION,
-    DIGEST,
-    DNS_LABEL,
-    IMAGE,
-    LABEL_VALUE,
-    SIZE,
-    TAG,
-    Name,
-    Part,
-)
+from workflows.site.forms import BUS_VERSION, DIGEST, DNS_LABEL, IMAGE, LABEL_VALUE, SIZE, TAG, Name, Part
 
 PLACEHOLDER = "registry.example.org/capi-rollout/guards"
 """The default name of the step image. Its domain is reserved (RFC 2606), so nobody can publish an image under it."""
@@ -34,39 +19,39 @@ Users' existing kustomizations match on this name to substitute their own image.
 """
 
 
-def _usable_sync_period(text: str) -> str:
+def _validate_sync_period(text: str) -> str:
     if not parse_duration(text):
         raise ValueError(f"{text!r} is out of range, expected 1s or more")
     return text
 
 
-SyncPeriod = Annotated[str, AfterValidator(_usable_sync_period)]
+SyncPeriod = Annotated[str, AfterValidator(_validate_sync_period)]
 
 
-def _usable_deadline(text: str) -> str:
+def _validate_deadline(text: str) -> str:
     if not timedelta(minutes=1) <= parse_duration(text) <= timedelta(days=365):
         raise ValueError(f"{text!r} is out of range, expected 1m to 8760h")
     return text
 
 
-def _known_backstop(value: object) -> object:
+def _validate_backstop(value: object) -> object:
     if not (isinstance(value, bool) or value in ("continue", "all")):
         hint = "; remove the quotes" if value in ("true", "false") else ""
         raise ValueError(f"seen {value!r}, expected false, true, continue or all{hint}")
     return value
 
 
-Backstop = Annotated[bool | Literal["continue", "all"], BeforeValidator(_known_backstop)]
+Backstop = Annotated[bool | Literal["continue", "all"], BeforeValidator(_validate_backstop)]
 
 
-def _no_url(value: object) -> object:
+def _require_secret_name(value: object) -> object:
     """Require the name of a Secret. The error does not quote the value, which is likely to be the secret URL."""
     if not (isinstance(value, str) and re.fullmatch(DNS_LABEL, value)):
         raise ValueError("expected the name of a Secret, like capi-rollout-ping; the URL goes under its key url")
     return value
 
 
-PingSecret = Annotated[Name, BeforeValidator(_no_url)]
+PingSecret = Annotated[Name, BeforeValidator(_require_secret_name)]
 
 
 class Argo(Part):
@@ -74,7 +59,7 @@ class Argo(Part):
     """Namespace of the WorkflowTemplate and its runs. A namespaced controller must manage this namespace."""
     instance_id: Annotated[str, Field(pattern=LABEL_VALUE)] | None = Field(default=None, alias="instanceID")
     """The `instanceID` of the workflow controller, if it has one. See docs/compatibility.md#argo-workflows."""
-    deadline: Annotated[str, AfterValidator(_usable_deadline)] = RUN_DEADLINE
+    deadline: Annotated[str, AfterValidator(_validate_deadline)] = RUN_DEADLINE
     """Maximum duration of a run, not counting time spent in queues or waiting for checks, soak times, approvals or
     maintenance windows. See docs/compatibility.md#argo-workflows.
     """
@@ -113,7 +98,8 @@ def is_placeholder(image: str) -> bool:
     """Return whether an image is a placeholder: at registry.example.org, or the earlier default without a digest."""
     # With a digest, a stranger cannot substitute the image, and a real release may be published under that name.
     is_pinned = "@" in image
-    return (image.partition(":")[0] == UNPUBLISHED and not is_pinned) or image.startswith("registry.example.org/")
+    has_legacy_name = image.partition(":")[0] == UNPUBLISHED
+    return (has_legacy_name and not is_pinned) or image.startswith("registry.example.org/")
 
 
 class Remediation(Part):
@@ -147,7 +133,7 @@ class JetStream(Part):
     """
 
     @model_validator(mode="after")
-    def _can_elect(self) -> "JetStream":
+    def _reject_two_replicas(self) -> "JetStream":
         if self.replicas == 2:
             raise ValueError("replicas is 2, which Argo Events refuses: expected 1, or at least 3")
         return self

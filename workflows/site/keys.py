@@ -10,15 +10,17 @@ from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
 from guards.parameters import Notify
 from workflows.site.canary import Approval, Soak
 from workflows.site.checks import Checks
-from workflows.site.clusters import OF_RUNS, Cluster, OptionalNotification, Protect, WindowText
+from workflows.site.clusters import OF_RUNS, Cluster, Protect
 from workflows.site.forms import ENCRYPTED, LOCATION, USER_NAME, Part, Provider, ServiceAccount
 from workflows.site.hooks import Hooks
 from workflows.site.installation import Argo, Backstop, Events, Hosts, Image, PingSecret, Remediation, SyncPeriod
+from workflows.site.notification import OptionalNotification
 from workflows.site.pods import PodTemplate
 from workflows.site.preconditions import Preconditions
 from workflows.site.run_values import RunValues
 from workflows.site.storage import StorageList
 from workflows.site.volumes import VolumesList
+from workflows.site.windows import WindowText
 
 
 class SiteKeys(Part):
@@ -152,7 +154,7 @@ class SiteKeys(Part):
 
     def reboots_hosts(self, cluster: Cluster) -> bool:
         """Return whether `hosts.rebootFreed` applies to a cluster."""
-        uses_sidero = any(kinds.machines == "MetalMachine" for kinds in cluster.infrastructure)
+        uses_sidero = any(provider.machines == "MetalMachine" for provider in cluster.infrastructure)
         return self.hosts.reboot_freed and self.enforces(cluster) and uses_sidero
 
     def preconditions_of(self, cluster: Cluster) -> Preconditions:

@@ -18,7 +18,7 @@ from workflows.site.check_levels import checks_of, require_valid_checks
 from workflows.site.check_mistakes import lost_negations
 from workflows.site.checks import FOR_EXPORT
 from workflows.site.cluster_parameters import asked_parameters, canary_of, own_parameters
-from workflows.site.clusters import Cluster, Defaults, Pool
+from workflows.site.clusters import Cluster
 from workflows.site.config_file import SiteError as SiteError
 from workflows.site.config_file import listed_errors, read_document
 from workflows.site.enforce_only import require_enforce
@@ -27,6 +27,7 @@ from workflows.site.hook_levels import HookFiles, as_hook, hooks_parameter, in_o
 from workflows.site.hooks import Hook, Hooks
 from workflows.site.keys import SiteKeys
 from workflows.site.patch_source import PatchSource, PatchSources
+from workflows.site.pools import Defaults, Pool
 from workflows.site.providers import require_providers_fit, require_supported_image_factory
 from workflows.site.run_values import OF_THE_SITE
 from workflows.site.shorthand import written_out
@@ -46,8 +47,11 @@ class HeraTemplate(Protocol):
 
 
 @dataclass(frozen=True)
-class _AsLoaded:
-    """The keys as the config file has them. They take no part in comparing two Sites."""
+class _LoadedValues:
+    """The values that a Site had when it was loaded, which show whether a program has changed it since.
+
+    They are wrapped in this class so that comparing two Sites ignores them.
+    """
 
     keys: dict[str, object] | None = field(default=None, compare=False)
 
@@ -58,10 +62,10 @@ class Site(SiteKeys):
     _patch_sources: PatchSources = PrivateAttr(default_factory=PatchSources)
     _hook_files: HookFiles = PrivateAttr(default_factory=HookFiles)
     _export_error: str = PrivateAttr(default="")
-    _as_loaded: _AsLoaded = PrivateAttr(default_factory=_AsLoaded)
+    _as_loaded: _LoadedValues = PrivateAttr(default_factory=_LoadedValues)
 
     @model_validator(mode="after")
-    def _is_consistent(self) -> "Site":
+    def _check_consistency(self) -> "Site":
         if not self.clusters:
             raise ValueError("clusters: empty, expected at least one")
         require_unique("clusters", [f"{cluster.namespace}/{cluster.name}" for cluster in self.clusters])
@@ -75,13 +79,13 @@ class Site(SiteKeys):
         return self
 
     @model_validator(mode="after")
-    def _ping_has_a_backstop(self) -> "Site":
+    def _require_backstop_for_ping(self) -> "Site":
         if self.backstop_ping and not self.backstop:
             raise ValueError("backstopPing: backstop is false, so nothing would ping; set backstop, or remove this key")
         return self
 
     @model_validator(mode="after")
-    def _providers_fit(self) -> "Site":
+    def _check_providers(self) -> "Site":
         require_providers_fit(self)
         require_supported_image_factory(self)
         return self
@@ -128,6 +132,7 @@ class Site(SiteKeys):
                     raise ValueError(f"seen {described(entries)}, expected a list of hooks")
             if not isinstance(pool, str | None):
                 raise ValueError(f"pool is {described(pool)}, expected a name")
+
             hooks = Hooks.model_validate(
                 {phase.value: tuple(map(as_hook, entries)) for phase, entries in by_phase.items()}
             )
@@ -135,7 +140,7 @@ class Site(SiteKeys):
             require_enforce(site)
             require_valid_hooks(site)
         except ValidationError as error:
-            raise SiteError(f"with_hooks: {_in_one_line(error)}") from error
+            raise SiteError(f"with_hooks: {_format_validation_error(error)}") from error
         except ValueError as error:
             raise SiteError(f"with_hooks: {error}") from error
         return site
@@ -251,7 +256,7 @@ class Site(SiteKeys):
         return {"windows": "; ".join(self.windows)} if self.windows else {}
 
 
-def _in_one_line(error: ValidationError) -> str:
+def _format_validation_error(error: ValidationError) -> str:
     messages = []
     for detail in error.errors():
         path = ".".join(map(str, detail["loc"]))
@@ -279,6 +284,7 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
     path = Path(path)
     if "\n" in str(path):
         raise SiteError("seen text with line breaks, expected the path of a config file")
+
     errors: list[str] = []
     sources = PatchSources()
     root = written_out(read_document(path), path.parent, errors, sources)
@@ -286,12 +292,16 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
         site = SiteFile.model_validate(root.plain(), context=FOR_EXPORT if for_export else None)
     except ValidationError as error:
         errors += mistakes(root, SiteFile, error, FORMS, dict.fromkeys(OF_THE_SITE, "parameters"))
-    negations = list(lost_negations(root))
+
+    negation_errors = list(lost_negations(root))
     if errors:
-        raise SiteError(listed_errors(path, negations + errors))
-    site._export_error = listed_errors(path, negations) if negations else ""
+        raise SiteError(listed_errors(path, negation_errors + errors))
+
+    # YAML drops an unquoted leading `!`, which inverts a check. That blocks only the export, so that commands such as
+    # `status` keep working.
+    site._export_error = listed_errors(path, negation_errors) if negation_errors else ""
     site._patch_sources = sources
-    site._as_loaded = _AsLoaded(dict(site) | {"parameters": dict(site.parameters)})
+    site._as_loaded = _LoadedValues(dict(site) | {"parameters": dict(site.parameters)})
     site._hook_files = HookFiles(path.absolute().parent)
     return site
 
@@ -312,7 +322,7 @@ def is_of_a_program(site: Site) -> bool:
 
 
 def exportable(site: Site | str | os.PathLike[str]) -> Site:
-    """Return the Site like `as_site`. Also raises SiteError if its manifests would contain an inverted check."""
+    """Return the Site like `as_site`, but raise SiteError if YAML has dropped the leading `!` of a check."""
     site = as_site(site)
     if site._export_error:
         raise SiteError(site._export_error)

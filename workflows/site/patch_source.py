@@ -8,10 +8,13 @@ from workflows.yamls.input_files import BOM, parse, read_text
 from workflows.yamls.located import Node, Place
 
 KEEP_BOM = "keepBom"
+"""The key beside `file` that keeps the file's byte order mark (BOM) in the patch, as earlier releases did."""
 
 
 @dataclass(frozen=True, slots=True)
 class PatchSource:
+    """A Talos patch with its location in the config file and its parsed YAML, for error messages."""
+
     text: str
     """The Talos patch text that `export` writes.
 
@@ -44,15 +47,18 @@ def read_patch(entry: Node, folder: Path) -> PatchSource:
     """
     keys = entry.entries()
     keep_bom = keys[KEEP_BOM].value if KEEP_BOM in keys else False
-    if keys.keys() - {KEEP_BOM} == {"file"} and isinstance(keep_bom, bool):
+    is_file_reference = keys.keys() - {KEEP_BOM} == {"file"} and isinstance(keep_bom, bool)
+    if is_file_reference:
         path = folder / entry.text("file")
         content = read_text(path)
         text = (BOM if keep_bom else "") + content.removeprefix(BOM)
-        dropped = content.startswith(BOM) and not keep_bom
-        return PatchSource(text, entry.place, tuple(parse(text, str(path))), dropped_bom=dropped)
+        dropped_bom = content.startswith(BOM) and not keep_bom
+        return PatchSource(text, entry.place, tuple(parse(text, str(path))), dropped_bom=dropped_bom)
+
     if isinstance(entry.value, str):
         # The text of a block scalar begins on the line after its `|`.
         lines_before = entry.place.line if entry.block else entry.place.line - 1
         documents = parse(entry.value, entry.place.path, lines_before)
         return PatchSource(entry.value, entry.place, tuple(documents))
+
     return PatchSource(yamls.dump(entry.plain()), entry.place, (entry,), serialized=True)

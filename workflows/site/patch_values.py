@@ -28,7 +28,7 @@ TEXT_MAPS = re.compile(r"sysctls|sysfs|env|environment|params|\w*([Ll]abels|[Aa]
 
 @dataclass(frozen=True, slots=True)
 class Respelled:
-    """A value that the user has `typed` in one way, and that would be `serialized` in another."""
+    """An unquoted value whose spelling would change. `key` is its dotted path in the patch."""
 
     place: Place
     key: str
@@ -39,27 +39,31 @@ class Respelled:
 def respelled(document: Node) -> Iterator[Respelled]:
     """Yield the unquoted values of a patch that serializing would change, as it turns `off` into `false`."""
     if document.entries():
-        yield from _respelled_values(document, ())
+        yield from _find_altered_below(document, ())
+
+    # A patch that is a list consists of JSON6902 operations.
     for operation in document.items():
         if value := operation.at("value"):
             # In the path of a JSON6902 operation, a number or `-` is a position in a list.
             segments = operation.text("path").split("/")
             keys = tuple(key for key in segments if key not in ("", "-") and not key.isdecimal())
-            yield from _respelled_values(value, keys)
+            yield from _find_altered_below(value, keys)
 
 
-def _respelled_values(node: Node, keys: tuple[str, ...]) -> Iterator[Respelled]:
+def _find_altered_below(node: Node, keys: tuple[str, ...]) -> Iterator[Respelled]:
     for key, child in node.entries().items():
-        yield from _respelled_values(child, (*keys, key))
+        yield from _find_altered_below(child, (*keys, key))
     for child in node.items():
-        yield from _respelled_values(child, keys)
-    if node.typed and not _spelling_is_irrelevant(keys):
+        yield from _find_altered_below(child, keys)
+
+    if node.typed and not _is_non_string_field(keys):
         serialized = yamls.dump(node.value).splitlines()[0]
         if serialized != node.typed:
             yield Respelled(node.place, ".".join(keys), node.typed, serialized)
 
 
-def _spelling_is_irrelevant(keys: tuple[str, ...]) -> bool:
+def _is_non_string_field(keys: tuple[str, ...]) -> bool:
+    """Return whether Talos reads the field at this path as a boolean or a number."""
     key = keys[-1] if keys else ""
     parent = keys[-2] if len(keys) > 1 else ""
     return bool(NOT_TEXT.fullmatch(key)) and not TEXT_MAPS.fullmatch(parent)

@@ -72,7 +72,8 @@ class Preconditions(ClusterPreconditions):
 
     @model_validator(mode="before")
     @classmethod
-    def _all_volumes_include_the_local_ones(cls, keys: object) -> object:
+    def _imply_local_volumes(cls, keys: object) -> object:
+        """Turn on `localVolumes` if `allVolumes` is true. Python callers may spell both in snake case."""
         if not isinstance(keys, dict) or keys.get("allVolumes", keys.get("all_volumes")) is not True:
             return keys
         key = "local_volumes" if "local_volumes" in keys else "localVolumes"
@@ -84,7 +85,7 @@ class Preconditions(ClusterPreconditions):
     def probes(self) -> str:
         """The enabled probes, as the value of the run parameter `preconditions`."""
         budgets = self.disruption_budgets
-        enabled = {
+        switches = {
             Probe.REFERENCES: self.references,
             Probe.TALOSCTL: self.talosctl,
             Probe.HOSTS: self.hosts,
@@ -93,7 +94,7 @@ class Preconditions(ClusterPreconditions):
             Probe.LOCAL_VOLUMES: self.local_volumes,
             WORKLOADS: self.workloads,
         }
-        return ",".join(name for name, on in enabled.items() if on)
+        return ",".join(name for name, is_enabled in switches.items() if is_enabled)
 
     def probes_with(self, *, storage: bool) -> str:
         """Return `probes` for one cluster. A `storage` entry adds the probe for last copies."""

@@ -10,19 +10,21 @@ from workflows.site.keys import SiteKeys
 def require_providers_fit(site: SiteKeys) -> None:
     """Raise ValueError for a key that a cluster's control-plane provider cannot use."""
     for cluster in site.clusters:
-        _require_cluster_keys_fit(site, cluster)
+        _validate_cluster_keys(site, cluster)
+
     adapters = [site.adapter_of(cluster) for cluster in site.clusters]
     if site.remediation.enabled and not any(adapter and adapter.remediable for adapter in adapters):
         raise ValueError("remediation.enabled: remediation needs Talos, which no cluster uses; remove the key")
+
     if site.hosts.reboot_freed and not any(map(site.reboots_hosts, site.clusters)):
         raise ValueError(
             "hosts.rebootFreed: no cluster in enforce mode has `machines: MetalMachine`; set enforce: true for a "
             "cluster on Sidero Metal, or remove the key"
         )
-    _require_account_of_one_provider(site)
+    _validate_shared_account(site)
 
 
-def _require_cluster_keys_fit(site: SiteKeys, cluster: Cluster) -> None:
+def _validate_cluster_keys(site: SiteKeys, cluster: Cluster) -> None:
     adapter = site.adapter_of(cluster)
     subject = f"cluster {cluster.name}: controlPlaneProvider is {site.provider_of(cluster)}"
     is_talos = adapter is not None and adapter.kind.name == TALOS_CONTROL_PLANE.name
@@ -34,7 +36,7 @@ def _require_cluster_keys_fit(site: SiteKeys, cluster: Cluster) -> None:
         raise ValueError(f"{subject}, but remediation needs Talos; remove maxRemediations")
 
 
-def _require_account_of_one_provider(site: SiteKeys) -> None:
+def _validate_shared_account(site: SiteKeys) -> None:
     """Raise ValueError unless a top-level `controlPlaneServiceAccount` applies to exactly one provider.
 
     The account belongs to one controller, so the clusters that inherit it must all use that controller.
@@ -43,6 +45,7 @@ def _require_account_of_one_provider(site: SiteKeys) -> None:
     for cluster in site.clusters:
         if site.service_account_of(cluster) and not cluster.control_plane_service_account:
             providers.add(site.provider_of(cluster))
+
     if site.control_plane_service_account and len(providers) != 1:
         names = " and ".join(sorted(providers)) or "no cluster"
         raise ValueError(f"controlPlaneServiceAccount applies to {names}; set it on the clusters that need it")
@@ -54,6 +57,7 @@ def require_supported_image_factory(site: SiteKeys) -> None:
         for pool in filter(None, (cluster.control_plane, *cluster.workers)):
             if not (pool.image_factory and pool.image_factory.spec):
                 continue
+
             subject = f"cluster {cluster.name}, pool {pool.name}: imageFactory"
             if site.adapter_of(cluster) is not TALOS_COMMUNITY:
                 raise ValueError(

@@ -12,11 +12,13 @@ OF_THE_SITE = tuple(spec.name for spec in ASKED if spec.name not in OF_ONE_RUN)
 """Names of the run parameters that the config file may set."""
 
 
-def _valid_parameters(parameters: dict[str, str]) -> dict[str, str]:
+def _validate_parameters(parameters: dict[str, str]) -> dict[str, str]:
     for name in parameters:
         if name not in OF_THE_SITE:
             hint = did_you_mean(name, OF_THE_SITE) or f", expected one of {', '.join(OF_THE_SITE)}"
             raise ValueError(f"{name}: not a configurable run parameter{hint}")
+
+    # The steps' parser validates the values. It requires a cluster name, so it gets a dummy.
     try:
         read_parameters({"clusterName": "any", **parameters})
     except BadInput as error:
@@ -30,5 +32,5 @@ def _as_text(value: object) -> object:
 
 
 _Text = Annotated[str, BeforeValidator(_as_text, json_schema_input_type=str | int | bool)]
-RunValues = Annotated[dict[str, _Text], AfterValidator(_valid_parameters)]
+RunValues = Annotated[dict[str, _Text], AfterValidator(_validate_parameters)]
 """Run parameters as name -> string, as in the WorkflowTemplate, validated with the steps' own parser."""

@@ -21,20 +21,20 @@ def written_out(root: Node, folder: Path, mistakes: list[str], sources: PatchSou
     their original form are added to `sources`.
     """
     defaults = root.entries("defaults")
-    patches = _Patches(folder, mistakes)
+    reader = _PatchReader(folder, mistakes)
     by_pool = sources.by_pool if sources else {}
 
     def expand_pool(cluster: Node, pool: Node) -> Node:
         pool = _with_defaults(pool, defaults)
         key = cluster.text("namespace") or "default", cluster.text("name"), pool.text("name")
-        return patches.as_text(pool, by_pool.setdefault(key, []))
+        return reader.expand_patches(pool, by_pool.setdefault(key, []))
 
     def expand_cluster(cluster: Node) -> Node:
         for path in POOLS:
             cluster = _apply_at(cluster, path, partial(expand_pool, cluster))
         return cluster
 
-    root = _apply_at(root, ("defaults",), lambda pool: patches.as_text(pool, []))
+    root = _apply_at(root, ("defaults",), lambda pool: reader.expand_patches(pool, sources=[]))
     return _apply_at(root, ("clusters", "*"), expand_cluster)
 
 
@@ -67,7 +67,7 @@ def _apply_at(node: Node, path: tuple[str, ...], change: Callable[[Node], Node])
     return node
 
 
-class _Patches:
+class _PatchReader:
     """A reader that parses and validates each patch once, however many pools share it."""
 
     def __init__(self, folder: Path, mistakes: list[str]) -> None:
@@ -75,10 +75,10 @@ class _Patches:
         self._mistakes = mistakes
         self._cache: dict[tuple[int, str], PatchSource] = {}
 
-    def as_text(self, pool: Node, sources: list[PatchSource]) -> Node:
+    def expand_patches(self, pool: Node, sources: list[PatchSource]) -> Node:
         """Return the pool with its versions and its patches as text. Append the patches to `sources`."""
 
-        def text(entry: Node) -> Node:
+        def to_text_node(entry: Node) -> Node:
             talos_version = pool.text("talosVersion")
             key = id(entry), talos_version
             if key not in self._cache:
@@ -86,11 +86,13 @@ class _Patches:
             sources.append(self._cache[key])
             return Node(self._cache[key].text, entry.place)
 
-        for name in ("version", "talosVersion"):  # report 1.10 as lacking its v, not as a number
+        # YAML reads `1.10` as a number. With its original text, the error says that the leading v is missing.
+        for name in ("version", "talosVersion"):
             pool = _apply_at(pool, (name,), lambda node: Node(node.typed, node.place) if node.typed else node)
-        return _apply_at(pool, (PATCHES, "*"), text)
+        return _apply_at(pool, (PATCHES, "*"), to_text_node)
 
     def _read_and_validate(self, entry: Node, talos_version: str) -> PatchSource:
+        """Read a patch and report its mistakes. An unreadable patch is returned as an empty one."""
         source = PatchSource("", entry.place, ())
         try:
             source = read_patch(entry, self._folder)
@@ -104,6 +106,7 @@ class _Patches:
         else:
             if not source.documents or source.documents[0].value == []:
                 self._report(entry.place, "the patch is empty")
+
         for document in source.documents:
             for node, fault in faults(document, talos_version):
                 self._report(node.place, fault)

@@ -17,7 +17,7 @@ else:  # the patterns validate these fields, and select their error messages
     _KindName = _DisksName = str
 
 
-def _usable_grace(text: str) -> str:
+def _validate_grace(text: str) -> str:
     if not timedelta(seconds=10) <= parse_duration(text) <= timedelta(hours=12):
         raise ValueError(f"{text!r} is out of range, expected 10s to 12h")
     return text
@@ -45,12 +45,12 @@ class Storage(Part):
     Defaults to `rook-ceph`, `longhorn-system` or `piraeus-datastore`. For `cloudnativepg`, the namespace of the
     databases. The default is all namespaces.
     """
-    grace: Annotated[Duration, AfterValidator(_usable_grace)] = "5m"
+    grace: Annotated[Duration, AfterValidator(_validate_grace)] = "5m"
     """How long a disk that survived may take to return once the new Node is Ready. Nothing is discarded earlier."""
 
     @model_validator(mode="before")
     @classmethod
-    def _says_what_happens_to_disks(cls, entry: Any) -> Any:
+    def _explain_missing_keys(cls, entry: Any) -> Any:
         if isinstance(entry, dict) and "kind" not in entry and entry.keys() & {"driver", "storageClass"}:
             raise ValueError("a line with driver or storageClass belongs under volumes (docs/storage.md)")
         if isinstance(entry, dict) and "disks" not in entry:
@@ -63,7 +63,7 @@ class Storage(Part):
         return Entry(kind, Disks(self.disks), self.namespace or NAMESPACES[kind], seconds)
 
 
-def _no_duplicates(entries: tuple[Storage, ...]) -> tuple[Storage, ...]:
+def _reject_duplicates(entries: tuple[Storage, ...]) -> tuple[Storage, ...]:
     names = [entry.spec().name for entry in entries]
     for entry in entries:
         if names.count(entry.spec().name) > 1:
@@ -71,7 +71,7 @@ def _no_duplicates(entries: tuple[Storage, ...]) -> tuple[Storage, ...]:
     return entries
 
 
-StorageList = Annotated[tuple[Storage, ...], Field(strict=False), AfterValidator(_no_duplicates)]
+StorageList = Annotated[tuple[Storage, ...], Field(strict=False), AfterValidator(_reject_duplicates)]
 ClusterStorageList = Annotated[
     StorageList, BeforeValidator(empty_if_blank, json_schema_input_type=tuple[Storage, ...] | None)
 ]

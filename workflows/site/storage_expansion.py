@@ -22,9 +22,9 @@ class StorageHook(Hook):
 
     kind: StorageKind
     changes: bool
-    """Whether it changes the system in any cluster."""
+    """Whether this step modifies the storage system, in at least one cluster."""
     later_changes: bool
-    """Whether, in any cluster, only another phase does."""
+    """Whether, in at least one cluster, this step only reads while the step of another phase modifies the system."""
 
 
 def entries_of(site: SiteKeys, cluster: Cluster) -> tuple[Entry, ...]:
@@ -40,9 +40,9 @@ def require_no_overlap(site: SiteKeys) -> None:
     """Raise ValueError if two entries of a cluster cover the same data: they could disagree about its disks."""
     for cluster in site.clusters:
         entries = entries_of(site, cluster)
-        everywhere = {entry.kind for entry in entries if not entry.namespace}
+        cluster_wide_kinds = {entry.kind for entry in entries if not entry.namespace}
         for entry in entries:
-            if entry.namespace and entry.kind in everywhere:
+            if entry.namespace and entry.kind in cluster_wide_kinds:
                 raise ValueError(
                     f"cluster {cluster.name}: storage lists {entry.kind} for all namespaces and for {entry.namespace}; "
                     "give each entry a namespace, or keep one"
@@ -50,7 +50,7 @@ def require_no_overlap(site: SiteKeys) -> None:
 
 
 def checks_in(entry: Entry) -> tuple[Check, ...]:
-    """Return an entry's checks. Their names contain a slash, which those of the config file cannot."""
+    """Return an entry's checks, named ENTRY/CHECK. A user's check cannot have a slash, so the names never clash."""
     return tuple(replace(check, name=f"{entry.name}/{check.name}") for check in profile_of(entry).checks)
 
 
@@ -72,6 +72,7 @@ def _with_waivers(check: Check, waivers: Iterable[str]) -> Check:
 
 
 def storage_waivers(site: SiteKeys, cluster: Cluster) -> tuple[str, ...]:
+    """Return the waivers of preconditions that a cluster's storage systems need."""
     waivers: list[str] = []
     for entry in entries_of(site, cluster):
         waivers += profile_of(entry).waivers
@@ -91,16 +92,19 @@ def storage_hooks(site: SiteKeys, phase: Phase) -> Iterator[StorageHook]:
     all_entries: list[Entry] = []
     for cluster in site.clusters:
         all_entries += entries_of(site, cluster)
+
     by_name: dict[str, set[Entry]] = {}
     for entry in dict.fromkeys(all_entries):
         if phase in profile_of(entry).steps:
             by_name.setdefault(entry.name, set()).add(entry)
+
     for name, entries in by_name.items():
         profiles = list(map(profile_of, entries))
+        timeout_seconds = max(patience(entry, phase) for entry in entries) + TIME_TO_END
         yield StorageHook(
             name=name,
             container=HookContainer(image=site.image.reference),
-            timeout=f"{max(patience(entry, phase) for entry in entries) + TIME_TO_END}s",
+            timeout=f"{timeout_seconds}s",
             kind=next(iter(entries)).kind,
             changes=any(profile.steps[phase].changes for profile in profiles),
             later_changes=any(profile.changes_anything and not profile.steps[phase].changes for profile in profiles),

@@ -22,22 +22,26 @@ def held_pools(site: Site, cluster: Cluster) -> HeldPools:
     """Return a strict cluster's worker pools with a soak time, a check, a hook per machine or `localVolumes`."""
     if not site.is_strict(cluster):
         return HeldPools()
+
     parameters = site.own_parameters(cluster)
     pools_with_checks = {check.pool for check in checks_of(site, cluster)}
     canary = parse_canary(parameters.get("canary", ""))
 
-    def is_guarded(key: str) -> bool:
+    def has_safeguard(key: str) -> bool:
         settings = canary.get(key) or canary.get(_EVERY_POOL)
         has_soak = bool(settings and settings.soak)
         has_check = _EVERY_POOL in pools_with_checks or key in pools_with_checks
         return has_soak or has_check or _has_machine_hooks(parameters, key) or site.preconditions.local_volumes
 
-    held = {pool.name: is_guarded(pool_key(Scope.WORKERS, pool.name)) for pool in cluster.workers}
-    held |= dict.fromkeys(cluster.exempt.machine_deployments, False)
-    if is_guarded(_EVERY_POOL):  # the cluster's settings also apply to pools that the config file does not list
-        exceptions = [f"!{name}" for name in held if not held[name]]
+    is_held = {pool.name: has_safeguard(pool_key(Scope.WORKERS, pool.name)) for pool in cluster.workers}
+    is_held |= dict.fromkeys(cluster.exempt.machine_deployments, False)
+
+    # The cluster's settings also apply to pools that the config file does not list. `*` then holds every pool, and
+    # `!NAME` makes an exception.
+    if has_safeguard(_EVERY_POOL):
+        exceptions = [f"!{name}" for name in is_held if not is_held[name]]
         return HeldPools(("*", *exceptions))
-    return HeldPools(tuple(name for name in held if held[name]))
+    return HeldPools(tuple(name for name in is_held if is_held[name]))
 
 
 def budget(site: Site, cluster: Cluster) -> int:
@@ -48,13 +52,13 @@ def budget(site: Site, cluster: Cluster) -> int:
 
 
 def step(site: Site, cluster: Cluster) -> int:
-    """Return how many machines a run lets one write remove: the budget, or one if any machine has hooks."""
+    """Return how many machines one held scale-down may remove: the budget, or one if any pool has machine hooks."""
     parameters = site.own_parameters(cluster)
-    serial = any(_has_machine_hooks(parameters, key) for key in parse_hooks(parameters.get("hooks", "")))
-    return 1 if serial else budget(site, cluster)
+    has_machine_hooks = any(_has_machine_hooks(parameters, key) for key in parse_hooks(parameters.get("hooks", "")))
+    return 1 if has_machine_hooks else budget(site, cluster)
 
 
 def _has_machine_hooks(parameters: dict[str, str], key: str) -> bool:
-    return any(
-        hooks_of(parameters.get("hooks", ""), phase, [key]) for phase in (Phase.BEFORE_MACHINE, Phase.AFTER_MACHINE)
-    )
+    """Return whether the pool with this key has a `beforeMachine` or an `afterMachine` hook."""
+    hooks = parameters.get("hooks", "")
+    return any(hooks_of(hooks, phase, [key]) for phase in (Phase.BEFORE_MACHINE, Phase.AFTER_MACHINE))

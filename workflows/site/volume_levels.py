@@ -12,20 +12,25 @@ from workflows.site.keys import SiteKeys
 
 
 def declarations_of(site: SiteKeys, cluster: Cluster) -> tuple[Declaration, ...]:
-    """Return a cluster's lines: the top-level ones, replaced or extended by its own."""
-    by_selector = {(line.driver, line.storage_class): line.spec() for line in (*site.volumes, *cluster.volumes)}
+    """Return a cluster's declarations: the top-level ones, replaced or extended by its own."""
+    by_selector = {(entry.driver, entry.storage_class): entry.spec() for entry in (*site.volumes, *cluster.volumes)}
     return tuple(by_selector.values())
 
 
 def require_valid_volumes(site: SiteKeys) -> None:
-    """Raise ValueError for a line that no run would read, or whose check would not hold every machine."""
+    """Raise ValueError for a declaration that could not protect its volumes.
+
+    Runs read the declarations only if a precondition on volumes is enabled. A declaration's check must apply to the
+    whole cluster, because a pool's check would not hold the machines of other pools.
+    """
     for cluster in site.enforced:
-        checks = [check.name for check in (*site.checks, *cluster.checks)]
+        check_names = [check.name for check in (*site.checks, *cluster.checks)]
         for declaration in declarations_of(site, cluster):
             if not site.preconditions.local_volumes:
                 raise ValueError("volumes: runs read no volumes without preconditions.allVolumes: true; add that key")
-            if declaration.check and declaration.check not in checks:
-                advice = did_you_mean(declaration.check, checks) or "; add it there, or move it there from its pool"
+            if declaration.check and declaration.check not in check_names:
+                typo_hint = did_you_mean(declaration.check, check_names)
+                advice = typo_hint or "; add it there, or move it there from its pool"
                 raise ValueError(
                     f"cluster {cluster.name}: volumes names the check {declaration.check}, which is neither in the "
                     f"top-level checks nor in the cluster's{advice}"

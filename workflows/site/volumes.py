@@ -22,13 +22,13 @@ class Volumes(Part):
 
     @model_validator(mode="before")
     @classmethod
-    def _is_no_storage_entry(cls, line: Any) -> Any:
-        if isinstance(line, dict) and line.keys() >= {"kind", "disks"}:
+    def _reject_storage_entry(cls, entry: Any) -> Any:
+        if isinstance(entry, dict) and entry.keys() >= {"kind", "disks"}:
             raise ValueError("a line with kind and disks belongs under storage (docs/storage.md)")
-        return line
+        return entry
 
     @model_validator(mode="after")
-    def _selects_and_answers(self) -> "Volumes":
+    def _require_selector_and_protection(self) -> "Volumes":
         if self.driver is None and self.storage_class is None:
             raise ValueError("expected driver, storageClass or both (docs/storage.md)")
         if (self.data is None) == (self.check is None):
@@ -39,18 +39,18 @@ class Volumes(Part):
         return Declaration(self.driver, self.storage_class, Data(self.data) if self.data else None, self.check)
 
 
-def _no_duplicates(lines: tuple[Volumes, ...]) -> tuple[Volumes, ...]:
+def _reject_duplicates(entries: tuple[Volumes, ...]) -> tuple[Volumes, ...]:
     selectors = set()
-    for line in lines:
-        if (line.driver, line.storage_class) in selectors:
-            raise ValueError(f"{line.driver or line.storage_class!r} is listed more than once; keep one line")
-        selectors.add((line.driver, line.storage_class))
-    return lines
+    for entry in entries:
+        if (entry.driver, entry.storage_class) in selectors:
+            raise ValueError(f"{entry.driver or entry.storage_class!r} is listed more than once; keep one line")
+        selectors.add((entry.driver, entry.storage_class))
+    return entries
 
 
 VolumesList = Annotated[
     tuple[Volumes, ...],
     Field(strict=False),
-    AfterValidator(_no_duplicates),
+    AfterValidator(_reject_duplicates),
     BeforeValidator(empty_if_blank, json_schema_input_type=tuple[Volumes, ...] | None),
 ]

@@ -10,50 +10,53 @@ from guards.shared.workload_access import Grant
 from workflows.site.forms import OBJECT_NAME, RESOURCE, Name, Part
 
 _OWN_KUBECONFIG = "If the hook needs that, mount a kubeconfig of your own"
+_CREDENTIAL_RESOURCE = re.compile(r"secrets?|token(s|requests?|reviews?)?")
 
 
-def _no_wildcard(text: str) -> str:
+def _reject_wildcard(text: str) -> str:
     if "*" in text:
         raise ValueError(f"{text!r} is a wildcard; list what the hook needs")
     return text
 
 
-def _valid_group(text: str) -> str:
-    if _no_wildcard(text) and not re.fullmatch(OBJECT_NAME, text):
+def _validate_group(text: str) -> str:
+    _reject_wildcard(text)
+    if text and not re.fullmatch(OBJECT_NAME, text):
         raise ValueError(f'seen {text!r}, expected an API group like apps, without a version, or "" for the core group')
     return text
 
 
-def _valid_resource(text: str) -> str:
-    parts = _no_wildcard(text).split("/")
-    if any(re.fullmatch(r"secrets?|token(s|requests?|reviews?)?", part.lower().partition(".")[0]) for part in parts):
+def _validate_resource(text: str) -> str:
+    parts = _reject_wildcard(text).split("/")
+    names = [part.lower().partition(".")[0] for part in parts]  # `RESOURCE.GROUP` counts as RESOURCE
+    if any(_CREDENTIAL_RESOURCE.fullmatch(name) for name in names):
         raise ValueError(f"{text} is refused: Secrets and tokens give the rights of other accounts. {_OWN_KUBECONFIG}")
     if len(parts) > 2 or not all(re.fullmatch(RESOURCE, part) for part in parts):
         raise ValueError(f"seen {text!r}, expected a resource like pods or deployments/scale")
     return text
 
 
-def _valid_verb(text: str) -> str:
-    if _no_wildcard(text).lower().startswith(("bind", "escalate", "impersonate")):
+def _validate_verb(text: str) -> str:
+    if _reject_wildcard(text).lower().startswith(("bind", "escalate", "impersonate")):
         raise ValueError(f"{text} is refused: it gives the rights of other accounts. {_OWN_KUBECONFIG}")
     if not re.fullmatch(r"[a-z]+", text):
         raise ValueError(f"seen {text!r}, expected a verb like get, list or patch")
     return text
 
 
-def _valid_name(text: str) -> str:
+def _validate_name(text: str) -> str:
     if not text:
         raise ValueError("empty, expected the name of an object")
-    return _no_wildcard(text)
+    return _reject_wildcard(text)
 
 
-def _not_empty(values: tuple[str, ...]) -> tuple[str, ...]:
+def _reject_empty(values: tuple[str, ...]) -> tuple[str, ...]:
     if not values:
         raise ValueError("empty, expected at least one")
     return values
 
 
-_NOT_EMPTY = Field(strict=False), AfterValidator(_not_empty)
+_NOT_EMPTY = Field(strict=False), AfterValidator(_reject_empty)
 
 
 class WorkloadRule(Part):
@@ -61,13 +64,13 @@ class WorkloadRule(Part):
     refused.
     """
 
-    api_groups: Annotated[tuple[Annotated[str, AfterValidator(_valid_group)], ...], *_NOT_EMPTY]
+    api_groups: Annotated[tuple[Annotated[str, AfterValidator(_validate_group)], ...], *_NOT_EMPTY]
     """API groups, with `""` for the core group."""
-    resources: Annotated[tuple[Annotated[str, AfterValidator(_valid_resource)], ...], *_NOT_EMPTY]
+    resources: Annotated[tuple[Annotated[str, AfterValidator(_validate_resource)], ...], *_NOT_EMPTY]
     """Plural resource names, such as `pods` or `deployments/scale`."""
-    verbs: Annotated[tuple[Annotated[str, AfterValidator(_valid_verb)], ...], *_NOT_EMPTY]
+    verbs: Annotated[tuple[Annotated[str, AfterValidator(_validate_verb)], ...], *_NOT_EMPTY]
     """Verbs, such as `get` or `patch`."""
-    resource_names: tuple[Annotated[str, AfterValidator(_valid_name)], ...] = Field(default=(), strict=False)
+    resource_names: tuple[Annotated[str, AfterValidator(_validate_name)], ...] = Field(default=(), strict=False)
     """Names of the only objects that the rule applies to."""
     namespace: Name | None = None
     """The only namespace that the rule applies to. If omitted, it applies to the whole cluster."""

@@ -38,11 +38,13 @@ def service_from(environ: Mapping[str, str]) -> WorkflowsService:
     """Return a Hera client for the Argo Server, configured only from the argo CLI's environment variables."""
     address = environ["ARGO_SERVER"].strip().rstrip("/")
     if "://" not in address:
-        address = f"{'http' if environ.get('ARGO_SECURE') == 'false' else 'https'}://{address}"
+        scheme = "http" if environ.get("ARGO_SECURE") == "false" else "https"
+        address = f"{scheme}://{address}"
     service = WorkflowsService(
         host=f"{address}/{environ.get('ARGO_BASE_HREF', '').strip('/')}",
         verify_ssl=environ.get("ARGO_INSECURE_SKIP_VERIFY") != "true",
     )
+
     token = environ.get("ARGO_TOKEN", "").strip()
     # Hera falls back to the credentials in `global_config`, and requests to ~/.netrc. Both may be for another server.
     service.token = f"Bearer {token}" if len(token.split()) == 1 else token or None
@@ -64,7 +66,7 @@ class ArgoServer:
 
     def __init__(self, service: WorkflowsService, *, owned: bool) -> None:
         url = (service.host or "").rstrip("/")
-        # Neither value is quoted in the errors: both may contain a secret.
+        # The errors quote neither the URL nor the token, because both may contain a secret.
         if not _URL.fullmatch(url):
             source = "ARGO_SERVER with ARGO_BASE_HREF" if owned else "the service's host"
             raise Problem(Exit.USAGE, f"{source} is not a valid address. Expected: https://HOST[:PORT][/PATH]")
@@ -72,6 +74,7 @@ class ArgoServer:
             raise Problem(Exit.USAGE, "the Argo Server token is not one line of ASCII. Next: set ARGO_TOKEN again")
         if not service.verify_ssl:  # the user asked for this, and urllib3 would print a warning for each request
             warnings.filterwarnings("ignore", f"Unverified HTTPS request .*'{re.escape(str(urlsplit(url).hostname))}'")
+
         self.connection = _Address(url)
         self._service = service
         self._owned = owned
@@ -86,7 +89,7 @@ class ArgoServer:
         request = _CreateRequest(workflow=models.Workflow.model_validate(body), server_dry_run=dry_run or None)
         action = f"create {kind.resource} in {namespace}"
         try:
-            return self._call(action, kind, "", lambda service: service.create_workflow(request, namespace))
+            return self._call(action, kind, name="", method=lambda service: service.create_workflow(request, namespace))
         except Unreachable as error:
             raise Unreachable(f"{error}; the Workflow may have been created") from None
 
@@ -98,15 +101,24 @@ class ArgoServer:
             self._service.session.close()
 
     def _call(self, action: str, kind: Kind, name: str, method: Callable[[WorkflowsService], object]) -> Object:
+        """Send the request that `method` makes on Hera's service, and return the object in the response.
+
+        A failure raises the KubeError that the Kubernetes client would raise. `action` describes the request for
+        the error message, and `name` is the name of the requested object, if it has one yet.
+        """
         action = f"{action} on Argo Server {self.connection.server}"
-        response = self._send(action, _request_of(self._service, self.connection.server, method))
+        response = self._send(action, _capture_request(self._service, self.connection.server, method))
         document: Object = {}
         with suppress(ValueError, TypeError):
             document = {**response.json()}
-        status, message = response.status_code, self._redact(document.get("message", ""))
+        status = response.status_code
+        message = self._redact(document.get("message", ""))
+
         metadata = document.get("metadata")
-        if status == 200 and isinstance(metadata, dict) and all(map(metadata.get, ("name", "namespace", "uid"))):
+        is_object = isinstance(metadata, dict) and all(map(metadata.get, ("name", "namespace", "uid")))
+        if status == 200 and is_object:
             return document | {"apiVersion": f"{kind.group}/{kind.versions[0]}", "kind": kind.name}
+
         failure = f"{action}: HTTP {status}"
         if message:
             failure += f": {message}"
@@ -114,7 +126,8 @@ class ArgoServer:
             raise Unauthenticated(f"{failure}. Next: set a valid ARGO_TOKEN, or pass --context to use a kubeconfig")
         if status == 403:
             raise Forbidden(failure)
-        if status == 404 and name and document.get("code") == _GRPC_NOT_FOUND and name in message:
+        reports_missing_object = name and document.get("code") == _GRPC_NOT_FOUND and name in message
+        if status == 404 and reports_missing_object:
             raise NotFound(failure)  # any other 404 comes from a proxy or a wrong path
         if status in (400, 409, 422) and message:
             raise Invalid(failure)
@@ -128,25 +141,27 @@ class ArgoServer:
         It runs in a thread because the `requests` library applies its timeout to each read, and not to the whole
         request.
         """
-        done: queue.SimpleQueue[Any] = queue.SimpleQueue()
+        results: queue.SimpleQueue[Any] = queue.SimpleQueue()
 
         def send() -> None:
             try:
-                done.put(self._service.session.request(**request, timeout=TIMEOUT, allow_redirects=False))
+                results.put(self._service.session.request(**request, timeout=TIMEOUT, allow_redirects=False))
             except Exception as error:
-                done.put(error)
+                results.put(error)
 
         threading.Thread(target=send, daemon=True).start()
         try:
-            result = done.get(timeout=TIMEOUT)
+            result = results.get(timeout=TIMEOUT)
         except queue.Empty:
             raise Unreachable(f"{action}: no response within {TIMEOUT:g}s") from None
         if not isinstance(result, Exception):
             return result
+
+        # `requests` wraps an error several times, and the innermost exception has the useful message.
         while cause := result.__cause__ or result.__context__:
             result = cause
-        untrusted = "CERTIFICATE_VERIFY_FAILED" in str(result)
-        hint = "Set REQUESTS_CA_BUNDLE to the server's CA certificate" if untrusted else _CHECK_ADDRESS
+        is_untrusted_certificate = "CERTIFICATE_VERIFY_FAILED" in str(result)
+        hint = "Set REQUESTS_CA_BUNDLE to the server's CA certificate" if is_untrusted_certificate else _CHECK_ADDRESS
         raise Unreachable(f"{action}: {self._redact(result)}. {hint}")
 
     def _redact(self, message: object) -> str:
@@ -168,11 +183,15 @@ class _Intercepted(Exception):
 
 
 class _Recorder:
+    """A stand-in for Hera's HTTP session that captures a request instead of sending it."""
+
     def request(self, method: str, **options: Any) -> NoReturn:
         raise _Intercepted({"method": method, **options})
 
 
-def _request_of(service: WorkflowsService, url: str, method: Callable[[WorkflowsService], object]) -> dict[str, Any]:
+def _capture_request(
+    service: WorkflowsService, url: str, method: Callable[[WorkflowsService], object]
+) -> dict[str, Any]:
     """Return the request that a call of Hera's service would send, as keyword arguments for `requests`."""
     recording: Any = copy.copy(service)
     recording.host = f"{url}/"  # without the slash, Hera drops the base path

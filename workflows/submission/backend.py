@@ -38,11 +38,12 @@ def argo_server(
 
     Passing a kubeconfig, a context or a service overrides the environment variable ARGO_SERVER.
     """
-    explicit = kubeconfig is not None or context is not None
-    if explicit and service:
+    has_kubeconfig_flag = kubeconfig is not None or context is not None
+    if has_kubeconfig_flag and service:
         raise Problem(Exit.USAGE, "a service and a kubeconfig or context were both given. Next: pass only one")
-    if explicit or not (service or os.environ.get("ARGO_SERVER")):
+    if has_kubeconfig_flag or not (service or os.environ.get("ARGO_SERVER")):
         return None
+
     from workflows.submission.argo_server import ArgoServer, service_from  # Hera takes a second to import
 
     return ArgoServer(service or service_from(os.environ), owned=service is None)

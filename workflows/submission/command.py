@@ -41,6 +41,7 @@ examples:
   capi-rollout submit --dry-run client -o yaml | kubectl create -f -"""
 
 _WaitForResult = Callable[[timedelta | None], tuple[Result, list[str]]]
+"""Waits for a run, up to a timeout. Returns its result, and any lines that describe a failure."""
 
 
 class DryRun(StrEnum):
@@ -52,7 +53,7 @@ class DryRun(StrEnum):
 @reported
 @parameter_flags()
 def submit(  # noqa: PLR0913 - a parameter is a flag
-    which: Which,
+    options: Which,
     every: Annotated[
         bool, typer.Option("--all", help="Roll out every cluster of the config file in turn; stop at a failure.")
     ] = False,
@@ -76,38 +77,39 @@ def submit(  # noqa: PLR0913 - a parameter is a flag
     If ARGO_SERVER is set and neither --context nor --kubeconfig is given, the run is submitted through Argo Server,
     with ARGO_TOKEN, ARGO_SECURE, ARGO_INSECURE_SKIP_VERIFY and ARGO_BASE_HREF as in the argo CLI.
     """
-    limit = timeout_of(timeout) if timeout is not None else None
-    _check_flags(which, dry_run, every=every, waits=watch or wait, has_timeout=timeout is not None)
+    max_wait = timeout_of(timeout) if timeout is not None else None
+    _check_flags(options, dry_run, all_clusters=every, waits=watch or wait, has_timeout=timeout is not None)
     if every and dry_run is DryRun.NONE:
-        return _submit_all(which, output, watch, limit)
+        return _submit_all(options, output, watch, max_wait)
     if every:
-        return _dry_run_of_all(which, output, dry_run)
-    target = which.target()
+        return _dry_run_all(options, output, dry_run)
+
+    target = options.target()
     if target.warning:
         say(f"warning: {target.warning}")
-    with _submit(which, target, dry_run, watch) as (created, wait_for_result):
-        emit(created, output, table=_creation_message(created, dry_run), name=_full_name(created))
+    with _submit(options, target, dry_run, watch) as (manifest, wait_for_result):
+        emit(manifest, output, table=_creation_message(manifest, dry_run), name=_full_name(manifest))
         if watch or wait:
             with left_alone():
-                result, lines = wait_for_result(limit)
+                result, lines = wait_for_result(max_wait)
             say_ending(result, lines)
     return None
 
 
-def _check_flags(which: Which, dry_run: DryRun, *, every: bool, waits: bool, has_timeout: bool) -> None:
-    """Raise Problem if the flags contradict each other."""
+def _check_flags(options: Which, dry_run: DryRun, *, all_clusters: bool, waits: bool, has_timeout: bool) -> None:
+    """Raise `Problem` if the flags contradict each other."""
     if waits and dry_run is not DryRun.NONE:
         raise Problem(Exit.USAGE, "--dry-run starts no run to wait for. Next: remove --watch and --wait")
-    waits_for_each = every and dry_run is DryRun.NONE
+    waits_for_each = all_clusters and dry_run is DryRun.NONE
     if has_timeout and not (waits or waits_for_each):
         raise Problem(Exit.USAGE, "--timeout needs --wait or --watch")
-    if every and which.given.get("repair") == "true":
+    if all_clusters and options.given.get("repair") == "true":
         raise Problem(Exit.USAGE, "--repair is a decision about one cluster. Next: pass --cluster instead of --all")
 
 
 @contextmanager
 def _submit(
-    which: Which, target: Target, dry_run: DryRun = DryRun.NONE, watch: bool = False
+    options: Which, target: Target, dry_run: DryRun = DryRun.NONE, watch: bool = False
 ) -> "Iterator[tuple[Object, _WaitForResult]]":
     """Submit a run, and yield a pair: its Workflow, and a function that waits for the run's result.
 
@@ -124,60 +126,61 @@ def _submit(
         cluster = f"{target.parameters.cluster_namespace}/{target.parameters.cluster_name}"
         say(f"cluster {cluster}  scope {target.parameters.scope}  Workflow namespace {target.namespace}")
         notice = runs.blocked_by(backend, target)
-        created = runs.submit(backend, target, body, dry_run=dry_run is DryRun.SERVER)
+        manifest = runs.submit(backend, target, body, dry_run=dry_run is DryRun.SERVER)
         if notice:
             say(notice)
-        return created
+        return manifest
 
     if dry_run is DryRun.CLIENT:
         yield body, lambda _: (Result(Exit.DONE, "nothing was submitted"), [])
-    elif server := argo_server(which.kubeconfig, which.context):
+    elif server := argo_server(options.kubeconfig, options.context):
         say(f"Argo Server {server.connection.server}  (from ARGO_SERVER)", bold=True)
         if watch:
             say("--watch needs the Kubernetes API (--context or --kubeconfig); waiting without progress instead")
         with closing(server):
-            created = create(server)
-            yield created, lambda limit: (runs.wait(server, created, limit, tell=say), [])
+            manifest = create(server)
+            yield manifest, lambda max_wait: (runs.wait(server, manifest, max_wait, tell=say), [])
     else:
-        with which.connected() as client:
-            created = create(client)
+        with options.connected() as client:
+            manifest = create(client)
             for finding in limits_ahead(client, target):
                 say(f"warning: {finding}")
 
-            def wait_for_result(limit: timedelta | None) -> tuple[Result, list[str]]:
+            def wait_for_result(max_wait: timedelta | None) -> tuple[Result, list[str]]:
                 if not watch:
-                    return runs.wait(client, created, limit, tell=say), []
-                live = reader(client, target, created["metadata"]["name"])
-                return followed(client, live, console(stderr=True), limit)
+                    return runs.wait(client, manifest, max_wait, tell=say), []
+                cluster_reader = reader(client, target, manifest["metadata"]["name"])
+                return followed(client, cluster_reader, console(stderr=True), max_wait)
 
-            yield created, wait_for_result
+            yield manifest, wait_for_result
 
 
-def _submit_all(which: Which, output: Output, watch: bool, limit: timedelta | None) -> None:
+def _submit_all(options: Which, output: Output, watch: bool, max_wait: timedelta | None) -> None:
+    """Roll out every cluster in turn, print a table of the results, and exit with the overall result."""
     from workflows.submission import fleet
 
-    failure: list[str] = []
+    failure_lines: list[str] = []
 
-    def roll(turn: fleet.Turn) -> Result:
-        nonlocal failure
-        with _submit(which, turn.target, watch=watch) as (created, wait_for_result):
-            turn.run = created["metadata"]["name"]
-            say(_creation_message(created, DryRun.NONE))
-            result, failure = wait_for_result(limit)
+    def roll_out_cluster(cluster_run: fleet.Turn) -> Result:
+        nonlocal failure_lines
+        with _submit(options, cluster_run.target, watch=watch) as (manifest, wait_for_result):
+            cluster_run.run = manifest["metadata"]["name"]
+            say(_creation_message(manifest, DryRun.NONE))
+            result, failure_lines = wait_for_result(max_wait)
             return result
 
-    turns = fleet.in_order(which.targets(), roll)
-    names = "\n".join(f"workflow.argoproj.io/{turn.run}" for turn in turns if turn.run)
-    table = "\n".join(fleet.lines(turns, columns()))
-    emit({"clusters": [turn.document() for turn in turns]}, output, table=table, name=names)
-    say_ending(fleet.outcome(turns), failure)
+    cluster_runs = fleet.in_order(options.targets(), roll_out_cluster)
+    names = "\n".join(f"workflow.argoproj.io/{cluster_run.run}" for cluster_run in cluster_runs if cluster_run.run)
+    table = "\n".join(fleet.lines(cluster_runs, columns()))
+    emit({"clusters": [cluster_run.document() for cluster_run in cluster_runs]}, output, table=table, name=names)
+    say_ending(fleet.outcome(cluster_runs), failure_lines)
 
 
-def _dry_run_of_all(which: Which, output: Output, dry_run: DryRun) -> None:
+def _dry_run_all(options: Which, output: Output, dry_run: DryRun) -> None:
     workflows = []
-    for target in which.targets():
-        with _submit(which, target, dry_run) as (created, _):
-            workflows.append(created)
+    for target in options.targets():
+        with _submit(options, target, dry_run) as (manifest, _):
+            workflows.append(manifest)
     table = "\n".join(_creation_message(workflow, dry_run) for workflow in workflows)
     names = "\n".join(map(_full_name, workflows))
     emit({"apiVersion": "v1", "kind": "List", "items": workflows}, output, table=table, name=names)

@@ -30,6 +30,7 @@ class Turn:
     target: Target
     state: State = State.NOT_STARTED
     run: str = ""
+    """The name of the run's Workflow. Empty until it has been submitted."""
     result: Result | None = None
 
     @property
@@ -38,7 +39,7 @@ class Turn:
 
     @property
     def label(self) -> str:
-        """The state in words. In JSON, a stop is `failed`."""
+        """The state to show in a table. Unlike `state`, it tells a stopped run from a failed one."""
         return "stopped" if self.result and self.result.is_stop else self.state
 
     def document(self) -> dict[str, object]:
@@ -52,47 +53,51 @@ class Turn:
         }
 
 
-def in_order(targets: Sequence[Target], roll: Callable[[Turn], Result]) -> list[Turn]:
-    """Roll out the clusters in order until one does not succeed, and return a Turn for every target.
+def in_order(targets: Sequence[Target], roll_out: Callable[[Turn], Result]) -> list[Turn]:
+    """Roll out the clusters in order until one does not succeed, and return a `Turn` for every target.
 
-    `roll` submits the run of one cluster, stores its name in the Turn, and waits for its result.
+    `roll_out` submits the run of one cluster, stores its name in the `Turn`, and waits for its result.
     """
-    turns = [Turn(target) for target in targets]
-    for turn in turns:
+    cluster_runs = [Turn(target) for target in targets]
+    for cluster_run in cluster_runs:
         try:
-            turn.result = roll(turn)
+            cluster_run.result = roll_out(cluster_run)
         except (Problem, KubeError) as error:
-            if turn.run or isinstance(error, CreateUnconfirmed):
-                turn.result = Unfinished(error.exit, str(error))
+            if cluster_run.run or isinstance(error, CreateUnconfirmed):
+                cluster_run.result = Unfinished(error.exit, str(error))
             else:
-                turn.result = Result(error.exit, str(error))
+                cluster_run.result = Result(error.exit, str(error))
         except KeyboardInterrupt:
-            turn.result = Unfinished(Exit.CTRL_C, "interrupted; a run that was submitted continues")
-        if turn.result.exit is not Exit.DONE:
-            left_running = isinstance(turn.result, Unfinished) or turn.result.exit is Exit.CLI_TIMEOUT
-            turn.state = State.UNFINISHED if left_running else State.FAILED
+            cluster_run.result = Unfinished(Exit.CTRL_C, "interrupted; a run that was submitted continues")
+
+        if cluster_run.result.exit is not Exit.DONE:
+            may_still_run = isinstance(cluster_run.result, Unfinished) or cluster_run.result.exit is Exit.CLI_TIMEOUT
+            cluster_run.state = State.UNFINISHED if may_still_run else State.FAILED
             break
-        turn.state = State.DONE
-    return turns
+        cluster_run.state = State.DONE
+    return cluster_runs
 
 
-def outcome(turns: Sequence[Turn]) -> Result:
+def outcome(cluster_runs: Sequence[Turn]) -> Result:
     """Return the overall result of `submit --all`: success, or the result of the first cluster that did not succeed."""
-    done = sum(turn.state is State.DONE for turn in turns)
-    if done == len(turns):
-        return Result(Exit.DONE, f"{done} of {done} clusters")
-    last = turns[done]
-    assert last.result is not None
-    counts = f"{done} done, {len(turns) - done - 1} not started, {last.cluster} {last.label}"
-    return Result(last.result.exit, f"{counts}: {last.result.sentence}", commands=last.result.commands)
+    done_count = sum(cluster_run.state is State.DONE for cluster_run in cluster_runs)
+    if done_count == len(cluster_runs):
+        return Result(Exit.DONE, f"{done_count} of {done_count} clusters")
+
+    unsuccessful = cluster_runs[done_count]
+    result = unsuccessful.result
+    assert result is not None
+    remaining_count = len(cluster_runs) - done_count - 1
+    counts = f"{done_count} done, {remaining_count} not started, {unsuccessful.cluster} {unsuccessful.label}"
+    return Result(result.exit, f"{counts}: {result.sentence}", commands=result.commands)
 
 
-def lines(turns: Sequence[Turn], width: int) -> list[str]:
+def lines(cluster_runs: Sequence[Turn], width: int) -> list[str]:
     rows = [("CLUSTER", "STATE", "RUN", "EXIT", "")]
-    for turn in turns:
+    for cluster_run in cluster_runs:
         code = reason = ""
-        if turn.result:
-            code = str(int(turn.result.exit))
-            reason = printable(turn.result.reason, 200)
-        rows.append((turn.cluster, turn.label, turn.run, code, reason))
+        if cluster_run.result:
+            code = str(int(cluster_run.result.exit))
+            reason = printable(cluster_run.result.reason, 200)
+        rows.append((cluster_run.cluster, cluster_run.label, cluster_run.run, code, reason))
     return table_lines(rows, width)

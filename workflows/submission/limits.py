@@ -1,4 +1,8 @@
-"""Look at the cluster once, to warn if the run that is being submitted will not finish the rollout."""
+"""Warn at `submit` if the new run will probably not finish the rollout.
+
+A run ends at its deadline, and its Workflow has room for only a limited number of machines. A large cluster can
+exceed either limit. This module reads the cluster once, and makes the same forecast as the run's first poll.
+"""
 
 from datetime import timedelta
 
@@ -24,6 +28,9 @@ def limits_ahead(client: Client, target: Target) -> list[Finding]:
         lease_state, _ = LeaseLock(client, client, parameters).peek()
     except KubeError:
         return []  # submitting needs no right to read the cluster, and the run gives the same warnings
-    poll = Poll(snapshot, with_history(RunState(started_at=snapshot.taken_at), lease_state), parameters)
+
+    run_state = with_history(RunState(started_at=snapshot.taken_at), lease_state)
+    poll = Poll(snapshot, run_state, parameters)
     deadline = parameters.deadline or mode.deadline
+    # The new run has used no time and replaced no machine yet.
     return [*past_the_deadline(poll, deadline, timedelta(0)), *fills_the_workflow(poll, 0)]

@@ -17,13 +17,7 @@ from guards.kube.fields import label
 from guards.kube.ports import Object
 from guards.runner.follower import Follower
 from guards.shared.cli_hints import cli_hint
-from guards.shared.naming import (
-    INSTANCE_LABEL,
-    SUBMITTED_BY,
-    WORKFLOW_TEMPLATE,
-    instance_labels,
-    name_prefix,
-)
+from guards.shared.naming import INSTANCE_LABEL, SUBMITTED_BY, WORKFLOW_TEMPLATE, instance_labels, name_prefix
 from guards.shared.resources import WORKFLOWS
 from workflows.live.polling import labels_of
 from workflows.live.run import read_run
@@ -48,7 +42,7 @@ def submission(target: Target) -> Object:
 
 
 def anonymous(target: Target) -> Object:
-    """Return the Workflow manifest of a run, the same for every user and on every machine."""
+    """Return the Workflow manifest of a run, without the annotation that names who has submitted it."""
     naming = {"generateName": name_prefix(target.parameters.cluster_name)}
     return run_workflow(naming, target.namespace, target.given, target.instance_id)
 
@@ -57,20 +51,22 @@ def submit(client: Backend, target: Target, body: Object, *, dry_run: bool) -> O
     """Check that the template is installed and compatible, then create the Workflow with a single request."""
     template = _get_template(client, target.namespace, body["spec"]["workflowTemplateRef"]["name"])
     check_template(template, target)
+
     metadata = body["metadata"]
     labels = metadata.get("labels", {}) | instance_labels(_instance_id(template, target))
     body = body | {"metadata": metadata | {"labels": labels}}
+
     try:
         return client.create(WORKFLOW, target.namespace, body, dry_run=dry_run)
     except Unauthenticated:
         raise
     except Forbidden as error:
-        raise _permission_problem(client, "create", WORKFLOW, target.namespace, error) from error
+        raise _permission_error(client, "create", WORKFLOW, target.namespace, error) from error
     except Invalid as error:
         raise Problem(Exit.USAGE, str(error)) from error
     except Unreachable as error:
-        listing = _list_command(client, target.namespace, metadata["labels"])
-        raise CreateUnconfirmed(error.exit, f"{error}. Next, before submitting again: {listing}") from error
+        list_command = _list_command(client, target.namespace, metadata["labels"])
+        raise CreateUnconfirmed(error.exit, f"{error}. Next, before submitting again: {list_command}") from error
 
 
 def _list_command(client: Backend, namespace: str, labels: dict[str, str]) -> str:
@@ -92,6 +88,7 @@ def blocked_by(client: Backend, target: Target) -> str:
         runs = client.list(WORKFLOW, target.namespace, labels_of(target.parameters), read_run)
     except KubeError:
         return ""
+
     for run in runs:
         if run.suspension and run.suspension.needs_approval:
             explain = cli_hint("explain", target.parameters.cluster_name, target.parameters.cluster_namespace)
@@ -110,51 +107,58 @@ def wait(
     if isinstance(client, Client):  # Argo Server is only polled
         terms = (f"{key}={value}" for key, value in metadata.get("labels", {}).items() if key in _WATCHED_LABELS)
         client.watch([WORKFLOW], metadata["namespace"], ",".join(terms))
-    return Follower(client, client, metadata["namespace"], metadata["name"], metadata["uid"], tell).to_the_end(timeout)
+
+    follower = Follower(client, client, metadata["namespace"], metadata["name"], metadata["uid"], tell)
+    return follower.to_the_end(timeout)
 
 
 def _instance_id(template: Object, target: Target) -> str | None:
     """Return the Argo controller's instance ID. The WorkflowTemplate and the config file must agree on it."""
-    applied = label(template, INSTANCE_LABEL)
-    if applied and target.instance_id and applied != target.instance_id:
+    template_instance = label(template, INSTANCE_LABEL)
+    if template_instance and target.instance_id and template_instance != target.instance_id:
         raise Problem(
             Exit.CONTRACT,
-            f"the WorkflowTemplate {target.namespace}/{WORKFLOW_TEMPLATE} belongs to controller instance {applied}, "
-            f"but argo.instanceID is {target.instance_id}. Next: capi-rollout export && {APPLY}",
+            f"the WorkflowTemplate {target.namespace}/{WORKFLOW_TEMPLATE} belongs to controller instance "
+            f"{template_instance}, but argo.instanceID is {target.instance_id}. "
+            f"Next: capi-rollout export && {APPLY}",
         )
-    return applied or target.instance_id
+    return template_instance or target.instance_id
 
 
 def _get_template(client: Backend, namespace: str, name: str) -> Object:
+    """Return an installed WorkflowTemplate, or raise `Problem` with advice on why it cannot be read."""
     try:
         return client.get(WORKFLOW_TEMPLATE_KIND, namespace, name)
     except NotServed as error:
         text = f"{client.connection.server} does not run Argo Workflows: {error}. Next: check --context"
         raise Problem(error.exit, text) from error
     except NotFound as error:
-        first = "" if name == WORKFLOW_TEMPLATE else "capi-rollout export, add the file that it names, and "
-        text = f"there is no WorkflowTemplate {name} in namespace {namespace}. Next: {first}{APPLY}, or pass -n"
+        export_advice = "" if name == WORKFLOW_TEMPLATE else "capi-rollout export, add the file that it names, and "
+        text = f"there is no WorkflowTemplate {name} in namespace {namespace}. Next: {export_advice}{APPLY}, or pass -n"
         raise Problem(Exit.CONTRACT, text) from error
     except Invalid as error:  # Argo Server rejects a template of another controller instance
         raise Problem(Exit.CONTRACT, f"{error}. Next: compare argo.instanceID with the server's") from error
     except Unauthenticated:
         raise
     except Forbidden as error:
-        raise _permission_problem(client, "get", WORKFLOW_TEMPLATE_KIND, namespace, error) from error
+        raise _permission_error(client, "get", WORKFLOW_TEMPLATE_KIND, namespace, error) from error
 
 
 def check_template(template: Object, target: Target) -> None:
     """Reject arguments that the template does not declare, which Argo would silently ignore."""
-    if unknown := undeclared(template, target.given):
+    if unknown_parameters := undeclared(template, target.given):
         raise Problem(
             Exit.CONTRACT,
-            f"the WorkflowTemplate {target.namespace}/{WORKFLOW_TEMPLATE} has no parameter {', '.join(unknown)}: "
+            f"the WorkflowTemplate {target.namespace}/{WORKFLOW_TEMPLATE} has no parameter "
+            f"{', '.join(unknown_parameters)}: "
             f"it was exported by a different release. Next: capi-rollout export && {APPLY}",
         )
 
 
-def _permission_problem(client: Backend, verb: str, kind: Kind, namespace: str, error: Forbidden) -> Problem:
+def _permission_error(client: Backend, verb: str, kind: Kind, namespace: str, error: Forbidden) -> Problem:
     rule = f"{verb} {kind.resource}"
-    direct = isinstance(client, Client)
-    step = f"kubectl auth can-i {rule} -n {namespace}" if direct else "grant it to the token's ServiceAccount"
-    return Problem(Exit.FORBIDDEN, f"not permitted: {rule} in namespace {namespace} ({error}). Next: {step}")
+    if isinstance(client, Client):
+        advice = f"kubectl auth can-i {rule} -n {namespace}"
+    else:
+        advice = "grant it to the token's ServiceAccount"
+    return Problem(Exit.FORBIDDEN, f"not permitted: {rule} in namespace {namespace} ({error}). Next: {advice}")

@@ -9,7 +9,7 @@ from workflows.terminal.problem import Problem
 
 
 def confirm(*, yes: bool) -> None:
-    """Raise Problem unless the operator agrees, or has passed --yes."""
+    """Raise `Problem` unless the operator agrees, or has passed --yes."""
     if yes:
         return
     if not is_interactive():
@@ -23,6 +23,6 @@ def is_interactive() -> bool:
 
 
 def ask(text: str, yes: bool) -> None:
-    """Print what a command is about to do, and raise Problem unless the operator agrees."""
+    """Print what a command is about to do, and raise `Problem` unless the operator agrees."""
     typer.echo(text)
     confirm(yes=yes)

@@ -83,7 +83,7 @@ def emit(document: Any, output: Output, *, table: str, name: str, verbatim: bool
     else:
         text = table if verbatim else as_typed(table)
     if text:
-        typer.echo(text, color=_colour())
+        typer.echo(text, color=_colour_override())
 
 
 def say_result(code: int, sentence: str, brake: tuple[str, ...] = ()) -> None:
@@ -93,20 +93,19 @@ def say_result(code: int, sentence: str, brake: tuple[str, ...] = ()) -> None:
     else:
         _print_to_stderr(f"exit {code}: {sentence}", fg=typer.colors.RED)
     if brake:
-        _print_to_stderr(
-            "\n  ".join(["Brake: these commands pause the rollout, so that no replacement is created.", *brake])
-        )
+        heading = "Brake: these commands pause the rollout, so that no replacement is created."
+        _print_to_stderr("\n  ".join([heading, *brake]))
     raise typer.Exit(code)
 
 
-def say_ending(end: "Result", lines: Sequence[str]) -> None:
+def say_ending(result: "Result", lines: Sequence[str]) -> None:
     """Print the lines that describe a failure, or else the run's status message. Then exit with the run's code."""
     if not lines:
-        say_result(end.exit, end.sentence, end.commands)
+        say_result(result.exit, result.sentence, result.commands)
     say(lines[0], bold=True)
     for line in lines[1:]:
         say(line)
-    raise typer.Exit(end.exit)
+    raise typer.Exit(result.exit)
 
 
 def coloured(lines: Iterable[tuple[str, str]]) -> str:
@@ -156,9 +155,9 @@ def _print_to_stderr(text: str, **style: Any) -> None:
     """Print text to stderr without control characters, because much of it comes from untrusted sources."""
     lines = (printable(line, LONGEST_LINE) for line in as_typed(text).split("\n"))
     # Without `file`, typer bypasses a live display, whose next redraw then erases the line.
-    typer.secho("\n".join(lines), file=sys.stderr, err=True, color=_colour(), **style)
+    typer.secho("\n".join(lines), file=sys.stderr, err=True, color=_colour_override(), **style)
 
 
-def _colour() -> bool | None:
+def _colour_override() -> bool | None:
     """Return False if NO_COLOR is set, else None to auto-detect. Typer ignores NO_COLOR (https://no-color.org)."""
     return False if os.environ.get("NO_COLOR") else None

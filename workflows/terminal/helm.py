@@ -11,9 +11,9 @@ from workflows.terminal.console import Problem
 Helm = Annotated[bool, typer.Option("--helm", help="Render local charts with `helm template`.")]
 
 
-def with_helm(wanted: bool) -> str | None:
-    """Return the path of helm, or None if charts are not to be rendered. Raises Problem."""
-    if not wanted:
+def with_helm(is_enabled: bool) -> str | None:
+    """Return the path of helm, or None if charts are not to be rendered. Raises `Problem`."""
+    if not is_enabled:
         return None
     path = shutil.which("helm")
     if path is None:

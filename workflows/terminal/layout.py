@@ -20,21 +20,26 @@ def columns() -> int:
 
 
 def readable_width() -> int:
-    """Return the terminal's width, but at most WIDEST, which is also the width for a pipe."""
+    """Return the terminal's width, but at most `WIDEST`, which is also the width for a pipe."""
     return min(get_terminal_size((WIDEST, 0)).columns, WIDEST)
 
 
 def wrapped(text: str, width: int, indent: str = GAP) -> list[str]:
     """Wrap text at spaces, never inside a name or a line to paste. `indent` applies to all lines but the first."""
     # textwrap does not break at a NUL, so that stands in for the spaces of a line to paste.
-    joined = _CONFIG_LINE.sub(lambda match: match[0].replace(" ", "\0"), text)
-    lines = wrap(joined, max(width, 1), subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
+    protected_text = _CONFIG_LINE.sub(lambda match: match[0].replace(" ", "\0"), text)
+    lines = wrap(
+        protected_text, max(width, 1), subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
+    )
     return [line.replace("\0", " ") for line in lines]
 
 
 def continued(command: str, width: int) -> str:
     """Wrap a long command with shell line continuations."""
-    return command if len(command) <= width else " \\\n".join(wrapped(command, width - 2, 3 * GAP))
+    if len(command) <= width:
+        return command
+    lines = wrapped(command, width - len(" \\"), indent=3 * GAP)
+    return " \\\n".join(lines)
 
 
 def table(rows: Sequence[tuple[str, ...]], width: int) -> Iterator[list[str]]:
@@ -44,7 +49,9 @@ def table(rows: Sequence[tuple[str, ...]], width: int) -> Iterator[list[str]]:
     """
     used_columns = [column for column in zip(*rows, strict=True) if any(column[1:])]
     widths = [max(map(len, column)) + len(GAP) for column in used_columns]
-    fitting_count = max(1, sum(end - len(GAP) <= width for end in accumulate(widths)))
+    right_edges = [end - len(GAP) for end in accumulate(widths)]
+    fitting_count = max(1, sum(edge <= width for edge in right_edges))
+
     for row in range(len(rows)):
         line = ""
         overflow = []

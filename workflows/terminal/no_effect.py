@@ -1,4 +1,7 @@
-"""Warnings about flags that a command accepts but cannot use. They are no errors, because scripts may pass them."""
+"""Warnings about flags that a command accepts but cannot use, such as `--repair` in watch mode.
+
+They are not errors, because a script may pass the same flags for every cluster.
+"""
 
 from collections.abc import Iterator, Mapping
 
@@ -11,7 +14,7 @@ def no_effect(reason: str, **flags: object) -> list[str]:
 
 
 def as_flags(arguments: Mapping[str, str]) -> dict[str, bool]:
-    """Return the run parameters of a command line as the keywords of `no_effect`."""
+    """Return whether each run parameter was passed, by its name in snake case."""
     return {spec.field: spec.name in arguments for spec in ASKED}
 
 
@@ -20,28 +23,31 @@ def unused_parameters(
 ) -> Iterator[str]:
     """Yield a warning for each of the `arguments` that the run's other parameters leave without effect.
 
-    `remediates` is None if no config file describes the cluster, so that its mode is unknown too.
+    `remediates` says whether remediation is on. It is None if no config file describes the cluster. The cluster's
+    mode is then unknown too, so the warnings that depend on either are left out.
     """
-    passed = as_flags(arguments)
+    is_passed = as_flags(arguments)
 
-    def if_passed(reason: str, *fields: str) -> list[str]:
-        return no_effect(reason, **{field: passed[field] for field in fields})
+    def warn_if_passed(reason: str, *fields: str) -> list[str]:
+        return no_effect(reason, **{field: is_passed[field] for field in fields})
 
     if not parameters.covers(Scope.WORKERS):
-        yield from if_passed("on how long a run of only the control plane may take", "workers_timeout")
+        yield from warn_if_passed("on how long a run of only the control plane may take", "workers_timeout")
     if not parameters.covers(Scope.CONTROL_PLANE):
-        yield from if_passed("on how long a run of only the workers may take", "control_plane_timeout")
-        yield from if_passed("on a run of only the workers", "allow_two_control_planes")
+        yield from warn_if_passed("on how long a run of only the workers may take", "control_plane_timeout")
+        yield from warn_if_passed("on a run of only the workers", "allow_two_control_planes")
+
     if parameters.acknowledges:
         yield from no_effect("beside --repair or --machine", no_acknowledge=arguments.get("acknowledge") == "false")
     if not parameters.repair_machines:
-        yield from no_effect("without a name", machine=passed["repair_machines"])
+        yield from no_effect("without a name", machine=is_passed["repair_machines"])
+
     if remediates is None:
         return
     if not parameters.enforce:
-        yield from if_passed("in watch mode", "repair_after", "repair")
+        yield from warn_if_passed("in watch mode", "repair_after", "repair")
         yield from no_effect("in watch mode", machine=parameters.repair_machines)
     if not remediates:
-        yield from if_passed("while remediation is off", "remediate", "reboot_mode")
+        yield from warn_if_passed("while remediation is off", "remediate", "reboot_mode")
         if not parameters.reboot_freed:
-            yield from if_passed("without remediation or hosts.rebootFreed", "allow_talos_admin")
+            yield from warn_if_passed("without remediation or hosts.rebootFreed", "allow_talos_admin")

@@ -21,4 +21,9 @@ def merged(notes: Iterable[Note]) -> list[str]:
             clusters_by_text.setdefault(note.text, []).append(note.cluster)
         else:
             clusters_by_text.setdefault(note, [])
-    return [f"{', '.join(clusters)}: {text}" if clusters else text for text, clusters in clusters_by_text.items()]
+
+    lines = []
+    for text, clusters in clusters_by_text.items():
+        prefix = f"{', '.join(clusters)}: " if clusters else ""
+        lines.append(prefix + text)
+    return lines

@@ -113,7 +113,7 @@ def parameter_flags(*, without: tuple[str, ...] = ()) -> Callable[[Callable[...,
     flag.
     """
     specs = tuple(spec for spec in ASKED if spec.name not in without)
-    _, *shared = inspect.signature(Which).parameters.values()
+    _, *shared_options = inspect.signature(Which).parameters.values()  # the first field is not a flag
 
     def decorate(command: Callable[..., None]) -> Callable[..., None]:
         def run(**values: Any) -> None:
@@ -121,14 +121,16 @@ def parameter_flags(*, without: tuple[str, ...] = ()) -> Callable[[Callable[...,
             for spec in specs:
                 value = values.pop(spec.field)
                 if value is not None:
-                    arguments[spec.name] = _text(value)
-            options = {option.name: values.pop(option.name) for option in shared}
+                    arguments[spec.name] = _as_parameter_text(value)
+            options = {option.name: values.pop(option.name) for option in shared_options}
             command(Which(split_cluster(arguments), **options), **values)
 
         # Typer derives the flags from the signature, so `run` gets one that lists them all.
-        _, *specific = inspect.signature(command, eval_str=True).parameters.values()
-        parameters = [option.replace(kind=inspect.Parameter.KEYWORD_ONLY) for option in (*shared, *specific)]
-        parameters += [_flag(spec) for spec in specs]
+        _, *command_options = inspect.signature(command, eval_str=True).parameters.values()
+        parameters = [
+            option.replace(kind=inspect.Parameter.KEYWORD_ONLY) for option in (*shared_options, *command_options)
+        ]
+        parameters += [_build_flag(spec) for spec in specs]
         run.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
         run.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
         run.__doc__ = command.__doc__
@@ -138,20 +140,22 @@ def parameter_flags(*, without: tuple[str, ...] = ()) -> Callable[[Callable[...,
     return decorate
 
 
-def _flag(spec: ParameterSpec) -> inspect.Parameter:
+def _build_flag(spec: ParameterSpec) -> inspect.Parameter:
+    """Return the function parameter from which Typer derives the flag of a run parameter."""
     repeatable = " The flag can be repeated." if spec.name in _REPEATABLE else ""
     default = _DEFAULT_HELP.get(spec.name, spec.default or "empty")
     text = f"{spec.help}{repeatable} [default: {default}]"
-    kind: Any = list[str] | None if spec.name in _REPEATABLE else str | None
+
+    value_type: Any = list[str] | None if spec.name in _REPEATABLE else str | None
     if spec.default in ("true", "false"):
-        kind = bool | None
+        value_type = bool | None
         option = typer.Option(f"{spec.flag}/--no-{spec.flag[2:]}", help=text)
     else:
         complete = (lambda: list(spec.choices)) if spec.choices else None
         names = _ALIASES.get(spec.name, (spec.flag,))
         option = typer.Option(*names, metavar=_metavar(spec), help=text, autocompletion=complete)
     return inspect.Parameter(
-        spec.field, inspect.Parameter.KEYWORD_ONLY, default=None, annotation=Annotated[kind, option]
+        spec.field, inspect.Parameter.KEYWORD_ONLY, default=None, annotation=Annotated[value_type, option]
     )
 
 
@@ -168,15 +172,16 @@ def _metavar(spec: ParameterSpec) -> str:
     return spec.field.rsplit("_", 1)[-1].upper()
 
 
-def _text(value: str | bool | list[str]) -> str:
+def _as_parameter_text(value: str | bool | list[str]) -> str:
+    """Return a flag's value as the text of a run parameter."""
     if isinstance(value, list):
         return ",".join(value)
     return value if isinstance(value, str) else str(value).lower()
 
 
 def target(site_file: Path | None, namespace: str | None, arguments: dict[str, str]) -> Target:
-    """Return the cluster and run parameters that the config file and the flags select. Raises Problem."""
-    site = _optional_site(site_file)
+    """Return the cluster and run parameters that the config file and the flags select. Raises `Problem`."""
+    site = _load_optional_site(site_file)
     if site is None and not arguments.get("clusterName"):
         raise Problem(
             Exit.USAGE,
@@ -186,7 +191,7 @@ def target(site_file: Path | None, namespace: str | None, arguments: dict[str, s
 
 
 def load_site(path: Path, *, for_export: bool = False) -> "Site":
-    """Load the config file, or raise Problem. `for_export` also rejects a check that can never pass."""
+    """Load the config file, or raise `Problem`. `for_export` also rejects a check that can never pass."""
     from workflows.site import SiteError, load
 
     try:
@@ -200,7 +205,7 @@ def load_site(path: Path, *, for_export: bool = False) -> "Site":
         raise Problem(Exit.USAGE, str(error)) from error
 
 
-def _optional_site(path: Path | None) -> "Site | None":
+def _load_optional_site(path: Path | None) -> "Site | None":
     """Load the config file. Return None if no path was given and the default file does not exist."""
     return None if path is None and not SITE.exists() else load_site(path or SITE)
 
@@ -218,6 +223,7 @@ def management_cluster(kubeconfig: str | None, context: str | None, offline: str
         connection = connect(kubeconfig, context)
     except NotConfigured as error:
         raise Problem(Exit.USAGE, f"{error}. Without a cluster: {offline}" if offline else str(error)) from error
+
     say(f"context {connection.context}  {connection.server}", bold=True)
     client = Client(connection)
     try:

@@ -7,11 +7,11 @@ from pathlib import Path
 
 from guards.shared.cli_hints import MODULE, PROGRAM
 
-_VERBS = (
+_SUBCOMMANDS = (
     "approve|brake|connect|doctor|drill|explain|export|gate open|gate close|gate skip|init|install|plan|rehearse|"
     "release|report|runs|schema|status|stop|submit|uninstall|verify|watch"
 )
-OWN_COMMAND = rf"(?<![\w/=.-])(?:{PROGRAM}|{MODULE}) (?=(?:{_VERBS})(?![\w-]))"
+OWN_COMMAND = rf"(?<![\w/=.-])(?:{PROGRAM}|{MODULE}) (?=(?:{_SUBCOMMANDS})(?![\w-]))"
 """Regex that finds the program name in a suggested command, such as `capi-rollout` in `capi-rollout status`.
 
 It matches only before a subcommand, because some Kubernetes objects and folders are named `capi-rollout` too.

@@ -24,14 +24,14 @@ class _CheckedFile(io.FileIO):
         try:
             return super().write(data)
         except OSError as error:
-            # The interpreter flushes the remaining output again at exit.
+            # Python flushes the remaining output again at exit. Send it to /dev/null, so that it cannot fail twice.
             os.dup2(os.open(os.devnull, os.O_WRONLY), self.fileno())
             raise Unwritten(error) from None
 
 
 @contextmanager
 def checked() -> Iterator[None]:
-    """Make failed writes to stdout and stderr raise Unwritten within the context, and flush both on exit."""
+    """Make failed writes to stdout and stderr raise `Unwritten` within the context, and flush both on exit."""
     with ExitStack() as cleanup:
         for name in ("stdout", "stderr"):
             original: TextIO | None = getattr(sys, name)

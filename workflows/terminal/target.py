@@ -58,37 +58,46 @@ FLAGS = Hints()
 
 
 def resolve(site: "Site | None", namespace: str | None, arguments: dict[str, str], hints: Hints = FLAGS) -> Target:
-    """Return the cluster and run parameters that a command acts on. Raise Problem if a value is invalid.
+    """Return the cluster and run parameters that a command acts on. Raise `Problem` if a value is invalid.
 
     If `arguments` lacks the cluster's name or namespace, it comes from the config file. No other value from the config
     file is submitted with the run, because the WorkflowTemplate already has them.
     """
-    arguments = _with_cluster(site, split_cluster(arguments), hints)
+    arguments = _complete_cluster_arguments(site, split_cluster(arguments), hints)
     name = arguments["clusterName"]
-    configured = site.parameters_of(arguments["clusterNamespace"], name) if site else {}
-    parameters = checked(configured | arguments, hints)
+    site_defaults = site.parameters_of(arguments["clusterNamespace"], name) if site else {}
+    parameters = checked(site_defaults | arguments, hints)
     namespace = namespace or (site.argo.namespace if site else ARGO_NAMESPACE)
-    checked({"clusterName": "any", "workflowNamespace": namespace}, hints)
+    checked({"clusterName": "any", "workflowNamespace": namespace}, hints)  # validates only the namespace
 
-    cluster_namespaces = _namespaces_of(site, name)
+    cluster_namespaces = _find_cluster_namespaces(site, name)
     warning = ""
     if site and not cluster_namespaces:
         names = [cluster.name for cluster in site.clusters]
         warning = f"{name} is not in the config file{did_you_mean(name, names)}"
+
     if site is None or namespace != site.argo.namespace:  # the config file says nothing about that installation
-        unused = tuple(unused_parameters(parameters, arguments, remediates=None))
-        return Target(parameters, arguments, namespace, warning=warning, unused=unused)
+        flag_warnings = tuple(unused_parameters(parameters, arguments, remediates=None))
+        return Target(parameters, arguments, namespace, warning=warning, unused=flag_warnings)
 
-    remediates = None
+    remediates = None  # unknown, unless the config file lists the cluster
     if parameters.cluster_namespace in cluster_namespaces:
-        is_set = "maxRemediations" in configured | arguments
-        remediates = parameters.max_remediations > 0 if is_set else site.remediation.enabled
-    unused = tuple(unused_parameters(parameters, arguments, remediates=remediates))
-    return Target(parameters, arguments, namespace, site.argo.instance_id, site.argo.deadline, warning, unused)
+        has_explicit_limit = "maxRemediations" in site_defaults | arguments
+        remediates = parameters.max_remediations > 0 if has_explicit_limit else site.remediation.enabled
+    flag_warnings = tuple(unused_parameters(parameters, arguments, remediates=remediates))
+    return Target(
+        parameters,
+        arguments,
+        namespace,
+        instance_id=site.argo.instance_id,
+        deadline=site.argo.deadline,
+        warning=warning,
+        unused=flag_warnings,
+    )
 
 
-def _with_cluster(site: "Site | None", arguments: dict[str, str], hints: Hints) -> dict[str, str]:
-    """Add the cluster's name and namespace where they are missing. Raise Problem if several would fit."""
+def _complete_cluster_arguments(site: "Site | None", arguments: dict[str, str], hints: Hints) -> dict[str, str]:
+    """Add the cluster's name and namespace where they are missing. Raise `Problem` if several would fit."""
     name = arguments.get("clusterName", "")
     if not name and site and site.clusters:
         names = [cluster.name for cluster in site.clusters]
@@ -96,14 +105,16 @@ def _with_cluster(site: "Site | None", arguments: dict[str, str], hints: Hints) 
         if len(names) > 1:
             hint = hints.cluster.format(name)
             raise Problem(Exit.USAGE, f"the config file has several clusters: {', '.join(names)}. Next: {hint}")
-    namespaces = _namespaces_of(site, name) or ["default"]
+
+    namespaces = _find_cluster_namespaces(site, name) or ["default"]
     if "clusterNamespace" not in arguments and len(namespaces) > 1:
         hint = hints.cluster.format(f"{namespaces[0]}/{name}")
         raise Problem(Exit.USAGE, f"{name} exists in namespaces {', '.join(namespaces)}. Next: {hint}")
     return {"clusterName": name, "clusterNamespace": namespaces[0]} | arguments
 
 
-def _namespaces_of(site: "Site | None", name: str) -> list[str]:
+def _find_cluster_namespaces(site: "Site | None", name: str) -> list[str]:
+    """Return the namespaces in which the config file has a cluster of this name."""
     if site is None:
         return []
     return [cluster.namespace for cluster in site.clusters if cluster.name == name]
@@ -115,15 +126,16 @@ def split_cluster(arguments: dict[str, str]) -> dict[str, str]:
     if not (slash and name):
         return arguments
     if arguments.get("clusterNamespace", namespace) != namespace:
-        other = arguments["clusterNamespace"]
+        given_namespace = arguments["clusterNamespace"]
         raise Problem(
-            Exit.USAGE, f"the cluster is {namespace}/{name}, but its namespace is {other}. Next: pass only one"
+            Exit.USAGE,
+            f"the cluster is {namespace}/{name}, but its namespace is {given_namespace}. Next: pass only one",
         )
     return arguments | {"clusterName": name, "clusterNamespace": namespace}
 
 
 def checked(arguments: dict[str, str], hints: Hints = FLAGS) -> Parameters:
-    """Parse and validate the run parameters. Raise one Problem that names all the invalid ones."""
+    """Parse and validate the run parameters. Raise one `Problem` that names all the invalid ones."""
     try:
         return read_parameters(arguments)
     except BadInput as error:

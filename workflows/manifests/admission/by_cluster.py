@@ -8,9 +8,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from guards.shared.naming import (
-    UPDATE_IN_PROGRESS,
-)
+from guards.shared.naming import UPDATE_IN_PROGRESS
 
 SPELLED_OUT = 20
 """The largest number of clusters for which the admission policy's CEL expressions list every cluster by name.
@@ -98,7 +96,9 @@ def starts_update(control_planes: Mapping[str, str], clusters: Sequence[str]) ->
         default_kind = Counter(kinds.values()).most_common(1)[0][0]
 
     entries = ", ".join(f"'{cluster}': '{kind}/'" for cluster, kind in kinds.items() if kind != default_kind)
-    owner_prefix = f"{{{entries}}}[?variables.cluster].orValue('{default_kind}/')" if entries else f"'{default_kind}/'"
+    owner_prefix = f"'{default_kind}/'"
+    if entries:
+        owner_prefix = f"{{{entries}}}[?variables.cluster].orValue({owner_prefix})"
     return f"""\
 // A control-plane provider's first write of an in-place update. Workers are held at their MachineSet.
 variables.pools.exists(pool, pool.startsWith({owner_prefix}))

@@ -6,11 +6,7 @@ docs/design/safety.md describes the failure that each rule prevents.
 """
 
 from guards.kube.access import ROLLOUT_PERMIT
-from guards.shared.naming import (
-    GATE_CLOCK,
-    GATE_LIVE,
-    GATES_SPEC,
-)
+from guards.shared.naming import GATE_CLOCK, GATE_LIVE, GATES_SPEC
 from workflows.manifests.admission.variables import in_time
 
 CONTROL_PLANE = """\

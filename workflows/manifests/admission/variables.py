@@ -4,10 +4,7 @@ The API server evaluates a variable when it is first used, and a variable can re
 the cluster's RolloutPermit. `machines.removals` names the controllers' functions that make these writes.
 """
 
-from guards.shared.naming import (
-    ETCD_LEAVING,
-    permit_name,
-)
+from guards.shared.naming import ETCD_LEAVING, permit_name
 from guards.shared.strict import HELD_ANNOTATION
 
 _DESIRED_REPLICAS = "machinedeployment.clusters.x-k8s.io/desired-replicas"
