@@ -90,14 +90,14 @@ def _report_signal(journal: "Journal", number: int) -> int:
     forced_exit = threading.Timer(SHUTDOWN_TIMEOUT, os._exit, (int(code),))
     forced_exit.daemon = True
     forced_exit.start()
-    return int(journal.end(ServerClock().now(), Result(code, sentence)).exit)
+    return int(journal.finish(ServerClock().now(), Result(code, sentence)).exit)
 
 
 def _journal() -> "Journal":
     from guards.output.journal import Journal
 
     # Only the WorkflowTemplate sets this variable, so it identifies a workflow pod.
-    return Journal.of_pod(os.environ) if NODE_NAME in os.environ else Journal()
+    return Journal.for_pod(os.environ) if NODE_NAME in os.environ else Journal()
 
 
 def _on_signal(handler: "signal._HANDLER") -> None:

@@ -34,11 +34,11 @@ class Exit(IntEnum):
     """The CLI was interrupted with Ctrl-C. The run continues."""
 
 
-RETRIED = (-1, Exit.UNREACHABLE, Exit.INTERRUPTED, 128, 137, 143, 255)
+RETRIED_EXIT_CODES = (-1, Exit.UNREACHABLE, Exit.INTERRUPTED, 128, 137, 143, 255)
 """The exit codes after which Argo retries a step.
 
 Argo reports -1 if the pod was deleted or never ran. The container runtime reports 128 if it could not start the
 container, 137 and 143 after a signal, and 255 if it has lost the container, as in a power cut.
 """
-RETRIED_IN_A_FAILED_POD = (Exit.DONE, *RETRIED)
+RETRIED_IN_A_FAILED_POD = (Exit.DONE, *RETRIED_EXIT_CODES)
 """The same for a pod that has failed. An eviction or a Node's shutdown can fail it after its step has succeeded."""

@@ -17,14 +17,14 @@ from pydantic import BaseModel, ValidationError
 
 from guards.exits import Exit
 from guards.parameters import (
-    ASKED,
-    BACKSTOP_KNOBS,
+    BACKSTOP_SPECS,
     CONTRACT,
     ENFORCING_CONTRACT,
     KNOBS,
-    ROUND_KNOBS,
-    SUBMIT_KNOBS,
-    VERDICT_KNOBS,
+    ROUND_SPECS,
+    SUBMIT_SPECS,
+    USER_PARAMETER_SPECS,
+    VERDICT_SPECS,
     BackstopParameters,
     Parameters,
     ParameterSpec,
@@ -33,7 +33,7 @@ from guards.parameters import (
     VerdictParameters,
 )
 from guards.shared.site_values import read_site_values
-from guards.shared.text import described, did_you_mean
+from guards.shared.text import did_you_mean, short_repr
 
 VERBS = {
     "preflight": "check whether the cluster can be rolled out safely",
@@ -49,7 +49,7 @@ VERBS = {
     "backstop": "start the runs of lost events, continue rollouts, and announce what waits (takes no flag of a run)",
 }
 
-_FLAGS = (*KNOBS, *(spec for spec in BACKSTOP_KNOBS if spec.field not in Parameters.model_fields))
+_FLAGS = (*KNOBS, *(spec for spec in BACKSTOP_SPECS if spec.field not in Parameters.model_fields))
 _FLAG_BY_NAME = {spec.name: spec for spec in _FLAGS}
 
 Model = TypeVar("Model", bound=BaseModel)
@@ -99,18 +99,18 @@ def read_command(argv: list[str], environment: Mapping[str, str]) -> Command:
     if verb == "submit":
         parameters = read_submit_parameters(_file_values(arguments))
     elif verb == "verdict":
-        parameters = _validate(_file_values(arguments), VerdictParameters, VERDICT_KNOBS)
+        parameters = _validate(_file_values(arguments), VerdictParameters, VERDICT_SPECS)
     elif verb == "round":
-        parameters = _validate(_file_values(arguments), RoundParameters, ROUND_KNOBS)
+        parameters = _validate(_file_values(arguments), RoundParameters, ROUND_SPECS)
     elif verb == "backstop":
-        parameters = _validate(_all_values(arguments, environment, BACKSTOP_KNOBS), BackstopParameters, BACKSTOP_KNOBS)
+        parameters = _validate(_all_values(arguments, environment, BACKSTOP_SPECS), BackstopParameters, BACKSTOP_SPECS)
     else:
         parameters = read_parameters(_all_values(arguments, environment, KNOBS))
     return Command(verb, parameters, arguments["kubeconfig"], arguments["context"])
 
 
 def _file_values(arguments: Mapping[str, Any]) -> dict[str, str]:
-    return read_file(Path(arguments["file"])) if arguments["file"] else {}
+    return read_parameter_file(Path(arguments["file"])) if arguments["file"] else {}
 
 
 def _all_values(
@@ -133,7 +133,7 @@ def read_parameters(texts: Mapping[str, str]) -> Parameters:
 
     Raise BadInput that lists each invalid parameter with its actual and expected value.
     """
-    return _validate(filled_in(texts), Parameters, KNOBS)
+    return _validate(with_site_defaults(texts), Parameters, KNOBS)
 
 
 def read_submit_parameters(texts: Mapping[str, str]) -> SubmitParameters:
@@ -144,11 +144,11 @@ def read_submit_parameters(texts: Mapping[str, str]) -> SubmitParameters:
     inputs = dict(texts)
     namespace, name = find_cluster(inputs.pop("cluster", ""), inputs.pop("clusters", "").split(","))
     arguments = {"clusterName": name, "clusterNamespace": namespace}
-    for spec in ASKED:
+    for spec in USER_PARAMETER_SPECS:
         if value := inputs.pop(spec.name, ""):
             arguments.setdefault(spec.name, value)
     read_parameters(arguments)
-    return _validate({**inputs, "arguments": arguments}, SubmitParameters, SUBMIT_KNOBS)
+    return _validate({**inputs, "arguments": arguments}, SubmitParameters, SUBMIT_SPECS)
 
 
 def find_cluster(wanted: str, listed: Sequence[str]) -> tuple[str, str]:
@@ -157,14 +157,14 @@ def find_cluster(wanted: str, listed: Sequence[str]) -> tuple[str, str]:
     matching = [cluster for cluster, name in zip(listed, names, strict=True) if wanted and wanted in (cluster, name)]
     if not matching:
         hint = did_you_mean(wanted, listed if "/" in wanted else names) or ". Next: add it to `clusters`"
-        raise BadInput(f"cluster {described(wanted)} is not in the config file{hint}")
+        raise BadInput(f"cluster {short_repr(wanted)} is not in the config file{hint}")
     if len(matching) > 1:
         raise BadInput(f"there are several clusters {wanted}. Next: pass one of {', '.join(matching)}")
     namespace, _, name = matching[0].partition("/")
     return namespace, name
 
 
-def filled_in(texts: Mapping[str, str]) -> Mapping[str, str]:
+def with_site_defaults(texts: Mapping[str, str]) -> Mapping[str, str]:
     """Return the run parameters, with each empty one set to this Cluster's default.
 
     The defaults come from the config file, and reach the pod in the parameter `siteValues`. They cannot be ordinary
@@ -208,7 +208,7 @@ def _validate(texts: Mapping[str, Any], model: type[Model], specs: tuple[Paramet
         raise BadInput("; ".join(_error_message(detail) for detail in error.errors())) from error
 
 
-def read_file(path: Path) -> dict[str, str]:
+def read_parameter_file(path: Path) -> dict[str, str]:
     """Read the parameter file of an Argo script step: `[{"name": "clusterName", "value": "homelab"}, …]`."""
     try:
         rows = json.loads(path.read_text(encoding="utf-8"))

@@ -13,7 +13,7 @@ from typing import Annotated, Any, Literal
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
-from guards.shared.check_specs import decode
+from guards.shared.check_specs import decode_checks
 from guards.shared.parameter_types import (
     CanaryText,
     Count,
@@ -30,10 +30,10 @@ from guards.shared.parameter_types import (
     Waivers,
     parses_with,
 )
-from guards.shared.preconditions import WORKLOADS, parse_probes
+from guards.shared.preconditions import WORKLOADS_ENTRY, parse_probes
 from guards.shared.stages import Stage
 from guards.shared.storage import parse_storage
-from guards.shared.text import described, did_you_mean
+from guards.shared.text import did_you_mean, short_repr
 from guards.shared.trials import parse_trials
 from guards.shared.volumes import parse_volumes
 from guards.shared.windows import parse_windows
@@ -130,7 +130,7 @@ def _is_required_condition(entry: str) -> bool:
     return bool(_CONDITION_TYPE.fullmatch(kind)) and (not colon or scope in SCOPES)
 
 
-def required_of(entries: tuple[str, ...], scope: Role) -> tuple[str, ...]:
+def required_condition_types(entries: tuple[str, ...], scope: Role) -> tuple[str, ...]:
     """Return the condition types that `requiredConditions` asks of the machines of one scope."""
     parts = (entry.rpartition(":") for entry in entries)
     return tuple(dict.fromkeys(kind for prefix, _, kind in parts if prefix in ("", scope)))
@@ -257,7 +257,7 @@ class Parameters(BaseModel):
     canary: CanaryText = _template_field(
         "", description="Enforce mode: soak times and approval stops, as JSON by pool."
     )
-    checks: Annotated[str, parses_with(decode)] = _template_field(
+    checks: Annotated[str, parses_with(decode_checks)] = _template_field(
         "", description="Enforce mode: health checks, as JSON."
     )
     hooks: HooksText = _template_field("", description="Enforce mode: the names of hooks, as JSON by pool and phase.")
@@ -294,7 +294,7 @@ class Parameters(BaseModel):
     @property
     def compares_workloads(self) -> bool:
         """Whether `preconditions.workloads` is on, and not waived as a whole."""
-        return self.enforce and WORKLOADS in self.preconditions.split(",") and "workload" not in self.waive
+        return self.enforce and WORKLOADS_ENTRY in self.preconditions.split(",") and "workload" not in self.waive
 
     def covers(self, scope: Scope) -> bool:
         """Return whether this run supervises the machines of `scope` (control-plane or workers)."""
@@ -310,7 +310,7 @@ class Parameters(BaseModel):
 
 
 NO_CONTROL_PLANES = "none"
-MAY_PING = "may-ping"
+MAY_PING_OUTPUT = "may-ping"
 """The output with which a step of the backstop says that it has neither failed nor left anything unannounced."""
 
 
@@ -423,7 +423,7 @@ class ParameterSpec:
     default: str | None
     choices: tuple[str, ...]
     help: str
-    own: bool
+    is_set_by_template: bool
     """True if the WorkflowTemplate sets this parameter itself, as it does for the run's identity.
 
     False if a user may set it.
@@ -452,7 +452,7 @@ def _parameter_specs(model: type[BaseModel]) -> tuple[ParameterSpec, ...]:
                 default=None if info.is_required() else str(info.default),
                 choices=tuple(str(choice) for choice in choices),
                 help=info.description or "",
-                own=bool(extra.get("own")),
+                is_set_by_template=bool(extra.get("own")),
             )
         )
     return tuple(specs)
@@ -461,41 +461,41 @@ def _parameter_specs(model: type[BaseModel]) -> tuple[ParameterSpec, ...]:
 KNOBS = _parameter_specs(Parameters)
 """The specifications of all run parameters, in the order of the WorkflowTemplate's arguments."""
 
-ASKED = tuple(spec for spec in KNOBS if not spec.own)
+USER_PARAMETER_SPECS = tuple(spec for spec in KNOBS if not spec.is_set_by_template)
 """The run parameters that a user or the Argo Events trigger may set. They become the WorkflowTemplate's arguments."""
 
 
-def as_texts(parameters: object) -> dict[str, str]:
+def format_parameters(parameters: object) -> dict[str, str]:
     """Return a Python caller's run parameters in workflow syntax. Raise ValueError for an unknown name or type."""
     if parameters is None:
         return {}
     if not isinstance(parameters, Mapping):
-        raise ValueError(f"parameters is {described(parameters)}, expected a mapping of names to values")
-    known = [spec.name for spec in ASKED]
+        raise ValueError(f"parameters is {short_repr(parameters)}, expected a mapping of names to values")
+    known = [spec.name for spec in USER_PARAMETER_SPECS]
     texts = {}
     for name, value in parameters.items():
         if name not in known:
-            raise ValueError(f"unknown parameter {described(name)}{did_you_mean(str(name), known)}")
+            raise ValueError(f"unknown parameter {short_repr(name)}{did_you_mean(str(name), known)}")
         if not isinstance(value, str | int):
-            raise ValueError(f"parameter {name} is {described(value)}, expected a str, an int or a bool")
+            raise ValueError(f"parameter {name} is {short_repr(value)}, expected a str, an int or a bool")
         texts[name] = str(value).lower() if isinstance(value, bool) else str(value)
     return texts
 
 
-OF_A_REPAIR = ("repair", "repairMachines")
+REPAIR_PARAMETERS = ("repair", "repairMachines")
 """The parameters that only an operator sets, for one run. No trigger and no config file does."""
-OF_ONE_RUN = ("clusterName", "clusterNamespace", "scope", "tcpGeneration", "acknowledge", *OF_A_REPAIR)
+PER_RUN_PARAMETERS = ("clusterName", "clusterNamespace", "scope", "tcpGeneration", "acknowledge", *REPAIR_PARAMETERS)
 """The parameters that say what one run is for. The others are its limits, which the config file can set too."""
 
-BACKSTOP_KNOBS = _parameter_specs(BackstopParameters)
+BACKSTOP_SPECS = _parameter_specs(BackstopParameters)
 """The parameter specifications of the `backstop` command, the periodic resync."""
 
-ROUND_KNOBS = _parameter_specs(RoundParameters)
+ROUND_SPECS = _parameter_specs(RoundParameters)
 """The parameter definitions of `python -m guards round`.
 
 That command's pod displays one stage of a machine's replacement, such as the soak time, as a step in the Argo UI. The
 command has no flags, because only the WorkflowTemplate calls it.
 """
 
-SUBMIT_KNOBS = _parameter_specs(SubmitParameters)
-VERDICT_KNOBS = _parameter_specs(VerdictParameters)
+SUBMIT_SPECS = _parameter_specs(SubmitParameters)
+VERDICT_SPECS = _parameter_specs(VerdictParameters)

@@ -16,7 +16,7 @@ from guards.flags import BadInput, Command, read_command
 from guards.kube.api.client import Client
 from guards.kube.api.clock import ServerClock
 from guards.kube.api.connect import connect
-from guards.kube.argo.progress import NODE_ID, UNTIL_READ, count_as_one
+from guards.kube.argo.progress import NODE_ID_ENV_VAR, PROGRESS_READ_DELAY_SECONDS, mark_progress_complete
 from guards.kube.errors import NotConfigured
 from guards.output.journal import Journal
 from guards.parameters import (
@@ -28,24 +28,24 @@ from guards.parameters import (
     SubmitParameters,
     VerdictParameters,
 )
-from guards.probes.context import Tools
+from guards.probes.context import ProbeTools
 from guards.runner.notifier import SEND_TIMEOUT_SECONDS, Receiver
 from guards.runner.revocation import grants_permits, try_revoke
 from guards.runner.rounds import run_round
 from guards.runner.secret_url import SecretUrl
-from guards.shared.check_specs import SECRETS_FOLDER, decode
-from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL, talosconfig_key
+from guards.shared.check_specs import SECRETS_FOLDER, decode_checks
+from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL_PATH, talosconfig_key
 from guards.shared.stages import ROUND
-from guards.shared.suspension import WAIT
-from guards.shared.trials import DRILL, VERDICT
-from guards.shared.workload_access import KUBECONFIGS, connected_key
+from guards.shared.suspension import WAIT_STEP
+from guards.shared.trials import DRILL_STEP, VERDICT_TEMPLATE
+from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_key
 from guards.steps import Environment, run_step
 from guards.talos.ports import TalosMachines
 
 if TYPE_CHECKING:
     from guards.checks.heartbeats import HeartbeatMonitor
-    from guards.checks.monitor import Monitor
-    from guards.runner.backstop import Surroundings
+    from guards.checks.monitor import CheckMonitor
+    from guards.runner.backstop import BackstopServices
     from guards.workloads.monitor import WorkloadMonitor
 
 
@@ -61,9 +61,9 @@ def start(argv: list[str], journal: Journal, stop: threading.Event) -> int:
         finally:
             client.close()
     except BadInput as error:
-        return int(journal.end(ServerClock().now(), Result(error.exit, str(error))).exit)
+        return int(journal.finish(ServerClock().now(), Result(error.exit, str(error))).exit)
     except Exception as error:
-        journal.end(ServerClock().now(), Result(Exit.BUG, f"internal error, no decision was made: {error!r}"))
+        journal.finish(ServerClock().now(), Result(Exit.BUG, f"internal error, no decision was made: {error!r}"))
         raise
 
 
@@ -107,11 +107,11 @@ def _run_verb(command: Command, client: Client, journal: Journal, stop: threadin
         from guards.drill.verdict import run_verdict
 
         return int(run_verdict(client, client, journal, parameters).exit)
-    if command.verb == DRILL:
-        from guards.drill.examine import Drill, evaluations
+    if command.verb == DRILL_STEP:
+        from guards.drill.examine import Drill, build_evaluators
 
         tools = _probe_tools(parameters, client, stop)
-        checks = evaluations(parameters, client.connection, tools.secrets)
+        checks = build_evaluators(parameters, client.connection, tools.secrets)
         drill = Drill(client, client, parameters, tools, checks, _receiver(parameters))
         return int(drill.run(journal).exit)
     environment = _build_environment(command.verb, parameters, client, journal, stop)
@@ -127,7 +127,7 @@ def _build_environment(
         cluster=client, clock=client, journal=journal, talos=talos, receiver=_receiver(parameters)
     )
 
-    supervises = verb in (*SCOPES, WAIT)
+    supervises = verb in (*SCOPES, WAIT_STEP)
     if supervises and parameters.checks:
         environment = replace(environment, readings=partial(_check_monitor(parameters, client).follow, stop))
     if parameters.preconditions:
@@ -146,12 +146,12 @@ def _end_progress(command: Command, exit_code: int, client: Client, journal: Jou
     the pod's failure ends the run, the estimate stays, and shows how far the run got.
     """
     run_continues = exit_code == Exit.DONE or (command.verb == ROUND and exit_code == Exit.REFUSED)
-    reports_progress = command.verb in ("preflight", VERDICT, *SCOPES, WAIT, ROUND)
-    if run_continues and reports_progress and NODE_ID in os.environ:
-        journal.progress(1, 1)
-        if command.verb in (*SCOPES, WAIT):  # only these have written an estimate to the progress file
-            stop.wait(UNTIL_READ)
-        count_as_one(client, command.parameters.workflow_namespace, os.environ[NODE_ID])
+    reports_progress = command.verb in ("preflight", VERDICT_TEMPLATE, *SCOPES, WAIT_STEP, ROUND)
+    if run_continues and reports_progress and NODE_ID_ENV_VAR in os.environ:
+        journal.write_progress(1, 1)
+        if command.verb in (*SCOPES, WAIT_STEP):  # only these have written an estimate to the progress file
+            stop.wait(PROGRESS_READ_DELAY_SECONDS)
+        mark_progress_complete(client, command.parameters.workflow_namespace, os.environ[NODE_ID_ENV_VAR])
 
 
 def _talos_client(verb: str, parameters: Parameters, client: Client, stop: threading.Event) -> TalosMachines | None:
@@ -164,16 +164,16 @@ def _talos_client(verb: str, parameters: Parameters, client: Client, stop: threa
     return TalosClient(talosconfig, client.now, stop=stop)
 
 
-def _check_monitor(parameters: Parameters, client: Client) -> "Monitor":
-    from guards.checks.credentials import mounted
+def _check_monitor(parameters: Parameters, client: Client) -> "CheckMonitor":
+    from guards.checks.credentials import mounted_secret_reader
     from guards.checks.evaluator import Evaluator
-    from guards.checks.monitor import Monitor
+    from guards.checks.monitor import CheckMonitor
 
     cluster = parameters.cluster_namespace, parameters.cluster_name
-    secrets = mounted(Path(SECRETS_FOLDER))
-    checks = decode(parameters.checks)
+    secrets = mounted_secret_reader(Path(SECRETS_FOLDER))
+    checks = decode_checks(parameters.checks)
     evaluators = {check: Evaluator(check, *cluster, client.connection, secrets) for check in checks}
-    return Monitor(evaluators, client, client.wake)
+    return CheckMonitor(evaluators, client, client.wake)
 
 
 def _heartbeat_source(parameters: Parameters, client: Client, stop: threading.Event) -> Callable[[], Heartbeats | None]:
@@ -183,34 +183,38 @@ def _heartbeat_source(parameters: Parameters, client: Client, stop: threading.Ev
     for it.
     """
     cluster = parameters.cluster_namespace, parameters.cluster_name
-    marker_file = Path(SECRETS_FOLDER, KUBECONFIGS, connected_key(*cluster))
+    marker_file = Path(SECRETS_FOLDER, KUBECONFIGS_SECRET, connected_key(*cluster))
 
     @cache
     def monitor() -> "HeartbeatMonitor":
-        from guards.checks.credentials import mounted
+        from guards.checks.credentials import mounted_secret_reader
         from guards.checks.heartbeats import HeartbeatMonitor, list_leases
         from guards.checks.session import WorkloadCluster
 
-        workload = WorkloadCluster(*cluster, mounted(Path(SECRETS_FOLDER)))
+        workload = WorkloadCluster(*cluster, mounted_secret_reader(Path(SECRETS_FOLDER)))
         return HeartbeatMonitor(partial(list_leases, workload), client, client.wake)
 
     return lambda: monitor().follow(stop) if marker_file.exists() else None
 
 
-def _workload_monitor(parameters: Parameters, client: Client, tools: Tools, stop: threading.Event) -> "WorkloadMonitor":
-    from guards.workloads.monitor import WorkloadMonitor, sessions_of
+def _workload_monitor(
+    parameters: Parameters, client: Client, tools: ProbeTools, stop: threading.Event
+) -> "WorkloadMonitor":
+    from guards.workloads.monitor import WorkloadMonitor, make_session_factory
 
-    monitor = WorkloadMonitor(sessions_of(parameters, tools.secrets), parameters, client, client.wake)
+    monitor = WorkloadMonitor(make_session_factory(parameters, tools.secrets), parameters, client, client.wake)
     monitor.start(stop)
     return monitor
 
 
-def _probe_tools(parameters: Parameters, client: Client, stop: threading.Event) -> Tools:
+def _probe_tools(parameters: Parameters, client: Client, stop: threading.Event) -> ProbeTools:
     """Return what the precondition probes need: Secrets, talosctl and, to reboot freed hosts, a Talos client."""
-    from guards.checks.credentials import mounted
-    from guards.talos.sidecar import delivered
+    from guards.checks.credentials import mounted_secret_reader
+    from guards.talos.sidecar import make_talosctl_waiter
 
-    tools = Tools(secrets=mounted(Path(SECRETS_FOLDER)), talosctl=delivered(Path(TALOSCTL), stop))
+    tools = ProbeTools(
+        secrets=mounted_secret_reader(Path(SECRETS_FOLDER)), talosctl=make_talosctl_waiter(Path(TALOSCTL_PATH), stop)
+    )
     if not parameters.reboot_freed:
         return tools
     from guards.talos.hosts import HostClient
@@ -219,18 +223,18 @@ def _probe_tools(parameters: Parameters, client: Client, stop: threading.Event) 
     return replace(tools, hosts=HostClient(talosconfig, client.now, stop=stop))
 
 
-def _backstop_services(parameters: BackstopParameters) -> "Surroundings":
+def _backstop_services(parameters: BackstopParameters) -> "BackstopServices":
     """Return what the backstop needs besides the API server: receivers, credentials' expiry dates and a URL to ping."""
-    from guards.runner.backstop import Surroundings
-    from guards.runner.backstop.expiries import mounted_expiries
+    from guards.runner.backstop import BackstopServices
+    from guards.runner.backstop.expiries import find_expiring_credentials
 
-    services = Surroundings(_receiver, partial(mounted_expiries, Path(TALOS_FOLDER), Path(SECRETS_FOLDER)))
+    services = BackstopServices(_receiver, partial(find_expiring_credentials, Path(TALOS_FOLDER), Path(SECRETS_FOLDER)))
     if secret := parameters.ping_secret:
         url = SecretUrl(
             service="the service",
             secret=f"{parameters.workflow_namespace}/{secret}",
             folder=Path(NOTIFY_FOLDER, secret),
-            seconds=SEND_TIMEOUT_SECONDS,
+            timeout_seconds=SEND_TIMEOUT_SECONDS,
         )
         return replace(services, ping=url.ping)
     return services

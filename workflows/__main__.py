@@ -8,12 +8,12 @@ from workflows.terminal import streams
 def main() -> None:
     """Run the CLI. A full disk, a closed pipe, a bad path or Ctrl-C ends it without a traceback."""
     try:
-        with streams.checked():
+        with streams.detect_write_errors():
             _run_app()
     except KeyboardInterrupt:  # during startup; later, each command handles Ctrl-C itself
         sys.exit(130)
-    except streams.Unwritten as error:
-        sys.exit(streams.PIPE_CLOSED if error.pipe_closed else f"error: {error}")
+    except streams.OutputWriteError as error:
+        sys.exit(streams.SIGPIPE_EXIT_CODE if error.pipe_closed else f"error: {error}")
     except OSError as error:
         if error.filename is None or "--debug" in sys.argv:
             raise
@@ -31,11 +31,11 @@ def _run_app() -> None:
 
     root = typer.main.get_command(app)
     for command in (root, *root.commands.values()):  # type: ignore[attr-defined]
-        command.epilog = program.as_typed(command.epilog or "")
+        command.epilog = program.with_invoked_name(command.epilog or "")
 
     # Shell completion is always set up for `capi-rollout`. Under `python -m workflows` it would attach to `python`.
     is_completion_setup = any(word.startswith(("--show-completion", "--install-completion")) for word in sys.argv[1:])
-    root(prog_name=PROGRAM if is_completion_setup else program.name())
+    root(prog_name=PROGRAM if is_completion_setup else program.invoked_name())
 
 
 if __name__ == "__main__":

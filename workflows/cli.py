@@ -24,18 +24,18 @@ from workflows.pause.command import BRAKE_EXAMPLES, RELEASE_EXAMPLES, brake, rel
 from workflows.plan.command import EXAMPLES as PLAN_EXAMPLES
 from workflows.plan.command import plan
 from workflows.rehearse.command import EXAMPLES as REHEARSE_EXAMPLES
-from workflows.rehearse.command import WithFaults, rehearse
+from workflows.rehearse.command import CommandWithFaultList, rehearse
 from workflows.report.command import EXAMPLES as REPORT_EXAMPLES
 from workflows.report.command import report
 from workflows.status import command as status
 from workflows.submission.command import EXAMPLES as SUBMIT_EXAMPLES
 from workflows.submission.command import submit
-from workflows.terminal.console import Debug, reported
-from workflows.terminal.tasks import ByTask
+from workflows.terminal.console import Debug, handle_command_errors
+from workflows.terminal.tasks import TaskHelpGroup
 from workflows.verify.command import EXAMPLES as VERIFY_EXAMPLES
 from workflows.verify.command import verify
 
-CODES = """\b
+EXIT_CODES_HELP = """\b
 exit codes:
   0   success                        69   API server unreachable
   1   bug, or outcome unknown        75   interrupted; retry
@@ -50,7 +50,7 @@ examples:
 
 app = typer.Typer(
     name="workflows",
-    cls=ByTask,
+    cls=TaskHelpGroup,
     help="Gate or monitor Cluster API rollouts of Talos and kubeadm clusters with no spare machine, using Argo.",
     no_args_is_help=True,
     rich_markup_mode=None,
@@ -77,7 +77,7 @@ examples:
   capi-rollout plan               preview the next rollout
   capi-rollout submit --watch     start a run and follow it
 
-{CODES}"""
+{EXIT_CODES_HELP}"""
 )
 def main(
     debug: Annotated[bool, typer.Option("--debug", help="Print a traceback for every error.")] = False,
@@ -85,7 +85,7 @@ def main(
         bool, typer.Option("--version", is_eager=True, callback=_print_version, help="Print the version.")
     ] = False,
 ) -> None:
-    Debug.on = debug
+    Debug.enabled = debug
 
 
 class Schema(StrEnum):
@@ -93,7 +93,7 @@ class Schema(StrEnum):
     STATUS = "status"
 
 
-@reported
+@handle_command_errors
 def schema(
     of: Annotated[
         Schema, typer.Argument(metavar="site|status", help="site: rollout.yaml. status: `status -o json`.")
@@ -103,11 +103,11 @@ def schema(
     from workflows import site
     from workflows.live import document
 
-    typer.echo(site.schema() if of is Schema.SITE else document.schema(), nl=False)
+    typer.echo(site.schema() if of is Schema.SITE else document.status_json_schema(), nl=False)
 
 
 def _with_exit_codes(examples: str) -> str:
-    return f"{examples.rstrip()}\n\n{CODES}"
+    return f"{examples.rstrip()}\n\n{EXIT_CODES_HELP}"
 
 
 def _register(command: Callable[..., None], summary: str, examples: str, cls: type[TyperCommand] | None = None) -> None:
@@ -134,7 +134,7 @@ _register(brake, "Pause a rollout.", BRAKE_EXAMPLES)
 _register(release, "Resume a paused rollout.", RELEASE_EXAMPLES)
 _register(submit, "Start a run.", SUBMIT_EXAMPLES)
 _register(plan, "Preview which machines would be replaced.", PLAN_EXAMPLES)
-_register(rehearse, "Simulate a rollout.", REHEARSE_EXAMPLES, cls=WithFaults)
+_register(rehearse, "Simulate a rollout.", REHEARSE_EXAMPLES, cls=CommandWithFaultList)
 
 gate_app = typer.Typer(
     help="Override the admission gate (enforce mode).",

@@ -10,18 +10,18 @@ fails with AlreadyExists.
 import os
 from collections.abc import Iterator, Sequence
 
-from guards.kube.argo.triggered import ARGUMENTS, triggered_run
+from guards.kube.argo.triggered import TRIGGER_ARGUMENTS, build_triggered_run
 from guards.kube.capi.control_planes.adapter import Adapter
-from guards.kube.fields import items, text
+from guards.kube.fields import get_list, get_str
 from guards.parameters import Scope
 from guards.shared.naming import CLUSTER_LABEL, run_metadata
 from workflows.manifests import events
-from workflows.manifests.metadata import EVENT_SOURCE, SENSOR, SYNC_WAVE, Manifest, metadata
-from workflows.manifests.sizes import ENVIRONMENT, numbered, packed
+from workflows.manifests.metadata import EVENT_SOURCE_ACCOUNT, SENSOR_ACCOUNT, SYNC_WAVE, Manifest, build_metadata
+from workflows.manifests.sizes import MAX_EVENTS_OBJECT_BYTES, name_batches, split_by_size
 from workflows.site import JetStream, Site
 from workflows.site.model import as_site
 
-NAME = "capi-rollout"
+TRIGGER_NAME = "capi-rollout"
 
 _HAS_LABEL = f"""\
 local function cluster(metadata)
@@ -50,7 +50,7 @@ for _, owner in ipairs(event.body.metadata.ownerReferences or {{}}) do
 end
 """
 """The Lua that drops the events of a cluster with `trigger: false`. `{}` stands for its name."""
-ONLY_NEW_GENERATIONS = """\
+NEW_GENERATION_FILTER = """\
 local new = event.body.metadata
 if new.deletionTimestamp ~= nil then return false end
 if not cluster(new) then return false end
@@ -64,7 +64,7 @@ return new.generation ~= old.metadata.generation
 Status updates do not change the generation. A deletion does, but must not start a run.
 """
 
-WORKFLOW_NAME = (
+WORKFLOW_NAME_TEMPLATE = (
     'capi-{{ .Input.body.metadata.name | trunc 30 | trimSuffix "-" | trimSuffix "." }}'
     "-{{ .Input.body.metadata.uid | trunc 8 }}"
     "-g{{ .Input.body.metadata.generation | int64 }}"
@@ -74,7 +74,7 @@ WORKFLOW_NAME = (
 Without `int64`, Go would print a large generation as 1.234567e+06.
 """
 
-KEYS = {
+ARGUMENT_EVENT_PATHS = {
     "clusterName": "body.metadata.labels." + CLUSTER_LABEL.replace(".", r"\."),
     "clusterNamespace": "body.metadata.namespace",
     "tcpGeneration": "body.metadata.generation",
@@ -90,7 +90,7 @@ _CLUSTER_FROM_OWNER = (
 `_CLUSTER_FROM_LABEL` reads the name from the cluster-name label instead.
 """
 
-FILLED_IN = "set-by-the-sensor"
+PLACEHOLDER_VALUE = "set-by-the-sensor"
 """The value of those fields of the Sensor's Workflow that a trigger parameter overwrites."""
 
 _WatchedEvents = dict[str, tuple[str, Adapter]]
@@ -122,7 +122,7 @@ def trigger(site: Site | str | os.PathLike[str]) -> list[Manifest]:
     return manifests
 
 
-def names(site: Site) -> list[tuple[str, str]]:
+def trigger_object_names(site: Site) -> list[tuple[str, str]]:
     """Return the kind and name of each Sensor and EventSource."""
     manifests = [manifest for manifest in trigger(site) if manifest["kind"] != "EventBus"]
     return [(manifest["kind"], manifest["metadata"]["name"]) for manifest in manifests]
@@ -130,37 +130,37 @@ def names(site: Site) -> list[tuple[str, str]]:
 
 def runs_namespace(sensor: Manifest) -> str:
     """Return the namespace in which an applied Sensor creates its runs, or "" if it does not name one."""
-    triggers = items(sensor, "spec", "triggers")
+    triggers = get_list(sensor, "spec", "triggers")
     if not triggers:
         return ""
-    return text(triggers[0], "template", "k8s", "source", "resource", "metadata", "namespace")
+    return get_str(triggers[0], "template", "k8s", "source", "resource", "metadata", "namespace")
 
 
-def _watches_by_source(watched_events: _WatchedEvents) -> dict[str, dict[str, events.ControlPlaneGeneration]]:
+def _watches_by_source(watched_events: _WatchedEvents) -> dict[str, dict[str, events.ResourceWatch]]:
     """Return the control-plane watches of each EventSource, keyed by EventSource name.
 
     They are split over several EventSources if one would be too large.
     """
     resources = {event: _resource_watch(namespace, adapter) for event, (namespace, adapter) in watched_events.items()}
-    contents = {event: [event, resource.written()] for event, resource in resources.items()}
+    contents = {event: [event, resource.to_manifest()] for event, resource in resources.items()}
     sources = {}
-    for name, batch in numbered(NAME, packed(contents.items(), ENVIRONMENT)):
+    for name, batch in name_batches(TRIGGER_NAME, split_by_size(contents.items(), MAX_EVENTS_OBJECT_BYTES)):
         sources[name] = {event: resources[event] for event in batch}
     return sources
 
 
-def _build_event_source(site: Site, name: str, resources: dict[str, events.ControlPlaneGeneration]) -> Manifest:
+def _build_event_source(site: Site, name: str, resources: dict[str, events.ResourceWatch]) -> Manifest:
     """Return an EventSource that watches the control planes in the Clusters' namespaces."""
     return events.EventSource(
         # The Sensor misses events that are sent before it subscribes, so the EventSource is in a later sync wave.
         # This only narrows the gap, because Argo CD does not wait for the subscription.
-        metadata=metadata(name, site.trigger_namespace, annotations={SYNC_WAVE: "2"}),
+        metadata=build_metadata(name, site.trigger_namespace, annotations={SYNC_WAVE: "2"}),
         spec=events.EventSourceSpec(
             event_bus_name=site.events.event_bus.name,
-            template=events.Account(service_account_name=EVENT_SOURCE),
+            template=events.PodTemplate(service_account_name=EVENT_SOURCE_ACCOUNT),
             resource=resources,
         ),
-    ).written()
+    ).to_manifest()
 
 
 def _build_sensors(site: Site, watched_events: _WatchedEvents, source_by_event: dict[str, str]) -> Iterator[Manifest]:
@@ -175,17 +175,17 @@ def _build_sensors(site: Site, watched_events: _WatchedEvents, source_by_event: 
         dependencies[event] = _build_dependency(event, source_by_event[event], adapter, site.untriggered_in(namespace))
         triggers[event] = _build_trigger(site, event, adapter)
 
-    contents = {event: [dependencies[event].written(), triggers[event].written()] for event in watched_events}
-    for name, batch in numbered(NAME, packed(contents.items(), ENVIRONMENT)):
+    contents = {event: [dependencies[event].to_manifest(), triggers[event].to_manifest()] for event in watched_events}
+    for name, batch in name_batches(TRIGGER_NAME, split_by_size(contents.items(), MAX_EVENTS_OBJECT_BYTES)):
         yield events.Sensor(
-            metadata=metadata(name, site.trigger_namespace, annotations={SYNC_WAVE: "1"}),
+            metadata=build_metadata(name, site.trigger_namespace, annotations={SYNC_WAVE: "1"}),
             spec=events.SensorSpec(
                 event_bus_name=site.events.event_bus.name,
-                template=events.Account(service_account_name=SENSOR),
+                template=events.PodTemplate(service_account_name=SENSOR_ACCOUNT),
                 dependencies=[dependencies[event] for event in batch],
                 triggers=[triggers[event] for event in batch],
             ),
-        ).written()
+        ).to_manifest()
 
 
 def event_bus(site: Site, jetstream: JetStream) -> Manifest:
@@ -198,11 +198,11 @@ def event_bus(site: Site, jetstream: JetStream) -> Manifest:
     volume = events.Persistence(volume_size=jetstream.volume_size) if jetstream.volume_size else None
     jetstream_class = events.RestrictedJetStream if jetstream.restricted else events.JetStream
     return events.EventBus(
-        metadata=metadata(site.events.event_bus.name, site.trigger_namespace, annotations={SYNC_WAVE: "0"}),
+        metadata=build_metadata(site.events.event_bus.name, site.trigger_namespace, annotations={SYNC_WAVE: "0"}),
         spec=events.EventBusSpec(
             jetstream=jetstream_class(version=jetstream.version, replicas=jetstream.replicas, persistence=volume)
         ),
-    ).written()
+    ).to_manifest()
 
 
 def _list_watched_events(site: Site) -> _WatchedEvents:
@@ -219,8 +219,8 @@ def _list_watched_events(site: Site) -> _WatchedEvents:
     return watched_events
 
 
-def _resource_watch(namespace: str, adapter: Adapter) -> events.ControlPlaneGeneration:
-    return events.ControlPlaneGeneration(
+def _resource_watch(namespace: str, adapter: Adapter) -> events.ResourceWatch:
+    return events.ResourceWatch(
         namespace=namespace,
         group=adapter.kind.group,
         version=adapter.version,
@@ -239,48 +239,60 @@ def _build_dependency(event: str, source: str, adapter: Adapter, untriggered: Se
             skip_statements += _SKIP_BY_OWNER.format(name)
 
     cluster_function = _HAS_LABEL if adapter.labelled else _HAS_OWNER
-    script = events.Filters(script=cluster_function + skip_statements + ONLY_NEW_GENERATIONS)
+    script = events.Filters(script=cluster_function + skip_statements + NEW_GENERATION_FILTER)
     return events.Dependency(name=event, event_source_name=source, event_name=event, filters=script)
 
 
 def _build_trigger(site: Site, event: str, adapter: Adapter) -> events.Trigger:
     """Return the Sensor's trigger that creates a run's Workflow for one event."""
-    run = triggered_run(FILLED_IN, site.argo.namespace, dict.fromkeys(ARGUMENTS, FILLED_IN), site.argo.instance_id)
+    run = build_triggered_run(
+        PLACEHOLDER_VALUE,
+        site.argo.namespace,
+        dict.fromkeys(TRIGGER_ARGUMENTS, PLACEHOLDER_VALUE),
+        site.argo.instance_id,
+    )
     return events.Trigger(
-        retry_strategy=events.Retry(steps=3, duration="2s", factor=2),
+        retry_strategy=events.RetryStrategy(steps=3, duration="2s", factor=2),
         template=events.TriggerTemplate(
             name=f"submit-{event}",
             conditions=event,
-            k8s=events.Creation(source=events.Source(resource=run), parameters=_trigger_parameters(event, adapter)),
+            k8s=events.CreateOperation(
+                source=events.ResourceSource(resource=run), parameters=_trigger_parameters(event, adapter)
+            ),
         ),
     )
 
 
-def _trigger_parameters(event: str, adapter: Adapter) -> list[events.Fill]:
+def _trigger_parameters(event: str, adapter: Adapter) -> list[events.TriggerParameter]:
     """Return the Sensor's trigger parameters, which copy values from the event into the new Workflow.
 
     They refer to the Workflow's arguments by index, because Argo Events cannot select them by name.
     """
     cluster = _CLUSTER_FROM_LABEL if adapter.labelled else _CLUSTER_FROM_OWNER
     templates = run_metadata(cluster, namespace="{{ .Input.body.metadata.namespace }}", scope=Scope.ALL.value)
-    origins = {argument: events.Origin(dependency_name=event, data_key=key) for argument, key in KEYS.items()}
+    origins = {
+        argument: events.ParameterSource(dependency_name=event, data_key=key)
+        for argument, key in ARGUMENT_EVENT_PATHS.items()
+    }
     if not adapter.labelled:
-        origins["clusterName"] = events.Origin(dependency_name=event, data_template=cluster)
+        origins["clusterName"] = events.ParameterSource(dependency_name=event, data_template=cluster)
 
-    parameters = [_template_parameter(event, WORKFLOW_NAME, "metadata", "name")]
+    parameters = [_template_parameter(event, WORKFLOW_NAME_TEMPLATE, "metadata", "name")]
     for section, entries in (("labels", templates["labels"]), ("annotations", templates["annotations"])):
         for key, template in entries.items():
             if "{{" in template:  # the Workflow has the constant ones already
                 parameters.append(_template_parameter(event, template, "metadata", section, key))
-    for place, argument in enumerate(ARGUMENTS):
-        parameters.append(events.Fill(src=origins[argument], dest=f"spec.arguments.parameters.{place}.value"))
+    for place, argument in enumerate(TRIGGER_ARGUMENTS):
+        parameters.append(
+            events.TriggerParameter(src=origins[argument], dest=f"spec.arguments.parameters.{place}.value")
+        )
     return parameters
 
 
-def _template_parameter(event: str, template: str, *path: str) -> events.Fill:
+def _template_parameter(event: str, template: str, *path: str) -> events.TriggerParameter:
     """Return a trigger parameter that stores the result of a Go template in the field at `path`.
 
     A dot within a key is escaped, because Argo Events would read it as a path separator.
     """
     dest = ".".join(key.replace(".", r"\.") for key in path)
-    return events.Fill(src=events.Origin(dependency_name=event, data_template=template), dest=dest)
+    return events.TriggerParameter(src=events.ParameterSource(dependency_name=event, data_template=template), dest=dest)

@@ -1,7 +1,7 @@
 """The WorkflowTemplate `capi-rollout-orchestrator`: preflight, control plane, workers, and a report at the end.
 
-`of_runs` reads from top to bottom in the order of a run. Every pod runs `python -m guards STEP`, and the comment above
-it names the function that does the work. `of_drills` is the WorkflowTemplate of a drill.
+`build_run_template` reads from top to bottom in the order of a run. Every pod runs `python -m guards STEP`, and the comment above
+it names the function that does the work. `build_drill_template` is the WorkflowTemplate of a drill.
 """
 
 import os
@@ -11,121 +11,132 @@ from hera.workflows import models
 
 from guards.parameters import Scope
 from guards.shared.durations import parse_duration
-from guards.shared.hooks import CALL
+from guards.shared.hooks import CALL_PARAMETER
 from guards.shared.naming import (
     DRILL_TEMPLATE,
     ENTRYPOINT,
     LOCK_NAMESPACE,
-    RUN_KEPT,
+    RUN_RETENTION,
     WORKFLOW_TEMPLATE,
     drill_metadata,
     instance_labels,
     run_metadata,
 )
-from guards.shared.semaphore import ENFORCED
-from guards.shared.stages import NOT_TERMINATED
-from guards.shared.trials import DRILL, ROWS, SIDECAR, TRIALS
+from guards.shared.semaphore import ENFORCED_OUTPUT
+from guards.shared.stages import NOT_TERMINATED_STEP
+from guards.shared.trials import DRILL_STEP, ROWS_OUTPUT, SIDECAR_TRIAL, TRIALS_TEMPLATE
 from workflows.manifests import captions, ending, hooks, scopes, steps, talosctl, trials
-from workflows.manifests.arguments import arguments
-from workflows.manifests.assembly import assemble
-from workflows.manifests.customize import customized
-from workflows.manifests.expressions import TOLERATED, all_of, as_tag, has_not_failed, output_of
-from workflows.manifests.isolated import Step, Steps, WorkflowTemplate, isolated
-from workflows.manifests.metadata import DRILLER, PART_OF, RUNNER, Manifest
-from workflows.manifests.pinning import UNLIMITED
-from workflows.manifests.scopes import AGAIN, DECISION
+from workflows.manifests.arguments import build_run_arguments
+from workflows.manifests.assembly import assemble_manifest
+from workflows.manifests.customize import apply_customize
+from workflows.manifests.expressions import (
+    CONTINUE_ON_FAILURE,
+    all_of,
+    expression_tag,
+    not_failed_condition,
+    step_output,
+)
+from workflows.manifests.isolated import Step, Steps, WorkflowTemplate, isolate_hera_context
+from workflows.manifests.metadata import DRILL_ACCOUNT, PART_OF_LABELS, RUNNER_ACCOUNT, Manifest
+from workflows.manifests.pinning import UNLIMITED_DURATION
+from workflows.manifests.scopes import DECISION_OUTPUT, RESTARTED_INPUT
 from workflows.site import Site
-from workflows.site.model import exportable
+from workflows.site.model import as_exportable_site
 
-DRILL_KEPT = timedelta(days=1)
+DRILL_RETENTION = timedelta(days=1)
 
-NAME = "{{workflow.parameters.clusterName}}"
-NAMESPACE = "{{workflow.parameters.clusterNamespace}}"
-SCOPE = "{{workflow.parameters.scope}}"
-CLUSTER = f"{NAMESPACE}/{NAME}"
+CLUSTER_NAME_TAG = "{{workflow.parameters.clusterName}}"
+CLUSTER_NAMESPACE_TAG = "{{workflow.parameters.clusterNamespace}}"
+SCOPE_TAG = "{{workflow.parameters.scope}}"
+MUTEX_NAME = f"{CLUSTER_NAMESPACE_TAG}/{CLUSTER_NAME_TAG}"
 
 # The `when` conditions of the steps. Argo pastes parameters into them as text, so each needs quotes: without them,
 # `control-plane` would be read as a subtraction.
 # A preflight whose pod was lost has no outputs at all; a plain reference to them would make Argo wait forever.
 PREFLIGHT_SAYS_ROLL = "'{{=steps.preflight.outputs?.parameters?.decision ?? 'unknown'}}' == 'roll'"
-HOOKS_TO_TRY = output_of("preflight", CALL)
-HAS_HOOKS_TO_TRY = as_tag(f"({HOOKS_TO_TRY}) != ''")
-SIDECAR_PASSED = has_not_failed(SIDECAR)
-TRIALS_PASSED = has_not_failed(TRIALS)
-CONTROL_PLANE_IN_SCOPE = f"'{SCOPE}' != '{Scope.WORKERS}'"
-WORKERS_IN_SCOPE = f"'{SCOPE}' != '{Scope.CONTROL_PLANE}'"
-CONTROL_PLANE_DONE = has_not_failed(Scope.CONTROL_PLANE)
-STILL_ROLLING = as_tag(f"({output_of(Scope.CONTROL_PLANE, DECISION)}) in ['', 'roll']")
+HOOKS_TO_TRY = step_output("preflight", CALL_PARAMETER)
+HAS_HOOKS_TO_TRY = expression_tag(f"({HOOKS_TO_TRY}) != ''")
+SIDECAR_PASSED = not_failed_condition(SIDECAR_TRIAL)
+TRIALS_PASSED = not_failed_condition(TRIALS_TEMPLATE)
+CONTROL_PLANE_IN_SCOPE = f"'{SCOPE_TAG}' != '{Scope.WORKERS}'"
+WORKERS_IN_SCOPE = f"'{SCOPE_TAG}' != '{Scope.CONTROL_PLANE}'"
+CONTROL_PLANE_DONE = not_failed_condition(Scope.CONTROL_PLANE)
+STILL_ROLLING = expression_tag(f"({step_output(Scope.CONTROL_PLANE, DECISION_OUTPUT)}) in ['', 'roll']")
 """False if the control plane's step waited and then ended the run, for example because a newer run superseded it."""
 
 
 def build(site: Site | str | os.PathLike[str]) -> Manifest:
     """Return the WorkflowTemplate `capi-rollout-orchestrator` as a new dict, with the content that `export` writes."""
-    site = exportable(site)
-    return of_runs(site, hooks.templates(site))
+    site = as_exportable_site(site)
+    return build_run_template(site, hooks.build_templates(site))
 
 
-@isolated
-def of_runs(site: Site, hook_templates: list[Manifest]) -> Manifest:
+@isolate_hera_context
+def build_run_template(site: Site, hook_templates: list[Manifest]) -> Manifest:
     """Return the WorkflowTemplate of runs. The hooks' templates are passed in, so that user code is imported once."""
-    has_sidecar = talosctl.image(site) is not None
+    has_sidecar = talosctl.sidecar_image(site) is not None
     tries_hooks = site.try_hooks and site.has_hooks
     may_wait = bool(site.suspends or site.max_concurrent_clusters)
     # If a run can wait on purpose, its steps apply the deadline, because Argo would count those waits.
-    deadline = UNLIMITED if site.waits else parse_duration(site.argo.deadline)
+    deadline = UNLIMITED_DURATION if site.waits else parse_duration(site.argo.deadline)
 
     with WorkflowTemplate(
         name=WORKFLOW_TEMPLATE,
         namespace=site.argo.namespace,
-        labels=PART_OF | instance_labels(site.argo.instance_id),
-        annotations=captions.of_runs(site),
+        labels=PART_OF_LABELS | instance_labels(site.argo.instance_id),
+        annotations=captions.run_annotations(site),
         entrypoint=ENTRYPOINT,
         # The parameters, such as clusterName, scope and maxConcurrentUnavailable: guards.parameters.ASKED
-        arguments=arguments(site),
+        arguments=build_run_arguments(site),
         # The mutex: one run per cluster at a time. Further runs queue.
-        synchronization=models.Synchronization(mutexes=[models.Mutex(namespace=LOCK_NAMESPACE, name=CLUSTER)]),
+        synchronization=models.Synchronization(mutexes=[models.Mutex(namespace=LOCK_NAMESPACE, name=MUTEX_NAME)]),
         hooks=ending.lifecycle_hooks(site),
         active_deadline_seconds=int(deadline.total_seconds()),
-        workflow_metadata=models.WorkflowMetadata(**run_metadata(NAME, NAMESPACE, SCOPE)),
-        # `assemble` copies this account to each of our steps. If there are hooks, it then puts their weaker account
+        workflow_metadata=models.WorkflowMetadata(**run_metadata(CLUSTER_NAME_TAG, CLUSTER_NAMESPACE_TAG, SCOPE_TAG)),
+        # `assemble_manifest` copies this account to each of our steps. If there are hooks, it then puts their weaker account
         # here, so that a referenced template inherits no right to write permits.
-        service_account_name=RUNNER,
-        **steps.pod(site),
+        service_account_name=RUNNER_ACCOUNT,
+        **steps.shared_pod_settings(site),
     ) as template:
-        preflight = scopes.preflight(site, tries_hooks=tries_hooks)
-        control_plane, workers = scopes.supervised(site, preflight)
-        last_step = ending.last_step(site)
+        preflight = scopes.build_preflight(site, tries_hooks=tries_hooks)
+        control_plane, workers = scopes.build_scope_templates(site, preflight)
+        last_step = ending.last_step_template(site)
 
-        # The Workflow continues after a failed step, so that its final message comes from `report`. The `when`
+        # The Workflow continues after a failed step, so that its final message comes from `report_template`. The `when`
         # condition of each step must therefore check the steps before it.
         with Steps(name=ENTRYPOINT):
             if has_sidecar:
                 # Keeps a talosctl image that cannot start from hanging a step: guards.drill.verdict.run_verdict
-                Step(name=SIDECAR, template=TRIALS, arguments={CALL: trials.SIDECAR_CALL}, continue_on=TOLERATED)
+                Step(
+                    name=SIDECAR_TRIAL,
+                    template=TRIALS_TEMPLATE,
+                    arguments={CALL_PARAMETER: trials.SIDECAR_CALL},
+                    continue_on=CONTINUE_ON_FAILURE,
+                )
 
             # Refuses a cluster that is unhealthy or would need a spare machine: guards.steps.run_preflight
             Step(
                 name="preflight",
                 template=preflight,
                 when=SIDECAR_PASSED if has_sidecar else None,
-                continue_on=TOLERATED,
+                continue_on=CONTINUE_ON_FAILURE,
             )
 
             if tries_hooks:
                 # Finds a hook that cannot start, before a machine depends on it: guards.drill.verdict.run_verdict
                 Step(
-                    name=TRIALS,
-                    template=TRIALS,
-                    arguments={CALL: as_tag(HOOKS_TO_TRY)},
+                    name=TRIALS_TEMPLATE,
+                    template=TRIALS_TEMPLATE,
+                    arguments={CALL_PARAMETER: expression_tag(HOOKS_TO_TRY)},
                     when=all_of(PREFLIGHT_SAYS_ROLL, HAS_HOOKS_TO_TRY),
-                    continue_on=TOLERATED,
+                    continue_on=CONTINUE_ON_FAILURE,
                 )
 
             may_roll = all_of(PREFLIGHT_SAYS_ROLL, TRIALS_PASSED if tries_hooks else None)
             scope_arguments = None
             if site.enforced:
-                is_enforced = as_tag(output_of("preflight", ENFORCED, default="1"))
-                scope_arguments = {ENFORCED: is_enforced, AGAIN: "false"}
+                is_enforced = expression_tag(step_output("preflight", ENFORCED_OUTPUT, default="1"))
+                scope_arguments = {ENFORCED_OUTPUT: is_enforced, RESTARTED_INPUT: "false"}
 
             # Guards etcd's quorum and the budget while the control plane is replaced: guards.steps.run_control_plane
             Step(
@@ -133,7 +144,7 @@ def of_runs(site: Site, hook_templates: list[Manifest]) -> Manifest:
                 template=control_plane,
                 arguments=scope_arguments,
                 when=all_of(may_roll, CONTROL_PLANE_IN_SCOPE),
-                continue_on=TOLERATED,
+                continue_on=CONTINUE_ON_FAILURE,
             )
 
             # Guards the budget and the data while the workers are replaced: guards.steps.run_workers
@@ -142,58 +153,64 @@ def of_runs(site: Site, hook_templates: list[Manifest]) -> Manifest:
                 template=workers,
                 arguments=scope_arguments,
                 when=all_of(may_roll, WORKERS_IN_SCOPE, CONTROL_PLANE_DONE, STILL_ROLLING if may_wait else None),
-                continue_on=TOLERATED,
+                continue_on=CONTINUE_ON_FAILURE,
             )
 
             # Fails a terminated run. Any afterRollout hooks follow it: guards.steps.run_conclude
-            Step(name=NOT_TERMINATED, template=last_step)
+            Step(name=NOT_TERMINATED_STEP, template=last_step)
 
         # The exit handler, also after a failure. Revokes the permits and sets the result: guards.steps.run_report
-        ending.report(site)
+        ending.report_template(site)
 
     hooks_to_try = hook_templates if tries_hooks else []
-    trial_templates = trials.templates(site, hooks_to_try, drill=False) if hooks_to_try or has_sidecar else []
-    manifest = assemble(
+    trial_templates = trials.build_templates(site, hooks_to_try, drill=False) if hooks_to_try or has_sidecar else []
+    manifest = assemble_manifest(
         site,
         template,
-        retention=RUN_KEPT,
+        retention=RUN_RETENTION,
         extra_templates=[*hook_templates, *trial_templates],
         spec_overrides=hooks.workflow_fields(site),
     )
-    return customized(site, manifest)
+    return apply_customize(site, manifest)
 
 
-@isolated
-def of_drills(site: Site, hook_templates: list[Manifest]) -> Manifest:
+@isolate_hera_context
+def build_drill_template(site: Site, hook_templates: list[Manifest]) -> Manifest:
     """Return the WorkflowTemplate of drills. It has no mutex, and no step that could write a permit or the Lease.
 
     It has the arguments of a run, because a hook may refer to them.
     """
-    trial_templates = trials.templates(site, hook_templates, drill=True)
+    trial_templates = trials.build_templates(site, hook_templates, drill=True)
     with WorkflowTemplate(
         name=DRILL_TEMPLATE,
         namespace=site.argo.namespace,
-        labels=PART_OF | instance_labels(site.argo.instance_id),
+        labels=PART_OF_LABELS | instance_labels(site.argo.instance_id),
         annotations=captions.DRILL_ANNOTATIONS,
         entrypoint="all",
-        arguments=arguments(site),
-        active_deadline_seconds=2 * trials.longest(trial_templates) + 15 * 60,
-        workflow_metadata=models.WorkflowMetadata(**drill_metadata(NAME, NAMESPACE)),
-        service_account_name=DRILLER,
-        **steps.pod(site),
+        arguments=build_run_arguments(site),
+        active_deadline_seconds=2 * trials.max_timeout_seconds(trial_templates) + 15 * 60,
+        workflow_metadata=models.WorkflowMetadata(**drill_metadata(CLUSTER_NAME_TAG, CLUSTER_NAMESPACE_TAG)),
+        service_account_name=DRILL_ACCOUNT,
+        **steps.shared_pod_settings(site),
     ) as template:
-        outputs = [steps.output(ROWS, default="[]"), steps.output(CALL, default="")]
-        drill = steps.step(site, DRILL, *outputs, runs_checks=True)
+        outputs = [steps.file_output(ROWS_OUTPUT, default="[]"), steps.file_output(CALL_PARAMETER, default="")]
+        drill = steps.build_step_template(site, DRILL_STEP, *outputs, runs_checks=True)
 
         with Steps(name="all"):
-            if talosctl.image(site):
+            if talosctl.sidecar_image(site):
                 # Keeps a talosctl image that cannot start from hanging a step: guards.drill.verdict.run_verdict
-                Step(name=SIDECAR, template=TRIALS, arguments={CALL: trials.SIDECAR_CALL})
+                Step(name=SIDECAR_TRIAL, template=TRIALS_TEMPLATE, arguments={CALL_PARAMETER: trials.SIDECAR_CALL})
 
             # Evaluates the preconditions and checks, and sends a test notification: guards.drill.examine.Drill
-            Step(name=DRILL, template=drill)
+            Step(name=DRILL_STEP, template=drill)
 
             # Tries the hooks and storage steps, and prints the result: guards.drill.verdict.run_verdict
-            Step(name=TRIALS, template=TRIALS, arguments={CALL: as_tag(output_of(DRILL, CALL))})
+            Step(
+                name=TRIALS_TEMPLATE,
+                template=TRIALS_TEMPLATE,
+                arguments={CALL_PARAMETER: expression_tag(step_output(DRILL_STEP, CALL_PARAMETER))},
+            )
 
-    return assemble(site, template, retention=DRILL_KEPT, extra_templates=trial_templates, spec_overrides={})
+    return assemble_manifest(
+        site, template, retention=DRILL_RETENTION, extra_templates=trial_templates, spec_overrides={}
+    )

@@ -11,7 +11,7 @@ from ci.reference.examples import example_index
 from ci.reference.exit_codes import exit_code_table
 from ci.reference.python_api import python_api
 from ci.reference.tags import rule_reference
-from guards.shared.hooks import VALUES
+from guards.shared.hooks import HOOK_INPUTS
 from workflows import site
 from workflows.cli import app
 from workflows.live import document
@@ -22,7 +22,7 @@ END = "<!-- End of the generated part. -->\n"
 
 def hooks(page: str) -> str:
     """Return the hooks documentation page with an up-to-date table of the values that hooks receive."""
-    return _with_rows(page, "| Value | Meaning |\n|---|---|\n", VALUES)
+    return _with_rows(page, "| Value | Meaning |\n|---|---|\n", HOOK_INPUTS)
 
 
 def cli(page: str) -> str:
@@ -50,6 +50,6 @@ PAGES: dict[str, Callable[[str], str]] = {
     "docs/configuration.md": lambda page: _with_start(page, config_reference()),
     "docs/python-reference.md": python_api,
     "rollout.schema.json": lambda _: site.schema(),
-    "status.schema.json": lambda _: document.schema(),
+    "status.schema.json": lambda _: document.status_json_schema(),
 }
 """The function that regenerates each documentation page or schema from its current text, keyed by file path."""

@@ -9,9 +9,9 @@ from typing import Any, NamedTuple
 import typer
 from typer.core import TyperCommand
 
-from guards.parameters import ASKED
-from guards.shared.cli_hints import MODULE, PROGRAM
-from workflows.terminal.tasks import TASKS
+from guards.parameters import USER_PARAMETER_SPECS
+from guards.shared.cli_hints import MODULE_COMMAND, PROGRAM
+from workflows.terminal.tasks import COMMANDS_BY_TASK
 
 
 class Row(NamedTuple):
@@ -23,7 +23,7 @@ class Row(NamedTuple):
 
 
 SHARED = ("kubeconfig", "context", "namespace", "site", "cluster_name", "cluster_namespace")
-RUN_PARAMETERS = tuple(knob.field for knob in ASKED if knob.field not in SHARED)
+RUN_PARAMETERS = tuple(knob.field for knob in USER_PARAMETER_SPECS if knob.field not in SHARED)
 GROUPS = {"Shared options": SHARED, "Run parameters": RUN_PARAMETERS}
 """The CLI options that the reference page describes once instead of under each command, keyed by section heading."""
 EXIT_CODES = "exit codes:"
@@ -37,7 +37,7 @@ def cli_reference(root: Any, exit_codes: str) -> str:
     parts = [
         "# CLI reference",
         "<!-- Generated from the help texts by `python -m ci.reference`. Edit only below the end marker. -->",
-        f"{root.help} In a clone, `{MODULE}` is the same as `{PROGRAM}`.",
+        f"{root.help} In a clone, `{MODULE_COMMAND}` is the same as `{PROGRAM}`.",
         _index(commands),
         "## Global options",
         "These go before the command. Every command also accepts `-h` and `--help`.",
@@ -52,7 +52,7 @@ def cli_reference(root: Any, exit_codes: str) -> str:
         "Commands, runs and their steps use the same codes.",
         exit_codes,
     ]
-    for task in TASKS:
+    for task in COMMANDS_BY_TASK:
         parts.append(f"## {task}")
         for name in _names_of(task, commands):
             parts += _section(name, commands[name], groups)
@@ -72,13 +72,13 @@ def _most_common_rows(commands: dict[str, Any]) -> dict[str, Row]:
 
 def _names_of(task: str, commands: dict[str, Any]) -> Iterator[str]:
     """Yield the commands of a task, with each subcommand in place of its group."""
-    for first_word in TASKS[task]:
+    for first_word in COMMANDS_BY_TASK[task]:
         yield from (name for name in commands if name.split()[0] == first_word)
 
 
 def _index(commands: dict[str, Any]) -> str:
     rows = []
-    for task in TASKS:
+    for task in COMMANDS_BY_TASK:
         for number, name in enumerate(_names_of(task, commands)):
             link = f"[`{name}`](#{anchor(name)})"
             rows.append((task if number == 0 else "", link, commands[name].get_short_help_str(120)))
@@ -87,7 +87,7 @@ def _index(commands: dict[str, Any]) -> str:
 
 def _run_parameters(options: dict[str, Row]) -> str:
     rows = []
-    for parameter in ASKED:
+    for parameter in USER_PARAMETER_SPECS:
         if parameter.field in RUN_PARAMETERS:
             usage, default, description = options[parameter.field]
             rows.append(Row(f"{usage}<br>`{parameter.name}`", default, description))

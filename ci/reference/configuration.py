@@ -5,9 +5,9 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from guards.parameters import ASKED
+from guards.parameters import USER_PARAMETER_SPECS
 from workflows.site.model import schema
-from workflows.site.run_values import OF_THE_SITE
+from workflows.site.run_values import CONFIGURABLE_PARAMETERS
 
 Schema = dict[str, Any]
 
@@ -36,7 +36,9 @@ def config_reference() -> str:
     lines = [INTRODUCTION, *_section("Top level", root, paths)]
     for name, path in sorted(paths.items(), key=lambda section: section[1]):  # a key's own keys follow it
         lines += _section(path, root["$defs"][name], paths)
-    keys = ", ".join(f"`{parameter.name}`" for parameter in ASKED if parameter.name in OF_THE_SITE)
+    keys = ", ".join(
+        f"`{parameter.name}`" for parameter in USER_PARAMETER_SPECS if parameter.name in CONFIGURABLE_PARAMETERS
+    )
     return "\n".join([*lines, f"{PARAMETERS}{keys}."]) + "\n"
 
 

@@ -32,11 +32,11 @@ def rule_reference() -> str:
     entries = _read_entries("tags.yaml", registered_tags())
     file_tags = registered_tags() - rules.RULES.keys()
     sections: dict[str, tuple[str, Iterable[str]]] = {
-        "gate": ("Enforce mode", rules.GATE),
-        "preconditions": ("Preconditions", rules.PRECONDITIONS),
-        "budget": ("Budget rules", rules.GUARDS),
-        "preflight": ("Preflight rules", rules.REFUSALS),
-        "remarks": ("Informational messages", rules.REMARKS),
+        "gate": ("Enforce mode", rules.GATE_RULES),
+        "preconditions": ("Preconditions", rules.PRECONDITION_RULES),
+        "budget": ("Budget rules", rules.BUDGET_RULES),
+        "preflight": ("Preflight rules", rules.REFUSAL_RULES),
+        "remarks": ("Informational messages", rules.INFO_RULES),
         "files": ("Rules of verify", file_tags),
     }
     parts = {placeholder: _headed_entries(tags, entries) for placeholder, (_, tags) in sections.items()}
@@ -75,7 +75,7 @@ def _anchored(tag: str) -> str:
 
 
 def _remediation_table(entries: Mapping[str, Entry]) -> str:
-    tags = [*sorted(rules.OBJECTIONS), *sorted(rules.QUORUM)]
+    tags = [*sorted(rules.REMEDIATION_RULES), *sorted(rules.QUORUM_RULES)]
     rows = [(_anchored(tag), entries[tag].means, entries[tag].do) for tag in tags]
     return table(("Tag", "Meaning", "What to do"), rows)
 

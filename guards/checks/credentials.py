@@ -14,10 +14,10 @@ from typing import Any
 
 import yaml
 
-from guards.checks.outcome import Unusable
-from guards.kube.api.endpoint import Endpoint, sendable
+from guards.checks.outcome import UnusableCredential
+from guards.kube.api.endpoint import Endpoint, validate_authorization
 
-Secrets = Callable[[str, str], bytes | None]
+SecretReader = Callable[[str, str], bytes | None]
 """A function that returns the value for a Secret name and key, or None if either is missing.
 
 Raises Unusable if the Secret cannot be read.
@@ -30,7 +30,7 @@ _SUPPORTED_KEYS = {
 """The keys that a kubeconfig may use. Other keys, such as `exec` or `tokenFile`, can run programs or read files."""
 
 
-def mounted(folder: Path) -> Secrets:
+def mounted_secret_reader(folder: Path) -> SecretReader:
     """Return a reader of mounted Secrets. It rereads the files on each call, because kubelet updates them."""
 
     def read(secret: str, key: str) -> bytes | None:
@@ -39,35 +39,37 @@ def mounted(folder: Path) -> Secrets:
         except FileNotFoundError:
             return None
         except OSError as error:
-            raise Unusable(f"key {key} of Secret {secret} cannot be read: {error.strerror}") from error
+            raise UnusableCredential(f"key {key} of Secret {secret} cannot be read: {error.strerror}") from error
 
     return read
 
 
-def from_kubeconfig(content: bytes, origin: str, folder: Path) -> Endpoint:
+def endpoint_from_kubeconfig(content: bytes, origin: str, folder: Path) -> Endpoint:
     """Return the current context of a self-contained kubeconfig. Its PEM files are written into `folder`."""
     cluster, user = _current_context(content, origin)
     for kind, entry in (("cluster", cluster), ("user", user)):
         bad_keys = sorted(str(key) for key, value in entry.items() if value and key not in _SUPPORTED_KEYS[kind])
         if bad_keys:
-            raise Unusable(f"{origin} uses {', '.join(bad_keys)}; expected an embedded CA, and a token or certificate")
+            raise UnusableCredential(
+                f"{origin} uses {', '.join(bad_keys)}; expected an embedded CA, and a token or certificate"
+            )
 
     if not str(cluster.get("server")).startswith("https://") or "@" in cluster["server"]:
-        raise Unusable(f"{origin} has no server of the form https://HOST:PORT")
+        raise UnusableCredential(f"{origin} has no server of the form https://HOST:PORT")
     has_certificate = user.get("client-certificate-data") and user.get("client-key-data")
     if not user.get("token") and not has_certificate:
-        raise Unusable(f"{origin} has neither a token nor a client certificate with its key")
+        raise UnusableCredential(f"{origin} has neither a token nor a client certificate with its key")
 
     def write_pem(entry: dict[str, Any], key: str) -> str | None:
         try:
             decoded = base64.b64decode(entry[key]) if entry.get(key) else None
-            return written(folder / key, decoded)
+            return write_optional_file(folder / key, decoded)
         except (TypeError, ValueError):
-            raise Unusable(f"{origin}: {key} is not base64") from None
+            raise UnusableCredential(f"{origin}: {key} is not base64") from None
 
     return Endpoint(
         cluster["server"],
-        bearer(str(user.get("token") or ""), origin),
+        bearer_authorization(str(user.get("token") or ""), origin),
         ca=write_pem(cluster, "certificate-authority-data"),
         certificate=write_pem(user, "client-certificate-data"),
         key=write_pem(user, "client-key-data"),
@@ -90,7 +92,7 @@ def _current_context(content: bytes, origin: str) -> tuple[dict[str, Any], dict[
     with suppress(yaml.YAMLError, ValueError, RecursionError):
         document = yaml.safe_load(content)
     if not isinstance(document, dict):
-        raise Unusable(f"{origin} is not a kubeconfig")
+        raise UnusableCredential(f"{origin} is not a kubeconfig")
 
     context = _find_entry(document, "context", document.get("current-context"), origin)
     cluster = _find_entry(document, "cluster", context.get("cluster"), origin)
@@ -98,24 +100,24 @@ def _current_context(content: bytes, origin: str) -> tuple[dict[str, Any], dict[
     return cluster, user
 
 
-def bearer(token: str, origin: str) -> Callable[[], str | None]:
+def bearer_authorization(token: str, origin: str) -> Callable[[], str | None]:
     """Return an `Endpoint.authorization` that sends this token, or no header if the token is empty."""
-    header = sendable(f"Bearer {token.strip()}", origin) if token else None
+    header = validate_authorization(f"Bearer {token.strip()}", origin) if token else None
     return lambda: header
 
 
-def basic(username: bytes, password: bytes, origin: str) -> Callable[[], str | None]:
+def basic_authorization(username: bytes, password: bytes, origin: str) -> Callable[[], str | None]:
     """Return an `Endpoint.authorization` for HTTP basic authentication. Raise Unusable if the login is invalid."""
     if not username or not password:
         missing_key = "password" if username else "username"
-        raise Unusable(f"{origin} has no {missing_key}; basic authentication needs both keys")
+        raise UnusableCredential(f"{origin} has no {missing_key}; basic authentication needs both keys")
     if b":" in username:
-        raise Unusable(f"{origin}: username contains a colon, which basic authentication does not allow")
+        raise UnusableCredential(f"{origin}: username contains a colon, which basic authentication does not allow")
     header = f"Basic {base64.b64encode(username + b':' + password).decode()}"
     return lambda: header
 
 
-def written(path: Path, content: bytes | None) -> str | None:
+def write_optional_file(path: Path, content: bytes | None) -> str | None:
     """Write the content to a file and return its path, or None if there is no content."""
     if not content:
         return None
@@ -133,4 +135,4 @@ def _find_entry(document: dict[str, Any], kind: str, name: object, origin: str) 
             settings = entry.get(kind)
             if isinstance(settings, dict):
                 return settings
-    raise Unusable(f"{origin} has no current {kind}")
+    raise UnusableCredential(f"{origin} has no current {kind}")

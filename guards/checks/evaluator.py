@@ -5,10 +5,16 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from guards.checks import objects, prometheus
-from guards.checks.credentials import Secrets
+from guards.checks.credentials import SecretReader
 from guards.checks.expression import CelMissing, Expression
-from guards.checks.outcome import SEEN_LIMIT, TIMEOUT, Outcome, State, Unusable
-from guards.checks.session import WorkloadCluster, session
+from guards.checks.outcome import (
+    CHECK_TIMEOUT_SECONDS,
+    MAX_OUTCOME_LENGTH,
+    CheckOutcome,
+    CheckState,
+    UnusableCredential,
+)
+from guards.checks.session import WorkloadCluster, timed_session
 from guards.kube.api.endpoint import Connection
 from guards.kube.errors import KubeError
 from guards.shared.check_specs import Check, LinstorCheck, ObjectCheck, PrometheusCheck
@@ -24,15 +30,15 @@ class Evaluator:
     cluster_name: str
     management: Connection
     """The connection to the management cluster."""
-    secrets: Secrets
-    timeout: float = TIMEOUT
+    secrets: SecretReader
+    timeout: float = CHECK_TIMEOUT_SECONDS
     _expression: Expression | None = field(default=None, init=False)
     _workload: WorkloadCluster = field(init=False)
 
     def __post_init__(self) -> None:
         self._workload = WorkloadCluster(self.cluster_namespace, self.cluster_name, self.secrets)
 
-    def __call__(self) -> Outcome:
+    def __call__(self) -> CheckOutcome:
         """Evaluate the check once. A faulty credential or expression fails it, and a failed request gives UNKNOWN."""
         source = self.check.source
         try:
@@ -43,13 +49,13 @@ class Evaluator:
                 outcome = self._evaluate_linstor(source)
             else:
                 outcome = self._evaluate_objects(source)
-        except (Unusable, ValueError) as error:
-            outcome = Outcome(State.FAILING, str(error))
+        except (UnusableCredential, ValueError) as error:
+            outcome = CheckOutcome(CheckState.FAILING, str(error))
         except (CelMissing, KubeError, OSError) as error:
-            outcome = Outcome(State.UNKNOWN, str(error))
-        return replace(outcome, seen=printable(outcome.seen, SEEN_LIMIT))
+            outcome = CheckOutcome(CheckState.UNKNOWN, str(error))
+        return replace(outcome, message=printable(outcome.message, MAX_OUTCOME_LENGTH))
 
-    def _evaluate_linstor(self, source: LinstorCheck) -> Outcome:
+    def _evaluate_linstor(self, source: LinstorCheck) -> CheckOutcome:
         # Imported late: building the pydantic models of LINSTOR's API takes time and memory.
         from guards.checks.linstor import health, reading
 
@@ -57,7 +63,7 @@ class Evaluator:
             state = reading.read_state(client, source.linstor_namespace)
             return health.evaluate(state, source.may_be_missing)
 
-    def _evaluate_objects(self, source: ObjectCheck) -> Outcome:
+    def _evaluate_objects(self, source: ObjectCheck) -> CheckOutcome:
         """Evaluate a CEL check: in the workload cluster if it names a Secret, otherwise in the management cluster."""
         if self._expression is None:
             self._expression = Expression(source.expression)
@@ -66,5 +72,5 @@ class Evaluator:
         if source.secret:
             with self._workload.session(source.secret, self.timeout) as client:
                 return objects.evaluate(source, expression, client, source.namespace)
-        with session(self.management, self.timeout) as client:
+        with timed_session(self.management, self.timeout) as client:
             return objects.evaluate(source, expression, client, source.namespace or self.cluster_namespace)

@@ -10,7 +10,7 @@ from datetime import datetime
 from functools import lru_cache
 from typing import Any
 
-from guards.checks.reasons import reasons
+from guards.checks.reasons import extract_reasons
 from guards.kube.ports import Object
 from guards.shared.text import printable
 
@@ -61,7 +61,7 @@ class Expression:
         self._literals = frozenset(literal for _, literal in _LITERAL.findall(text))
         self._has_variables = bool(re.search(rf"\b({'|'.join(variables)})\b", text))
 
-    def objection(self, item: Object, now: datetime) -> str | None:
+    def explain_failure(self, item: Object, now: datetime) -> str | None:
         """Return None if the expression is true for the object, otherwise the error, or the reasons and values read."""
         try:
             result = self._program.eval(data={"object": item, "now": now})
@@ -83,8 +83,8 @@ class Expression:
             # If an expression reads both `object.status` and `object.status.phase`, only the phase is reported.
             is_parent = any(other.startswith(f"{path}.") for other in self._field_paths)
             if not is_parent:
-                parts += reasons(path, _value_at(item, path), self._literals)
-        parts.append(self.values(item))
+                parts += extract_reasons(path, _value_at(item, path), self._literals)
+        parts.append(self.format_values(item))
         return " ".join(part for part in parts if part)
 
     def is_never_true(self) -> bool:
@@ -94,7 +94,7 @@ class Expression:
             return not self._has_variables
         return result.value() is not True
 
-    def values(self, item: Object) -> str:
+    def format_values(self, item: Object) -> str:
         """Format the object's scalar fields that the expression refers to, such as `status.phase="Ready"`."""
         pairs = []
         for path in self._field_paths:
@@ -105,7 +105,7 @@ class Expression:
 
 
 @lru_cache(maxsize=256)
-def why_invalid(text: str) -> str | None:
+def find_compile_error(text: str) -> str | None:
     """Return the compiler's error; None if the expression is valid."""
     try:
         Expression(text)

@@ -10,39 +10,46 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
-from guards.checks.outcome import SEEN_LIMIT, Unusable
+from guards.checks.outcome import MAX_OUTCOME_LENGTH, UnusableCredential
 from guards.checks.session import WorkloadCluster
-from guards.core.heartbeats import INTERVAL, TIMEOUT, Heartbeats, NodeLease, Pulse, after_read
+from guards.core.heartbeats import (
+    LEASE_READ_INTERVAL,
+    LEASE_READ_TIMEOUT,
+    Heartbeats,
+    HeartbeatStatus,
+    NodeLease,
+    update_heartbeats,
+)
 from guards.kube.access import ANY_LABELS, LEASE
 from guards.kube.errors import KubeError
-from guards.kube.fields import required, spec_changed_at, text, whole
+from guards.kube.fields import get_int, get_str, require_str, spec_changed_at
 from guards.kube.ports import Clock, Object
 from guards.shared.text import printable
-from guards.shared.workload_access import HEARTBEATS, KUBECONFIGS
+from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET
 
-DEFAULT_DURATION = 40
+DEFAULT_LEASE_SECONDS = 40
 """The kubelet's default `nodeLeaseDurationSeconds`."""
-UNREADABLE = (KubeError, OSError, Unusable, ValueError)
+LEASE_READ_ERRORS = (KubeError, OSError, UnusableCredential, ValueError)
 """The errors of `list_leases`."""
 
 
 def list_leases(workload: WorkloadCluster) -> list[NodeLease]:
     """List the Node Leases with the kubeconfig that `connect` has stored."""
-    with workload.session(KUBECONFIGS, TIMEOUT.total_seconds()) as client:
+    with workload.session(KUBECONFIGS_SECRET, LEASE_READ_TIMEOUT.total_seconds()) as client:
 
         def read(item: Object) -> NodeLease:
             return read_lease(item, client.now() + client.server_ahead())
 
-        return client.list(LEASE, HEARTBEATS[0].namespace, ANY_LABELS, read)
+        return client.list(LEASE, HEARTBEAT_ACCESS[0].namespace, ANY_LABELS, read)
 
 
 def read_lease(item: Object, server_time: datetime) -> NodeLease:
     """Parse a Node's Lease. Its age is measured on the API server's clock, because the kubelet's may be wrong."""
     written_at = spec_changed_at(item)
     return NodeLease(
-        node=required(item, "metadata", "name"),
-        renewal=text(item, "spec", "renewTime"),
-        duration=timedelta(seconds=whole(item, "spec", "leaseDurationSeconds") or DEFAULT_DURATION),
+        node=require_str(item, "metadata", "name"),
+        renewal=get_str(item, "spec", "renewTime"),
+        duration=timedelta(seconds=get_int(item, "spec", "leaseDurationSeconds") or DEFAULT_LEASE_SECONDS),
         age=server_time - written_at if written_at else None,
     )
 
@@ -74,10 +81,10 @@ class HeartbeatMonitor:
         before = self.latest
         try:
             leases = self.read()
-            self.latest = after_read(before, leases, started_at, self.clock.now())
+            self.latest = update_heartbeats(before, leases, started_at, self.clock.now())
         except Exception as error:  # a bug must hold the permits, not end the thread unnoticed
-            cause = str(error) if isinstance(error, UNREADABLE) else ""
-            self.latest = replace(before, error=printable(cause or f"internal error: {error!r}", SEEN_LIMIT))
+            cause = str(error) if isinstance(error, LEASE_READ_ERRORS) else ""
+            self.latest = replace(before, error=printable(cause or f"internal error: {error!r}", MAX_OUTCOME_LENGTH))
 
         is_current_again = before.is_outdated(self.clock.now()) and not self.latest.error
         if _has_changed(before, self.latest) or is_current_again:
@@ -86,7 +93,7 @@ class HeartbeatMonitor:
     def _refresh_until_stopped(self, stop: threading.Event) -> None:
         while not stop.is_set():
             self.refresh()
-            stop.wait(INTERVAL.total_seconds())
+            stop.wait(LEASE_READ_INTERVAL.total_seconds())
 
 
 def _has_changed(before: Heartbeats, after: Heartbeats) -> bool:
@@ -98,5 +105,5 @@ def _has_changed(before: Heartbeats, after: Heartbeats) -> bool:
     return _pulses(before) != _pulses(after)
 
 
-def _pulses(heartbeats: Heartbeats) -> dict[str, Pulse]:
-    return {node: heartbeats.pulse(node) for node in heartbeats.beats}
+def _pulses(heartbeats: Heartbeats) -> dict[str, HeartbeatStatus]:
+    return {node: heartbeats.status_of(node) for node in heartbeats.beats}

@@ -4,32 +4,32 @@ import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from guards.checks.outcome import SEEN_LIMIT, Outcome, State
-from guards.core.readings import INTERVAL, Reading, after
+from guards.checks.outcome import MAX_OUTCOME_LENGTH, CheckOutcome, CheckState
+from guards.core.readings import CHECK_INTERVAL, CheckReading, merge_check_reading
 from guards.kube.ports import Clock
 from guards.shared.check_specs import Check
 from guards.shared.text import printable
 
 
 @dataclass
-class Monitor:
+class CheckMonitor:
     """Runs health checks in background threads and keeps the latest result of each.
 
     Results are kept in memory only, so a new pod restarts every `stableFor` period.
     """
 
-    evaluators: Mapping[Check, Callable[[], Outcome]]
+    evaluators: Mapping[Check, Callable[[], CheckOutcome]]
     clock: Clock
     wake: Callable[[], object] = lambda: None
     """Called when a check starts or stops passing."""
-    _latest: dict[Check, Reading] = field(default_factory=dict)
+    _latest: dict[Check, CheckReading] = field(default_factory=dict)
     _started: bool = False
 
-    def readings(self) -> Mapping[Check, Reading]:
+    def readings(self) -> Mapping[Check, CheckReading]:
         """Return a copy of the latest readings, without waiting for running evaluations."""
         return self._latest.copy()
 
-    def follow(self, stop: threading.Event) -> Mapping[Check, Reading]:
+    def follow(self, stop: threading.Event) -> Mapping[Check, CheckReading]:
         """Return the latest readings. The first call starts one thread per check, which runs until `stop` is set.
 
         The threads need the step's clock, which is set from the API server's first response. So they must not start
@@ -51,11 +51,11 @@ class Monitor:
         try:
             outcome = self.evaluators[check]()
         except Exception as error:  # a bug must be seen as a failing check, not end the thread unnoticed
-            outcome = Outcome(State.UNKNOWN, printable(f"internal error: {error!r}", SEEN_LIMIT))
+            outcome = CheckOutcome(CheckState.UNKNOWN, printable(f"internal error: {error!r}", MAX_OUTCOME_LENGTH))
 
-        passed = outcome.state is State.PASSING
-        new_reading = Reading(started_at, outcome.seen)
-        reading = after(previous, new_reading, passed, self.clock.now(), self.clock.server_ahead())
+        passed = outcome.state is CheckState.PASSING
+        new_reading = CheckReading(started_at, outcome.message)
+        reading = merge_check_reading(previous, new_reading, passed, self.clock.now(), self.clock.server_ahead())
         self._latest[check] = reading
         if previous is None or previous.passing_since != reading.passing_since:
             self.wake()
@@ -63,4 +63,4 @@ class Monitor:
     def _evaluate_until_stopped(self, check: Check, stop: threading.Event) -> None:
         while not stop.is_set():
             self.evaluate(check)
-            stop.wait(INTERVAL.total_seconds())
+            stop.wait(CHECK_INTERVAL.total_seconds())

@@ -5,7 +5,7 @@ from datetime import datetime
 from typing import Protocol, TypeVar
 
 from guards.checks.expression import Expression
-from guards.checks.outcome import Outcome, State, counted
+from guards.checks.outcome import CheckOutcome, CheckState, summarize_failures
 from guards.kube.access import CLUSTER_WIDE, Kind
 from guards.kube.api.transport import TooLarge
 from guards.kube.errors import Forbidden, Invalid, NotFound, NotServed
@@ -31,24 +31,24 @@ def kind_of(check: ObjectCheck) -> Kind:
     return Kind(check.kind, group, check.resource, (version,))
 
 
-def evaluate(check: ObjectCheck, expression: Expression, client: Reader, namespace: str) -> Outcome:
+def evaluate(check: ObjectCheck, expression: Expression, client: Reader, namespace: str) -> CheckOutcome:
     """Return a passing outcome if all Kubernetes objects that the check selects satisfy the CEL expression.
 
     Raise KubeError if they cannot be read.
     """
 
-    def evaluate_object(item: Object) -> Outcome:
+    def evaluate_object(item: Object) -> CheckOutcome:
         metadata = item["metadata"]
         metadata.pop("managedFields", None)  # often half of the object, and all of it is converted for CEL
-        failure = expression.objection(item, client.now())
+        failure = expression.explain_failure(item, client.now())
 
         name = metadata["name"]
         if metadata.get("namespace") and not namespace:
             name = f"{metadata['namespace']}/{name}"
         message = f"{check.kind} {name}"
-        if details := failure or expression.values(item):
+        if details := failure or expression.format_values(item):
             message += f" ({details})"
-        return Outcome(State.PASSING if failure is None else State.FAILING, message)
+        return CheckOutcome(CheckState.PASSING if failure is None else CheckState.FAILING, message)
 
     try:
         if check.name:
@@ -56,21 +56,21 @@ def evaluate(check: ObjectCheck, expression: Expression, client: Reader, namespa
         else:
             results = client.list(kind_of(check), namespace, check.selector, evaluate_object)
     except (Invalid, NotFound, NotServed) as error:
-        return Outcome(State.FAILING, str(error))
+        return CheckOutcome(CheckState.FAILING, str(error))
     except TooLarge as error:
-        return Outcome(State.FAILING, f"{error}, for a single {check.kind}. Next: exclude it with a selector")
+        return CheckOutcome(CheckState.FAILING, f"{error}, for a single {check.kind}. Next: exclude it with a selector")
 
     if not results:
         return _outcome_without_objects(check, client, namespace)
-    failing = [result.seen for result in results if result.state is not State.PASSING]
+    failing = [result.message for result in results if result.state is not CheckState.PASSING]
     if failing:
-        return counted(failing, len(results), "objects")
+        return summarize_failures(failing, len(results), "objects")
     if len(results) == 1:
         return results[0]
-    return Outcome(State.PASSING, f"all {len(results)} {check.kind} objects")
+    return CheckOutcome(CheckState.PASSING, f"all {len(results)} {check.kind} objects")
 
 
-def _outcome_without_objects(check: ObjectCheck, client: Reader, namespace: str) -> Outcome:
+def _outcome_without_objects(check: ObjectCheck, client: Reader, namespace: str) -> CheckOutcome:
     """Return the outcome of a health check that matches no objects.
 
     The check passes only if it sets `allowEmpty` and its namespace exists.
@@ -78,16 +78,18 @@ def _outcome_without_objects(check: ObjectCheck, client: Reader, namespace: str)
     labels = f" with labels {check.selector}" if check.selector else ""
     message = f"no {check.kind}{labels} in {namespace or 'the cluster'}"
     if not check.allow_empty:
-        return Outcome(State.FAILING, f"{message}; if that is healthy, set allowEmpty: true")
+        return CheckOutcome(CheckState.FAILING, f"{message}; if that is healthy, set allowEmpty: true")
 
     # Listing a misspelt namespace also returns no objects, and must not make the check pass for ever.
     try:
         if check.namespace:
             client.get(NAMESPACE, CLUSTER_WIDE, check.namespace)
     except NotFound:
-        return Outcome(
-            State.FAILING, f"Namespace {check.namespace} does not exist. Next: correct the check's namespace"
+        return CheckOutcome(
+            CheckState.FAILING, f"Namespace {check.namespace} does not exist. Next: correct the check's namespace"
         )
     except Forbidden as error:
-        return Outcome(State.UNKNOWN, f"{message}, but allowEmpty needs get on Namespace {check.namespace}: {error}")
-    return Outcome(State.PASSING, message)
+        return CheckOutcome(
+            CheckState.UNKNOWN, f"{message}, but allowEmpty needs get on Namespace {check.namespace}: {error}"
+        )
+    return CheckOutcome(CheckState.PASSING, message)

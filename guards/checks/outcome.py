@@ -5,20 +5,27 @@ from enum import StrEnum
 
 from guards.kube.api.transport import Limits
 
-TIMEOUT = 10.0
+CHECK_TIMEOUT_SECONDS = 10.0
 """The timeout in seconds for one evaluation of a check, including all its requests."""
-RESPONSE_BYTES = 2 * 1024 * 1024
+MAX_RESPONSE_BYTES = 2 * 1024 * 1024
 """The size limit of a query result or a page of objects. Parsing takes about ten times as much memory."""
-OBJECT_BYTES = 8 * 1024 * 1024
+MAX_OBJECT_BYTES = 8 * 1024 * 1024
 """The size limit of one object. etcd stores 1.5 MiB by default, and JSON escapes can expand that to 6 MiB."""
-LIMITS = Limits(total=TIMEOUT, read=TIMEOUT, body=OBJECT_BYTES, tries=1, page=50, page_bytes=RESPONSE_BYTES)
-SEEN_LIMIT = 400
+CHECK_LIMITS = Limits(
+    total=CHECK_TIMEOUT_SECONDS,
+    read=CHECK_TIMEOUT_SECONDS,
+    body=MAX_OBJECT_BYTES,
+    tries=1,
+    page=50,
+    page_bytes=MAX_RESPONSE_BYTES,
+)
+MAX_OUTCOME_LENGTH = 400
 """The maximum length of an outcome's message, in characters."""
-SHOWN = 3
+MAX_NAMED_FAILURES = 3
 """The maximum number of failing objects or series that a message names."""
 
 
-class State(StrEnum):
+class CheckState(StrEnum):
     PASSING = "passing"
     FAILING = "failing"
     """The source answered, and the answer is not healthy or cannot be used."""
@@ -27,21 +34,21 @@ class State(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
-    state: State
-    seen: str
+class CheckOutcome:
+    state: CheckState
+    message: str
     """The observed value, or the error message."""
 
 
-class Unusable(Exception):
+class UnusableCredential(Exception):
     """Raised if a health check's credential is missing or invalid. The message never quotes the credential."""
 
 
-def counted(failing: list[str], total: int, noun: str) -> Outcome:
+def summarize_failures(failing: list[str], total: int, noun: str) -> CheckOutcome:
     """Summarize failures, such as `2 of 40 Volume objects: a (...), b (...)`."""
-    summary = ", ".join(failing[:SHOWN])
-    if len(failing) > SHOWN:
+    summary = ", ".join(failing[:MAX_NAMED_FAILURES])
+    if len(failing) > MAX_NAMED_FAILURES:
         summary += ", ..."
     if total != 1:
         summary = f"{len(failing)} of {total} {noun}: {summary}"
-    return Outcome(State.FAILING, summary)
+    return CheckOutcome(CheckState.FAILING, summary)

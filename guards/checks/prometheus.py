@@ -8,10 +8,18 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
-from guards.checks.credentials import Secrets, basic, bearer, written
-from guards.checks.outcome import LIMITS, RESPONSE_BYTES, TIMEOUT, Outcome, State, Unusable, counted
+from guards.checks.credentials import SecretReader, basic_authorization, bearer_authorization, write_optional_file
+from guards.checks.outcome import (
+    CHECK_LIMITS,
+    CHECK_TIMEOUT_SECONDS,
+    MAX_RESPONSE_BYTES,
+    CheckOutcome,
+    CheckState,
+    UnusableCredential,
+    summarize_failures,
+)
 from guards.kube.api.endpoint import Endpoint
-from guards.kube.api.strict import parse
+from guards.kube.api.strict import parse_strict_json
 from guards.kube.api.transport import Response, TooLarge, Transport
 from guards.kube.errors import Unreachable
 from guards.shared.check_specs import PrometheusCheck
@@ -22,7 +30,7 @@ _INCOMPLETE_MARKER = re.compile("partial|warning|limited|truncated|error", re.IG
 (VictoriaMetrics), `M3-Results-Limited` and `M3-Returned-Data-Limited` (M3)."""
 
 
-def evaluate(check: PrometheusCheck, secrets: Secrets, folder: Path) -> Outcome:
+def evaluate(check: PrometheusCheck, secrets: SecretReader, folder: Path) -> CheckOutcome:
     """Send the query once, without following redirects. Raise Unusable or KubeError if it cannot be sent."""
     endpoint, secret_strings = _build_endpoint(check, secrets, folder)
     headers = {"Accept": "application/json", "User-Agent": "capi-rollout"}
@@ -31,25 +39,25 @@ def evaluate(check: PrometheusCheck, secrets: Secrets, folder: Path) -> Outcome:
     if check.tenant:
         headers["X-Scope-OrgID"] = check.tenant
 
-    query = urlencode({"query": check.query, "timeout": f"{TIMEOUT:.0f}s"})
+    query = urlencode({"query": check.query, "timeout": f"{CHECK_TIMEOUT_SECONDS:.0f}s"})
     url = f"{check.url.rstrip('/')}/api/v1/query?{query}"
-    transport = Transport(endpoint, replace(LIMITS, body=RESPONSE_BYTES))
+    transport = Transport(endpoint, replace(CHECK_LIMITS, body=MAX_RESPONSE_BYTES))
     try:
-        response = transport.send("GET", url, headers, seconds=TIMEOUT)
+        response = transport.send("GET", url, headers, seconds=CHECK_TIMEOUT_SECONDS)
     except TooLarge as error:
-        return Outcome(State.FAILING, f"{check.url}: {error}. Next: aggregate the query, such as with min()")
+        return CheckOutcome(CheckState.FAILING, f"{check.url}: {error}. Next: aggregate the query, such as with min()")
     except Unreachable as error:
         raise Unreachable(f"{check.url}: {error}") from error
     finally:
         transport.close()
 
-    outcome = judge(response, check.url)
+    outcome = evaluate_response(response, check.url)
     for text in filter(None, secret_strings):
-        outcome = replace(outcome, seen=outcome.seen.replace(text, "(credential)"))
+        outcome = replace(outcome, message=outcome.message.replace(text, "(credential)"))
     return outcome
 
 
-def _build_endpoint(check: PrometheusCheck, secrets: Secrets, folder: Path) -> tuple[Endpoint, tuple[str, ...]]:
+def _build_endpoint(check: PrometheusCheck, secrets: SecretReader, folder: Path) -> tuple[Endpoint, tuple[str, ...]]:
     """Return the check's endpoint and the secret strings to redact from messages.
 
     A token takes precedence over a username and password.
@@ -62,36 +70,36 @@ def _build_endpoint(check: PrometheusCheck, secrets: Secrets, folder: Path) -> t
     values = [secrets(check.secret, key) or b"" for key in keys]
     token, username, password, ca = (value.rstrip(b"\r\n") for value in values)  # a file usually ends with a newline
     if not (token or username or password or ca):
-        raise Unusable(f"{origin} is missing, or has none of the keys {', '.join(keys)}")
+        raise UnusableCredential(f"{origin} is missing, or has none of the keys {', '.join(keys)}")
 
     if not token and (username or password):
-        authorize = basic(username, password, origin)
+        authorize = basic_authorization(username, password, origin)
     else:
-        authorize = bearer(token.decode(errors="replace"), origin)
+        authorize = bearer_authorization(token.decode(errors="replace"), origin)
 
     _, _, credential = (authorize() or "").partition(" ")
     secret_strings = (credential, password.decode(errors="replace"))
-    return Endpoint(check.url, authorize, ca=written(folder / "ca.crt", ca)), secret_strings
+    return Endpoint(check.url, authorize, ca=write_optional_file(folder / "ca.crt", ca)), secret_strings
 
 
-def judge(response: Response, url: str) -> Outcome:
+def evaluate_response(response: Response, url: str) -> CheckOutcome:
     """Evaluate a Prometheus response. The check passes if the result is the scalar 1, or a non-empty vector of 1s.
 
     A result that is marked as partial fails. The text of a proxy's error page is never included in the message.
     """
     try:
-        body = parse(response.body)
+        body = parse_strict_json(response.body)
         if response.status == 200 and body["status"] == "success":
             if marker := _find_incomplete_marker(body, response.headers):
-                return Outcome(State.FAILING, f"the result may be partial: {marker}")
+                return CheckOutcome(CheckState.FAILING, f"the result may be partial: {marker}")
             return _evaluate_result(body["data"])
         if body["status"] == "error":
-            return Outcome(State.FAILING, f"query failed: {body['error']}")
+            return CheckOutcome(CheckState.FAILING, f"query failed: {body['error']}")
     except (ValueError, LookupError, TypeError, AttributeError):
         pass  # the body has another shape, which is reported below
 
     hint = ". Next: check the keys secret and tenant" if response.status in (401, 403) else ""
-    return Outcome(State.UNKNOWN, f"{url}: HTTP {response.status}, not a Prometheus query result{hint}")
+    return CheckOutcome(CheckState.UNKNOWN, f"{url}: HTTP {response.status}, not a Prometheus query result{hint}")
 
 
 def _find_incomplete_marker(body: dict[str, Any], headers: Mapping[str, str]) -> str | None:
@@ -109,21 +117,23 @@ def _header_value(text: str) -> object:
     M3 sends `{"Limited": false, ...}` with a complete result.
     """
     try:
-        value = parse(text.encode())
+        value = parse_strict_json(text.encode())
     except ValueError:
         return text
     return value.get("Limited", value) if isinstance(value, dict) else value
 
 
-def _evaluate_result(data: dict[str, Any]) -> Outcome:
+def _evaluate_result(data: dict[str, Any]) -> CheckOutcome:
     """Return a passing outcome if the query's result has at least one sample, and every sample is 1."""
     kind = data["resultType"]
     result = data["result"]
     if kind not in ("scalar", "vector"):
-        return Outcome(State.FAILING, f"the result is a {printable(str(kind), 20)}, expected a vector or a scalar")
+        return CheckOutcome(
+            CheckState.FAILING, f"the result is a {printable(str(kind), 20)}, expected a vector or a scalar"
+        )
     samples = [{"metric": {}, "value": result}] if kind == "scalar" else result
     if not samples:
-        return Outcome(State.FAILING, "the result is empty")
+        return CheckOutcome(CheckState.FAILING, "the result is empty")
 
     failing = []
     for sample in samples:
@@ -132,8 +142,10 @@ def _evaluate_result(data: dict[str, Any]) -> Outcome:
         if value != "1":
             failing.append(f"{_format_series(labels)} is {value}")
     if failing:
-        return counted(failing, len(samples), "series")
-    return Outcome(State.PASSING, "the value is 1" if len(samples) == 1 else f"all {len(samples)} series are 1")
+        return summarize_failures(failing, len(samples), "series")
+    return CheckOutcome(
+        CheckState.PASSING, "the value is 1" if len(samples) == 1 else f"all {len(samples)} series are 1"
+    )
 
 
 def _format_series(labels: dict[str, str]) -> str:

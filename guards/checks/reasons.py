@@ -17,7 +17,7 @@ _MAX_DEPTH = 3
 """How many levels below a field to search for conditions. This reaches `status.diskStatus.DISK.conditions`."""
 
 
-def reasons(path: str, value: Any, literals: Collection[str]) -> Iterator[str]:
+def extract_reasons(path: str, value: Any, literals: Collection[str]) -> Iterator[str]:
     """Yield the reasons in `value`, which is the content of the field at `path`.
 
     `literals` are the string literals of the expression. Only conditions of these types are reported.

@@ -7,24 +7,24 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from guards.checks.credentials import Secrets, from_kubeconfig
-from guards.checks.outcome import LIMITS, Unusable
+from guards.checks.credentials import SecretReader, endpoint_from_kubeconfig
+from guards.checks.outcome import CHECK_LIMITS, UnusableCredential
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection
 from guards.kube.errors import KubeError, Unreachable
-from guards.shared.check_specs import admin_secret
+from guards.shared.check_specs import admin_secret_name
 from guards.shared.naming import talosconfig_key
-from guards.shared.workload_access import KUBECONFIGS
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 
-TOO_MUCH = (("delete", "nodes"), ("delete", "pods"), ("list", "secrets"))
+FORBIDDEN_PERMISSIONS = (("delete", "nodes"), ("delete", "pods"), ("list", "secrets"))
 """The cluster-wide permissions that are probed to reject a kubeconfig that is not read-only."""
 
 
 @contextmanager
-def session(connection: Connection, seconds: float) -> Iterator[Client]:
+def timed_session(connection: Connection, seconds: float) -> Iterator[Client]:
     """Yield a client that is closed after `seconds`. A request that this interrupts raises Unreachable."""
     stop = threading.Event()
-    client = Client(connection, replace(LIMITS, total=max(LIMITS.total, seconds)), stop=stop)
+    client = Client(connection, replace(CHECK_LIMITS, total=max(CHECK_LIMITS.total, seconds)), stop=stop)
     timer = threading.Timer(seconds, client.close)
     timer.daemon = True
     timer.start()
@@ -46,7 +46,7 @@ class WorkloadCluster:
 
     namespace: str
     name: str
-    secrets: Secrets
+    secrets: SecretReader
     _verified_kubeconfig: bytes | None = field(default=None, init=False, repr=False)
     """The last kubeconfig that was verified to be read-only, kept to avoid repeating the verification."""
 
@@ -58,17 +58,21 @@ class WorkloadCluster:
         """
         key = talosconfig_key(self.namespace, self.name)
         origin = f"key {key} of Secret {secret}"
-        if secret == admin_secret(self.name):
-            raise Unusable(f"Secret {secret} is Cluster API's admin kubeconfig; expected a read-only one")
+        if secret == admin_secret_name(self.name):
+            raise UnusableCredential(f"Secret {secret} is Cluster API's admin kubeconfig; expected a read-only one")
 
         kubeconfig = self.secrets(secret, key)
         if not kubeconfig:
-            advice = "`capi-rollout connect` stores it" if secret == KUBECONFIGS else "expected a read-only kubeconfig"
-            raise Unusable(f"{origin} is missing; {advice}")
+            advice = (
+                "`capi-rollout connect` stores it"
+                if secret == KUBECONFIGS_SECRET
+                else "expected a read-only kubeconfig"
+            )
+            raise UnusableCredential(f"{origin} is missing; {advice}")
 
         with TemporaryDirectory() as folder:
-            endpoint = from_kubeconfig(kubeconfig, origin, Path(folder))
-            with session(Connection(key, "", lambda: endpoint), seconds) as client:
+            endpoint = endpoint_from_kubeconfig(kubeconfig, origin, Path(folder))
+            with timed_session(Connection(key, "", lambda: endpoint), seconds) as client:
                 if kubeconfig != self._verified_kubeconfig:
                     require_read_only(client, origin)
                     self._verified_kubeconfig = kubeconfig
@@ -80,6 +84,8 @@ def require_read_only(client: Client, origin: str) -> None:
 
     This catches a copy of an admin kubeconfig, whatever its Secret is called.
     """
-    for verb, resource in TOO_MUCH:
+    for verb, resource in FORBIDDEN_PERMISSIONS:
         if client.allowed(verb, "", resource, ""):
-            raise Unusable(f"{origin} may {verb} {resource}; expected a read-only kubeconfig, as `connect` stores")
+            raise UnusableCredential(
+                f"{origin} may {verb} {resource}; expected a read-only kubeconfig, as `connect` stores"
+            )

@@ -5,15 +5,15 @@ from dataclasses import fields, is_dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any
 
-from guards.core.run_state import Rank, RunState
+from guards.core.run_state import LifecycleStage, RunState
 from guards.core.verdict import Wait
 
-LONGEST_GAP = timedelta(minutes=5)
+MAX_RESTART_GAP = timedelta(minutes=5)
 """The most time that a pod restart can add to a run's timers.
 
 The restart is measured from the old pod's last Lease renewal to the new pod's first poll.
 """
-SHARPEST = timedelta(seconds=30)
+CLOCK_TOLERANCE = timedelta(seconds=30)
 """The tolerated clock difference between a restarted pod and the run's previous pod.
 
 If the last Lease renewal is further in the future than this, the two clocks are assumed to disagree.
@@ -28,7 +28,7 @@ Such a suspension has no end time, so this length is assumed.
 _PERSISTED_FIELDS = [field for field in fields(RunState) if field.metadata["persisted"]]
 
 
-def suspended(run_state: RunState, wait: Wait, now: datetime) -> RunState:
+def state_for_suspension(run_state: RunState, wait: Wait, now: datetime) -> RunState:
     """Return the part of the run state that is kept while the Workflow is suspended, such as its counters.
 
     The pod that starts after the suspension evaluates the machines from scratch.
@@ -44,17 +44,17 @@ def suspended(run_state: RunState, wait: Wait, now: datetime) -> RunState:
     return RunState(**kept_values, suspensions=run_state.suspensions + 1, suspended_until=resumes_at)
 
 
-def handed_back(run_state: RunState, now: datetime) -> RunState:
+def state_after_wait_step(run_state: RunState, now: datetime) -> RunState:
     """Return the run state to save when the Workflow's `wait` step exits.
 
     The run's next pod restores this state, even if that pod is a retry of the `wait` step.
     """
     # Keep the same fields as for a suspension that ends now, but do not count a further suspension.
-    kept = suspended(run_state, Wait("next", reason="", until=now), now)
+    kept = state_for_suspension(run_state, Wait("next", reason="", until=now), now)
     return replace(kept, suspensions=run_state.suspensions, suspended_approval=run_state.suspended_approval)
 
 
-def lasting_part(run_state: RunState) -> RunState:
+def extract_persisted_state(run_state: RunState) -> RunState:
     """Return the part of the run state that a restarted pod could not rebuild from the cluster.
 
     A machine's lifecycle stage is included only while the machine is starting, deleting or down.
@@ -62,34 +62,34 @@ def lasting_part(run_state: RunState) -> RunState:
     values: dict[str, Any] = {field.name: getattr(run_state, field.name) for field in _PERSISTED_FIELDS}
     values["milestones"] = {}
     for uid, milestone in run_state.milestones.items():
-        if milestone.rank != Rank.READY or uid in run_state.down_since:
+        if milestone.rank != LifecycleStage.READY or uid in run_state.down_since:
             values["milestones"][uid] = milestone
     return RunState(**values)
 
 
-def same(one: RunState, other: RunState) -> bool:
+def is_same_state(one: RunState, other: RunState) -> bool:
     """Return whether two persisted run states are equal, ignoring the fields that change at every poll."""
     names = [field.name for field in _PERSISTED_FIELDS if not field.metadata["volatile"]]
     return all(getattr(one, name) == getattr(other, name) for name in names)
 
 
-def resumed(run_state: RunState, renewed_at: datetime, now: datetime) -> RunState:
+def restore_run_state(run_state: RunState, renewed_at: datetime, now: datetime) -> RunState:
     """Return the saved run state for a new pod, with its timers corrected for the gap since the last Lease renewal.
 
     A change of the API server's clock can make that gap negative or very long. The saved timestamps are shifted so that
-    it counts as between zero and `LONGEST_GAP`. Such a gap also resets the measured ages of objects, and how long
+    it counts as between zero and `MAX_RESTART_GAP`. Such a gap also resets the measured ages of objects, and how long
     machines have been unreachable.
     """
     if run_state.suspended_until is not None:
         return replace(run_state, suspended_until=None)
 
     gap = now - renewed_at
-    capped_gap = min(max(gap, timedelta(0)), LONGEST_GAP)
+    capped_gap = min(max(gap, timedelta(0)), MAX_RESTART_GAP)
     if gap == capped_gap:
         return run_state
 
     shifted = _shift_pod_times(run_state, gap - capped_gap)
-    may_have_jumped = gap > LONGEST_GAP or gap < -SHARPEST
+    may_have_jumped = gap > MAX_RESTART_GAP or gap < -CLOCK_TOLERANCE
     return replace(shifted, ages_since=now, silent_since={}) if may_have_jumped else shifted
 
 

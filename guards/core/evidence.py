@@ -8,7 +8,7 @@ from enum import StrEnum
 from ipaddress import ip_address
 
 
-class NoAnswer(StrEnum):
+class NoAnswerReason(StrEnum):
     """The reason why a machine gave no usable Talos API response."""
 
     UNREACHABLE = "unreachable"
@@ -29,16 +29,16 @@ class NoAnswer(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Unanswered:
+class FailedQuery:
     """A Talos API query without a usable response. It never counts as healthy."""
 
-    why: NoAnswer
+    why: NoAnswerReason
     text: str
     """A one-line message with the address, the observed result and the expected result."""
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class TalosAnswer:
     """The status that one machine reports through the Talos API."""
 
     address: str
@@ -89,7 +89,7 @@ class EtcdView:
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
+class TalosTarget:
     """A machine to query through the Talos API, identified by its Cluster API data."""
 
     uid: str
@@ -105,13 +105,13 @@ class Target:
 
 
 @dataclass(frozen=True, slots=True)
-class Round:
+class TalosAnswers:
     """The results of asking every machine once for its status through the Talos API, by Machine UID."""
 
     begun_at: datetime
     """The time just before the first of these Talos API queries was sent. None of the responses is older."""
-    machines: Mapping[str, Answer | Unanswered]
-    etcd: Mapping[str, EtcdView | Unanswered]
+    machines: Mapping[str, TalosAnswer | FailedQuery]
+    etcd: Mapping[str, EtcdView | FailedQuery]
     """The etcd status by Machine UID, for control-plane machines only."""
 
 
@@ -136,7 +136,7 @@ def is_ip(address: str) -> bool:
     return True
 
 
-def same_host(one: str, other: str) -> bool:
+def is_same_host(one: str, other: str) -> bool:
     """Return whether two names refer to the same host, compared as Node names. A short name matches its FQDN.
 
     An empty name matches nothing, not even another empty name.

@@ -10,18 +10,18 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import Enum, auto
 
-INTERVAL = timedelta(seconds=2)
+LEASE_READ_INTERVAL = timedelta(seconds=2)
 """The pause between two reads."""
-TIMEOUT = timedelta(seconds=5)
+LEASE_READ_TIMEOUT = timedelta(seconds=5)
 """The longest time that one read may take."""
-GAP = 2 * TIMEOUT + INTERVAL + timedelta(seconds=1)
+MAX_READ_GAP = 2 * LEASE_READ_TIMEOUT + LEASE_READ_INTERVAL + timedelta(seconds=1)
 """The longest time that two successive reads can span.
 
 If a Lease changes during a longer gap, the renewal may be old, so it does not count as a heartbeat.
 """
-OVERDUE = 0.3
+OVERDUE_FRACTION = 0.3
 """The part of `leaseDurationSeconds` after which a renewal is overdue. A kubelet renews after 0.25 to 0.26."""
-SKEW = timedelta(seconds=8)
+SKEW_TOLERANCE = timedelta(seconds=8)
 """The difference between the API servers' clocks that an estimate from a single read tolerates."""
 
 
@@ -37,7 +37,7 @@ class NodeLease:
     """The time since the last renewal according to the API servers' clocks. None if they recorded none."""
 
 
-class Pulse(Enum):
+class HeartbeatStatus(Enum):
     """Whether a Node's kubelet is renewing its Lease."""
 
     FRESH = auto()
@@ -51,7 +51,7 @@ class Pulse(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Beat:
+class LeaseRenewal:
     """The latest renewal of one Lease."""
 
     lease: NodeLease
@@ -67,29 +67,31 @@ class Heartbeats:
 
     read_at: datetime | None = None
     """The start of the latest successful read. None before the first."""
-    beats: Mapping[str, Beat] = field(default_factory=dict)
+    beats: Mapping[str, LeaseRenewal] = field(default_factory=dict)
     """The latest renewal of each Lease, by Node name."""
     error: str = ""
     """Why the latest read failed. Empty if it succeeded."""
 
-    def pulse(self, node: str) -> Pulse:
+    def status_of(self, node: str) -> HeartbeatStatus:
         """Return the Node's state at the latest successful read."""
         if self.read_at is None:
-            return Pulse.AWAITED
+            return HeartbeatStatus.AWAITED
 
         beat = self.beats.get(node)
         if beat is None:
-            return Pulse.MISSING
-        if self.read_at - beat.seen_at > beat.lease.duration * OVERDUE:
-            return Pulse.STALE
-        return Pulse.FRESH if beat.witnessed else Pulse.AWAITED
+            return HeartbeatStatus.MISSING
+        if self.read_at - beat.seen_at > beat.lease.duration * OVERDUE_FRACTION:
+            return HeartbeatStatus.STALE
+        return HeartbeatStatus.FRESH if beat.witnessed else HeartbeatStatus.AWAITED
 
     def is_outdated(self, now: datetime) -> bool:
         """Return whether the latest successful read is too old to rely on."""
-        return self.read_at is not None and now - self.read_at > GAP
+        return self.read_at is not None and now - self.read_at > MAX_READ_GAP
 
 
-def after_read(before: Heartbeats, leases: Iterable[NodeLease], started: datetime, ended: datetime) -> Heartbeats:
+def update_heartbeats(
+    before: Heartbeats, leases: Iterable[NodeLease], started: datetime, ended: datetime
+) -> Heartbeats:
     """Return the heartbeats updated with a successful read, which lasted from `started` to `ended`."""
 
     beats = {}
@@ -99,14 +101,14 @@ def after_read(before: Heartbeats, leases: Iterable[NodeLease], started: datetim
             beats[lease.node] = replace(previous, lease=lease)
         else:
             witnessed = previous is not None and not before.is_outdated(ended)
-            beats[lease.node] = Beat(lease, seen_at=ended, witnessed=witnessed)
+            beats[lease.node] = LeaseRenewal(lease, seen_at=ended, witnessed=witnessed)
     return Heartbeats(read_at=started, beats=beats)
 
 
-def estimated(leases: Iterable[NodeLease], now: datetime) -> Heartbeats:
+def estimate_heartbeats(leases: Iterable[NodeLease], now: datetime) -> Heartbeats:
     """Return what a run would probably see, from a single read. It trusts clocks, so no permit may depend on it."""
     beats = {}
     for lease in leases:
         renewed_at = now - (lease.age or timedelta(0))
-        beats[lease.node] = Beat(lease, renewed_at + SKEW, witnessed=lease.age is not None)
+        beats[lease.node] = LeaseRenewal(lease, renewed_at + SKEW_TOLERANCE, witnessed=lease.age is not None)
     return Heartbeats(now, beats)

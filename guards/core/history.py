@@ -10,7 +10,7 @@ from guards.core.verdict import Finding
 from guards.shared.rules import RuleId
 
 
-class State(StrEnum):
+class MachineState(StrEnum):
     """The state of a Machine at one poll."""
 
     READY = "Ready"
@@ -24,7 +24,7 @@ class State(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Started:
+class StepStarted:
     """The event that marks the first poll of a step, or of a retry of that step.
 
     That poll also records an event for each machine that is not Ready. Every other machine that existed then was Ready.
@@ -41,7 +41,7 @@ class MachineChanged:
     type: ClassVar[str] = "machine"
     at: datetime
     machine: str
-    state: State
+    state: MachineState
     scope: str
     pool: str | None = None
     """The name of the Machine's pool. Empty for an orphaned Machine, None if unknown."""
@@ -56,7 +56,7 @@ class MachineChanged:
 
 
 @dataclass(frozen=True, slots=True)
-class Waiting:
+class MachineWaiting:
     """An entry in the run's event log that gives the reason why a Machine is unavailable.
 
     The reason applies until a later entry changes the Machine's state or gives another reason.
@@ -69,7 +69,7 @@ class Waiting:
 
 
 @dataclass(frozen=True, slots=True)
-class Reported:
+class FindingReported:
     """An event in a run's history: a rule from docs/rules.md, such as G2, logged a message."""
 
     type: ClassVar[str] = "finding"
@@ -122,7 +122,7 @@ class ReplacementChanged:
 
 
 @dataclass(frozen=True, slots=True)
-class Dropped:
+class EventsDropped:
     """Events of one type were dropped from this time on to keep the output within its limit."""
 
     type: ClassVar[str] = "dropped"
@@ -159,4 +159,13 @@ class Ended:
     """The kind of failure with which the message begins, such as `refused`. Often empty."""
 
 
-Event = Started | MachineChanged | Waiting | Reported | PermitChanged | ReplacementChanged | Dropped | Ended
+Event = (
+    StepStarted
+    | MachineChanged
+    | MachineWaiting
+    | FindingReported
+    | PermitChanged
+    | ReplacementChanged
+    | EventsDropped
+    | Ended
+)

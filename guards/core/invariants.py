@@ -17,17 +17,17 @@ from guards.core.permits import MACHINE, MACHINE_SET, Gate, Permit
 from guards.core.replacements import Replacement
 from guards.parameters import BudgetScope, Parameters, Scope
 from guards.shared.canary import parse_canary, pool_key
-from guards.shared.check_specs import decode
-from guards.shared.hooks import Phase, hooks_of
+from guards.shared.check_specs import decode_checks
+from guards.shared.hooks import Phase, select_hook_names
 from guards.shared.naming import STABLE_CONTROL_PLANE
 
 LATE_WRITE = timedelta(seconds=34)
 """How long the API server can take to store a write that it has admitted."""
 LATE_REVOCATION = LATE_WRITE + timedelta(seconds=6)
 """How long a revocation can take to be stored, and to reach the policy's cache."""
-LATE_REBOOT = timedelta(seconds=90)
+MAX_REBOOT_DELAY = timedelta(seconds=90)
 """How long a Machine can still be Ready after an in-place update that reboots its host."""
-SAME_AGE = timedelta(days=380)
+EQUAL_PRIORITY_AGE = timedelta(days=380)
 """The age from which Cluster API's deletion priorities are equal, because they approach a limit."""
 
 
@@ -39,7 +39,7 @@ class Violation:
     text: str
 
 
-def violations(snapshot: Snapshot, parameters: Parameters, gate: Gate, permit: Permit) -> list[Violation]:
+def find_permit_violations(snapshot: Snapshot, parameters: Parameters, gate: Gate, permit: Permit) -> list[Violation]:
     """Return what `permit` violates. `gate` is the RolloutPermit as it is about to be written, with that permit."""
     pool = _find_pool(snapshot, permit)
     if pool is None:
@@ -184,10 +184,10 @@ def _has_data_safeguards(parameters: Parameters, key: str) -> bool:
     canary = canaries.get(key) or canaries.get("")
     if canary and canary.soak:
         return True
-    if any(check.pool in ("", key) for check in decode(parameters.checks)):
+    if any(check.pool in ("", key) for check in decode_checks(parameters.checks)):
         return True
     phases = () if key in parameters.exempt else (Phase.BEFORE_MACHINE, Phase.AFTER_MACHINE)
-    return any(hooks_of(parameters.hooks, phase, [key]) for phase in phases)
+    return any(select_hook_names(parameters.hooks, phase, [key]) for phase in phases)
 
 
 def _awaits_upgrade(snapshot: Snapshot, control_plane: Pool, record: Replacement) -> bool:
@@ -202,7 +202,7 @@ def _awaits_upgrade(snapshot: Snapshot, control_plane: Pool, record: Replacement
 def _assume_reboots(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
     """Return the snapshot as if each machine that has just been updated in place had begun to reboot."""
     # A run attributes nothing to an update that is older than its timeout.
-    limit = min(LATE_REBOOT, parameters.control_plane_timeout, parameters.workers_timeout)
+    limit = min(MAX_REBOOT_DELAY, parameters.control_plane_timeout, parameters.workers_timeout)
     machines = []
     for machine in snapshot.machines:
         may_reboot = machine.update_changed_at and abs(snapshot.server_time - machine.update_changed_at) < limit
@@ -344,5 +344,5 @@ def _deletion_rank(snapshot: Snapshot, pool: Pool, machine: Machine) -> tuple[in
         return 2, sum(other.name > machine.name for other in snapshot.machines_in(pool))
     if machine.failing or machine.updating or not machine.node:
         return 1, 0
-    age = min(snapshot.server_time - machine.created_at, SAME_AGE).total_seconds()
+    age = min(snapshot.server_time - machine.created_at, EQUAL_PRIORITY_AGE).total_seconds()
     return 0, {"Oldest": age, "Newest": -age}.get(pool.deletion_order, 0)

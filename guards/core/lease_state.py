@@ -10,17 +10,17 @@ from enum import StrEnum
 
 from guards.core.model import Snapshot
 from guards.core.run_state import RunState
-from guards.core.verdict import Finding, Result, storable
+from guards.core.verdict import Finding, Result, shrink_findings
 from guards.exits import Exit
-from guards.shared.text import all_or_none
+from guards.shared.text import all_commands_or_none
 
 BUDGET_PERIOD = timedelta(hours=24)
 """The minimum time for which a reboot or delete counts against `maxRemediations`."""
 
 # The bytes that the Lease has for a run's status message, the commands that pause the rollout, and its findings.
-LONGEST_SENTENCE = 4_000
-LONGEST_COMMANDS = 8_000
-LONGEST_CAUSES = 6_000
+MAX_SENTENCE_BYTES = 4_000
+MAX_COMMANDS_BYTES = 8_000
+MAX_CAUSES_BYTES = 6_000
 
 
 class Action(StrEnum):
@@ -30,7 +30,7 @@ class Action(StrEnum):
     DELETE = "delete"
 
 
-class State(StrEnum):
+class ActionState(StrEnum):
     """The known outcome of a remediation action."""
 
     INTENDED = "intended"
@@ -49,12 +49,12 @@ class State(StrEnum):
     """The machine or the API server definitely refused the call, so nothing was done."""
 
 
-REFUSALS = 3
+MAX_REFUSED_REBOOTS = 3
 """The number of refused reboots after which a run gives up on a machine."""
-REFUSED_AGAIN_AFTER = timedelta(minutes=10)
+REBOOT_RETRY_DELAY = timedelta(minutes=10)
 """The delay before retrying a reboot that Talos refused. No other remediation action is retried."""
 
-OPEN = (State.INTENDED, State.SENT, State.UNKNOWN)
+UNCONFIRMED_STATES = (ActionState.INTENDED, ActionState.SENT, ActionState.UNKNOWN)
 """The states in which a remediation action still awaits confirmation."""
 
 
@@ -72,23 +72,23 @@ class RemediationRecord:
     """The UID of the machine's pool."""
     generation: int
     """The `metadata.generation` that the machine's pool had just before the machine was rebooted or deleted."""
-    state: State
+    state: ActionState
     boot_time: int = 0
     """The machine's boot time before the reboot, in Unix seconds. 0 for a delete."""
     why: str = ""
     """A one-line summary of the evidence for the action."""
 
     @property
-    def open(self) -> bool:
-        return self.state in OPEN
+    def is_unconfirmed(self) -> bool:
+        return self.state in UNCONFIRMED_STATES
 
     @property
-    def given_back(self) -> bool:
+    def is_refused_reboot(self) -> bool:
         """Return whether this action is a reboot request that Talos refused.
 
         A refused reboot counts against neither the remediation budget nor the limit of one reboot per machine.
         """
-        return self.action is Action.REBOOT and self.state is State.REFUSED
+        return self.action is Action.REBOOT and self.state is ActionState.REFUSED
 
     def __str__(self) -> str:
         return f"{self.action} of {self.machine} at {self.at:%Y-%m-%d %H:%M:%S} UTC ({self.state})"
@@ -128,14 +128,14 @@ class LastRun:
         return Result(code, self.sentence, commands=self.commands, causes=self.causes, label=self.label)
 
 
-def ended_as(last: LastRun, result: Result) -> LastRun:
+def with_run_result(last: LastRun, result: Result) -> LastRun:
     """Return the record of a run with as much of its result as the Lease has room for."""
     return replace(
         last,
         exit=int(result.exit),
-        sentence=result.reason_within(LONGEST_SENTENCE),
-        commands=all_or_none(result.commands, LONGEST_COMMANDS),
-        causes=storable(result.findings, LONGEST_CAUSES),
+        sentence=result.reason_within(MAX_SENTENCE_BYTES),
+        commands=all_commands_or_none(result.commands, MAX_COMMANDS_BYTES),
+        causes=shrink_findings(result.findings, MAX_CAUSES_BYTES),
         label=result.label,
     )
 
@@ -216,7 +216,7 @@ def _inherit_from_earlier_run(run_state: RunState, earlier: RunState) -> RunStat
     )
 
 
-def unseen(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | None:
+def find_uncovered_failure(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | None:
     """Return the latest failed run that involved a pool outside `pools` (the UIDs of this run's pools), or None.
 
     This run cannot fix that failure, so the Lease must keep it. `last` is the result stored in the Lease, which may be
@@ -234,37 +234,37 @@ def unseen(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | 
     return None
 
 
-def has_ended(lease_state: LeaseState, run: str) -> bool:
+def has_run_ended(lease_state: LeaseState, run: str) -> bool:
     """Return whether this run has recorded its result in the Lease."""
     return lease_state.outcome is not None and lease_state.outcome.run == run and lease_state.outcome.exit is not None
 
 
-def is_under_way(lease_state: LeaseState, run: str) -> bool:
+def is_run_under_way(lease_state: LeaseState, run: str) -> bool:
     """Return whether a step of this run has already supervised the rollout, and the run has not ended."""
-    return bool(run) and lease_state.progress_run == run and not has_ended(lease_state, run)
+    return bool(run) and lease_state.progress_run == run and not has_run_ended(lease_state, run)
 
 
-def figures(lease_state: LeaseState, run: str) -> dict[str, int]:
+def collect_run_metrics(lease_state: LeaseState, run: str) -> dict[str, int]:
     """Return the run's metrics: machines replaced, most machines down at once, and remediation actions."""
     progress = lease_state.progress if lease_state.progress_run == run else None
     return {
         "replaced": progress.replaced if progress else 0,
         "down": progress.most_down if progress else 0,
-        "acts": sum(act.run == run and not act.given_back for act in lease_state.acts),
+        "acts": sum(act.run == run and not act.is_refused_reboot for act in lease_state.acts),
     }
 
 
-def with_act(lease_state: LeaseState, act: RemediationRecord) -> LeaseState:
+def with_action(lease_state: LeaseState, act: RemediationRecord) -> LeaseState:
     """Return the Lease state with a reboot or delete added to it.
 
     Assert that this machine has not had the same action before.
     """
-    before = act_on(lease_state, act.uid, act.action)
+    before = find_action(lease_state, act.uid, act.action)
     assert before is None, f"once-only: second {act}, after {before}"
     return replace(lease_state, acts=(*lease_state.acts, act))
 
 
-def settled(lease_state: LeaseState, act: RemediationRecord, state: State) -> LeaseState:
+def with_action_state(lease_state: LeaseState, act: RemediationRecord, state: ActionState) -> LeaseState:
     """Return the Lease state with this action's state changed."""
     changed = tuple(replace(other, state=state) if _is_same_action(other, act) else other for other in lease_state.acts)
     return replace(lease_state, acts=changed)
@@ -274,28 +274,28 @@ def _is_same_action(one: RemediationRecord, other: RemediationRecord) -> bool:
     return (one.uid, one.action, one.at) == (other.uid, other.action, other.at)
 
 
-def act_on(lease_state: LeaseState, uid: str, action: Action) -> RemediationRecord | None:
+def find_action(lease_state: LeaseState, uid: str, action: Action) -> RemediationRecord | None:
     """Return the record of the machine's reboot or delete (`action`), or None.
 
     Each action is taken at most once per machine, not counting reboots that Talos refused.
     """
     for act in lease_state.acts:
-        if act.uid == uid and act.action is action and not act.given_back:
+        if act.uid == uid and act.action is action and not act.is_refused_reboot:
             return act
     return None
 
 
-def refusals(lease_state: LeaseState, uid: str) -> tuple[RemediationRecord, ...]:
+def find_refused_reboots(lease_state: LeaseState, uid: str) -> tuple[RemediationRecord, ...]:
     """Return the reboots of this machine that Talos refused, oldest first."""
-    return tuple(act for act in lease_state.acts if act.uid == uid and act.given_back)
+    return tuple(act for act in lease_state.acts if act.uid == uid and act.is_refused_reboot)
 
 
-def open_act(lease_state: LeaseState) -> RemediationRecord | None:
+def find_unconfirmed_action(lease_state: LeaseState) -> RemediationRecord | None:
     """Return the reboot or delete whose effect is not confirmed yet, or None."""
-    return next((act for act in lease_state.acts if act.open), None)
+    return next((act for act in lease_state.acts if act.is_unconfirmed), None)
 
 
-def spent(lease_state: LeaseState, snapshot: Snapshot) -> tuple[RemediationRecord, ...]:
+def find_budgeted_actions(lease_state: LeaseState, snapshot: Snapshot) -> tuple[RemediationRecord, ...]:
     """Return the remediation actions that count against the remediation budget.
 
     An action counts if it is less than 24 h old, or if its pool's `metadata.generation` has not changed since.
@@ -305,14 +305,14 @@ def spent(lease_state: LeaseState, snapshot: Snapshot) -> tuple[RemediationRecor
 
     actions = []
     for action in lease_state.acts:
-        if action.given_back:
+        if action.is_refused_reboot:
             continue
         if action.at > period_start or current_generations.get(action.pool) == action.generation:
             actions.append(action)
     return tuple(actions)
 
 
-def pruned(lease_state: LeaseState, snapshot: Snapshot, gone: Collection[str]) -> LeaseState:
+def prune_actions(lease_state: LeaseState, snapshot: Snapshot, gone: Collection[str]) -> LeaseState:
     """Return the Lease state without the records of reboots and deletes that are no longer needed.
 
     A record is dropped once its machine is gone and it no longer counts against the remediation budget. `gone` holds
@@ -320,22 +320,22 @@ def pruned(lease_state: LeaseState, snapshot: Snapshot, gone: Collection[str]) -
     that a label was edited.
     """
     period_start = snapshot.taken_at - BUDGET_PERIOD
-    budgeted = spent(lease_state, snapshot)
+    budgeted = find_budgeted_actions(lease_state, snapshot)
 
     kept = []
     for action in lease_state.acts:
         is_obsolete = action.uid in gone and action.at <= period_start and action not in budgeted
-        if action.open or not is_obsolete:
+        if action.is_unconfirmed or not is_obsolete:
             kept.append(action)
     return replace(lease_state, acts=tuple(kept))
 
 
-def withdrawn(lease_state: LeaseState, act: RemediationRecord) -> LeaseState:
+def without_action(lease_state: LeaseState, act: RemediationRecord) -> LeaseState:
     """Return the Lease state without the record of a reboot or delete that was definitely never sent."""
-    assert act.state is State.INTENDED
+    assert act.state is ActionState.INTENDED
     return replace(lease_state, acts=tuple(other for other in lease_state.acts if not _is_same_action(other, act)))
 
 
-def generations(snapshot: Snapshot) -> dict[str, int]:
+def pool_generations(snapshot: Snapshot) -> dict[str, int]:
     """Return each pool's `metadata.generation`, by pool UID."""
     return {pool.uid: pool.generation for pool in snapshot.pools}

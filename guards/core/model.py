@@ -9,9 +9,9 @@ from operator import attrgetter
 from typing import Any, Self, TypeVar
 
 from guards.core.heartbeats import Heartbeats
-from guards.core.outcomes import Probed
+from guards.core.outcomes import ProbeResults
 from guards.core.permits import Gate
-from guards.core.readings import Reading
+from guards.core.readings import CheckReading
 from guards.core.workloads import WorkloadReadings
 from guards.parameters import Role, Scope
 from guards.shared import resources
@@ -330,7 +330,7 @@ class Pool:
     @property
     def resource(self) -> str:
         """The full name of the pool's kind, for kubectl."""
-        return resources.of_pool(self.kind)
+        return resources.pool_resource_name(self.kind)
 
     @property
     def reference(self) -> str:
@@ -395,24 +395,24 @@ class ClusterFacts:
         return self.marks.get(HOLD_ANNOTATION)
 
 
-class Facts:
+class Memoizing:
     """A base class for immutable data that caches derived results, which are slow for thousands of machines."""
 
-    def once(self, compute: Callable[[Self], T]) -> T:
+    def memoize(self, compute: Callable[[Self], T]) -> T:
         """Return `compute(self)`, calling it only the first time."""
-        if compute not in self.worked_out:
-            self.worked_out[compute] = compute(self)
-        result: T = self.worked_out[compute]
+        if compute not in self.memoized_results:
+            self.memoized_results[compute] = compute(self)
+        result: T = self.memoized_results[compute]
         return result
 
     @cached_property
-    def worked_out(self) -> dict[Any, Any]:
+    def memoized_results(self) -> dict[Any, Any]:
         """The cached results, keyed by the function that computed them."""
         return {}
 
 
 @dataclass(frozen=True)  # no slots=True: it has cached properties
-class Snapshot(Facts):
+class Snapshot(Memoizing):
     """The state of a Cluster and its pools and machines, as read at one poll."""
 
     taken_at: datetime
@@ -445,9 +445,9 @@ class Snapshot(Facts):
     """The error message, with the fix, if the Cluster's control plane does not match `controlPlaneProvider`."""
     no_remediation: str = ""
     """The reason why remediation is unsupported for this kind of cluster. Empty if it is supported."""
-    readings: Mapping[Check, Reading] = field(default_factory=dict)
+    readings: Mapping[Check, CheckReading] = field(default_factory=dict)
     """The latest result of each health check that has been evaluated."""
-    probed: Probed = field(default_factory=Probed)
+    probed: ProbeResults = field(default_factory=ProbeResults)
     heartbeats: Heartbeats | None = None
     """The Node Leases. None unless the cluster is connected."""
     workloads: WorkloadReadings = field(default_factory=WorkloadReadings)

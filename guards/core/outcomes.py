@@ -45,7 +45,7 @@ class Outcome:
 
 
 @dataclass(frozen=True, slots=True)
-class Probed:
+class ProbeResults:
     """The latest results of the probes that test a rollout's preconditions."""
 
     at: datetime | None = None

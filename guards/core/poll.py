@@ -5,16 +5,16 @@ from datetime import datetime, timedelta
 from functools import cached_property
 from typing import Any
 
-from guards.core.model import Facts, Machine, Pool, Ready, Snapshot
+from guards.core.model import Machine, Memoizing, Pool, Ready, Snapshot
 from guards.core.run_state import RunState
 from guards.parameters import SCOPES, Parameters, Scope
 
-AFTER_UPDATE = timedelta(seconds=90)
+UPDATE_SETTLE_TIME = timedelta(seconds=90)
 """How long to wait after an in-place update reports that it has ended.
 
 The reboot that it causes may show only later.
 """
-KUBELET_LIMIT = timedelta(days=1)
+KUBELET_VERSION_TIMEOUT = timedelta(days=1)
 """The longest wait for a machine's kubelet to report its new version after an in-place update.
 
 During the wait, the machine counts as still updating. The wait is limited because a Talos patch can pin the kubelet to
@@ -23,7 +23,7 @@ an old version.
 
 
 @dataclass(frozen=True)  # no slots=True: it has cached properties
-class Poll(Facts):
+class Poll(Memoizing):
     """The input of a rule: the cluster snapshot, the run state and the run's parameters."""
 
     snapshot: Snapshot
@@ -41,10 +41,10 @@ class Poll(Facts):
         """Return what this run rolls out, in order: the control plane, the workers, or both."""
         return tuple(scope for scope in SCOPES if self.parameters.covers(scope))
 
-    def up_to(self, scope: Scope) -> tuple[Scope, ...]:
+    def scopes_up_to(self, scope: Scope) -> tuple[Scope, ...]:
         """Return the parts of the cluster that this run rolls out, in order, up to and including `scope`.
 
-        For a run of the whole cluster, `up_to(WORKERS)` is the control plane and then the workers. The control plane
+        For a run of the whole cluster, `scopes_up_to(WORKERS)` is the control plane and then the workers. The control plane
         comes first, because MachineSets wait until it is stable.
         """
         return tuple(covered for covered in self.scopes if SCOPES.index(covered) <= SCOPES.index(scope))
@@ -64,7 +64,7 @@ class Poll(Facts):
         return tuple(machine for scope in self.scopes for machine in self.snapshot.machines_of(scope))
 
     @property
-    def paused(self) -> tuple[str, ...]:
+    def paused_objects(self) -> tuple[str, ...]:
         """Return all paused objects that affect this run, as `Kind name`."""
         cluster = self.snapshot.cluster
         paused = [f"Cluster {cluster.name}"] if cluster.paused else []
@@ -75,7 +75,7 @@ class Poll(Facts):
         return tuple(paused)
 
     @cached_property
-    def parked(self) -> tuple[Pool, ...]:
+    def skipped_pools(self) -> tuple[Pool, ...]:
         """Return the worker pools that the run skips for now: paused ones, and those with an unsupported strategy.
 
         If such a pool needs a rollout, it is skipped only while other pools can make progress. After that, it blocks
@@ -94,10 +94,10 @@ class Poll(Facts):
         A paused worker pool blocks the run only when it needs a rollout and no other pool can make progress.
         """
         skipped: set[str] = set()
-        for pool in self.parked:
+        for pool in self.skipped_pools:
             skipped.update(pool.paused)
             skipped.update(f"Machine {machine.name}" for machine in self.snapshot.machines_in(pool))
-        return tuple(reference for reference in self.paused if reference not in skipped)
+        return tuple(reference for reference in self.paused_objects if reference not in skipped)
 
     def progress_timeout(self, scope: Scope) -> timedelta:
         """Return how long the rollout of `scope` may go without progress."""
@@ -105,14 +105,14 @@ class Poll(Facts):
             return self.parameters.control_plane_timeout
         return self.parameters.workers_timeout
 
-    def remembering(self, **changes: Any) -> "Poll":
+    def with_run_state(self, **changes: Any) -> "Poll":
         """Return a copy of this poll with some fields of its run state changed.
 
         Values cached on the poll are not recomputed. Change only fields that cannot affect them, such as counters of
         consecutive polls.
         """
         poll = replace(self, run_state=replace(self.run_state, **changes))
-        poll.worked_out.update(self.worked_out)
+        poll.memoized_results.update(self.memoized_results)
         return poll
 
 
@@ -121,7 +121,7 @@ def _has_work_left(snapshot: Snapshot, pool: Pool) -> bool:
     machines = snapshot.machines_in(pool)
     if len(machines) != pool.replicas:
         return True
-    return any(machine.outdated or not (is_available(machine) and has_settled(machine)) for machine in machines)
+    return any(machine.outdated or not (is_available(machine) and is_past_min_ready(machine)) for machine in machines)
 
 
 def budget_of(poll: Poll, *scopes: Scope) -> int:
@@ -138,7 +138,7 @@ def budget_of(poll: Poll, *scopes: Scope) -> int:
     return min(limit, max(1, tolerated_failures))
 
 
-def age(instant: datetime, poll: Poll) -> timedelta:
+def timestamp_age(instant: datetime, poll: Poll) -> timedelta:
     """Return the age of a timestamp from the API server, capped at the time since the server's clock last jumped.
 
     A timestamp in the future has age zero. A controller may write one after the server's clock has jumped backwards.
@@ -158,7 +158,7 @@ def is_young(machine: Machine, poll: Poll) -> bool:
     began_at = machine.created_at
     if machine.node_never_ready and poll.run_state.host_awaited_at:  # it could not start before it had a host
         began_at = max(began_at, poll.run_state.host_awaited_at)
-    return not has_died and age(began_at, poll) < poll.progress_timeout(machine.scope)
+    return not has_died and timestamp_age(began_at, poll) < poll.progress_timeout(machine.scope)
 
 
 def may_be_starting(machine: Machine, poll: Poll) -> bool:
@@ -184,41 +184,41 @@ def is_available(machine: Machine) -> bool:
     return is_ready(machine) and may_serve(machine)
 
 
-def has_settled(machine: Machine) -> bool:
+def is_past_min_ready(machine: Machine) -> bool:
     """Return whether a worker has been Ready for `minReadySeconds`. Always True for a control-plane machine."""
     return machine.scope is not Scope.WORKERS or machine.available is Ready.TRUE
 
 
-def updated_at(machine: Machine) -> datetime | None:
+def update_end_time(machine: Machine) -> datetime | None:
     """Return when the machine's last in-place update ended; None if one is running or it never had one."""
     return None if machine.updating else machine.update_changed_at
 
 
-def is_settling(machine: Machine, poll: Poll) -> bool:
+def is_settling_after_update(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine has finished an in-place update but is not yet stable.
 
-    It is stable once it runs its new version and has been Ready for `AFTER_UPDATE`. Each change of its Ready
+    It is stable once it runs its new version and has been Ready for `UPDATE_SETTLE_TIME`. Each change of its Ready
     condition restarts that time. Changes later than one progress timeout after the update are ignored.
     """
-    update_ended_at = updated_at(machine)
+    update_ended_at = update_end_time(machine)
     if update_ended_at is None:
         return False
-    if machine.old_kubelet and age(update_ended_at, poll) < KUBELET_LIMIT:
+    if machine.old_kubelet and timestamp_age(update_ended_at, poll) < KUBELET_VERSION_TIMEOUT:
         return True
 
     last_change_at = max(update_ended_at, machine.ready_since or update_ended_at)
     is_caused_by_update = last_change_at - update_ended_at < poll.progress_timeout(machine.scope)
     if not is_caused_by_update:
         return False
-    return machine.ready is not Ready.TRUE or age(last_change_at, poll) < AFTER_UPDATE
+    return machine.ready is not Ready.TRUE or timestamp_age(last_change_at, poll) < UPDATE_SETTLE_TIME
 
 
 def is_in_update(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is being updated in place, or has not yet recovered from such an update.
 
-    It has recovered once it runs its new version and has been Ready for `AFTER_UPDATE`.
+    It has recovered once it runs its new version and has been Ready for `UPDATE_SETTLE_TIME`.
     """
-    return bool(machine.updating) or is_settling(machine, poll)
+    return bool(machine.updating) or is_settling_after_update(machine, poll)
 
 
 def may_serve(machine: Machine) -> bool:
@@ -232,23 +232,23 @@ def may_serve(machine: Machine) -> bool:
     return not machine.unmet or is_hidden(machine)  # stale conditions do not count
 
 
-def seen_available(snapshot: Snapshot) -> frozenset[str]:
+def find_available_uids(snapshot: Snapshot) -> frozenset[str]:
     """Return the UIDs of the available machines.
 
     Usually that is nearly all of them, so callers save time by checking only the others for problems.
     """
-    return snapshot.once(_compute_available_uids)
+    return snapshot.memoize(_compute_available_uids)
 
 
 def _compute_available_uids(snapshot: Snapshot) -> frozenset[str]:
     return frozenset(machine.uid for machine in snapshot.machines if is_available(machine))
 
 
-def others(snapshot: Snapshot) -> tuple[Machine, ...]:
+def find_unavailable_machines(snapshot: Snapshot) -> tuple[Machine, ...]:
     """Return the snapshot's unavailable machines."""
-    return snapshot.once(_compute_unavailable_machines)
+    return snapshot.memoize(_compute_unavailable_machines)
 
 
 def _compute_unavailable_machines(snapshot: Snapshot) -> tuple[Machine, ...]:
-    available = seen_available(snapshot)
+    available = find_available_uids(snapshot)
     return tuple(machine for machine in snapshot.machines if machine.uid not in available)

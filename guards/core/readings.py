@@ -6,9 +6,9 @@ All times are on the step pod's own monotonic clock.
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
-INTERVAL = timedelta(seconds=5)
+CHECK_INTERVAL = timedelta(seconds=5)
 """The pause between two evaluations of the same health check."""
-FRESH = timedelta(seconds=30)
+MAX_CHECK_AGE = timedelta(seconds=30)
 """How long a health check's result stays valid, counted from the start of its evaluation.
 
 This covers two evaluations that both time out, the pause between them, and a margin.
@@ -16,7 +16,7 @@ This covers two evaluations that both time out, the pause between them, and a ma
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class CheckReading:
     """The latest result of one health check."""
 
     started_at: datetime
@@ -38,10 +38,12 @@ class Reading:
     """
 
     def is_fresh(self, now: datetime) -> bool:
-        return now - self.started_at <= FRESH
+        return now - self.started_at <= MAX_CHECK_AGE
 
 
-def after(before: Reading | None, new: Reading, passed: bool, now: datetime, server_ahead: timedelta) -> Reading:
+def merge_check_reading(
+    before: CheckReading | None, new: CheckReading, passed: bool, now: datetime, server_ahead: timedelta
+) -> CheckReading:
     """Return the health check result `new`, with `passing_since` filled in if the check passed.
 
     If the previous result, `before`, also passed and has not expired, its `passing_since` is kept. Otherwise the check

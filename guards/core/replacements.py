@@ -113,7 +113,7 @@ class Replacement:
         return f"{self.departed_at or self.opened_at:%Y-%m-%dT%H:%M:%SZ}"
 
     @property
-    def closing_discards(self) -> str:
+    def discarded_by_closing(self) -> str:
         """What a person gives up by closing this record. Print it wherever `commands.close` is offered."""
         machines = ", ".join(departure.machine for departure in self.pending)
         hooks = f"the afterMachine hooks of {machines} and " if machines else ""
@@ -123,7 +123,7 @@ class Replacement:
         successor = self.successor or f"the successor of {self.departed or self.name}"
         return f"{hooks}{workloads}any soak time and checks of {successor}"
 
-    def owes_hooks(self, machine: str) -> bool:
+    def has_pending_hooks(self, machine: str) -> bool:
         """Return whether this machine's `afterMachine` hooks have yet to succeed."""
         return any(departure.machine == machine for departure in self.pending)
 

@@ -16,9 +16,9 @@ from guards.core.model import Pool, Snapshot
 from guards.parameters import Scope
 
 # The notification topics that concern one request. A new request clears them from `RequestRecord.notified`.
-ENDED = "ended"
-RECOVERED = "recovered"
-HELD = "held"
+ENDED_TOPIC = "ended"
+RECOVERED_TOPIC = "recovered"
+HELD_TOPIC = "held"
 
 
 class Origin(StrEnum):
@@ -60,12 +60,12 @@ class Ending(StrEnum):
         return cls.FAILED  # an unknown value from a later release
 
 
-HARMLESS = (Ending.LOST_POD, Ending.FULL, Ending.HOLD)
+HARMLESS_ENDINGS = (Ending.LOST_POD, Ending.FULL, Ending.HOLD)
 """The endings that show no fault in the rollout itself. The backstop continues a run only after these."""
 
 
 @dataclass(frozen=True, slots=True)
-class Specs:
+class SpecFingerprints:
     """Fingerprints of what the pools are to become."""
 
     control_plane: str
@@ -93,7 +93,7 @@ class RolloutRequest:
     scope: Scope
     asked_scope: Scope
     """The scope with which a person or the trigger began. A run of the backstop can have a smaller one."""
-    specs: Specs
+    specs: SpecFingerprints
     is_repair: bool = False
     """Whether it is a repair run or a retry."""
     outdated: int = 0
@@ -134,7 +134,7 @@ def control_plane_of(snapshot: Snapshot) -> Pool | None:
     return next(iter(snapshot.pools_of(Scope.CONTROL_PLANE)), None)
 
 
-def specs_of(snapshot: Snapshot) -> Specs:
+def fingerprint_specs(snapshot: Snapshot) -> SpecFingerprints:
     """Return the fingerprints of the pools' current specs.
 
     Workers count with their replicas, because a scale-down can need permits too.
@@ -144,7 +144,7 @@ def specs_of(snapshot: Snapshot) -> Specs:
     for pool in snapshot.pools_of(Scope.WORKERS):
         # Under a ClusterClass, the workers get the version of the same commit only after the control plane.
         workers.append(f"{pool.uid} {pool.pending_template or pool.template} {pool.replicas}")
-    return Specs(fingerprint(*control_plane), fingerprint(*sorted(workers)))
+    return SpecFingerprints(fingerprint(*control_plane), fingerprint(*sorted(workers)))
 
 
 def fingerprint(*parts: str) -> str:
@@ -169,7 +169,7 @@ def with_generation(record: RequestRecord, snapshot: Snapshot, generation: int |
 
 def with_request(record: RequestRecord, snapshot: Snapshot, request: RolloutRequest | None) -> RequestRecord:
     """Replace the request, and forget how the earlier one ended."""
-    request_topics = (ENDED, RECOVERED, HELD)
+    request_topics = (ENDED_TOPIC, RECOVERED_TOPIC, HELD_TOPIC)
     notified = {topic: at for topic, at in record.notified.items() if topic not in request_topics}
     return replace(
         record,
@@ -194,10 +194,10 @@ def with_ending(record: RequestRecord, run: str, ending: Ending, at: datetime) -
         return record  # `stop` has recorded the exact time, and only a new request lifts a stop
     if ending is Ending.STOPPED:
         return with_stop(record, at)  # also before the run has recorded its request
-    return replace(record, ending=ending) if is_of_run(record, run) else record
+    return replace(record, ending=ending) if is_request_of_run(record, run) else record
 
 
-def is_of_run(record: RequestRecord, run: str) -> bool:
+def is_request_of_run(record: RequestRecord, run: str) -> bool:
     """Return whether the recorded request belongs to the Workflow with the UID `run`."""
     return record.request is not None and record.request.submission.uid == run
 

@@ -14,11 +14,11 @@ from guards.shared.hooks import Phase
 from guards.shared.remedies import Remedy
 from guards.shared.stages import Stage
 
-LONGEST_HOLD = timedelta(minutes=10)
+MAX_HOLD_AFTER_HOOKS = timedelta(minutes=10)
 """How long a machine may be held after its `beforeMachine` hooks before they must run again."""
-MOST_REPEATS = 2
+MAX_HOOK_REPEATS = 2
 """How often a run repeats a machine's before hooks until it asks an operator."""
-SIDE_EFFECTS = timedelta(minutes=3)
+SIDE_EFFECT_PERIOD = timedelta(minutes=3)
 """How long after the before hooks a new hold still counts as their side effect.
 
 A hook that stops a daemon may make a health check fail only minutes later.
@@ -94,8 +94,8 @@ class HookRun:
 class Preparation:
     """The latest call of before hooks for a machine that has not left yet. Times are the API server's.
 
-    The effect of a hook can wear off. If the machine is held for more than `LONGEST_HOLD` after its hooks, the
-    preparation is stale and the hooks run again. After `MOST_REPEATS` repeats it is exhausted, and an operator must
+    The effect of a hook can wear off. If the machine is held for more than `MAX_HOLD_AFTER_HOOKS` after its hooks, the
+    preparation is stale and the hooks run again. After `MAX_HOOK_REPEATS` repeats it is exhausted, and an operator must
     decide.
     """
 
@@ -111,7 +111,7 @@ class Preparation:
     """How often the hooks have run again because they had become stale."""
     ended_at: datetime | None = None
     disturbed: bool = False
-    """Whether a hold began while the hooks ran, or within `SIDE_EFFECTS`."""
+    """Whether a hold began while the hooks ran, or within `SIDE_EFFECT_PERIOD`."""
     stable_at: datetime | None = None
     """If the hooks have disturbed a health check, when its restarted `stableFor` period ends."""
     needs_a_person: bool = False
@@ -121,34 +121,34 @@ class Preparation:
 
     @property
     def is_stale(self) -> bool:
-        return self.held > LONGEST_HOLD
+        return self.held > MAX_HOLD_AFTER_HOOKS
 
     @property
     def is_exhausted(self) -> bool:
-        return self.is_stale and self.repeats >= MOST_REPEATS
+        return self.is_stale and self.repeats >= MAX_HOOK_REPEATS
 
     def is_recent(self, now: datetime) -> bool:
         """Return whether a hold that begins now may be an effect of the hooks."""
         if self.ended_at is None:
             return True  # the hooks are still running
-        return now <= max(self.ended_at + SIDE_EFFECTS, self.stable_at or self.ended_at)
+        return now <= max(self.ended_at + SIDE_EFFECT_PERIOD, self.stable_at or self.ended_at)
 
     @property
-    def question(self) -> str:
+    def exhausted_message(self) -> str:
         """Return what a person is told once the repeats are used up."""
         return (
             f"the hooks {self.hooks} ran {self.repeats + 1} times, and each time the machine was then held for more "
-            f"than {format_duration(LONGEST_HOLD)}. A new run repeats them"
+            f"than {format_duration(MAX_HOLD_AFTER_HOOKS)}. A new run repeats them"
         )
 
 
-def blame(hooks: str) -> str:
+def describe_suspected_hooks(hooks: str) -> str:
     """Return the remark that names the hooks which may have caused a hold. Empty without hooks."""
     return f"this began with the hooks {hooks}, which may be the cause" if hooks else ""
 
 
 @dataclass(frozen=True, slots=True)
-class Display:
+class RoundsStatus:
     """The state of the rounds, as read from the run's Workflow."""
 
     active: bool = False

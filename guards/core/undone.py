@@ -12,18 +12,20 @@ from guards.core.replacements import Replacement
 from guards.core.rounds import Preparation
 from guards.core.verdict import Result
 from guards.parameters import Parameters
-from guards.shared.hooks import Phase, hooks_of
+from guards.shared.hooks import Phase, select_hook_names
 from guards.shared.remedies import Remedy
-from guards.shared.storage import step_values
+from guards.shared.storage import storage_step_inputs
 
 # The texts of the two remedies after a stop.
-FINISH = "finish the current machine only"
-CONTINUE = "continue the rollout"
+FINISH_MACHINE_TEXT = "finish the current machine only"
+CONTINUE_ROLLOUT_TEXT = "continue the rollout"
 
 
-def undone_steps(parameters: Parameters, replacements: Iterable[Replacement], hosts: Sequence[FreedHost]) -> list[str]:
+def describe_undone_steps(
+    parameters: Parameters, replacements: Iterable[Replacement], hosts: Sequence[FreedHost]
+) -> list[str]:
     """Describe each step that the started replacements still need, such as a host's reboot or a hook."""
-    storage_steps = step_values(parameters.storage, {})
+    storage_steps = storage_step_inputs(parameters.storage, {})
     steps = []
     for record in replacements:
         if record.departed_at is None:
@@ -34,13 +36,13 @@ def undone_steps(parameters: Parameters, replacements: Iterable[Replacement], ho
             if is_freed and host.stage not in (HostStage.REBOOTED, HostStage.WIPING):
                 steps.append(f"{host} still needs a reboot (which erases its disks), unless it has a BMC")
         for departure in record.pending:
-            for hook in hooks_of(parameters.hooks, Phase.AFTER_MACHINE, [record.pool]):
+            for hook in select_hook_names(parameters.hooks, Phase.AFTER_MACHINE, [record.pool]):
                 kind = "storage step" if hook in storage_steps else f"{Phase.AFTER_MACHINE} hook"
                 steps.append(f"the {kind} {hook} has yet to succeed for {departure.machine}")
     return steps
 
 
-def unused_preparations(preparations: Mapping[str, Preparation]) -> list[str]:
+def describe_unused_preparations(preparations: Mapping[str, Preparation]) -> list[str]:
     """Describe the before hooks of the machines that have not left."""
     return [
         f"the hooks {preparation.hooks} were called for {machine}, and nothing undoes their work while it stays"
@@ -48,7 +50,7 @@ def unused_preparations(preparations: Mapping[str, Preparation]) -> list[str]:
     ]
 
 
-def with_undone(stop: Result, undone: Sequence[str], remedies: Iterable[Remedy]) -> Result:
+def with_undone_steps(stop: Result, undone: Sequence[str], remedies: Iterable[Remedy]) -> Result:
     """Return the result of a stopped run, with the `undone` steps added to its message and its remedies replaced."""
     cause, *other_findings = stop.findings
     gist = cause.brief.text

@@ -9,10 +9,10 @@ from enum import StrEnum
 
 from guards.exits import Exit
 from guards.shared import sentences
-from guards.shared.remedies import Remedy, by_loss
+from guards.shared.remedies import Remedy, sort_by_risk
 from guards.shared.rules import RuleId, StoredRuleId
-from guards.shared.suspension import RULE_KEY
-from guards.shared.text import cut, printable
+from guards.shared.suspension import RULE_KEY_PREFIX
+from guards.shared.text import printable, truncate_bytes
 
 # The limits that apply to findings that are too large to store.
 _MAX_TEXT_LENGTH = 400
@@ -55,12 +55,12 @@ class Finding:
     """What tells it from the rule's other findings, such as the key of a wait or the waiver of a precondition."""
 
     def __str__(self) -> str:
-        return sentences.message([self])
+        return sentences.format_findings([self])
 
     @property
-    def advised(self) -> str:
+    def text_with_remedies(self) -> str:
         """The cause and the remedies, for an output that shows the subject and the rule separately."""
-        return sentences.advised(self.text, self.remedies)
+        return sentences.format_with_remedies(self.text, self.remedies)
 
     @property
     def brief(self) -> "Finding":
@@ -74,12 +74,12 @@ class Finding:
         return name if kind == "Machine" else ""
 
 
-def remedies_in(findings: Iterable[Finding]) -> tuple[Remedy, ...]:
+def collect_remedies(findings: Iterable[Finding]) -> tuple[Remedy, ...]:
     """Return the remedies of all the findings, the least destructive first."""
-    return by_loss(remedy for finding in findings for remedy in finding.remedies)
+    return sort_by_risk(remedy for finding in findings for remedy in finding.remedies)
 
 
-def storable(findings: Iterable[Finding], limit: int) -> tuple[Finding, ...]:
+def shrink_findings(findings: Iterable[Finding], limit: int) -> tuple[Finding, ...]:
     """Return the findings, reduced until their JSON takes at most `limit` bytes.
 
     Long causes are shortened first. Then findings without remedies are left out, then the most destructive remedies.
@@ -90,7 +90,7 @@ def storable(findings: Iterable[Finding], limit: int) -> tuple[Finding, ...]:
 
     while kept and _json_size(kept) > limit:
         dispensable = [finding for finding in kept[_LEADING_FINDINGS:] if not finding.remedies]
-        remedies = remedies_in(kept)
+        remedies = collect_remedies(kept)
         if dispensable:
             kept.remove(dispensable[-1])
         elif remedies:
@@ -101,7 +101,11 @@ def storable(findings: Iterable[Finding], limit: int) -> tuple[Finding, ...]:
 
 
 def _shorten(finding: Finding) -> Finding:
-    return replace(finding, text=cut(finding.text, _MAX_TEXT_LENGTH), gist=cut(finding.gist, _MAX_TEXT_LENGTH))
+    return replace(
+        finding,
+        text=truncate_bytes(finding.text, _MAX_TEXT_LENGTH),
+        gist=truncate_bytes(finding.gist, _MAX_TEXT_LENGTH),
+    )
 
 
 def _json_size(findings: list[Finding]) -> int:
@@ -112,7 +116,7 @@ def _without_remedy(finding: Finding, dropped: Remedy) -> Finding:
     return replace(finding, remedies=tuple(remedy for remedy in finding.remedies if remedy != dropped))
 
 
-def led_by(remedies: Iterable[Remedy], findings: Iterable[Finding]) -> tuple[Finding, ...]:
+def prepend_remedies(remedies: Iterable[Remedy], findings: Iterable[Finding]) -> tuple[Finding, ...]:
     """Return the findings with `remedies` put before those of the first finding. `findings` must not be empty."""
     first, *rest = findings
     distinct_remedies = tuple(dict.fromkeys((*remedies, *first.remedies)))
@@ -170,7 +174,7 @@ class Wait:
     @property
     def suspension_key(self) -> str:
         """The `key` that the Workflow stores: what an approval is for, or else the rule."""
-        return f"{RULE_KEY}{self.rule}" if self.until else self.key
+        return f"{RULE_KEY_PREFIX}{self.rule}" if self.until else self.key
 
     @property
     def finding(self) -> Finding:
@@ -196,11 +200,11 @@ class Approval:
     """
 
     @property
-    def pending(self) -> bool:
+    def is_pending(self) -> bool:
         return not (self.resumed or self.rejected or self.void)
 
     @property
-    def given(self) -> bool:
+    def is_granted(self) -> bool:
         return self.resumed and not self.void
 
 
@@ -236,13 +240,13 @@ class Verdict:
         cls, code: Exit, causes: Iterable[Finding], findings: tuple[Finding, ...] = (), commands: tuple[str, ...] = ()
     ) -> "Verdict":
         """Return a verdict that fails the step with this exit code. `findings` are only logged."""
-        return cls(exit=None, sentence="", findings=findings, commands=commands).failing(code, *causes)
+        return cls(exit=None, sentence="", findings=findings, commands=commands).with_failure(code, *causes)
 
-    def failing(self, code: Exit, *causes: Finding) -> "Verdict":
+    def with_failure(self, code: Exit, *causes: Finding) -> "Verdict":
         """Return the verdict changed to fail for these causes alone."""
-        return replace(self, exit=code, sentence=sentences.failure(causes), causes=causes, suspension=None)
+        return replace(self, exit=code, sentence=sentences.format_failure(causes), causes=causes, suspension=None)
 
-    def adding(self, *more: Finding) -> "Verdict":
+    def with_findings(self, *more: Finding) -> "Verdict":
         """Return the verdict that ends a step with further findings in its status message."""
         result = Result(self.exit or Exit.DONE, self.sentence, causes=self.causes).adding(*more)
         return replace(self, sentence=result.sentence, causes=result.causes)
@@ -283,7 +287,7 @@ class Result:
 
     @classmethod
     def failed(cls, code: Exit, *causes: Finding, label: str = "") -> "Result":
-        return cls(code, sentences.failure(causes, label), causes=causes, label=label)
+        return cls(code, sentences.format_failure(causes, label), causes=causes, label=label)
 
     @property
     def is_stop(self) -> bool:
@@ -302,9 +306,9 @@ class Result:
         if not more:
             return self
         if self.exit is Exit.DONE:
-            return replace(self, sentence=f"{self.sentence.removesuffix('.')}; {sentences.message(more)}")
+            return replace(self, sentence=f"{self.sentence.removesuffix('.')}; {sentences.format_findings(more)}")
         causes = (*self.findings, *more)
-        return replace(self, sentence=sentences.failure(causes, self.label), causes=causes)
+        return replace(self, sentence=sentences.format_failure(causes, self.label), causes=causes)
 
     def noting(self, *notes: str) -> "Result":
         """Return the result with the notes that are not empty in its status message."""
@@ -313,7 +317,7 @@ class Result:
     @property
     def reason(self) -> str:
         """The status message without the suggested commands for pausing the rollout."""
-        return self.sentence.removesuffix(sentences.brake(self.commands))
+        return self.sentence.removesuffix(sentences.format_pause_commands(self.commands))
 
     @property
     def text(self) -> str:
@@ -321,14 +325,18 @@ class Result:
 
         It is meant for outputs that have no separate field for those commands, such as Argo's.
         """
-        return self.reason.removesuffix(".") + sentences.brake(self.commands) if self.commands else self.sentence
+        return (
+            self.reason.removesuffix(".") + sentences.format_pause_commands(self.commands)
+            if self.commands
+            else self.sentence
+        )
 
     def reason_within(self, limit: int) -> str:
         """Return `reason` as one line of at most `limit` bytes. No command is cut."""
         reason = self.reason
         if self.causes and len(reason.encode()) > limit:
-            reason = sentences.failure(self.causes, self.label, limit)
-        return cut(printable(reason, limit), limit)
+            reason = sentences.format_failure(self.causes, self.label, limit)
+        return truncate_bytes(printable(reason, limit), limit)
 
     def text_within(self, limit: int) -> str:
         """Return `text` as one line of at most `limit` bytes. No command is cut.
@@ -337,6 +345,6 @@ class Result:
         not fit, they are all left out.
         """
         reserved_for_reason = min(len(self.reason.encode()), limit // 2)
-        pause_commands = sentences.brake(self.commands, limit - reserved_for_reason)
+        pause_commands = sentences.format_pause_commands(self.commands, limit - reserved_for_reason)
         reason = self.reason_within(limit - len(pause_commands.encode()))
         return reason.removesuffix(".") + printable(pause_commands, limit) if pause_commands else reason

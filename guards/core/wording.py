@@ -5,26 +5,26 @@ from collections.abc import Collection, Iterable
 from guards.core.model import Machine, Ready
 
 
-def few(texts: Iterable[str], most: int = 3) -> str:
+def join_truncated(texts: Iterable[str], most: int = 3) -> str:
     """Join the first `most` texts and count the rest, as in `a, b, c and 4 more`."""
     listed = list(texts)
     more = f" and {len(listed) - most} more" if len(listed) > most else ""
     return ", ".join(listed[:most]) + more
 
 
-def plural(number: int, noun: str) -> str:
+def format_count(number: int, noun: str) -> str:
     """Format a count with its noun in the singular or plural, such as `1 machine` or `2 machines`."""
     return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
 
 
-def names(machines: Iterable[Machine]) -> str:
+def join_machine_names(machines: Iterable[Machine]) -> str:
     """Return the machines' names as `a, b, c`, or "none". Machines beyond the first 8 are only counted."""
-    return few((machine.name for machine in machines), most=8) or "none"
+    return join_truncated((machine.name for machine in machines), most=8) or "none"
 
 
-def are(machines: Collection[Machine]) -> str:
+def names_with_verb(machines: Collection[Machine]) -> str:
     """Return the machines' names and the verb that agrees with them, as in `a is` or `a, b are`."""
-    return f"{names(machines)} {'is' if len(machines) == 1 else 'are'}"
+    return f"{join_machine_names(machines)} {'is' if len(machines) == 1 else 'are'}"
 
 
 def unmet_conditions(machine: Machine) -> tuple[str, ...]:
@@ -40,11 +40,11 @@ def with_causes(text: str, machines: Iterable[Machine]) -> str:
     """Return `text` with the reported reasons why these machines are unavailable: at most two distinct ones."""
     names_by_cause: dict[str, list[str]] = {}
     for machine in machines:
-        unmet = few(unmet_conditions(machine))
+        unmet = join_truncated(unmet_conditions(machine))
         cause = f"required condition {unmet}" if unmet else machine.cause
         if machine.updating:
             cause = f"being updated in place, {machine.updating}"
         if cause and machine.deleting_since is None and not machine.stale:
             names_by_cause.setdefault(cause, []).append(machine.name)
-    details = [f"{few(affected)}: {cause}" for cause, affected in names_by_cause.items()]
+    details = [f"{join_truncated(affected)}: {cause}" for cause, affected in names_by_cause.items()]
     return "; ".join([text, *details[:2]])

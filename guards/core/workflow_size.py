@@ -5,17 +5,17 @@ can therefore need more than one run.
 """
 
 from guards.parameters import Parameters
-from guards.shared.hooks import Phase, hooks_of
+from guards.shared.hooks import Phase, select_hook_names
 from guards.shared.storage import parse_storage
 
-FULL = 900_000
+MAX_WORKFLOW_BYTES = 900_000
 """The size of a compressed Workflow at which no further round starts.
 
 Argo fails a Workflow at 1 MiB, so the rest is reserved for the run's final steps.
 """
-NO_ROOM = "no-room"
+WORKFLOW_FULL_KEY = "no-room"
 """The key of the finding with which a run ends when its Workflow is full."""
-MAX_ROUNDS_BYTES = FULL - 160_000
+MAX_ROUNDS_BYTES = MAX_WORKFLOW_BYTES - 160_000
 """The bytes that are left for the rounds, after the templates and the other steps."""
 _BYTES_PER_ROUND = 850
 _BYTES_PER_PHASE = {Phase.BEFORE_MACHINE: 350, Phase.AFTER_MACHINE: 600}
@@ -30,7 +30,7 @@ def bytes_per_machine(parameters: Parameters, pool_key: str) -> int:
     storage_steps = {entry.name for entry in parse_storage(parameters.storage)}
     size = _BYTES_PER_ROUND
     for phase, overhead in _BYTES_PER_PHASE.items():
-        names = hooks_of(parameters.hooks, phase, [pool_key])
+        names = select_hook_names(parameters.hooks, phase, [pool_key])
         if names:
             size += overhead
         for name in names:

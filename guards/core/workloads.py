@@ -12,9 +12,9 @@ from typing import Protocol
 
 from guards.shared.remedies import Remedy
 
-STABLE_FOR = timedelta(seconds=30)
+COMPARISON_STABLE_FOR = timedelta(seconds=30)
 """How long a comparison must pass. A container without a readiness probe is Ready between its crashes."""
-FRESH = timedelta(seconds=50)
+MAX_READING_AGE = timedelta(seconds=50)
 """How long a reading stays valid: the longest pause between reads, plus the timeout of a read and a margin."""
 
 
@@ -98,13 +98,13 @@ class ComparisonReading:
 
     @property
     def is_stable(self) -> bool:
-        return self.passes and self.read_at - self.since >= STABLE_FOR
+        return self.passes and self.read_at - self.since >= COMPARISON_STABLE_FOR
 
-    def following(self, before: "ComparisonReading | None") -> "ComparisonReading":
+    def merge_with_previous(self, before: "ComparisonReading | None") -> "ComparisonReading":
         """Return this reading with the `since` of the previous reading, if both passed or both failed."""
         if before is None or before.passes != self.passes:
             return self
-        if self.passes and self.read_at - before.read_at > FRESH:
+        if self.passes and self.read_at - before.read_at > MAX_READING_AGE:
             return self  # nothing shows that it passed in between
         return replace(self, since=before.since)
 

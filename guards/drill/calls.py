@@ -7,30 +7,30 @@ trial gets the values of an existing machine, which also stands in for the succe
 
 from itertools import product
 
-from guards.core.gate.machines.roster import key_of
+from guards.core.gate.machines.roster import pool_key_of
 from guards.core.model import Pool, Snapshot
 from guards.parameters import Parameters
-from guards.shared.hooks import DRY_RUN, Phase, encode_call, hooks_of, pool_name
-from guards.shared.storage import step_values
-from guards.shared.trials import NODES, PREPARED_BY, trial_name
+from guards.shared.hooks import DRY_RUN_INPUT, Phase, encode_call, pool_name, select_hook_names
+from guards.shared.storage import storage_step_inputs
+from guards.shared.trials import NODES_INPUT, PREPARED_BY_INPUT, trial_name
 
 
-def trial_call(snapshot: Snapshot, parameters: Parameters, *, drill: bool) -> str:
+def build_trial_call(snapshot: Snapshot, parameters: Parameters, *, drill: bool) -> str:
     """Return the encoded call that starts one trial for each hook in the run's scope.
 
     A hook that applies to several pools is tried once, with a machine of the first of those pools. With `drill`,
     the storage steps also get the names of the Nodes, and report what they would destroy on each.
     """
     pools = _pools_to_try(snapshot, parameters)
-    drill_inputs = {NODES: _node_names(snapshot, pools)} if drill else {}
-    storage_inputs = step_values(parameters.storage, drill_inputs)
+    drill_inputs = {NODES_INPUT: _node_names(snapshot, pools)} if drill else {}
+    storage_inputs = storage_step_inputs(parameters.storage, drill_inputs)
 
     calls: dict[str, dict[str, str]] = {}
     extra_values: dict[str, dict[str, str]] = {}
     for phase, pool in product(Phase, pools):
-        before_machine = hooks_of(parameters.hooks, Phase.BEFORE_MACHINE, [key_of(pool)])
+        before_machine = select_hook_names(parameters.hooks, Phase.BEFORE_MACHINE, [pool_key_of(pool)])
         user_before_hooks = [hook for hook in before_machine if hook not in storage_inputs]
-        for hook in hooks_of(parameters.hooks, phase, [key_of(pool)]):
+        for hook in select_hook_names(parameters.hooks, phase, [pool_key_of(pool)]):
             trial = trial_name(phase, hook)
             if trial in calls:
                 continue
@@ -46,7 +46,7 @@ def _dry_run_inputs(hook: str, before_hooks: list[str]) -> dict[str, str]:
     Otherwise the two hooks are paired by name.
     """
     source_hook = before_hooks[0] if len(before_hooks) == 1 else hook
-    return {DRY_RUN: "true", PREPARED_BY: trial_name(Phase.BEFORE_MACHINE, source_hook)}
+    return {DRY_RUN_INPUT: "true", PREPARED_BY_INPUT: trial_name(Phase.BEFORE_MACHINE, source_hook)}
 
 
 def _pools_to_try(snapshot: Snapshot, parameters: Parameters) -> list[Pool]:
@@ -75,7 +75,7 @@ def _hook_values(snapshot: Snapshot, parameters: Parameters, pool: Pool, phase: 
     if phase is Phase.AFTER_ROLLOUT:
         return values | {"outcome": "succeeded"}
 
-    values |= {"pool": pool_name(key_of(pool)), "new_version": pool.version}
+    values |= {"pool": pool_name(pool_key_of(pool)), "new_version": pool.version}
     machines = snapshot.machines_in(pool)
     if machines:
         machine = min(machines, key=lambda machine: (not machine.node, machine.name))  # prefer one with a Node

@@ -8,22 +8,22 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 
-from guards.checks.credentials import Secrets
+from guards.checks.credentials import SecretReader
 from guards.checks.evaluator import Evaluator
-from guards.checks.heartbeats import UNREADABLE, list_leases
-from guards.checks.outcome import Outcome, State
+from guards.checks.heartbeats import LEASE_READ_ERRORS, list_leases
+from guards.checks.outcome import CheckOutcome, CheckState
 from guards.checks.session import WorkloadCluster
-from guards.core.gate.conditions.preconditions import RULES_OF, finding, unmet
+from guards.core.gate.conditions.preconditions import RULES_BY_PROBE, outcome_to_finding, unmet_preconditions
 from guards.core.model import Snapshot
 from guards.core.outcomes import Outcome as PreconditionOutcome
 from guards.core.outcomes import Status
 from guards.core.poll import Poll
 from guards.core.rollout.messages.notifications import drill_message
-from guards.core.rollout.rules.requirements import provider_fits
+from guards.core.rollout.rules.requirements import check_provider
 from guards.core.run_state import RunState
 from guards.core.verdict import Result
-from guards.drill.calls import trial_call
-from guards.drill.rows import DrillRow, encode_rows, lines, tally
+from guards.drill.calls import build_trial_call
+from guards.drill.rows import DrillRow, encode_rows, format_table_lines, summarize_rows
 from guards.exits import Exit
 from guards.kube.api.endpoint import Connection
 from guards.kube.capi.observe import Observer
@@ -31,23 +31,23 @@ from guards.kube.errors import Forbidden, KubeError
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
 from guards.parameters import Parameters
-from guards.probes.context import Tools
+from guards.probes.context import ProbeTools
 from guards.probes.prober import Prober
 from guards.runner.notifier import Receiver
-from guards.shared.check_specs import decode
+from guards.shared.check_specs import decode_checks
 from guards.shared.cli_hints import cli_hint
-from guards.shared.hooks import CALL
-from guards.shared.preconditions import PER_MACHINE, Probe, is_waived, parse_probes
-from guards.shared.sentences import advised
-from guards.shared.trials import ROWS
-from guards.shared.workload_access import KUBECONFIGS, connected_key
-from guards.workloads.monitor import sessions_of
+from guards.shared.hooks import CALL_PARAMETER
+from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, is_waived, parse_probes
+from guards.shared.sentences import format_with_remedies
+from guards.shared.trials import ROWS_OUTPUT
+from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_key
+from guards.workloads.monitor import make_session_factory
 from guards.workloads.reader import require_access
 
 PARALLEL_CHECKS = 4
 MAX_CAUSES = 5
 """The number of causes that one precondition's row lists."""
-CONNECT = "capi-rollout connect"
+CONNECT_COMMAND = "capi-rollout connect"
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,8 +57,8 @@ class Drill:
     cluster: ManagementCluster
     clock: Clock
     parameters: Parameters
-    tools: Tools
-    checks: Mapping[str, Callable[[], Outcome]]
+    tools: ProbeTools
+    checks: Mapping[str, Callable[[], CheckOutcome]]
     """The function that evaluates each check, by the title of the check's row."""
     receiver: Receiver | None
     """The destination of notifications, or None if none is configured."""
@@ -72,7 +72,7 @@ class Drill:
             observer = Observer(self.cluster, self.clock, self.parameters)
             snapshot = observer.poll(observer.kinds)
             rows = [self._cluster_row(snapshot), *self._precondition_rows(snapshot)]
-            journal.outputs({CALL: trial_call(snapshot, self.parameters, drill=True)})
+            journal.write_outputs({CALL_PARAMETER: build_trial_call(snapshot, self.parameters, drill=True)})
         except KubeError as error:
             command = "capi-rollout doctor"
             if isinstance(error, Forbidden):
@@ -84,15 +84,15 @@ class Drill:
             rows += threads.map(self._check_row, self.checks)
         rows.append(self._send_test_notification())
 
-        journal.outputs({ROWS: encode_rows(rows)})
-        journal.table(line for line, _ in lines(rows))
-        return journal.end(self.clock.now(), Result(Exit.DONE, tally(rows)))
+        journal.write_outputs({ROWS_OUTPUT: encode_rows(rows)})
+        journal.print_table(line for line, _ in format_table_lines(rows))
+        return journal.finish(self.clock.now(), Result(Exit.DONE, summarize_rows(rows)))
 
     def _cluster_row(self, snapshot: Snapshot) -> DrillRow:
         """Return the row that shows whether the cluster has the configured control-plane provider."""
         mode = "enforce mode" if self.parameters.enforce else "watch mode, which has no preconditions, checks or hooks"
         name = f"{snapshot.cluster.namespace}/{snapshot.cluster.name}"
-        refusal = next(provider_fits(self._first_poll(snapshot)), None)
+        refusal = next(check_provider(self._first_poll(snapshot)), None)
         if refusal:
             return DrillRow("cluster", "bad", str(refusal), next="capi-rollout doctor")
         return DrillRow("cluster", "good", f"read {name} with {len(snapshot.machines)} machines; {mode}")
@@ -114,11 +114,11 @@ class Drill:
         for probe, outcomes in snapshot.probed.outcomes.items():
             yield self._probe_row(probe, outcomes)
 
-        for outcome in unmet(self._first_poll(snapshot)):
-            has_probe = any(outcome.rule in rules for rules in RULES_OF.values())
+        for outcome in unmet_preconditions(self._first_poll(snapshot)):
+            has_probe = any(outcome.rule in rules for rules in RULES_BY_PROBE.values())
             if not has_probe:
                 item = f"precondition {outcome.rule}"
-                yield DrillRow(item, "bad", finding(outcome).text, next=self._next_command("plan"))
+                yield DrillRow(item, "bad", outcome_to_finding(outcome).text, next=self._next_command("plan"))
 
     def _probe_row(self, probe: Probe, outcomes: Sequence[PreconditionOutcome]) -> DrillRow:
         """Summarize a probe's outcomes in one row. Show failures, or else skipped checks, or else warnings."""
@@ -128,9 +128,9 @@ class Drill:
         for outcome in outcomes:
             if is_waived(self.parameters.waive, outcome.rule, outcome.name):
                 continue
-            if outcome.is_warning and probe in PER_MACHINE:
+            if outcome.is_warning and probe in PER_MACHINE_PROBES:
                 # A storage probe warns about a rule that it has evaluated and found met, so the row still passes.
-                warnings.append(f"warning: {advised(outcome.text, outcome.remedies)}")
+                warnings.append(f"warning: {format_with_remedies(outcome.text, outcome.remedies)}")
             elif outcome.status is Status.SKIPPED:
                 skipped.append(f"not checked: {outcome.text}")
             else:
@@ -149,11 +149,11 @@ class Drill:
 
     def _check_row(self, item: str) -> DrillRow:
         outcome = self.checks[item]()
-        if outcome.state is State.PASSING:
-            return DrillRow(item, "good", outcome.seen or "passes")
+        if outcome.state is CheckState.PASSING:
+            return DrillRow(item, "good", outcome.message or "passes")
 
-        detail = outcome.seen
-        if outcome.state is not State.FAILING:
+        detail = outcome.message
+        if outcome.state is not CheckState.FAILING:
             detail = f"cannot be evaluated from a pod: {detail}"
         return DrillRow(item, "bad", detail, next=self._next_command("doctor", detail))
 
@@ -170,14 +170,16 @@ class Drill:
 
     def _next_command(self, verb: str, cause: str = "") -> str:
         """Return the CLI command to suggest: `connect` if the text of the cause recommends it, and otherwise `verb`."""
-        if CONNECT in cause:
+        if CONNECT_COMMAND in cause:
             verb = "connect"
         if verb == "doctor":
             return "capi-rollout doctor"
         return cli_hint(verb, self.parameters.cluster_name, self.parameters.cluster_namespace)
 
 
-def evaluations(parameters: Parameters, management: Connection, secrets: Secrets) -> dict[str, Callable[[], Outcome]]:
+def build_evaluators(
+    parameters: Parameters, management: Connection, secrets: SecretReader
+) -> dict[str, Callable[[], CheckOutcome]]:
     """Return a function for each check to try, by the title of its row.
 
     Besides the user's checks, these test the access to heartbeats and workloads, if a run would need it.
@@ -185,34 +187,34 @@ def evaluations(parameters: Parameters, management: Connection, secrets: Secrets
     namespace = parameters.cluster_namespace
     name = parameters.cluster_name
 
-    def check_heartbeat_access() -> Outcome:
+    def check_heartbeat_access() -> CheckOutcome:
         try:
             leases = list_leases(WorkloadCluster(namespace, name, secrets))
-        except UNREADABLE as error:
-            return Outcome(State.UNKNOWN, str(error))
-        return Outcome(State.PASSING, f"read {len(leases)} Node Leases")
+        except LEASE_READ_ERRORS as error:
+            return CheckOutcome(CheckState.UNKNOWN, str(error))
+        return CheckOutcome(CheckState.PASSING, f"read {len(leases)} Node Leases")
 
-    def check_workload_access() -> Outcome:
+    def check_workload_access() -> CheckOutcome:
         try:
-            open_session = sessions_of(parameters, secrets)
+            open_session = make_session_factory(parameters, secrets)
             with open_session() as client:
                 require_access(client)
-        except UNREADABLE as error:
-            return Outcome(State.UNKNOWN, f"{error}; if access is missing, run `{CONNECT}`")
-        return Outcome(State.PASSING, "may read the pods and their owners")
+        except LEASE_READ_ERRORS as error:
+            return CheckOutcome(CheckState.UNKNOWN, f"{error}; if access is missing, run `{CONNECT_COMMAND}`")
+        return CheckOutcome(CheckState.PASSING, "may read the pods and their owners")
 
-    evaluators: dict[str, Callable[[], Outcome]] = {}
-    if parameters.enforce and secrets(KUBECONFIGS, connected_key(namespace, name)) is not None:
+    evaluators: dict[str, Callable[[], CheckOutcome]] = {}
+    if parameters.enforce and secrets(KUBECONFIGS_SECRET, connected_key(namespace, name)) is not None:
         evaluators["heartbeats"] = check_heartbeat_access
     if parameters.compares_workloads:
         evaluators["precondition workloads"] = check_workload_access
-    for check in decode(parameters.checks):
+    for check in decode_checks(parameters.checks):
         evaluators[f"check {check}"] = Evaluator(check, namespace, name, management, secrets)
     return evaluators
 
 
 def _describe_failure(outcome: PreconditionOutcome) -> str:
-    cause = finding(outcome)
+    cause = outcome_to_finding(outcome)
     if outcome.rule == "unguarded-volume":
         # The same volume is reported for every pool. Without the pool's name, the duplicates merge into one line.
         cause = replace(cause, subject="")

@@ -18,8 +18,8 @@ from pydantic import TypeAdapter
 
 from guards.shared.text import printable
 
-SIGNS = {"good": "✔", "bad": "✖", "unknown": "⚠"}
-WIDEST_ITEM = 36
+RESULT_SYMBOLS = {"good": "✔", "bad": "✖", "unknown": "⚠"}
+MAX_ITEM_WIDTH = 36
 _MIN_TEXT_WIDTH = 30
 _MAX_ITEM_CHARS = 200
 _MAX_TEXT_CHARS = 1_500
@@ -54,16 +54,16 @@ def parse_rows(text: str) -> list[DrillRow]:
         return []
 
 
-def lines(rows: list[DrillRow], width: int = 120) -> Iterator[tuple[str, str]]:
+def format_table_lines(rows: list[DrillRow], width: int = 120) -> Iterator[tuple[str, str]]:
     """Yield the table as (line, result) pairs. The result is that of the line's row, or "" if the line is a command."""
     longest_item = max((len(row.item) for row in rows), default=0)
-    item_width = min(longest_item, WIDEST_ITEM)
+    item_width = min(longest_item, MAX_ITEM_WIDTH)
     margin = " " * (item_width + 4)  # the symbol and three spaces
     text_width = max(width - len(margin), _MIN_TEXT_WIDTH)
 
     for row in rows:
         details = _wrap(row.seen, text_width)
-        heading = f"{SIGNS[row.result]} {printable(row.item, _MAX_ITEM_CHARS):<{item_width}}"
+        heading = f"{RESULT_SYMBOLS[row.result]} {printable(row.item, _MAX_ITEM_CHARS):<{item_width}}"
         if details and len(row.item) <= item_width:  # a longer item gets a line of its own
             heading += f"  {details.pop(0)}"
         yield heading.rstrip(), row.result
@@ -84,6 +84,6 @@ def _wrap(text: str, width: int) -> list[str]:
     return wrapped
 
 
-def tally(rows: list[DrillRow]) -> str:
+def summarize_rows(rows: list[DrillRow]) -> str:
     counts = Counter(row.result for row in rows)
     return f"{counts['good']} passed, {counts['bad']} failed, {counts['unknown']} not tried"

@@ -1,6 +1,6 @@
 """Derive the result of each hook's trial from the nodes in the Workflow's status. No I/O.
 
-A *trial* starts a hook's pod before any machine is removed. Its `Method` says how far it can safely go: a hook that
+A *trial* starts a hook's pod before any machine is removed. Its `TrialMethod` says how far it can safely go: a hook that
 supports `dry_run` is called, while for others the pod only starts. `parameters.call` lists the trials to expect.
 """
 
@@ -8,45 +8,45 @@ import re
 from datetime import datetime, timedelta
 
 from guards.drill.rows import DrillRow
-from guards.kube.argo.event_output import input_of, output
-from guards.kube.argo.nodes import FAILED, oldest_first
-from guards.kube.argo.unstarted import CANNOT_START, pending_for
-from guards.kube.fields import text
+from guards.kube.argo.event_output import get_input, get_output
+from guards.kube.argo.nodes import FAILED_PHASES, sort_by_start_time
+from guards.kube.argo.unstarted import CANNOT_START_PREFIX, pending_duration
+from guards.kube.fields import get_str
 from guards.kube.ports import Object
 from guards.parameters import VerdictParameters
 from guards.shared.cli_hints import cli_hint
-from guards.shared.hooks import CALL, PREFIX, names_in_call
-from guards.shared.log_tail import one_line
+from guards.shared.hooks import CALL_PARAMETER, HOOK_TEMPLATE_PREFIX, hook_names_in_call
+from guards.shared.log_tail import flatten_hook_message
 from guards.shared.text import printable
-from guards.shared.trials import LABEL, TRY, Method, Trial, parse_trials
+from guards.shared.trials import TRIAL_LABEL, TRY_TEMPLATE, Trial, TrialMethod, parse_trials
 
-PATIENCE = timedelta(seconds=30)
+STUCK_POD_GRACE = timedelta(seconds=30)
 """How long a drill waits for a pod that is known to be unable to start. A run waits for the whole timeout."""
-EXPORT = "capi-rollout export"
+EXPORT_COMMAND = "capi-rollout export"
 _MAX_MESSAGE_CHARS = 1_200
 
 _SUCCESS_TEXTS = {
-    Method.CALLED: "called with dry_run",
-    Method.IMPORTS: "not called: its pod starts with its mounts, and its imports are found",
-    Method.STARTED: "not called: its pod starts with its mounts; its command was replaced",
-    Method.STORAGE: "tried with the read-only account; a run verifies any other before each machine",
-    Method.SIDECAR: "its pod starts",
+    TrialMethod.CALLED: "called with dry_run",
+    TrialMethod.IMPORTS: "not called: its pod starts with its mounts, and its imports are found",
+    TrialMethod.STARTED: "not called: its pod starts with its mounts; its command was replaced",
+    TrialMethod.STORAGE: "tried with the read-only account; a run verifies any other before each machine",
+    TrialMethod.SIDECAR: "its pod starts",
 }
 """The text of a successful trial's row, by method."""
 _SKIP_REASONS = {
-    Method.REFERENCE: "not tried: a templateRef is never started",
-    Method.OPAQUE: "not tried: it has no command that can be replaced for certain, or uses a variable of the run",
+    TrialMethod.REFERENCE: "not tried: a templateRef is never started",
+    TrialMethod.OPAQUE: "not tried: it has no command that can be replaced for certain, or uses a variable of the run",
 }
 _EXIT_MESSAGE = re.compile(r"^[\w-]+: \w+ \(exit code \d+\): (.+)", re.DOTALL)
 """Matches Argo's message for a failed container, as in `main: Error (exit code 1): TEXT`, and captures the text."""
 
 
-def trial_rows(nodes: list[Object], parameters: VerdictParameters, now: datetime) -> list[DrillRow] | None:
+def build_trial_rows(nodes: list[Object], parameters: VerdictParameters, now: datetime) -> list[DrillRow] | None:
     """Return a row for each trial in the call, or None while one is undecided."""
     trials_by_name = {trial.name: trial for trial in parse_trials(parameters.trials)}
-    names = names_in_call(parameters.call)
-    pods = [node for node in oldest_first(nodes) if text(node, "type") == "Pod"]
-    latest_pods = {text(node, "templateName"): node for node in pods}
+    names = hook_names_in_call(parameters.call)
+    pods = [node for node in sort_by_start_time(nodes) if get_str(node, "type") == "Pod"]
+    latest_pods = {get_str(node, "templateName"): node for node in pods}
     known_trials = [trials_by_name[name] for name in names if name in trials_by_name]
     trials_with_pods = [trial for trial in known_trials if trial.method.has_pod]
 
@@ -57,7 +57,7 @@ def trial_rows(nodes: list[Object], parameters: VerdictParameters, now: datetime
         if pod is None:
             continue
         rows[trial.name] = _row_from_pod(trial, pod, parameters, now)
-        if rows[trial.name] and text(pod, "phase") == "Pending":
+        if rows[trial.name] and get_str(pod, "phase") == "Pending":
             is_blocked = True  # Argo still waits for this pod, so later trials may never get theirs
 
     expects_more_pods = len(rows) < len(trials_with_pods) and not is_blocked
@@ -69,22 +69,26 @@ def trial_rows(nodes: list[Object], parameters: VerdictParameters, now: datetime
 
 def _have_trials_ended(nodes: list[Object], call: str) -> bool:
     """Return whether Argo has finished the template that runs the trials of this call."""
-    groups = (node for node in nodes if text(node, "templateName") == TRY and input_of(node, CALL) == call)
-    return any(text(group, "phase") in ("Succeeded", *FAILED) for group in groups)
+    groups = (
+        node
+        for node in nodes
+        if get_str(node, "templateName") == TRY_TEMPLATE and get_input(node, CALL_PARAMETER) == call
+    )
+    return any(get_str(group, "phase") in ("Succeeded", *FAILED_PHASES) for group in groups)
 
 
 def _row_from_pod(trial: Trial, node: Object, parameters: VerdictParameters, now: datetime) -> DrillRow | None:
     """Return the result of a trial that has a pod, or None while it is undecided."""
-    message = text(node, "message")
-    waited = pending_for(node, now)
-    if text(node, "phase") == "Succeeded":
+    message = get_str(node, "message")
+    waited = pending_duration(node, now)
+    if get_str(node, "phase") == "Succeeded":
         detail = _SUCCESS_TEXTS[trial.method]
-        if trial.method is Method.STORAGE and output(node, "result"):
-            detail += "\n" + output(node, "result")
+        if trial.method is TrialMethod.STORAGE and get_output(node, "result"):
+            detail += "\n" + get_output(node, "result")
         return DrillRow(trial.title, "good", detail)
 
-    will_never_start = parameters.drill and message.startswith(CANNOT_START) and waited > PATIENCE
-    has_failed = text(node, "phase") in FAILED
+    will_never_start = parameters.drill and message.startswith(CANNOT_START_PREFIX) and waited > STUCK_POD_GRACE
+    has_failed = get_str(node, "phase") in FAILED_PHASES
     has_timed_out = waited.total_seconds() > trial.seconds
     if has_failed or will_never_start or has_timed_out:
         cause, next_command = _diagnose_failure(trial, node, parameters)
@@ -94,29 +98,29 @@ def _row_from_pod(trial: Trial, node: Object, parameters: VerdictParameters, now
 
 def _diagnose_failure(trial: Trial, node: Object, parameters: VerdictParameters) -> tuple[str, str]:
     """Return the cause of a failed trial, and the next command."""
-    message = printable(one_line(text(node, "message")), _MAX_MESSAGE_CHARS)
+    message = printable(flatten_hook_message(get_str(node, "message")), _MAX_MESSAGE_CHARS)
     kubectl = f"kubectl -n {parameters.workflow_namespace}"
-    pod_selector = f"-l workflows.argoproj.io/workflow={parameters.workflow_name},{LABEL}={trial.name}"
+    pod_selector = f"-l workflows.argoproj.io/workflow={parameters.workflow_name},{TRIAL_LABEL}={trial.name}"
     logs_command = f"{kubectl} logs {pod_selector} -c main --tail=-1"
 
     # The container ran, and exited with a message. Check this first, because the hook's own output may contain
     # phrases such as "is forbidden", which would be mistaken below for a problem with its pod.
     exit_message = _EXIT_MESSAGE.match(message)
-    if exit_message and trial.method is Method.IMPORTS:
-        return f"{exit_message[1]}; give the hook an image that has it", EXPORT
-    if exit_message and trial.method is Method.STORAGE:
-        return exit_message[1], output(node, "result") or logs_command
-    if exit_message and trial.method is Method.CALLED:
+    if exit_message and trial.method is TrialMethod.IMPORTS:
+        return f"{exit_message[1]}; give the hook an image that has it", EXPORT_COMMAND
+    if exit_message and trial.method is TrialMethod.STORAGE:
+        return exit_message[1], get_output(node, "result") or logs_command
+    if exit_message and trial.method is TrialMethod.CALLED:
         return f"{_SUCCESS_TEXTS[trial.method]}, and failed: {message}", logs_command
 
     # The API server refused to create the pod.
     if "is forbidden" in message:
-        cause = CANNOT_START + message.partition("is forbidden: ")[2]
-        command = f"{kubectl} get serviceaccounts" if "service account" in cause else EXPORT
+        cause = CANNOT_START_PREFIX + message.partition("is forbidden: ")[2]
+        command = f"{kubectl} get serviceaccounts" if "service account" in cause else EXPORT_COMMAND
         return cause, command
 
     # The pod lacks a Secret: either a kubeconfig that `connect` creates, or one of the user's own.
-    if f"capi-rollout-{PREFIX}{trial.name}" in message or '"workload-kubeconfig"' in message:
+    if f"capi-rollout-{HOOK_TEMPLATE_PREFIX}{trial.name}" in message or '"workload-kubeconfig"' in message:
         return message, cli_hint("connect", parameters.cluster_name, parameters.cluster_namespace)
     if secret := re.search(r'secret "([-.\w]+)" not found', message):
         keys = [key for name, key in trial.secret_keys if name == secret[1]] or ["KEY"]
@@ -124,19 +128,21 @@ def _diagnose_failure(trial: Trial, node: Object, parameters: VerdictParameters)
         return message, f"{kubectl} create secret generic {secret[1]} {files}"
 
     # The pod has not started for another reason.
-    if message.startswith(CANNOT_START):
+    if message.startswith(CANNOT_START_PREFIX):
         return message, f"{kubectl} describe pod {pod_selector}"
-    if text(node, "phase") == "Pending":
+    if get_str(node, "phase") == "Pending":
         return f"its pod has not started within {trial.seconds}s", f"{kubectl} describe pod {pod_selector}"
 
-    attempt = _SUCCESS_TEXTS[trial.method] if trial.method is Method.CALLED else "its pod started"
+    attempt = _SUCCESS_TEXTS[trial.method] if trial.method is TrialMethod.CALLED else "its pod started"
     return f"{attempt}, and failed: {message}", logs_command
 
 
 def _row_without_result(name: str, trial: Trial | None, parameters: VerdictParameters) -> DrillRow:
     """Return the row of a hook that the template lacks, that cannot be tried, or whose pod never finished."""
     if trial is None:
-        return DrillRow(name, "bad", "this WorkflowTemplate does not have the hook; export and sync", next=EXPORT)
+        return DrillRow(
+            name, "bad", "this WorkflowTemplate does not have the hook; export and sync", next=EXPORT_COMMAND
+        )
     if reason := _SKIP_REASONS.get(trial.method):
         return DrillRow(trial.title, "unknown", reason, next="capi-rollout doctor")
     command = f"argo get -n {parameters.workflow_namespace} {parameters.workflow_name}"

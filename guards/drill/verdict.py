@@ -10,25 +10,25 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.verdict import Finding, Result
-from guards.drill.rows import DrillRow, encode_rows, lines, parse_rows, tally
-from guards.drill.trials import EXPORT, trial_rows
+from guards.drill.rows import DrillRow, encode_rows, format_table_lines, parse_rows, summarize_rows
+from guards.drill.trials import EXPORT_COMMAND, build_trial_rows
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.event_output import output
-from guards.kube.argo.nodes import nodes_of
-from guards.kube.argo.unstarted import CANNOT_START, pending_for, with_causes
+from guards.kube.argo.event_output import get_output
+from guards.kube.argo.nodes import list_argo_nodes
+from guards.kube.argo.unstarted import CANNOT_START_PREFIX, explain_unstarted_pods, pending_duration
 from guards.kube.errors import KubeError, Unreachable
-from guards.kube.fields import items, text
+from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
 from guards.parameters import SCOPES, VerdictParameters
 from guards.shared.cli_hints import cli_hint
-from guards.shared.hooks import names_in_call
-from guards.shared.remedies import Remedy, Risk, inspection, rerun, safe
-from guards.shared.trials import DRILL, ROWS, SIDECAR, TRY
+from guards.shared.hooks import hook_names_in_call
+from guards.shared.remedies import Remedy, Risk, inspection_remedy, safe_remedy, suggest_rerun
+from guards.shared.trials import DRILL_STEP, ROWS_OUTPUT, SIDECAR_TRIAL, TRY_TEMPLATE
 
-PAUSE = 2.0
-USUAL_START = 10.0
+POLL_INTERVAL_SECONDS = 2.0
+USUAL_START_SECONDS = 10.0
 """The seconds that a pod may be pending before its Events are read."""
 
 
@@ -37,61 +37,63 @@ def run_verdict(cluster: ManagementCluster, clock: Clock, journal: Journal, para
     try:
         workflow, rows = _wait_for_rows(cluster, clock, journal, parameters)
     except KubeError as error:
-        return journal.end(clock.now(), Result(error.exit, str(error)))
+        return journal.finish(clock.now(), Result(error.exit, str(error)))
 
-    journal.outputs({ROWS: encode_rows(rows)})
-    journal.table(line for line, _ in lines(rows))
-    return journal.end(clock.now(), _build_result(workflow, rows, parameters))
+    journal.write_outputs({ROWS_OUTPUT: encode_rows(rows)})
+    journal.print_table(line for line, _ in format_table_lines(rows))
+    return journal.finish(clock.now(), _build_result(workflow, rows, parameters))
 
 
 def _wait_for_rows(
     cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: VerdictParameters
 ) -> tuple[Object, list[DrillRow]]:
     """Poll the Workflow until every trial is decided, and return the Workflow with the rows of the result table."""
-    expects_drill_rows = parameters.drill and SIDECAR not in names_in_call(parameters.call)
+    expects_drill_rows = parameters.drill and SIDECAR_TRIAL not in hook_names_in_call(parameters.call)
 
     def is_late_trial(node: Object) -> bool:
         """Select the trials whose pod may need an explanation: all except those that have only just been created."""
-        is_pending = text(node, "phase") == "Pending"
-        if is_pending and pending_for(node, clock.now()).total_seconds() <= USUAL_START:
+        is_pending = get_str(node, "phase") == "Pending"
+        if is_pending and pending_duration(node, clock.now()).total_seconds() <= USUAL_START_SECONDS:
             return False
-        return text(node, "templateName").startswith(f"{TRY}-")
+        return get_str(node, "templateName").startswith(f"{TRY_TEMPLATE}-")
 
     while True:
         try:
             workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
         except Unreachable as error:
-            journal.say(clock.now(), f"poll failed: {error}; retrying")
+            journal.log_new_lines(clock.now(), f"poll failed: {error}; retrying")
         else:
-            nodes = nodes_of(with_causes(cluster, workflow, is_late_trial))
+            nodes = list_argo_nodes(explain_unstarted_pods(cluster, workflow, is_late_trial))
             drill_rows = _rows_of_drill_step(nodes)
-            rows = trial_rows(nodes, parameters, clock.now())
+            rows = build_trial_rows(nodes, parameters, clock.now())
             lacks_drill_rows = expects_drill_rows and not drill_rows
             if rows is not None and not lacks_drill_rows:
                 return workflow, drill_rows + rows
-            journal.say(clock.now(), *_describe_stuck_pods(nodes))
-        clock.wait(PAUSE)
+            journal.log_new_lines(clock.now(), *_describe_stuck_pods(nodes))
+        clock.wait(POLL_INTERVAL_SECONDS)
 
 
 def _rows_of_drill_step(nodes: list[Object]) -> list[DrillRow]:
     """Return the rows that the `drill` step has written. Empty until Argo has recorded that step's success."""
     outputs = []
     for node in nodes:
-        if text(node, "templateName") == DRILL and text(node, "phase") == "Succeeded":
-            outputs.append(parse_rows(output(node, ROWS)))
+        if get_str(node, "templateName") == DRILL_STEP and get_str(node, "phase") == "Succeeded":
+            outputs.append(parse_rows(get_output(node, ROWS_OUTPUT)))
     return max(outputs, key=len, default=[])
 
 
 def _describe_stuck_pods(nodes: list[Object]) -> Iterator[str]:
     """Yield a log line for each pod that cannot start."""
     for node in nodes:
-        if text(node, "type") == "Pod" and text(node, "message").startswith(CANNOT_START):
-            yield f"{text(node, 'displayName')}: {text(node, 'message')}"
+        if get_str(node, "type") == "Pod" and get_str(node, "message").startswith(CANNOT_START_PREFIX):
+            yield f"{get_str(node, 'displayName')}: {get_str(node, 'message')}"
 
 
 def _submit_flags(workflow: Object) -> tuple[str, ...]:
     """Return the flags with which `submit` repeats this run."""
-    arguments = {text(row, "name"): text(row, "value") for row in items(workflow, "spec", "arguments", "parameters")}
+    arguments = {
+        get_str(row, "name"): get_str(row, "value") for row in get_list(workflow, "spec", "arguments", "parameters")
+    }
 
     scope = arguments.get("scope")
     flags = [f"--scope {scope}"] if scope in SCOPES else []
@@ -105,32 +107,32 @@ def _submit_flags(workflow: Object) -> tuple[str, ...]:
 def _build_result(workflow: Object, rows: list[DrillRow], parameters: VerdictParameters) -> Result:
     """Return the step's result. If any rows have failed, the message describes the first of them."""
     if not rows:
-        export = safe("export and sync", EXPORT)
+        export = safe_remedy("export and sync", EXPORT_COMMAND)
         finding = Finding("", "preflight has not named the hooks to try", remedies=(export,))
         return Result.failed(Exit.CONTRACT, finding)
 
     failed_rows = [row for row in rows if row.result == "bad"]
     if not failed_rows:
-        return Result(Exit.DONE, tally(rows))
+        return Result(Exit.DONE, summarize_rows(rows))
 
     first_failure, *other_failures = failed_rows
     summary = f"{first_failure.item}: {first_failure.seen}"
-    fix = safe("fix the cause", first_failure.next)
+    fix = safe_remedy("fix the cause", first_failure.next)
     if parameters.drill:
-        finding = Finding("", f"{tally(rows)}; {summary}", remedies=(fix,))
+        finding = Finding("", f"{summarize_rows(rows)}; {summary}", remedies=(fix,))
         return Result.failed(Exit.REFUSED, finding)
 
     # The trials belong to a real run, which ends here, so also tell the operator how to start it again.
     name = parameters.cluster_name
     namespace = parameters.cluster_namespace
     submit_command = cli_hint("submit", name, namespace, *_submit_flags(workflow))
-    remedies = [fix, rerun(submit_command)]
+    remedies = [fix, suggest_rerun(submit_command)]
     if other_failures:
         summary += f" ({len(other_failures)} more failed)"
-        remedies.append(inspection("list all failures", cli_hint(DRILL, name, namespace)))
+        remedies.append(inspection_remedy("list all failures", cli_hint(DRILL_STEP, name, namespace)))
 
     finding = Finding("", f"{summary}; this run granted no permit", remedies=tuple(remedies), gist=summary)
-    is_sidecar_trial = SIDECAR in names_in_call(parameters.call)
+    is_sidecar_trial = SIDECAR_TRIAL in hook_names_in_call(parameters.call)
     if not is_sidecar_trial:
         skip_trials = Remedy("to roll out without trials, remove tryHooks", loss=Risk.SAFEGUARDS)
         finding = replace(finding, rule="hook", remedies=(*remedies, skip_trials))

@@ -1,6 +1,6 @@
 """The output of the rules, and the form of a rule.
 
-A rule examines the machine that a pool would create next, and yields a `Finding` for each fault. The same rules serve
+A rule examines the machine that a pool would create next, and yields a `RuleFinding` for each fault. The same rules serve
 runs and the *offline* commands, such as `verify`, which read only files. A finding's `Level` tells each how to react.
 """
 
@@ -8,10 +8,10 @@ from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 from enum import StrEnum
 
-from guards.core.wording import few
-from guards.judge.successor import Part, Successor
+from guards.core.wording import join_truncated
+from guards.judge.successor import ConfigObject, Successor
 from guards.shared.located import Node
-from guards.shared.preconditions import how_to_waive, is_waived
+from guards.shared.preconditions import is_waived, waiver_instructions
 from guards.shared.rules import RuleId
 
 
@@ -29,13 +29,13 @@ class Level(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class RuleFinding:
     """What a rule reports about one value in a pool's configuration."""
 
     level: Level
-    of: Part
+    part: ConfigObject
     """The object to correct. Commands put its name before the text."""
-    at: Node
+    node: Node
     """The value to correct, for its file and line."""
     text: str
     """The cause and the fix. It reaches logs and notifications, so it quotes nothing that may be secret."""
@@ -45,23 +45,23 @@ class Finding:
     """A short form of the text, for something that offline commands normally cannot check."""
 
     @property
-    def waiver(self) -> str:
-        return self.name or self.of.name
+    def waiver_name(self) -> str:
+        return self.name or self.part.name
 
     @property
     def identity(self) -> object:
         """A key for removing duplicates. It is equal for findings that say the same about the same value."""
-        return id(self.of), self.at.place, self.text
+        return id(self.part), self.node.place, self.text
 
 
 @dataclass(frozen=True, slots=True)
 class Rule:
     """A function that examines a pool's next machine, and the IDs under which its findings are reported."""
 
-    find: Callable[[Successor], Iterable[Finding]]
+    find: Callable[[Successor], Iterable[RuleFinding]]
     precondition: RuleId
     """The id under which a run reports the rule, and by which it is waived in every command."""
-    in_verify: str = ""
+    verify_id: str = ""
     """The id under which `verify` and `plan --git` report it, if that is another one."""
 
     @property
@@ -69,20 +69,20 @@ class Rule:
         return self.find.__name__
 
 
-def offline(rule: Rule, finding: Finding, waivers: Collection[str]) -> tuple[Level, str]:
+def format_for_offline(rule: Rule, finding: RuleFinding, waivers: Collection[str]) -> tuple[Level, str]:
     """Return a finding's level and text for the commands that read files. Only ERROR refuses."""
     if finding.level is Level.UNKNOWN:
         return Level.WARNING, finding.text
     if finding.level is not Level.ERROR:
         return finding.level, finding.text
-    if is_waived(waivers, rule.precondition, finding.waiver):
+    if is_waived(waivers, rule.precondition, finding.waiver_name):
         return Level.WARNING, f"waived: {finding.text}"
-    return Level.ERROR, f"{finding.text}; {how_to_waive(rule.precondition, finding.waiver)}"
+    return Level.ERROR, f"{finding.text}; {waiver_instructions(rule.precondition, finding.waiver_name)}"
 
 
-def not_checked(findings: Iterable[Finding]) -> list[str]:
+def summarize_unchecked(findings: Iterable[RuleFinding]) -> list[str]:
     """Return one line for each thing that was not checked, with the objects that it concerns."""
     names_by_text: dict[str, list[str]] = {}
     for finding in findings:
-        names_by_text.setdefault(finding.text, []).append(finding.of.name)
-    return [f"not checked: {text} [{few(dict.fromkeys(names))}]" for text, names in names_by_text.items()]
+        names_by_text.setdefault(finding.text, []).append(finding.part.name)
+    return [f"not checked: {text} [{join_truncated(dict.fromkeys(names))}]" for text, names in names_by_text.items()]

@@ -1,6 +1,6 @@
 """The rules that check that every image which a new machine needs exists.
 
-`os_images` and `talos_images` find the images, and the caller supplies the function that looks them up. An offline
+`find_os_images` and `talos_images` find the images, and the caller supplies the function that looks them up. An offline
 command has no such function, so it reports only the addresses that cannot be valid.
 """
 
@@ -8,15 +8,15 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from guards.core.outcomes import Status
-from guards.core.preconditions.images import Image, Problem, combined, in_registry
-from guards.judge.findings import Finding, Level
-from guards.judge.os_images import Needed, os_images
-from guards.judge.successor import Part, Successor
-from guards.judge.talos_images import component_images, installer_of, needed
+from guards.core.preconditions.images import Image, ImageProblem, image_from_reference, merge_problems
+from guards.judge.findings import Level, RuleFinding
+from guards.judge.os_images import RequiredImage, find_os_images
+from guards.judge.successor import ConfigObject, Successor
+from guards.judge.talos_images import component_images, find_installer_image, require_images
 from guards.shared.located import Node
-from guards.talos.versions import minor
+from guards.talos.versions import parse_minor_version
 
-OFFLINE = "whether the images exist; a run looks them up if preconditions.images is on"
+OFFLINE_MESSAGE = "whether the images exist; a run looks them up if preconditions.images is on"
 _TEMPLATES_WITH_A_TALOS_IMAGE = ("Metal3MachineTemplate", "MetalMachineTemplate")
 _WORDING_BY_STATUS = {
     Status.FAILED: (Level.ERROR, "does not exist", "publish it, or correct the address in git"),
@@ -26,10 +26,12 @@ _WORDING_BY_STATUS = {
 """For each result of a lookup: the finding's level, the image's state, and the default fix."""
 
 
-def os_image(successor: Successor) -> Iterator[Finding]:
+def os_image(successor: Successor) -> Iterator[RuleFinding]:
     """Check that the images that the infrastructure template names exist."""
     template = successor.infrastructure
-    images = list(os_images(template, successor.version.text(), live=successor.means.live)) if template else []
+    images = (
+        list(find_os_images(template, successor.version.text(), live=successor.capabilities.live)) if template else []
+    )
     if images:
         yield from _check_images(successor, images)
         return
@@ -42,20 +44,22 @@ def os_image(successor: Successor) -> Iterator[Finding]:
     yield _unchecked_finding(successor, text)
 
 
-def installer_image(successor: Successor) -> Iterator[Finding]:
+def installer_image(successor: Successor) -> Iterator[RuleFinding]:
     """Check that the Talos installer exists."""
-    config = successor.talos
+    config = successor.talos_config
     if config is None:
         return
 
     try:
-        needed(successor)  # called only to learn whether the images can be determined
+        require_images(successor)  # called only to learn whether the images can be determined
     except ValueError as error:
-        if successor.means.look_up:
-            yield Finding(Level.UNKNOWN, config, config.spec, f"{error}; correct them in git", name=successor.pool.name)
+        if successor.capabilities.look_up_image:
+            yield RuleFinding(
+                Level.UNKNOWN, config, config.spec, f"{error}; correct them in git", name=successor.pool.name
+            )
         return
 
-    if installer := installer_of(successor):
+    if installer := find_installer_image(successor):
         yield from _check_images(successor, [installer])
     elif config.spec.entries("imageFactory"):
         text = "the installer of imageFactory, which only the provider resolves, for a new Machine"
@@ -64,12 +68,12 @@ def installer_image(successor: Successor) -> Iterator[Finding]:
         yield _unchecked_finding(successor, "no Talos patch names an installer image")
 
 
-def kubernetes_image(successor: Successor) -> Iterator[Finding]:
+def kubernetes_image(successor: Successor) -> Iterator[RuleFinding]:
     """Check that the kubelet and the other components are published in this version."""
     yield from _check_images(successor, (*component_images(successor), *_kubeadm_images(successor)))
 
 
-def _kubeadm_images(successor: Successor) -> Iterator[Needed]:
+def _kubeadm_images(successor: Successor) -> Iterator[RequiredImage]:
     """Yield the images whose registry a KubeadmControlPlane names."""
     config = successor.bootstrap
     if config is None or not successor.is_control_plane:
@@ -80,72 +84,74 @@ def _kubeadm_images(successor: Successor) -> Iterator[Needed]:
 
     registry = cluster.at("imageRepository")
     version = successor.version.text()
-    if minor(version):
+    if parse_minor_version(version):
         yield from _kubeadm_image(config, registry, "kube-apiserver", version.replace("+", "_"))
 
     etcd_registry = cluster.at("etcd", "local", "imageRepository") or registry
     yield from _kubeadm_image(config, etcd_registry, "etcd", cluster.text("etcd", "local", "imageTag"))
 
 
-def _kubeadm_image(config: Part, registry: Node | None, name: str, tag: str) -> Iterator[Needed]:
+def _kubeadm_image(config: ConfigObject, registry: Node | None, name: str, tag: str) -> Iterator[RequiredImage]:
     """Yield the image `REGISTRY/NAME:TAG`, unless a part of it is unset or is a variable yet to be replaced."""
     if registry is None or not registry.text() or not tag:
         return
     if config.is_substituted and "${" in registry.text() + tag:
         return
 
-    image = in_registry(f"{registry.text()}/{name}:{tag}", {}, ())
+    image = image_from_reference(f"{registry.text()}/{name}:{tag}", {}, ())
     # It is not certain to be pulled, because the OS image may contain it.
-    yield Needed(what=f"{name} image", of=config, at=registry, image=image, named=name == "etcd", certain=False)
+    yield RequiredImage(
+        role=f"{name} image", part=config, node=registry, image=image, is_explicit=name == "etcd", certain=False
+    )
 
 
-def _check_images(successor: Successor, required_images: Iterable[Needed]) -> Iterator[Finding]:
+def _check_images(successor: Successor, required_images: Iterable[RequiredImage]) -> Iterator[RuleFinding]:
     """Yield a finding for each image that is missing, or whose existence could not be confirmed."""
-    look_up = successor.means.look_up
+    look_up = successor.capabilities.look_up_image
     for required in required_images:
         if look_up:
-            image = required.image if required.must_answer else replace(required.image, implied=True)
+            image = required.image if required.must_be_reachable else replace(required.image, implied=True)
             if problem := look_up(image):
                 yield _make_finding(required, problem)
         elif problem := _offline_failure(required.image):
             yield _make_finding(required, problem)
         else:
-            yield _unchecked_finding(successor, OFFLINE)
+            yield _unchecked_finding(successor, OFFLINE_MESSAGE)
 
 
-def _offline_failure(image: Image) -> Problem | None:
+def _offline_failure(image: Image) -> ImageProblem | None:
     """Return the problem of an image whose addresses alone show that it cannot be pulled."""
-    problems = [source for source in image.sources if isinstance(source, Problem)]
+    problems = [source for source in image.sources if isinstance(source, ImageProblem)]
     if not problems or len(problems) < len(image.sources):
         return None
-    problem = combined(problems)
+    problem = merge_problems(problems)
     return problem if problem.status is Status.FAILED else None
 
 
-def _make_finding(required: Needed, problem: Problem) -> Finding:
+def _make_finding(required: RequiredImage, problem: ImageProblem) -> RuleFinding:
     """Turn the failed lookup of an image into a finding with a cause and a fix."""
     level, state, fix = _WORDING_BY_STATUS[problem.status]
     if problem.fix:
         fix = problem.fix
         if level is Level.ERROR:
             state = "cannot be used"
-    elif level is Level.ERROR and not required.named:
+    elif level is Level.ERROR and not required.is_explicit:
         fix = "correct the version in git, or wait until it is published"
 
     # An image that the machine may never pull must not hold a run.
-    if not (required.certain and required.of.certain) and level in (Level.ERROR, Level.UNKNOWN):
+    if not (required.certain and required.part.certain) and level in (Level.ERROR, Level.UNKNOWN):
         level = Level.WARNING
         fix = f"if a new machine pulls it, {fix}"
 
-    text = f"{required.what} {required.image.label} {state}: {problem.cause}"
+    text = f"{required.role} {required.image.label} {state}: {problem.cause}"
     if fix:
         text += f"; {fix}"
-    return Finding(level, required.of, required.at, text, required.image.name)
+    return RuleFinding(level, required.part, required.node, text, required.image.name)
 
 
-def _unchecked_finding(successor: Successor, text: str) -> Finding:
+def _unchecked_finding(successor: Successor, text: str) -> RuleFinding:
     pool = successor.pool
-    if successor.means.look_up:
-        return Finding(Level.NOT_CHECKED, pool, pool.spec, text)
+    if successor.capabilities.look_up_image:
+        return RuleFinding(Level.NOT_CHECKED, pool, pool.spec, text)
     # Offline no image is checked, so one message stands for all of them.
-    return Finding(Level.NOT_CHECKED, pool, pool.spec, OFFLINE, topic="whether the images exist")
+    return RuleFinding(Level.NOT_CHECKED, pool, pool.spec, OFFLINE_MESSAGE, topic="whether the images exist")

@@ -10,9 +10,9 @@ upgrade. With an older provider, the rollout gets stuck.
 import re
 from collections.abc import Iterable, Iterator
 
-from guards.judge.findings import Finding, Level
-from guards.judge.successor import Part, Successor
-from guards.judge.versions import numbers_of, versions_agree
+from guards.judge.findings import Level, RuleFinding
+from guards.judge.successor import ConfigObject, Successor
+from guards.judge.versions import parse_version_numbers, versions_agree
 from guards.shared.located import Node
 
 _VERSION_IN_SCRIPT = re.compile(
@@ -34,25 +34,25 @@ Source of both: the troubleshooting page of Cluster API 1.14, and workload_clust
 _PROVIDER_IMAGE = re.compile(r"(?:.*/)?kubeadm-control-plane-controller(?:-\w+)?:(v[^@]+)(?:@.*)?")
 
 
-def commands_of_another_version(successor: Successor) -> Iterator[Finding]:
+def commands_of_another_version(successor: Successor) -> Iterator[RuleFinding]:
     """Warn if a boot script seems to install another Kubernetes version than the pool's."""
-    config = successor.kubeadm
-    pool_version = numbers_of(successor.version.text())
+    config = successor.kubeadm_config
+    pool_version = parse_version_numbers(successor.version.text())
     if config is None or not pool_version:
         return
 
     for field, script in _boot_scripts(config):
         for script_version in _VERSION_IN_SCRIPT.findall(_COMMENT.sub("", script.text())):
-            if not versions_agree(numbers_of(script_version), pool_version):
+            if not versions_agree(parse_version_numbers(script_version), pool_version):
                 text = (
                     f"{field} names Kubernetes v{script_version}, but {successor.pool} has version "
                     f"{successor.version.text()}; if it installs Kubernetes, change the version there too"
                 )
-                yield Finding(Level.WARNING, config, script, text)
+                yield RuleFinding(Level.WARNING, config, script, text)
                 return
 
 
-def _boot_scripts(config: Part) -> Iterator[tuple[str, Node]]:
+def _boot_scripts(config: ConfigObject) -> Iterator[tuple[str, Node]]:
     """Yield the field name and the content of each command or file that could install Kubernetes."""
     for index, command in enumerate(config.spec.items("preKubeadmCommands")):
         yield f"preKubeadmCommands[{index}]", command
@@ -61,35 +61,35 @@ def _boot_scripts(config: Part) -> Iterator[tuple[str, Node]]:
             yield f"files[{index}]", content
 
 
-def provider_too_old(successor: Successor) -> Iterator[Finding]:
+def provider_too_old(successor: Successor) -> Iterator[RuleFinding]:
     """Warn if the upgrade needs the ClusterRoleBinding, and the provider is too old to create it.
 
     This is not an error, because the user may have created the binding by hand.
     """
-    before = successor.before
+    before = successor.before_change
     version = successor.version.text()
-    provider = numbers_of(successor.kubeadm_provider)
+    provider = parse_version_numbers(successor.kubeadm_provider)
     if not (before and successor.is_control_plane and successor.bootstrap_kind == "KubeadmConfig"):
         return
 
-    if needs_binding(before.version.text(), version) and _has_reached(provider, _CREATES_BINDING) is False:
+    if needs_kubelet_binding(before.version.text(), version) and _has_reached(provider, _CREATES_BINDING) is False:
         series = max((provider[0], provider[1]), min(_CREATES_BINDING))
         text = (
             f"the rollout to {version} gets stuck under Cluster API v{'.'.join(map(str, provider))}, which does not "
             "create the ClusterRoleBinding kubeadm:apiserver-kubelet-client; first upgrade the kubeadm control-plane "
             f"provider to v{series[0]}.{series[1]}.{_CREATES_BINDING[series]} or later, or create that binding"
         )
-        yield Finding(Level.WARNING, successor.pool, successor.version, text)
+        yield RuleFinding(Level.WARNING, successor.pool, successor.version, text)
 
 
-def needs_binding(old_version: str, new_version: str) -> bool:
+def needs_kubelet_binding(old_version: str, new_version: str) -> bool:
     """Return whether this upgrade is the first that needs the ClusterRoleBinding."""
-    needed_before = _has_reached(numbers_of(old_version), _NEEDS_BINDING)
-    needed_after = _has_reached(numbers_of(new_version), _NEEDS_BINDING)
+    needed_before = _has_reached(parse_version_numbers(old_version), _NEEDS_BINDING)
+    needed_after = _has_reached(parse_version_numbers(new_version), _NEEDS_BINDING)
     return needed_before is False and needed_after is True
 
 
-def provider_release(images: Iterable[str], pinned: Iterable[str] = ()) -> str:
+def release_from_images(images: Iterable[str], pinned: Iterable[str] = ()) -> str:
     """Return the release of the kubeadm control-plane provider, or "" unless exactly one is found.
 
     `images` are container images, of which one may be the provider's. `pinned` are releases known from elsewhere.

@@ -10,8 +10,8 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 from urllib.parse import unquote, urlsplit
 
-from guards.core.preconditions.images import Image, at_url, host_of
-from guards.judge.successor import Part
+from guards.core.preconditions.images import Image, image_from_url, parse_url_host
+from guards.judge.successor import ConfigObject
 from guards.shared.located import Node
 
 _ADDRESS_FIELD = re.compile(r"(image|url|uri|checksum)$", re.IGNORECASE)
@@ -29,21 +29,21 @@ _TINKERBELL_FORMAT = "{{.BaseRegistry}}/{{.OSDistro}}-{{.OSVersion}}:{{.Kubernet
 
 
 @dataclass(frozen=True, slots=True)
-class Needed:
+class RequiredImage:
     """An image that a new machine needs."""
 
-    what: str
+    role: str
     """The image's role in messages, such as `OS image`."""
-    of: Part
+    part: ConfigObject
     """The object that names the image."""
-    at: Node
+    node: Node
     """The value in that object, for its file and line."""
     image: Image
-    named: bool = True
+    is_explicit: bool = True
     """Whether the user has written the image's name. False for a default that follows from the Kubernetes version."""
     certain: bool = True
     """False if the machine may work without it."""
-    must_answer: bool = False
+    must_be_reachable: bool = False
     """Whether the step pods have to reach it. Any other image holds a run only if it is reported missing."""
 
 
@@ -56,12 +56,12 @@ class ImageName(NamedTuple):
     """The versions 1.Y or 1.Y.Z in that name."""
 
 
-def is_reference(part: Part, text: str) -> bool:
+def is_literal_image(part: ConfigObject, text: str) -> bool:
     """Return whether a container image in a file will be applied as it is written."""
     return part.keeps_a_variable(text) or not _IMAGE_PLACEHOLDER.search(text)
 
 
-def os_images(template: Part, version: str, *, live: bool = False) -> Iterator[Needed]:
+def find_os_images(template: ConfigObject, version: str, *, live: bool = False) -> Iterator[RequiredImage]:
     """Yield the images that the template gives an address for: any URL in a field such as `image.url`.
 
     `live` says that the template was read from a cluster, so that nothing will replace a variable in it any more.
@@ -75,36 +75,40 @@ def os_images(template: Part, version: str, *, live: bool = False) -> Iterator[N
         is_final = live or not template.is_substituted or "${" not in node.value
         if _is_image_url(field, node.value) and is_final:
             yield from _files_at_url(template, field, node)
-        elif node.value and _DISK_IMAGE_FIELD.search(field) and (live or is_reference(template, node.value)):
+        elif node.value and _DISK_IMAGE_FIELD.search(field) and (live or is_literal_image(template, node.value)):
             image = _image_at_address(node.value.replace("docker://", "oci://", 1))
-            yield Needed(what="OS image", of=template, at=node, image=image, certain=not field.endswith("customImage"))
+            yield RequiredImage(
+                role="OS image", part=template, node=node, image=image, certain=not field.endswith("customImage")
+            )
 
 
 def _is_image_url(field: str, value: str) -> bool:
     return "image" in field.lower() and bool(_ADDRESS_FIELD.search(field)) and "://" in value
 
 
-def _files_at_url(template: Part, field: str, node: Node) -> Iterator[Needed]:
+def _files_at_url(template: ConfigObject, field: str, node: Node) -> Iterator[RequiredImage]:
     """Yield the OS image or the checksum file at a URL."""
     is_metal3 = template.kind == "Metal3MachineTemplate"
     if not field.endswith("checksum"):
-        yield Needed(what="OS image", of=template, at=node, image=at_url(node.value), must_answer=is_metal3)
+        yield RequiredImage(
+            role="OS image", part=template, node=node, image=image_from_url(node.value), must_be_reachable=is_metal3
+        )
         return
 
     if "live-iso" in (template.spec.text("image", "diskFormat"), template.spec.text("image", "format")):
         return  # the checksum of a live ISO is not used
     url = template.spec.text("image", "url")
-    file_name = urlsplit(url).path.rpartition("/")[2] if host_of(url) else ""
-    checksums = replace(at_url(node.value), lists=file_name)
-    yield Needed(what="checksum file", of=template, at=node, image=checksums, must_answer=is_metal3)
+    file_name = urlsplit(url).path.rpartition("/")[2] if parse_url_host(url) else ""
+    checksums = replace(image_from_url(node.value), checksum_for=file_name)
+    yield RequiredImage(role="checksum file", part=template, node=node, image=checksums, must_be_reachable=is_metal3)
 
 
 def _image_at_address(address: str) -> Image:
     """Return the image at a URL, or in a registry if the address has no scheme."""
-    return at_url(address if "://" in address else f"oci://{address}")
+    return image_from_url(address if "://" in address else f"oci://{address}")
 
 
-def _tinkerbell_images(template: Part, version: str) -> Iterator[Needed]:
+def _tinkerbell_images(template: ConfigObject, version: str) -> Iterator[RequiredImage]:
     """Yield the image of a Tinkerbell template, unless a part of its address comes from the cluster or the hardware.
 
     Source: controller/machine/template.go of the provider.
@@ -120,7 +124,9 @@ def _tinkerbell_images(template: Part, version: str) -> Iterator[Needed]:
     certain = node is not spec.at("imageLookupBaseRegistry")  # the TinkerbellCluster may set another format
     for address in addresses:
         if "{" not in address:
-            yield Needed(what="OS image", of=template, at=node, image=_image_at_address(address), certain=certain)
+            yield RequiredImage(
+                role="OS image", part=template, node=node, image=_image_at_address(address), certain=certain
+            )
 
 
 def _tinkerbell_address(spec: Node, version: str) -> str:
@@ -135,7 +141,7 @@ def _tinkerbell_address(spec: Node, version: str) -> str:
     return re.sub(r"\{\{ *\.(\w+) *\}\}", lambda match: values.get(match[1]) or match[0], lookup_format)
 
 
-def versions_in_names(template: Part) -> Iterator[ImageName]:
+def find_image_versions(template: ConfigObject) -> Iterator[ImageName]:
     """Yield each field that names an image, with the versions in that name."""
     for field, node in _string_fields(template.spec):
         names_image = _IMAGE_NAME_FIELD.search(field) and "checksum" not in field.lower()
@@ -144,12 +150,12 @@ def versions_in_names(template: Part) -> Iterator[ImageName]:
 
     if template.kind == "TinkerbellMachineTemplate":
         for required in _tinkerbell_images(template, ""):
-            if "\n" in required.at.text():  # an inline template, which the loop above has skipped
-                yield ImageName("IMG_URL", required.at, _versions_in(required.image.label))
+            if "\n" in required.node.text():  # an inline template, which the loop above has skipped
+                yield ImageName("IMG_URL", required.node, _versions_in(required.image.label))
 
 
 def _versions_in(text: str) -> list[tuple[int, ...]]:
-    name = unquote(urlsplit(text).path) if host_of(text) else text
+    name = unquote(urlsplit(text).path) if parse_url_host(text) else text
     versions = []
     for match in _VERSION.finditer(name[:1000]):
         numbers = [int(group) for group in match.groups() if group]

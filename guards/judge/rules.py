@@ -7,38 +7,44 @@ Each entry has the rule's function, the precondition under which a run reports i
 from collections.abc import Iterable, Iterator
 
 from guards.judge import images, kubeadm, talos_versions, versions
-from guards.judge.findings import Finding, Rule
+from guards.judge.findings import Rule, RuleFinding
 from guards.judge.flags.rules import removed_flag
 from guards.judge.servers import on_each_server
 from guards.judge.successor import Successor
 from guards.judge.talos import rules as talos
 
-STEPS = (Rule(versions.minor_skip, precondition="minor-skip"), Rule(versions.downgrade, precondition="downgrade"))
+VERSION_STEP_RULES = (
+    Rule(versions.minor_skip, precondition="minor-skip"),
+    Rule(versions.downgrade, precondition="downgrade"),
+)
 """The rules that compare a pool's new Kubernetes version with its previous one."""
-SKEW = Rule(versions.worker_skew, precondition="version-skew")
+SKEW_RULE = Rule(versions.worker_skew, precondition="version-skew")
 
-OF_THE_GATE = (*STEPS, SKEW)
+GATE_VERSION_RULES = (*VERSION_STEP_RULES, SKEW_RULE)
 """The rules that a run's gate evaluates at each poll, with the same functions and the versions of the machines."""
 
-OF_A_CHANGE = (*OF_THE_GATE, Rule(kubeadm.provider_too_old, precondition="version-skew", in_verify="provider-version"))
+COMPARISON_RULES = (
+    *GATE_VERSION_RULES,
+    Rule(kubeadm.provider_too_old, precondition="version-skew", verify_id="provider-version"),
+)
 """The rules that can find more if they know the pool before the change."""
 
 RULES: tuple[Rule, ...] = (
-    *OF_A_CHANGE,
+    *COMPARISON_RULES,
     Rule(versions.version_format, precondition="version-skew"),
     Rule(versions.image_of_another_version, precondition="version-skew"),
     Rule(kubeadm.commands_of_another_version, precondition="version-skew"),
     Rule(on_each_server(removed_flag), precondition="removed-flag"),
-    Rule(on_each_server(versions.pinned_component), precondition="talos-config", in_verify="talos-version"),
-    Rule(talos_versions.talos_version_format, precondition="talos-config", in_verify="talos-version"),
-    Rule(on_each_server(talos_versions.kubernetes_too_old), precondition="talos-config", in_verify="talos-version"),
-    Rule(on_each_server(talos_versions.kubernetes_too_new), precondition="talos-config", in_verify="talos-version"),
+    Rule(on_each_server(versions.pinned_component), precondition="talos-config", verify_id="talos-version"),
+    Rule(talos_versions.talos_version_format, precondition="talos-config", verify_id="talos-version"),
+    Rule(on_each_server(talos_versions.kubernetes_too_old), precondition="talos-config", verify_id="talos-version"),
+    Rule(on_each_server(talos_versions.kubernetes_too_new), precondition="talos-config", verify_id="talos-version"),
     Rule(
         on_each_server(talos_versions.talos_older_than_its_configuration),
         precondition="talos-config",
-        in_verify="talos-version",
+        verify_id="talos-version",
     ),
-    Rule(talos_versions.installer_beside_the_factory, precondition="talos-config", in_verify="talos-version"),
+    Rule(talos_versions.installer_beside_the_factory, precondition="talos-config", verify_id="talos-version"),
     *talos.RULES,
     Rule(images.os_image, precondition="missing-image"),
     Rule(on_each_server(images.installer_image), precondition="missing-image"),
@@ -46,7 +52,7 @@ RULES: tuple[Rule, ...] = (
 )
 
 
-def judge(successor: Successor, rules: Iterable[Rule] = RULES) -> Iterator[tuple[Rule, Finding]]:
+def judge(successor: Successor, rules: Iterable[Rule] = RULES) -> Iterator[tuple[Rule, RuleFinding]]:
     """Yield what the rules find about a pool's next machine, waived or not."""
     for rule in rules:
         for finding in rule.find(successor):

@@ -8,27 +8,27 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import wraps
 
-from guards.judge.findings import Finding
-from guards.judge.successor import SERVER_KEYS, Part, Successor
+from guards.judge.findings import RuleFinding
+from guards.judge.successor import SERVER_KEYS, ConfigObject, Successor
 
-Find = Callable[[Successor], Iterable[Finding]]
+RuleFunction = Callable[[Successor], Iterable[RuleFinding]]
 
 
-def on_each_server(find: Find) -> Find:
+def on_each_server(find: RuleFunction) -> RuleFunction:
     """Wrap a rule so that it covers every Server that the pool may get.
 
     A finding that occurs only with a Server's own settings is prefixed with that Server's name.
     """
 
     @wraps(find)
-    def rule(successor: Successor) -> Iterator[Finding]:
+    def rule(successor: Successor) -> Iterator[RuleFinding]:
         pool_findings = {finding.identity: finding for finding in find(successor)}
         findings = dict(pool_findings) if _may_get_a_plain_server(successor) else {}
 
-        for machine in successor.once(_customized_successors):
+        for machine in successor.cached(_customized_successors):
             for finding in find(machine):
                 identity = finding.identity  # without the prefix, so that only the first Server is named
-                if identity not in pool_findings and finding.of is not machine.server:
+                if identity not in pool_findings and finding.part is not machine.server:
                     finding = replace(finding, text=f"on {machine.server}, {finding.text}")
                 findings.setdefault(identity, finding)
         return iter(findings.values())
@@ -46,5 +46,5 @@ def _customized_successors(successor: Successor) -> list[Successor]:
     return [replace(successor, server=server) for server in successor.servers or () if _is_customized(server)]
 
 
-def _is_customized(server: Part) -> bool:
+def _is_customized(server: ConfigObject) -> bool:
     return any(server.spec.at(key) for key in SERVER_KEYS)

@@ -1,7 +1,7 @@
 """The input of the rules: what a command knows about the machine that a pool would create next.
 
 Commands know different amounts: `verify` has the files in git, while a run has the live objects that it may read. Each
-describes the machine as a `Successor`, with a `Part` for each object that is *at hand*, and with the `Means` that it
+describes the machine as a `Successor`, with a `ConfigObject` for each object that is *at hand*, and with the `Capabilities` that it
 offers, such as talosctl. A `Node` here is a YAML value with its file and line, not a Kubernetes Node.
 """
 
@@ -12,25 +12,25 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from guards.core.model import Pool, Strategy
-from guards.core.preconditions.images import Image, Problem
+from guards.core.preconditions.images import Image, ImageProblem
 from guards.parameters import Scope
 from guards.shared import yaml_reading
-from guards.shared.located import Node, Place
-from guards.talos.versions import Minor
+from guards.shared.located import Node, SourceLocation
+from guards.talos.versions import MinorVersion
 
 if TYPE_CHECKING:
     from guards.talos.talosctl import Talosctl
 
 T = TypeVar("T")
 
-NOWHERE = Place("", 0)
+NO_LOCATION = SourceLocation("", 0)
 """The location of a value that was not read from a file."""
 SERVER_KEYS = ("configPatches", "strategicPatches", "environmentRef")
 """The keys of a Sidero Server's spec that shape its machine. Others can hold the BMC password."""
 
-VARIABLE = re.compile(r"\$\{\w[^}\n]*\}|\{\{")
+VARIABLE_PATTERN = re.compile(r"\$\{\w[^}\n]*\}|\{\{")
 """Text that Flux or a template engine replaces, if one of them handles the object. Shell scripts have it too."""
-_PLACEHOLDER = re.compile(rf"{VARIABLE.pattern}|ENC\[|<path:")
+_PLACEHOLDER = re.compile(rf"{VARIABLE_PATTERN.pattern}|ENC\[|<path:")
 _SECRET_PLACEHOLDER = re.compile(r"ENC\[|<path:")
 """A value that SOPS or Argo CD's Vault plugin replaces.
 
@@ -56,7 +56,7 @@ BLANK_POOL = Pool(
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class Part:
+class ConfigObject:
     """An object that shapes a new machine. Its spec can contain secrets."""
 
     kind: str
@@ -72,7 +72,7 @@ class Part:
     """
     is_substituted: bool = True
     """False if the object is known to be applied with its variables as they are written."""
-    only_founds: bool = False
+    is_init_config: bool = False
     """True for `controlPlaneConfig.init`, which only the first machine of a new cluster gets."""
 
     def __str__(self) -> str:
@@ -85,42 +85,47 @@ class Part:
 
     def keeps_a_variable(self, text: str) -> bool:
         """Return whether the text has a variable that nothing will replace."""
-        return not self.is_substituted and bool(VARIABLE.search(text))
+        return not self.is_substituted and bool(VARIABLE_PATTERN.search(text))
 
 
 class NotYaml(ValueError):
     """A patch cannot be parsed. The message completes "the patch ..." and quotes nothing of it."""
 
-    def __init__(self, text: str, place: Place) -> None:
+    def __init__(self, text: str, place: SourceLocation) -> None:
         super().__init__(text)
         self.place = place
 
 
-def parsed(text: Node) -> list[Node]:
+def parse_patch_text(text: Node) -> list[Node]:
     """Return the YAML documents in a string. Raises NotYaml."""
     try:
-        return list(yaml_reading.documents(text.value, text.place.path, text.place.line))
-    except (yaml_reading.NotYaml, yaml_reading.TooMany, RecursionError, ValueError):  # its message can quote the text
+        return list(yaml_reading.parse_documents(text.value, text.place.path, text.place.line))
+    except (
+        yaml_reading.InvalidYaml,
+        yaml_reading.YamlLimitExceeded,
+        RecursionError,
+        ValueError,
+    ):  # its message can quote the text
         raise NotYaml("is not YAML", text.place) from None
 
 
 @dataclass(frozen=True, slots=True)
-class Means:
+class Capabilities:
     """What a command can do beyond reading the objects. A rule that lacks its means reports "not checked"."""
 
-    documents: Callable[[Node], list[Node]] = parsed
+    parse_documents: Callable[[Node], list[Node]] = parse_patch_text
     """Parses a patch. Commands that read files supply one that keeps the lines."""
     talosctl: "Callable[[], Talosctl] | None" = None
     """Returns talosctl, or raises Unavailable."""
-    look_up: Callable[[Image], Problem | None] | None = None
+    look_up_image: Callable[[Image], ImageProblem | None] | None = None
     """Returns None if the image exists."""
     assumes_provider: bool = True
     """Whether an unknown Talos bootstrap provider counts as the tested one. A run must not fail on that alone."""
-    unfinished: bool = False
+    may_have_placeholders: bool = False
     """Whether the objects may still contain placeholders or encrypted values, as files in git do."""
     live: bool = False
     """Whether the objects have been applied, so that nothing replaces a placeholder any more."""
-    kept: dict[Any, Any] = field(default_factory=dict)
+    cache: dict[Any, Any] = field(default_factory=dict)
     """A cache for slow results. It outlives a Successor, so a key must include all that the result depends on."""
 
 
@@ -128,41 +133,41 @@ class Means:
 class Successor:
     """A pool's next machine. None always means that the command does not have that input."""
 
-    pool: Part
+    pool: ConfigObject
     is_control_plane: bool
     version: Node
     """The Kubernetes version. Its text is empty if the pool sets none."""
     bootstrap_kind: str = ""
     """`TalosConfig`, `KubeadmConfig` or another kind. Empty if it is unknown."""
-    bootstrap: Part | None = None
+    bootstrap: ConfigObject | None = None
     """The bootstrap template, or for a control plane the object itself."""
     infrastructure_kind: str = ""
     """The kind of the machine template, which is known even if the template is not at hand."""
-    infrastructure: Part | None = None
-    server_class: Part | None = None
-    servers: tuple[Part, ...] | None = None
+    infrastructure: ConfigObject | None = None
+    server_class: ConfigObject | None = None
+    servers: tuple[ConfigObject, ...] | None = None
     """The Sidero Servers that the pool may be given."""
-    server: Part | None = None
+    server: ConfigObject | None = None
     """One of `servers`, while a rule is applied to it (servers.py)."""
-    environments: Mapping[str, Part] = field(default_factory=dict)
+    environments: Mapping[str, ConfigObject] = field(default_factory=dict)
     """The Sidero Environments that are at hand, by name."""
     network: Node | None = None
     """The Cluster's `spec.clusterNetwork`."""
     provider: str = ""
     """The cluster's `controlPlaneProvider`, such as `talos-community`. Empty if it is unknown."""
-    provider_talos: Minor | None = None
+    provider_talos: MinorVersion | None = None
     """The Talos version that the installed bootstrap provider is built on."""
     kubeadm_provider: str = ""
     """The release of Cluster API's kubeadm control-plane provider, such as `v1.12.3`. Empty if it is unknown."""
     skipped_checks: tuple[str, ...] = ()
     """For a MachineDeployment, the checks that Cluster API skips before it creates a machine."""
-    rolls: bool = False
+    is_rolling: bool = False
     """Whether the pool's machines are known to be replaced."""
     control_plane: "Successor | None" = None
     """For a MachineDeployment, the next machine of its cluster's control plane."""
-    before: "Successor | None" = None
+    before_change: "Successor | None" = None
     """The same pool before the change."""
-    means: Means = field(default_factory=Means)
+    capabilities: Capabilities = field(default_factory=Capabilities)
     _results: dict[Hashable, Any] = field(default_factory=dict, init=False, compare=False)
 
     @property
@@ -170,12 +175,12 @@ class Successor:
         return self.bootstrap_kind == "TalosConfig"
 
     @property
-    def talos(self) -> Part | None:
+    def talos_config(self) -> ConfigObject | None:
         """The TalosConfig, if the pool has one and it is at hand."""
         return self.bootstrap if self.uses_talos else None
 
     @property
-    def kubeadm(self) -> Part | None:
+    def kubeadm_config(self) -> ConfigObject | None:
         """The KubeadmConfig, if the pool has one and it is at hand."""
         return self.bootstrap if self.bootstrap_kind == "KubeadmConfig" else None
 
@@ -188,7 +193,7 @@ class Successor:
                 return name
         return "default" if self.server_class or self.servers else ""
 
-    def once(self, derive: Callable[["Successor"], T]) -> T:
+    def cached(self, derive: Callable[["Successor"], T]) -> T:
         """Return `derive(self)`, computed once for all rules."""
         if derive not in self._results:
             self._results[derive] = derive(self)

@@ -4,11 +4,11 @@ import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from guards.core.preconditions.images import Image, Mirror, in_registry
-from guards.judge.os_images import Needed, is_reference
+from guards.core.preconditions.images import Image, Mirror, image_from_reference
+from guards.judge.os_images import RequiredImage, is_literal_image
 from guards.judge.successor import Successor
-from guards.judge.talos.merging import MAIN, UNNAMED
-from guards.judge.talos.rendering import Rendering, is_generated, rendered
+from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED
+from guards.judge.talos.rendering import Rendering, is_generated, render_config
 from guards.shared.located import Node
 
 _Documents = dict[tuple[str, str], Any]
@@ -49,61 +49,61 @@ _COMPONENTS = (
 )
 
 
-def needed(successor: Successor) -> dict[str, Needed]:
+def require_images(successor: Successor) -> dict[str, RequiredImage]:
     """Return the images of the machine's Talos configuration, by component.
 
     Raises ValueError if they cannot be determined.
     """
     try:
-        return successor.once(_find_images)
+        return successor.cached(_find_images)
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
         # A patch can have any shape, and the original message could quote a secret.
         raise ValueError("the images cannot be determined from the Talos patches") from None
 
 
-def installer_of(successor: Successor) -> Needed | None:
+def find_installer_image(successor: Successor) -> RequiredImage | None:
     return images_by_component(successor).get(_INSTALLER)
 
 
-def kubernetes_images(successor: Successor) -> list[Needed]:
+def kubernetes_images(successor: Successor) -> list[RequiredImage]:
     """Return the images whose tag is a Kubernetes version."""
     return [image for name, image in images_by_component(successor).items() if name not in (_INSTALLER, _ETCD)]
 
 
-def component_images(successor: Successor) -> list[Needed]:
+def component_images(successor: Successor) -> list[RequiredImage]:
     """Return the images of Kubernetes and etcd, which are all images except the installer."""
     return [image for name, image in images_by_component(successor).items() if name != _INSTALLER]
 
 
-def tag_of(image: Image) -> str:
+def image_tag(image: Image) -> str:
     without_digest = image.label.partition("@")[0]
     name_and_tag = without_digest.rpartition("/")[2]  # the registry can have a colon too, before its port
     return name_and_tag.partition(":")[2]
 
 
-def images_by_component(successor: Successor) -> dict[str, Needed]:
-    """Return the same as `needed`, but nothing if the images cannot be determined."""
+def images_by_component(successor: Successor) -> dict[str, RequiredImage]:
+    """Return the same as `require_images`, but nothing if the images cannot be determined."""
     try:
-        return needed(successor)
+        return require_images(successor)
     except ValueError:
         return {}
 
 
-def _find_images(successor: Successor) -> dict[str, Needed]:
+def _find_images(successor: Successor) -> dict[str, RequiredImage]:
     """Return each component's image: the one that a patch sets, or the default for the pool's version."""
-    config = successor.talos
+    config = successor.talos_config
     if config is None:
         return {}
-    rendering = rendered(successor)
-    if not rendering.exact:
+    rendering = render_config(successor)
+    if not rendering.is_exact:
         raise ValueError
 
-    documents = {key: node.plain() for key, node in rendering.documents.items()}
+    documents = {key: node.to_python() for key, node in rendering.documents.items()}
     mirrors = dict(_mirrors(documents))
     private_registries = list(_private_registries(documents))
     version = successor.version.text()
     has_defaults = is_generated(config) and _FULL_VERSION.fullmatch(version)
-    is_cached = bool(_get_nested(documents.get(MAIN), "machine", "features", "imageCache", "localEnabled"))
+    is_cached = bool(_get_nested(documents.get(MAIN_DOCUMENT), "machine", "features", "imageCache", "localEnabled"))
 
     images = {}
     for component in _COMPONENTS:
@@ -114,29 +114,29 @@ def _find_images(successor: Successor) -> dict[str, Needed]:
         name = component.name
         if reference := settings.get("image"):
             node = _image_node(rendering, component)
-            patch = rendering.author(node)
-            author = patch.of if patch else config
-            if successor.means.live or is_reference(author, reference):
-                image = in_registry(reference, mirrors, private_registries)
-                images[name] = Needed(
-                    what=f"{name} image", of=author, at=node, image=image, must_answer=name == _INSTALLER
+            patch = rendering.find_source_patch(node)
+            author = patch.part if patch else config
+            if successor.capabilities.live or is_literal_image(author, reference):
+                image = image_from_reference(reference, mirrors, private_registries)
+                images[name] = RequiredImage(
+                    role=f"{name} image", part=author, node=node, image=image, must_be_reachable=name == _INSTALLER
                 )
         elif component.registry and has_defaults:
-            image = in_registry(f"{component.registry}/{name}:{version}", mirrors, private_registries)
+            image = image_from_reference(f"{component.registry}/{name}:{version}", mirrors, private_registries)
             # With an image cache, the machine may never pull it.
-            images[name] = Needed(
-                what=f"{name} image",
-                of=successor.pool,
-                at=successor.version,
+            images[name] = RequiredImage(
+                role=f"{name} image",
+                part=successor.pool,
+                node=successor.version,
                 image=image,
-                named=False,
+                is_explicit=False,
                 certain=not is_cached,
             )
     return images
 
 
 def _component_settings(documents: _Documents, component: _Component) -> dict[str, Any]:
-    in_main: dict[str, Any] = _get_nested(documents.get(MAIN), *component.section) or {}
+    in_main: dict[str, Any] = _get_nested(documents.get(MAIN_DOCUMENT), *component.section) or {}
     in_document: dict[str, Any] = {}
     if component.kind:
         in_document = _get_nested(documents.get((component.kind, UNNAMED)), *component.path_in_kind) or {}
@@ -154,7 +154,7 @@ def _image_node(rendering: Rendering, component: _Component) -> Node:
     document = rendering.documents.get((component.kind, UNNAMED)) if component.kind else None
     node = document.at(*component.path_in_kind, "image") if document else None
     if node is None:
-        node, _ = rendering.main.nearest(*component.section, "image")
+        node, _ = rendering.main.find_nearest(*component.section, "image")
     return node
 
 
@@ -166,7 +166,7 @@ def _get_nested(node: Any, *keys: str) -> Any:
 
 def _mirrors(documents: _Documents) -> Iterator[tuple[str, Mirror]]:
     """Yield each registry's mirror from the main document, and then from the documents that replace that section."""
-    in_main = _get_nested(documents.get(MAIN), "machine", "registries", "mirrors") or {}
+    in_main = _get_nested(documents.get(MAIN_DOCUMENT), "machine", "registries", "mirrors") or {}
     for registry, mirror in in_main.items():
         if mirror:
             overrides_path = bool(mirror.get("overridePath"))
@@ -181,7 +181,7 @@ def _mirrors(documents: _Documents) -> Iterator[tuple[str, Mirror]]:
 
 def _private_registries(documents: _Documents) -> Iterator[str]:
     """Yield the registries for which the machine has credentials or TLS settings."""
-    in_main = _get_nested(documents.get(MAIN), "machine", "registries", "config") or {}
+    in_main = _get_nested(documents.get(MAIN_DOCUMENT), "machine", "registries", "config") or {}
     for registry, settings in in_main.items():
         if settings:
             yield registry

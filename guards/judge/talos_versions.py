@@ -16,19 +16,19 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-from guards.core.preconditions.images import public
-from guards.judge.findings import Finding, Level
-from guards.judge.os_images import Needed, versions_in_names
-from guards.judge.successor import Part, Successor
-from guards.judge.talos.releases import label
+from guards.core.preconditions.images import redact_url
+from guards.judge.findings import Level, RuleFinding
+from guards.judge.os_images import RequiredImage, find_image_versions
+from guards.judge.successor import ConfigObject, Successor
+from guards.judge.talos.releases import format_minor
 from guards.judge.talos.rendering import is_generated
 from guards.judge.talos.reporting import is_metal
-from guards.judge.talos_images import installer_of, kubernetes_images, tag_of
-from guards.judge.versions import FIRST_KUBERNETES, version_name
+from guards.judge.talos_images import find_installer_image, image_tag, kubernetes_images
+from guards.judge.versions import MIN_KUBERNETES_IN_NAMES, version_waiver_name
 from guards.shared.located import Node
-from guards.talos.versions import Minor, minor
+from guards.talos.versions import MinorVersion, parse_minor_version
 
-SUPPORTED: dict[Minor, tuple[Minor, Minor]] = {
+KUBERNETES_RANGE_BY_TALOS: dict[MinorVersion, tuple[MinorVersion, MinorVersion]] = {
     (1, 2): ((1, 23), (1, 25)),
     (1, 3): ((1, 24), (1, 26)),
     (1, 4): ((1, 25), (1, 27)),
@@ -63,7 +63,7 @@ _BOOT_FILE = re.compile(r"(/talos/releases/download|/image/[0-9a-f]{64})?[-/_]v(
 class _TalosVersion:
     """The Talos version that a new machine runs, and how it is known."""
 
-    version: Minor
+    version: MinorVersion
     source: str
     certain: bool
 
@@ -71,26 +71,26 @@ class _TalosVersion:
 class _KubernetesVersion(NamedTuple):
     """A Kubernetes version that a new machine runs, and where it is set."""
 
-    version: Minor
+    version: MinorVersion
     description: str
-    part: Part
+    part: ConfigObject
     node: Node
 
 
-def talos_version_format(successor: Successor) -> Iterator[Finding]:
+def talos_version_format(successor: Successor) -> Iterator[RuleFinding]:
     """Report a `talosVersion` that the bootstrap provider cannot parse."""
-    config = successor.talos
+    config = successor.talos_config
     node = _talos_version_node(successor)
     if config is None or node is None:
         return
-    if "${" in node.text() and config.is_substituted and not successor.means.live:
+    if "${" in node.text() and config.is_substituted and not successor.capabilities.live:
         return  # the variable is yet to be replaced
     if not (isinstance(node.value, str) and _TALOS_VERSION_FORMAT.match(node.value)):
         text = "talosVersion is not a version such as v1.12, so a new machine gets no configuration; correct it in git"
-        yield Finding(Level.ERROR, config, node, text)
+        yield RuleFinding(Level.ERROR, config, node, text)
 
 
-def kubernetes_too_old(successor: Successor) -> Iterator[Finding]:
+def kubernetes_too_old(successor: Successor) -> Iterator[RuleFinding]:
     """Report a Kubernetes version that is older than the running or the declared Talos supports."""
     running = _running_talos(successor)
     declared = _declared_talos(successor)
@@ -103,13 +103,13 @@ def kubernetes_too_old(successor: Successor) -> Iterator[Finding]:
         for talos in candidates:
             oldest = _oldest_kubernetes(talos.version)
             if oldest and kubernetes.version < oldest:
-                text = f"{kubernetes.description}, must be {label(oldest)} or newer for {talos.source}"
+                text = f"{kubernetes.description}, must be {format_minor(oldest)} or newer for {talos.source}"
                 text += "; correct either in git"
                 yield _make_finding(successor, talos, kubernetes.part, kubernetes.node, text)
                 break
 
 
-def kubernetes_too_new(successor: Successor) -> Iterator[Finding]:
+def kubernetes_too_new(successor: Successor) -> Iterator[RuleFinding]:
     """Report a Kubernetes version that is newer than Talos supports.
 
     talosctl does not check this. The new machine does, but by then the old one has been wiped.
@@ -118,20 +118,20 @@ def kubernetes_too_new(successor: Successor) -> Iterator[Finding]:
     declared = _declared_talos(successor)
     if talos is None and declared:
         talos = replace(declared, certain=False)  # the machine may run a newer one
-    if talos is None or talos.version not in SUPPORTED:
+    if talos is None or talos.version not in KUBERNETES_RANGE_BY_TALOS:
         return
 
-    _, newest = SUPPORTED[talos.version]
+    _, newest = KUBERNETES_RANGE_BY_TALOS[talos.version]
     advice = "upgrade Talos too, in git" if talos.certain else "fine where the machines run a newer Talos than that"
     for kubernetes in _kubernetes_versions(successor):
         if kubernetes.version > newest:
-            text = f"{kubernetes.description}, at most {label(newest)} is supported by {talos.source}; {advice}"
+            text = f"{kubernetes.description}, at most {format_minor(newest)} is supported by {talos.source}; {advice}"
             yield _make_finding(successor, talos, kubernetes.part, kubernetes.node, text)
 
 
-def talos_older_than_its_configuration(successor: Successor) -> Iterator[Finding]:
+def talos_older_than_its_configuration(successor: Successor) -> Iterator[RuleFinding]:
     """Report a boot or running Talos that is older than the target version, and may not read the configuration."""
-    config = successor.talos
+    config = successor.talos_config
     if config is None or not is_generated(config):
         return
     target = _target_talos(successor)
@@ -152,31 +152,33 @@ def talos_older_than_its_configuration(successor: Successor) -> Iterator[Finding
         yield _make_finding(successor, replace(talos, certain=is_unreadable), config, node, text)
 
 
-def installer_beside_the_factory(successor: Successor) -> Iterator[Finding]:
+def installer_beside_the_factory(successor: Successor) -> Iterator[RuleFinding]:
     """Warn if both a patch and `imageFactory` set the installer. The machine may start without its extensions."""
-    if successor.talos is None or not successor.talos.spec.entries("imageFactory"):
+    if successor.talos_config is None or not successor.talos_config.spec.entries("imageFactory"):
         return
-    if installer := installer_of(successor):
+    if installer := find_installer_image(successor):
         text = "imageFactory and a patch both set the installer, and only one can apply; remove it from the patch"
-        yield Finding(Level.WARNING, installer.of, installer.at, text)
+        yield RuleFinding(Level.WARNING, installer.part, installer.node, text)
 
 
-def _make_finding(successor: Successor, talos: _TalosVersion, part: Part, node: Node, text: str) -> Finding:
-    return Finding(Level.ERROR if talos.certain else Level.WARNING, part, node, text, name=version_name(successor))
+def _make_finding(successor: Successor, talos: _TalosVersion, part: ConfigObject, node: Node, text: str) -> RuleFinding:
+    return RuleFinding(
+        Level.ERROR if talos.certain else Level.WARNING, part, node, text, name=version_waiver_name(successor)
+    )
 
 
-def _oldest_kubernetes(talos: Minor) -> Minor | None:
+def _oldest_kubernetes(talos: MinorVersion) -> MinorVersion | None:
     # A Talos that is newer than the table has at least its last minimum.
-    supported = SUPPORTED.get(min(talos, max(SUPPORTED)))
+    supported = KUBERNETES_RANGE_BY_TALOS.get(min(talos, max(KUBERNETES_RANGE_BY_TALOS)))
     return supported[0] if supported else None
 
 
 def _kubernetes_versions(successor: Successor) -> Iterator[_KubernetesVersion]:
     """Yield the Kubernetes versions that Talos compares with its own: those in the tags of the component images."""
     images = kubernetes_images(successor)
-    pinned = [image for image in images if image.named]
+    pinned = [image for image in images if image.is_explicit]
     all_pinned = bool(images) and len(pinned) == len(images)
-    version = minor(successor.version.text())
+    version = parse_minor_version(successor.version.text())
     if version and not all_pinned:
         yield _KubernetesVersion(
             version=version,
@@ -185,19 +187,19 @@ def _kubernetes_versions(successor: Successor) -> Iterator[_KubernetesVersion]:
             node=successor.version,
         )
     for required in pinned:
-        tag = tag_of(required.image)
-        if version := minor(tag):
+        tag = image_tag(required.image)
+        if version := parse_minor_version(tag):
             yield _KubernetesVersion(
                 version=version,
-                description=f"the {required.what} has the tag {tag}",
-                part=required.of,
-                node=required.at,
+                description=f"the {required.role} has the tag {tag}",
+                part=required.part,
+                node=required.node,
             )
 
 
 def _talos_version_node(successor: Successor) -> Node | None:
     """Return the value of `talosVersion`, if it is set and has an effect."""
-    config = successor.talos
+    config = successor.talos_config
     if config is None or not is_generated(config):
         return None
     node = config.spec.at("talosVersion")
@@ -208,10 +210,10 @@ def _declared_talos(successor: Successor) -> _TalosVersion | None:
     node = _talos_version_node(successor)
     if node is None:
         return None
-    version = minor(node.text())
+    version = parse_minor_version(node.text())
     if version is None:
         return None
-    return _TalosVersion(version, f"talosVersion {label(version)}{_format_location(node)}", certain=True)
+    return _TalosVersion(version, f"talosVersion {format_minor(version)}{_format_location(node)}", certain=True)
 
 
 def _target_talos(successor: Successor) -> _TalosVersion | None:
@@ -221,16 +223,16 @@ def _target_talos(successor: Successor) -> _TalosVersion | None:
     if provider is None:
         return declared
     if _talos_version_node(successor) is None or (declared and provider < declared.version):
-        return _TalosVersion(provider, f"the bootstrap provider's Talos {label(provider)}", certain=True)
+        return _TalosVersion(provider, f"the bootstrap provider's Talos {format_minor(provider)}", certain=True)
     return declared
 
 
 def _running_talos(successor: Successor) -> _TalosVersion | None:
     """Return the Talos version that the installer or the OS image is named after."""
-    config = successor.talos
+    config = successor.talos_config
     if config is None:
         return None
-    installer = installer_of(successor)
+    installer = find_installer_image(successor)
     declared = _declared_talos(successor)
     if config.spec.entries("imageFactory") and declared:
         source = f"the installer that imageFactory builds for {declared.source}"
@@ -247,24 +249,24 @@ def _running_talos(successor: Successor) -> _TalosVersion | None:
     return _talos_of_installer(installer, is_run=runs_installer)
 
 
-def _talos_of_os_image(template: Part) -> _TalosVersion | None:
-    for name in versions_in_names(template):
+def _talos_of_os_image(template: ConfigObject) -> _TalosVersion | None:
+    for name in find_image_versions(template):
         for numbers in name.versions:
-            if min(SUPPORTED) <= numbers < FIRST_KUBERNETES:
+            if min(KUBERNETES_RANGE_BY_TALOS) <= numbers < MIN_KUBERNETES_IN_NAMES:
                 version = (numbers[0], numbers[1])
-                source = f"Talos {label(version)}, after which {name.field} of {template} is named"
+                source = f"Talos {format_minor(version)}, after which {name.field} of {template} is named"
                 return _TalosVersion(version, source, certain=False)
     return None
 
 
-def _talos_of_installer(installer: Needed, *, is_run: bool) -> _TalosVersion | None:
+def _talos_of_installer(installer: RequiredImage, *, is_run: bool) -> _TalosVersion | None:
     """Return the Talos version in the installer's tag. `is_run` says whether the machine is known to run it."""
-    tag = tag_of(installer.image)
-    version = minor(tag) if re.match(r"v1\.\d+\.\d", tag) else None
+    tag = image_tag(installer.image)
+    version = parse_minor_version(tag) if re.match(r"v1\.\d+\.\d", tag) else None
     if version is None:
         return None
-    certain = is_run and installer.of.certain and bool(_OFFICIAL_INSTALLER.search(installer.image.label))
-    return _TalosVersion(version, f"the installer of Talos {tag}{_format_location(installer.at)}", certain)
+    certain = is_run and installer.part.certain and bool(_OFFICIAL_INSTALLER.search(installer.image.label))
+    return _TalosVersion(version, f"the installer of Talos {tag}{_format_location(installer.node)}", certain)
 
 
 def _boot_talos(successor: Successor) -> _TalosVersion | None:
@@ -272,11 +274,11 @@ def _boot_talos(successor: Successor) -> _TalosVersion | None:
     environment = successor.environments.get(successor.environment_name)
     if environment is None:
         return None
-    match = _BOOT_FILE.search(public(environment.spec.text("initrd", "url")))
+    match = _BOOT_FILE.search(redact_url(environment.spec.text("initrd", "url")))
     if match is None:
         return None
     official_path, number = match.groups()
-    version = minor(number)
+    version = parse_minor_version(number)
     if version is None:
         return None
 
@@ -285,7 +287,7 @@ def _boot_talos(successor: Successor) -> _TalosVersion | None:
         is_server_known = successor.server.certain
     else:
         is_server_known = any(server.certain for server in successor.servers or ())
-    source = f"Talos {label(version)} of {environment}"
+    source = f"Talos {format_minor(version)} of {environment}"
     return _TalosVersion(version, source, certain=is_server_known and bool(official_path))
 
 

@@ -4,24 +4,24 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.core.gate.conditions.upgrade_path import unsupported_step
-from guards.core.gate.machines.versions import skew
-from guards.judge.findings import Finding, Level
-from guards.judge.os_images import versions_in_names
+from guards.core.gate.conditions.upgrade_path import check_version_change
+from guards.core.gate.machines.versions import describe_version_skew
+from guards.judge.findings import Level, RuleFinding
+from guards.judge.os_images import find_image_versions
 from guards.judge.successor import BLANK_POOL, Successor
-from guards.judge.talos_images import kubernetes_images, tag_of
+from guards.judge.talos_images import image_tag, kubernetes_images
 from guards.shared import sentences
-from guards.shared.remedies import safe
-from guards.talos.versions import minor
+from guards.shared.remedies import safe_remedy
+from guards.talos.versions import parse_minor_version
 
 _FULL_VERSION = re.compile(r"v?(0|[1-9]\d{0,8})(\.(0|[1-9]\d{0,8})){2}([-+][-+.\w]*)?", re.ASCII)
 """A version such as `v1.36.1`. The `v` is optional, because the webhooks of Cluster API and its providers add it."""
 _VERSION_WITHOUT_PATCH = re.compile(r"v?\d{1,9}\.\d{1,9}", re.ASCII)
-FIRST_KUBERNETES = (1, 20)
+MIN_KUBERNETES_IN_NAMES = (1, 20)
 """In an image's name, a lower number is not taken for a Kubernetes version: it may be that of Talos."""
 
 
-def version_name(successor: Successor) -> str:
+def version_waiver_name(successor: Successor) -> str:
     """Return the NAME with which a waiver `RULE/NAME` selects the pool's version rules.
 
     It differs from the pool's name, because a waiver with that name covers the pool's whole configuration.
@@ -29,7 +29,7 @@ def version_name(successor: Successor) -> str:
     return f"{successor.pool.name}/version"
 
 
-def version_format(successor: Successor) -> Iterator[Finding]:
+def version_format(successor: Successor) -> Iterator[RuleFinding]:
     """Report a version that is not vX.Y.Z. Text that does not begin like a version is taken for a placeholder."""
     version = successor.version.text()
     looks_like_version = re.match(r"[vV]?\d", version) and "${" not in version
@@ -42,53 +42,53 @@ def version_format(successor: Successor) -> Iterator[Finding]:
     # separate rule for the API server's rejection of such a version when it is newly set.
     may_omit_patch = not successor.is_control_plane and not successor.uses_talos
     if may_omit_patch and _VERSION_WITHOUT_PATCH.fullmatch(version):
-        yield Finding(Level.WARNING, successor.pool, successor.version, text)
+        yield RuleFinding(Level.WARNING, successor.pool, successor.version, text)
     else:
         text += ", so a new machine gets no Kubernetes; correct it in git"
-        yield Finding(Level.ERROR, successor.pool, successor.version, text, name=version_name(successor))
+        yield RuleFinding(Level.ERROR, successor.pool, successor.version, text, name=version_waiver_name(successor))
 
 
-def minor_skip(successor: Successor) -> Iterator[Finding]:
+def minor_skip(successor: Successor) -> Iterator[RuleFinding]:
     """Report a control plane that goes up by more than one minor version."""
-    if successor.is_control_plane and successor.before is None:
+    if successor.is_control_plane and successor.before_change is None:
         text = "whether the version is a supported step from the running one; run capi-rollout plan"
-        yield Finding(Level.NOT_CHECKED, successor.pool, successor.version, text, topic="the version step")
+        yield RuleFinding(Level.NOT_CHECKED, successor.pool, successor.version, text, topic="the version step")
     elif text := _step_violation(successor, "minor-skip"):
-        yield Finding(Level.ERROR, successor.pool, successor.version, text)
+        yield RuleFinding(Level.ERROR, successor.pool, successor.version, text)
 
 
-def downgrade(successor: Successor) -> Iterator[Finding]:
+def downgrade(successor: Successor) -> Iterator[RuleFinding]:
     """Report a downgrade of a control plane. One minor version only warns, as it may revert an unfinished upgrade."""
     text = _step_violation(successor, "downgrade")
-    if successor.before is None or not text:
+    if successor.before_change is None or not text:
         return
 
-    old = minor(successor.before.version.text())
-    new = minor(successor.version.text())
+    old = parse_minor_version(successor.before_change.version.text())
+    new = parse_minor_version(successor.version.text())
     if old and new == (old[0], old[1] - 1):
         text += ". If this reverts an unfinished upgrade, a run accepts it. `plan --context` tells whether it does"
-        yield Finding(Level.WARNING, successor.pool, successor.version, text)
+        yield RuleFinding(Level.WARNING, successor.pool, successor.version, text)
     else:
-        yield Finding(Level.ERROR, successor.pool, successor.version, text)
+        yield RuleFinding(Level.ERROR, successor.pool, successor.version, text)
 
 
 def _step_violation(successor: Successor, rule: str) -> str:
     """Return the cause and the fix if a control plane's change of version breaks `rule`, or an empty string."""
-    if not successor.is_control_plane or successor.before is None:
+    if not successor.is_control_plane or successor.before_change is None:
         return ""
-    old = successor.before.version.text()
+    old = successor.before_change.version.text()
     new = successor.version.text()
     if not _is_parsable(old) or not _is_parsable(new):
         return ""
 
-    violation = unsupported_step([old], new)
+    violation = check_version_change([old], new)
     if violation is None:
         return ""
     broken_rule, cause, fix = violation
-    return sentences.with_fix(cause, [safe(fix)]) if broken_rule == rule else ""
+    return sentences.format_with_fix(cause, [safe_remedy(fix)]) if broken_rule == rule else ""
 
 
-def worker_skew(successor: Successor) -> Iterator[Finding]:
+def worker_skew(successor: Successor) -> Iterator[RuleFinding]:
     """Report workers whose version Cluster API would refuse under the version of their control plane."""
     control_plane = successor.control_plane
     version = successor.version.text()
@@ -100,52 +100,52 @@ def worker_skew(successor: Successor) -> Iterator[Finding]:
         version=version,
         skipped_checks=successor.skipped_checks,
         # Until it is their turn, kubeadm workers stay a minor version behind.
-        joins_with_kubeadm=successor.rolls and successor.bootstrap_kind == "KubeadmConfig",
+        joins_with_kubeadm=successor.is_rolling and successor.bootstrap_kind == "KubeadmConfig",
     )
-    if cause := skew(workers, control_plane.version.text(), str(control_plane.pool)):
+    if cause := describe_version_skew(workers, control_plane.version.text(), str(control_plane.pool)):
         text = f"{cause}, or Cluster API creates no replacement; correct it in git"
-        yield Finding(Level.ERROR, successor.pool, successor.version, text)
+        yield RuleFinding(Level.ERROR, successor.pool, successor.version, text)
 
 
-def image_of_another_version(successor: Successor) -> Iterator[Finding]:
+def image_of_another_version(successor: Successor) -> Iterator[RuleFinding]:
     """Warn if the OS image seems to be named after another Kubernetes version than the pool's."""
-    pool_version = numbers_of(successor.version.text())
+    pool_version = parse_version_numbers(successor.version.text())
     if not pool_version or successor.uses_talos or successor.infrastructure is None:  # Talos pulls its kubelet
         return
 
-    for field, node, versions in versions_in_names(successor.infrastructure):
-        image_versions = [version for version in versions if version >= FIRST_KUBERNETES]
+    for field, node, versions in find_image_versions(successor.infrastructure):
+        image_versions = [version for version in versions if version >= MIN_KUBERNETES_IN_NAMES]
         if image_versions and not any(versions_agree(version, pool_version) for version in image_versions):
             image_version = ".".join(map(str, image_versions[0]))
             text = (
                 f"the image in {field} is named after v{image_version}, but {successor.pool} has "
                 f"version {successor.version.text()}; unless it installs Kubernetes at boot, change the image too"
             )
-            yield Finding(Level.WARNING, successor.infrastructure, node, text)
+            yield RuleFinding(Level.WARNING, successor.infrastructure, node, text)
 
 
-def pinned_component(successor: Successor) -> Iterator[Finding]:
+def pinned_component(successor: Successor) -> Iterator[RuleFinding]:
     """Warn if a Talos patch pins the kubelet or another component to a version other than the pool's."""
-    pool_version = numbers_of(successor.version.text())
+    pool_version = parse_version_numbers(successor.version.text())
     if len(pool_version) != 3:
         return
 
     for required in kubernetes_images(successor):
-        tag = tag_of(required.image)
-        pinned = numbers_of(tag)
-        if required.named and len(pinned) == 3 and pinned != pool_version:
+        tag = image_tag(required.image)
+        pinned = parse_version_numbers(tag)
+        if required.is_explicit and len(pinned) == 3 and pinned != pool_version:
             text = (
-                f"the {required.what} is pinned to {tag}, so version {successor.version.text()} of "
+                f"the {required.role} is pinned to {tag}, so version {successor.version.text()} of "
                 f"{successor.pool} does not change it; change its tag too, or remove it from the patch"
             )
-            yield Finding(Level.WARNING, required.of, required.at, text)
+            yield RuleFinding(Level.WARNING, required.part, required.node, text)
 
 
 def _is_parsable(version: str) -> bool:
-    return len(version) < 100 and minor(version) is not None
+    return len(version) < 100 and parse_minor_version(version) is not None
 
 
-def numbers_of(version: str) -> tuple[int, ...]:
+def parse_version_numbers(version: str) -> tuple[int, ...]:
     """Return the two or three numbers with which a version begins, or none if it is no version."""
     match = re.match(r"v?(\d{1,9})\.(\d{1,9})(?:\.(\d{1,9}))?", version)
     if match is None:

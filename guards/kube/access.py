@@ -10,26 +10,26 @@ from functools import cache
 
 from guards.shared.naming import WORKFLOW_TEMPLATE
 
-CAPI = "cluster.x-k8s.io"
-CONTROL_PLANE = "controlplane.cluster.x-k8s.io"
-BOOTSTRAP = "bootstrap.cluster.x-k8s.io"
-INFRASTRUCTURE = "infrastructure.cluster.x-k8s.io"
-SIDERO = "metal.sidero.dev"
-METAL3 = "metal3.io"
-ARGO = "argoproj.io"
-COORDINATION = "coordination.k8s.io"
-EVENTS = "events.k8s.io"
-GATE = "capi-rollout.github.io"
+CAPI_GROUP = "cluster.x-k8s.io"
+CONTROL_PLANE_GROUP = "controlplane.cluster.x-k8s.io"
+BOOTSTRAP_GROUP = "bootstrap.cluster.x-k8s.io"
+INFRA_GROUP = "infrastructure.cluster.x-k8s.io"
+SIDERO_GROUP = "metal.sidero.dev"
+METAL3_GROUP = "metal3.io"
+ARGO_GROUP = "argoproj.io"
+COORDINATION_GROUP = "coordination.k8s.io"
+EVENTS_GROUP = "events.k8s.io"
+GATE_GROUP = "capi-rollout.github.io"
 
 CLUSTER_WIDE = ""
 """The namespace of a request for a cluster-scoped kind, or for the objects of all namespaces."""
 ANY_LABELS = ""
 """The label selector that matches every object."""
 
-READ = ("get", "list", "watch")
+READ_VERBS = ("get", "list", "watch")
 # The verbs that the steps use on Leases. `create` is separate because RBAC cannot restrict it to a name.
-LEASE_CREATE = ("create",)
-LEASE_NAMED = ("get", "update")
+LEASE_CREATE_VERBS = ("create",)
+LEASE_NAMED_VERBS = ("get", "update")
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,19 +56,19 @@ class Kind:
         return self.name
 
 
-CLUSTER = Kind("Cluster", CAPI, "clusters", ("v1beta2", "v1beta1"))
-MACHINE = Kind("Machine", CAPI, "machines", ("v1beta2", "v1beta1"))
-MACHINE_SET = Kind("MachineSet", CAPI, "machinesets", ("v1beta2", "v1beta1"))
-MACHINE_DEPLOYMENT = Kind("MachineDeployment", CAPI, "machinedeployments", ("v1beta2", "v1beta1"))
-MACHINE_HEALTH_CHECK = Kind("MachineHealthCheck", CAPI, "machinehealthchecks", ("v1beta2", "v1beta1"))
-TALOS_CONTROL_PLANE = Kind("TalosControlPlane", CONTROL_PLANE, "taloscontrolplanes", ("v1alpha3",))
-TALOS_CONFIG = Kind("TalosConfig", BOOTSTRAP, "talosconfigs", ("v1alpha3",))
-TALOS_CONFIG_TEMPLATE = Kind("TalosConfigTemplate", BOOTSTRAP, "talosconfigtemplates", ("v1alpha3",))
-WORKFLOW = Kind("Workflow", ARGO, "workflows", ("v1alpha1",))
-WORKFLOW_TEMPLATE_KIND = Kind("WorkflowTemplate", ARGO, "workflowtemplates", WORKFLOW.versions)
-TASK_RESULT = Kind("WorkflowTaskResult", ARGO, "workflowtaskresults", WORKFLOW.versions)
-LEASE = Kind("Lease", COORDINATION, "leases", ("v1",))
-EVENT = Kind("Event", EVENTS, "events", ("v1",))
+CLUSTER = Kind("Cluster", CAPI_GROUP, "clusters", ("v1beta2", "v1beta1"))
+MACHINE = Kind("Machine", CAPI_GROUP, "machines", ("v1beta2", "v1beta1"))
+MACHINE_SET = Kind("MachineSet", CAPI_GROUP, "machinesets", ("v1beta2", "v1beta1"))
+MACHINE_DEPLOYMENT = Kind("MachineDeployment", CAPI_GROUP, "machinedeployments", ("v1beta2", "v1beta1"))
+MACHINE_HEALTH_CHECK = Kind("MachineHealthCheck", CAPI_GROUP, "machinehealthchecks", ("v1beta2", "v1beta1"))
+TALOS_CONTROL_PLANE = Kind("TalosControlPlane", CONTROL_PLANE_GROUP, "taloscontrolplanes", ("v1alpha3",))
+TALOS_CONFIG = Kind("TalosConfig", BOOTSTRAP_GROUP, "talosconfigs", ("v1alpha3",))
+TALOS_CONFIG_TEMPLATE = Kind("TalosConfigTemplate", BOOTSTRAP_GROUP, "talosconfigtemplates", ("v1alpha3",))
+WORKFLOW = Kind("Workflow", ARGO_GROUP, "workflows", ("v1alpha1",))
+WORKFLOW_TEMPLATE_KIND = Kind("WorkflowTemplate", ARGO_GROUP, "workflowtemplates", WORKFLOW.versions)
+TASK_RESULT = Kind("WorkflowTaskResult", ARGO_GROUP, "workflowtaskresults", WORKFLOW.versions)
+LEASE = Kind("Lease", COORDINATION_GROUP, "leases", ("v1",))
+EVENT = Kind("Event", EVENTS_GROUP, "events", ("v1",))
 SECRET = Kind("Secret", "", "secrets", ("v1",))
 CLAIM = Kind("PersistentVolumeClaim", "", "persistentvolumeclaims", ("v1",))
 TALOS_PROVIDER = Kind("Deployment", "apps", "deployments", ("v1",))
@@ -76,26 +76,26 @@ TALOS_PROVIDER = Kind("Deployment", "apps", "deployments", ("v1",))
 TALOS_PROVIDER_NAMESPACE = "cabpt-system"
 TALOS_PROVIDER_NAME = "cabpt-controller-manager"
 ENDPOINT_SLICE = Kind("EndpointSlice", "discovery.k8s.io", "endpointslices", ("v1",))
-ROLLOUT_PERMIT = Kind("RolloutPermit", GATE, "rolloutpermits", ("v1alpha1",))
+ROLLOUT_PERMIT = Kind("RolloutPermit", GATE_GROUP, "rolloutpermits", ("v1alpha1",))
 
-INFRASTRUCTURE_GROUP = re.compile(r"(?=.{1,253}\Z)infrastructure(\.[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)+")
+INFRA_GROUP_PATTERN = re.compile(r"(?=.{1,253}\Z)infrastructure(\.[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)+")
 """The pattern of infrastructure providers' API groups, which by Cluster API's convention start with `infrastructure.`.
 
 No built-in Kubernetes group matches, so naming an infrastructure kind can never grant access to Secrets, Deployments or
 RBAC objects. The Talos control-plane provider is more limited still: it may read only
 `infrastructure.cluster.x-k8s.io`.
 """
-KIND_NAME = re.compile(r"[A-Z][A-Za-z0-9]{0,62}")
+KIND_NAME_PATTERN = re.compile(r"[A-Z][A-Za-z0-9]{0,62}")
 
 
-def no_infrastructure(group: str, kind: str) -> str | None:
+def why_not_infrastructure(group: str, kind: str) -> str | None:
     """Return why this API group and kind cannot be an infrastructure machine, or None if they can.
 
     A kind must pass this check before it is read or added to an RBAC Role.
     """
-    if not INFRASTRUCTURE_GROUP.fullmatch(group):
-        return f"its group is {group!r}, expected one like {INFRASTRUCTURE}"
-    if not KIND_NAME.fullmatch(kind) or kind == "Secret":
+    if not INFRA_GROUP_PATTERN.fullmatch(group):
+        return f"its group is {group!r}, expected one like {INFRA_GROUP}"
+    if not KIND_NAME_PATTERN.fullmatch(kind) or kind == "Secret":
         return f"its kind is {kind!r}, expected one like MetalMachine"
     return None
 
@@ -107,10 +107,10 @@ def infrastructure_kind(kind: str, group: str, version: str) -> Kind:
     the plural through API discovery.
     """
     name = kind.removesuffix("Template")
-    return Kind(name, group, pluralized(name), (version,))
+    return Kind(name, group, pluralize_kind(name), (version,))
 
 
-def pluralized(kind: str) -> str:
+def pluralize_kind(kind: str) -> str:
     """Return a kind's plural resource name by the usual CRD convention: MetalMachine -> metalmachines."""
     name = kind.lower()
     if re.search(r"(s|x|z|ch|sh)$", name):
@@ -121,7 +121,7 @@ def pluralized(kind: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Rule:
+class RbacRule:
     """One RBAC rule of a Role: the allowed verbs on resources of one API group."""
 
     group: str
@@ -140,14 +140,14 @@ class Rule:
         return group == self.group and resource in self.resources and verb in self.verbs
 
 
-def rules_for(kinds: tuple[Kind, ...], verbs: tuple[str, ...]) -> tuple[Rule, ...]:
+def rules_for(kinds: tuple[Kind, ...], verbs: tuple[str, ...]) -> tuple[RbacRule, ...]:
     """Return the RBAC rules that allow the verbs on these kinds, one per API group."""
     plurals: dict[str, list[str]] = {}
     for kind in kinds:
         resources = plurals.setdefault(kind.group, [])
         if kind.plural not in resources:
             resources.append(kind.plural)
-    return tuple(Rule(group, tuple(resources), verbs) for group, resources in plurals.items())
+    return tuple(RbacRule(group, tuple(resources), verbs) for group, resources in plurals.items())
 
 
 @cache
@@ -158,7 +158,7 @@ def cluster_rules(
     remediator: bool = False,
     permits: tuple[str, ...] = (),
     providers: tuple[Kind, ...] = (TALOS_CONTROL_PLANE, TALOS_CONFIG, TALOS_CONFIG_TEMPLATE),
-) -> tuple[Rule, ...]:
+) -> tuple[RbacRule, ...]:
     """Return the RBAC rules that the workflow's pods need in a namespace that contains Clusters.
 
     `infrastructure_machines` holds the (API group, plural) of each infrastructure machine kind in the config file.
@@ -167,52 +167,52 @@ def cluster_rules(
     """
     capi_kinds = (CLUSTER, MACHINE, MACHINE_SET, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK)
     rules = [
-        Rule(CAPI, tuple(kind.plural for kind in capi_kinds), READ),
-        *rules_for(providers, READ),
-        *(Rule(group, (plural,), READ) for group, plural in infrastructure_machines),
-        Rule(COORDINATION, (LEASE.plural,), LEASE_CREATE),
-        Rule(COORDINATION, (LEASE.plural,), LEASE_NAMED, leases),
-        Rule(EVENTS, (EVENT.plural,), ("create",)),
+        RbacRule(CAPI_GROUP, tuple(kind.plural for kind in capi_kinds), READ_VERBS),
+        *rules_for(providers, READ_VERBS),
+        *(RbacRule(group, (plural,), READ_VERBS) for group, plural in infrastructure_machines),
+        RbacRule(COORDINATION_GROUP, (LEASE.plural,), LEASE_CREATE_VERBS),
+        RbacRule(COORDINATION_GROUP, (LEASE.plural,), LEASE_NAMED_VERBS, leases),
+        RbacRule(EVENTS_GROUP, (EVENT.plural,), ("create",)),
     ]
     if permits:
-        rules.append(Rule(GATE, (ROLLOUT_PERMIT.plural,), ("get",), names=permits))
-        rules.append(Rule(GATE, (f"{ROLLOUT_PERMIT.plural}/status",), ("update",), names=permits))
+        rules.append(RbacRule(GATE_GROUP, (ROLLOUT_PERMIT.plural,), ("get",), names=permits))
+        rules.append(RbacRule(GATE_GROUP, (f"{ROLLOUT_PERMIT.plural}/status",), ("update",), names=permits))
     if remediator:
-        rules.append(Rule(CAPI, (MACHINE.plural,), ("delete",)))
+        rules.append(RbacRule(CAPI_GROUP, (MACHINE.plural,), ("delete",)))
     return tuple(rules)
 
 
-_GET_WORKFLOWS = Rule(ARGO, (WORKFLOW.plural,), ("get",))
-_WRITE_TASK_RESULTS = Rule(ARGO, ("workflowtaskresults",), ("create", "patch"))
+_GET_WORKFLOWS = RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("get",))
+_WRITE_TASK_RESULTS = RbacRule(ARGO_GROUP, ("workflowtaskresults",), ("create", "patch"))
 """The RBAC rule that every Workflow pod needs: Argo's executor reports through WorkflowTaskResults."""
 
 RUN_RULES = (replace(_WRITE_TASK_RESULTS, verbs=(*_WRITE_TASK_RESULTS.verbs, "get", "update")), _GET_WORKFLOWS)
 """The RBAC rules that the steps need in their Workflow's namespace: to write task results and read the Workflow."""
 
-CAUSE_RULES = (Rule(EVENTS, (EVENT.plural,), ("list",)),)
+POD_EVENT_RULES = (RbacRule(EVENTS_GROUP, (EVENT.plural,), ("list",)),)
 """The RBAC rules in the Workflows' namespace for finding out why the pod of a hook or a trial cannot start."""
 
-DRILL_RULES = (_WRITE_TASK_RESULTS, _GET_WORKFLOWS, *CAUSE_RULES)
+DRILL_RULES = (_WRITE_TASK_RESULTS, _GET_WORKFLOWS, *POD_EVENT_RULES)
 """The RBAC rules that a drill's own pods need in their Workflow's namespace."""
 
 
-def read_only(rules: tuple[Rule, ...]) -> tuple[Rule, ...]:
+def select_read_only_rules(rules: tuple[RbacRule, ...]) -> tuple[RbacRule, ...]:
     """Return those of the rules that allow only reading."""
-    return tuple(rule for rule in rules if set(rule.verbs) <= set(READ))
+    return tuple(rule for rule in rules if set(rule.verbs) <= set(READ_VERBS))
 
 
 HOOK_RULES = (_WRITE_TASK_RESULTS,)
 """The RBAC rules that a hook's pod needs."""
 
-_GET_TEMPLATE = Rule(ARGO, (WORKFLOW_TEMPLATE_KIND.plural,), ("get",), names=(WORKFLOW_TEMPLATE,))
+_GET_TEMPLATE = RbacRule(ARGO_GROUP, (WORKFLOW_TEMPLATE_KIND.plural,), ("get",), names=(WORKFLOW_TEMPLATE,))
 
-SUBMITTER_RULES = (_WRITE_TASK_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get", "create")), _GET_TEMPLATE)
+SUBMITTER_RULES = (_WRITE_TASK_RESULTS, RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("get", "create")), _GET_TEMPLATE)
 """The RBAC rules that a rollout step of a user's Workflow needs, all in the Workflows' namespace."""
 
 GUARDS_RULES = (_WRITE_TASK_RESULTS, _GET_WORKFLOWS, _GET_TEMPLATE)
 """The RBAC rules that the public guards need in the Workflows' namespace: for the settings and the Lease's holder."""
 
-SENSOR_RULES = (Rule(ARGO, (WORKFLOW.plural,), ("create",)),)
+SENSOR_RULES = (RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("create",)),)
 """The RBAC rules that the Argo Events Sensor needs to create Workflows in their namespace."""
 
 # The RBAC verbs that the Argo EventSource and the backstop need on the objects of providers.
@@ -223,15 +223,21 @@ EVENT_SOURCE_RULES = rules_for((TALOS_CONTROL_PLANE,), EVENT_SOURCE_VERBS)
 BACKSTOP_RULES = (
     *rules_for((CLUSTER,), ("get",)),
     *rules_for((MACHINE, MACHINE_SET, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK), ("list",)),
-    Rule(COORDINATION, (LEASE.plural,), LEASE_CREATE),
+    RbacRule(COORDINATION_GROUP, (LEASE.plural,), LEASE_CREATE_VERBS),
 )
 """The part of `backstop_rules` that is the same in every namespace."""
 
-BACKSTOP_RUN_RULES = (_WRITE_TASK_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get", "list", "create")), _GET_TEMPLATE)
+BACKSTOP_RUN_RULES = (
+    _WRITE_TASK_RESULTS,
+    RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("get", "list", "create")),
+    _GET_TEMPLATE,
+)
 """The RBAC rules that the backstop needs in the Workflows' namespace, apart from those for the settings ConfigMaps."""
 
 
-def backstop_rules(providers: tuple[Kind, ...], leases: tuple[str, ...], permits: tuple[str, ...]) -> tuple[Rule, ...]:
+def backstop_rules(
+    providers: tuple[Kind, ...], leases: tuple[str, ...], permits: tuple[str, ...]
+) -> tuple[RbacRule, ...]:
     """Return the RBAC rules of the backstop, the periodic job that starts missed runs, in a namespace of Clusters.
 
     The backstop may read RolloutPermits but not write them, so it cannot grant a permit.
@@ -239,8 +245,8 @@ def backstop_rules(providers: tuple[Kind, ...], leases: tuple[str, ...], permits
     rules = list(BACKSTOP_RULES)
     for rule in rules_for(providers, BACKSTOP_VERBS):
         # The backstop never watches, but a poll reads infrastructure machines only if it has all three read verbs.
-        rules.append(replace(rule, verbs=READ) if INFRASTRUCTURE_GROUP.fullmatch(rule.group) else rule)
-    rules.append(Rule(COORDINATION, (LEASE.plural,), LEASE_NAMED, leases))
+        rules.append(replace(rule, verbs=READ_VERBS) if INFRA_GROUP_PATTERN.fullmatch(rule.group) else rule)
+    rules.append(RbacRule(COORDINATION_GROUP, (LEASE.plural,), LEASE_NAMED_VERBS, leases))
     if permits:
-        rules.append(Rule(GATE, (ROLLOUT_PERMIT.plural,), ("get",), names=permits))
+        rules.append(RbacRule(GATE_GROUP, (ROLLOUT_PERMIT.plural,), ("get",), names=permits))
     return tuple(rules)

@@ -10,17 +10,17 @@ object, and rewrites the parser's error:
 from collections.abc import Iterable
 
 from guards.kube.errors import Malformed
-from guards.kube.fields import describe
+from guards.kube.fields import describe_object
 from guards.kube.ports import Object
 
 
-def attributed(error: Malformed, objects: Iterable[Object]) -> Malformed:
+def attribute_to_object(error: Malformed, objects: Iterable[Object]) -> Malformed:
     """Return the error with the object and full path of its field, or unchanged if none of `objects` has that part."""
     if error.part is None:
         return error
     for item in objects:
         if path := _path_to(error.part, item):
-            return Malformed(describe(item), f"{path.removeprefix('.')}.{error.problem}", error.path)
+            return Malformed(describe_object(item), f"{path.removeprefix('.')}.{error.problem}", error.path)
     return error
 
 

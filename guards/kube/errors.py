@@ -28,7 +28,7 @@ class KubeError(Exception):
         return super().__str__()
 
     def __str__(self) -> str:
-        return sentences.advised(self.cause, self.remedies) if self.remedies else self.cause
+        return sentences.format_with_remedies(self.cause, self.remedies) if self.remedies else self.cause
 
 
 class Unreachable(KubeError):
@@ -37,7 +37,7 @@ class Unreachable(KubeError):
     exit = Exit.UNREACHABLE
 
 
-class WentBack(KubeError):
+class VersionRegressed(KubeError):
     """The API server has returned outdated resourceVersions for minutes, as after an etcd restore."""
 
     exit = Exit.REFUSED

@@ -16,7 +16,7 @@ MAX_REPLICAS = 10_000
 MAX_SECONDS = 2**31 - 1
 
 
-def describe(item: Object) -> str:
+def describe_object(item: Object) -> str:
     """Return `Kind namespace/name` for a message, with `?` for any missing part."""
     metadata = item.get("metadata")
     if not isinstance(metadata, dict):
@@ -24,12 +24,12 @@ def describe(item: Object) -> str:
     return f"{item.get('kind', '?')} {metadata.get('namespace', '?')}/{metadata.get('name', '?')}"
 
 
-def malformed(item: Object, problem: str, path: tuple[str, ...]) -> Malformed:
+def field_error(item: Object, problem: str, path: tuple[str, ...]) -> Malformed:
     """Return the error for a field of an object, or of a part of one. `problem` begins with the path."""
-    return Malformed(describe(item), problem, path, item)
+    return Malformed(describe_object(item), problem, path, item)
 
 
-def at(item: Object, *path: str) -> Any:
+def get_field(item: Object, *path: str) -> Any:
     """Return the value at the path, or None if a part of it is absent or null.
 
     Raise Malformed if a parent is no object.
@@ -40,106 +40,106 @@ def at(item: Object, *path: str) -> Any:
             return None
         if not isinstance(value, dict):
             parent = path[:depth]
-            raise malformed(item, f"{'.'.join(parent)} is {type(value).__name__}, expected an object", parent)
+            raise field_error(item, f"{'.'.join(parent)} is {type(value).__name__}, expected an object", parent)
         value = value.get(key)
     return value
 
 
 def _get_typed(item: Object, path: tuple[str, ...], expected_type: type, type_description: str) -> Any:
     """Return the value at the path, or None if it is absent. Raise Malformed if it has another type."""
-    value = at(item, *path)
+    value = get_field(item, *path)
     if value is None:
         return None
     is_bool_for_int = expected_type is int and isinstance(value, bool)  # in Python, a bool is an int
     if not isinstance(value, expected_type) or is_bool_for_int:
-        raise malformed(item, f"{'.'.join(path)} is {str(value)[:80]!r}, expected {type_description}", path)
+        raise field_error(item, f"{'.'.join(path)} is {str(value)[:80]!r}, expected {type_description}", path)
     return value
 
 
-def text(item: Object, *path: str) -> str:
+def get_str(item: Object, *path: str) -> str:
     """Return the string at the path. Empty if it is absent."""
     return _get_typed(item, path, str, "a string") or ""
 
 
-def required(item: Object, *path: str) -> str:
+def require_str(item: Object, *path: str) -> str:
     """Return the string at the path. Raise Malformed if it is absent or empty."""
-    value = text(item, *path)
+    value = get_str(item, *path)
     if not value:
-        raise malformed(item, f"{'.'.join(path)} is missing", path)
+        raise field_error(item, f"{'.'.join(path)} is missing", path)
     return value
 
 
-def flag(item: Object, *path: str) -> bool:
+def get_bool(item: Object, *path: str) -> bool:
     """Return the boolean at the path, or False if it is absent."""
     return bool(_get_typed(item, path, bool, "true or false"))
 
 
-def whole(item: Object, *path: str) -> int | None:
+def get_int(item: Object, *path: str) -> int | None:
     """Return the integer at the path, of any size, or None if it is absent."""
     value: int | None = _get_typed(item, path, int, "a whole number")
     return value
 
 
-def replicas(item: Object, *path: str) -> int:
+def get_replicas(item: Object, *path: str) -> int:
     """Return the replica count at the path, or 1 if it is absent, which is the default in all of these APIs."""
-    value = whole(item, *path)
+    value = get_int(item, *path)
     if value is None:
         return 1
     if not 0 <= value <= MAX_REPLICAS:
-        raise malformed(item, f"{'.'.join(path)} is {value}, expected 0 to {MAX_REPLICAS}", path)
+        raise field_error(item, f"{'.'.join(path)} is {value}, expected 0 to {MAX_REPLICAS}", path)
     return value
 
 
-def int_or_text(item: Object, *path: str) -> int | str | None:
+def get_int_or_str(item: Object, *path: str) -> int | str | None:
     """Return the IntOrString at the path unchanged, or None if it is absent."""
-    value = at(item, *path)
+    value = get_field(item, *path)
     if value is None or isinstance(value, str) or (isinstance(value, int) and not isinstance(value, bool)):
         return value
-    raise malformed(item, f"{'.'.join(path)} is {str(value)[:80]!r}, expected a number or a percentage", path)
+    raise field_error(item, f"{'.'.join(path)} is {str(value)[:80]!r}, expected a number or a percentage", path)
 
 
-def items(item: Object, *path: str) -> list[Object]:
+def get_list(item: Object, *path: str) -> list[Object]:
     """Return the list of objects at the path. Empty if it is absent."""
-    value = at(item, *path)
+    value = get_field(item, *path)
     if value is None:
         return []
     if not isinstance(value, list) or not all(isinstance(entry, dict) for entry in value):
-        raise malformed(item, f"{'.'.join(path)} is not a list of objects", path)
+        raise field_error(item, f"{'.'.join(path)} is not a list of objects", path)
     return value
 
 
-def texts(item: Object, *path: str) -> tuple[str, ...]:
+def get_str_list(item: Object, *path: str) -> tuple[str, ...]:
     """Return the list of strings at the path. Empty if it is absent."""
-    value = at(item, *path)
+    value = get_field(item, *path)
     if value is None:
         return ()
     if not isinstance(value, list) or not all(isinstance(entry, str) for entry in value):
-        raise malformed(item, f"{'.'.join(path)} is not a list of strings", path)
+        raise field_error(item, f"{'.'.join(path)} is not a list of strings", path)
     return tuple(value)
 
 
-def mapping(item: Object, *path: str) -> Object:
+def get_dict(item: Object, *path: str) -> Object:
     """Return the JSON object at the path. Empty if it is absent."""
     return _get_typed(item, path, dict, "an object") or {}
 
 
-def instant(item: Object, *path: str) -> datetime | None:
+def get_time(item: Object, *path: str) -> datetime | None:
     """Return the RFC 3339 timestamp at the path in UTC, or None if it is absent."""
-    value = text(item, *path)
+    value = get_str(item, *path)
     if not value:
         return None
     if not _RFC_3339.fullmatch(value):
-        raise malformed(item, f"{'.'.join(path)} is {value[:40]!r}, expected an RFC 3339 timestamp", path)
+        raise field_error(item, f"{'.'.join(path)} is {value[:40]!r}, expected an RFC 3339 timestamp", path)
     try:
         return datetime.fromisoformat(value).astimezone(UTC)
     except (ValueError, OverflowError):  # an impossible date, such as day 45
-        raise malformed(item, f"{'.'.join(path)} is {value!r}, which is not a valid timestamp", path) from None
+        raise field_error(item, f"{'.'.join(path)} is {value!r}, which is not a valid timestamp", path) from None
 
 
-def created(item: Object) -> datetime:
+def creation_time(item: Object) -> datetime:
     """Return the object's `metadata.creationTimestamp`. Raise Malformed if it is absent."""
-    required(item, "metadata", "creationTimestamp")
-    created_at = instant(item, "metadata", "creationTimestamp")
+    require_str(item, "metadata", "creationTimestamp")
+    created_at = get_time(item, "metadata", "creationTimestamp")
     assert created_at is not None
     return created_at
 
@@ -150,66 +150,66 @@ def spec_changed_at(item: Object) -> datetime | None:
     This is the newest timestamp of any field manager that owns spec fields. The spec may have changed earlier, because
     the timestamp also moves when that manager changes a label. Status updates have separate entries and do not count.
     """
-    managers = items(item, "metadata", "managedFields")
-    times = (instant(manager, "time") for manager in managers if _owns_spec(manager))
+    managers = get_list(item, "metadata", "managedFields")
+    times = (get_time(manager, "time") for manager in managers if _owns_spec(manager))
     return max((time for time in times if time is not None), default=None)
 
 
 def _owns_spec(manager: Object) -> bool:
-    return not text(manager, "subresource") and "f:spec" in mapping(manager, "fieldsV1")
+    return not get_str(manager, "subresource") and "f:spec" in get_dict(manager, "fieldsV1")
 
 
 def is_deleting(item: Object) -> bool:
     """Return whether the object has a deletionTimestamp."""
-    return instant(item, "metadata", "deletionTimestamp") is not None
+    return get_time(item, "metadata", "deletionTimestamp") is not None
 
 
-def seconds(item: Object, *path: str) -> timedelta | None:
+def get_duration(item: Object, *path: str) -> timedelta | None:
     """Return the non-negative int32 number of seconds at the path as a duration, or None if it is absent."""
-    value = whole(item, *path)
+    value = get_int(item, *path)
     if value is None:
         return None
     if not 0 <= value <= MAX_SECONDS:
-        raise malformed(item, f"{'.'.join(path)} is {value}, expected 0 to {MAX_SECONDS}", path)
+        raise field_error(item, f"{'.'.join(path)} is {value}, expected 0 to {MAX_SECONDS}", path)
     return timedelta(seconds=value)
 
 
-def label(item: Object, key: str) -> str | None:
+def get_label(item: Object, key: str) -> str | None:
     """Return a label's value, or None if the object does not have it."""
-    return string_map(item, "labels").get(key)
+    return get_metadata_map(item, "labels").get(key)
 
 
-def annotation(item: Object, key: str) -> str | None:
+def get_annotation(item: Object, key: str) -> str | None:
     """Return an annotation's value, or None if the object does not have it."""
-    return string_map(item, "annotations").get(key)
+    return get_metadata_map(item, "annotations").get(key)
 
 
-def string_map(item: Object, field: str) -> dict[str, str]:
+def get_metadata_map(item: Object, field: str) -> dict[str, str]:
     """Return `metadata.labels` or `metadata.annotations`. Empty if absent."""
-    return strings(item, "metadata", field)
+    return get_str_dict(item, "metadata", field)
 
 
-def strings(item: Object, *path: str) -> dict[str, str]:
+def get_str_dict(item: Object, *path: str) -> dict[str, str]:
     """Return the map of strings at the path. Empty if it is absent."""
-    entries = mapping(item, *path)
+    entries = get_dict(item, *path)
     for key, value in entries.items():
         if not isinstance(value, str):
-            raise malformed(item, f"{'.'.join(path)}.{key} is {str(value)[:80]!r}, expected a string", path)
+            raise field_error(item, f"{'.'.join(path)}.{key} is {str(value)[:80]!r}, expected a string", path)
     return entries
 
 
-def selector(item: Object, *path: str) -> Selector:
+def get_selector(item: Object, *path: str) -> Selector:
     """Return the label selector at the path, or an empty selector if it is absent."""
-    rows = items(item, *path, "matchExpressions")
-    expressions = tuple((text(row, "key"), text(row, "operator"), texts(row, "values")) for row in rows)
-    return Selector(strings(item, *path, "matchLabels"), expressions)
+    rows = get_list(item, *path, "matchExpressions")
+    expressions = tuple((get_str(row, "key"), get_str(row, "operator"), get_str_list(row, "values")) for row in rows)
+    return Selector(get_str_dict(item, *path, "matchLabels"), expressions)
 
 
-def controller(item: Object) -> Object | None:
+def get_controller_ref(item: Object) -> Object | None:
     """Return the owner reference with `controller: true`, or None. Raise Malformed if there are several."""
-    owners = [owner for owner in items(item, "metadata", "ownerReferences") if owner.get("controller") is True]
+    owners = [owner for owner in get_list(item, "metadata", "ownerReferences") if owner.get("controller") is True]
     if len(owners) > 1:
-        raise Malformed(f"{describe(item)}: has {len(owners)} controllers, expected at most one")
+        raise Malformed(f"{describe_object(item)}: has {len(owners)} controllers, expected at most one")
     return owners[0] if owners else None
 
 
@@ -220,7 +220,7 @@ class Owner(NamedTuple):
     uid: str
 
 
-def owner(item: Object) -> Owner:
+def get_owner(item: Object) -> Owner:
     """Return the kind and UID of the object's controller."""
-    reference = controller(item) or {}
-    return Owner(text(reference, "kind"), text(reference, "uid"))
+    reference = get_controller_ref(item) or {}
+    return Owner(get_str(reference, "kind"), get_str(reference, "uid"))

@@ -10,14 +10,22 @@ from datetime import datetime
 from itertools import takewhile
 from typing import Any, cast
 
-from guards.core.history import Dropped, Ended, Event, MachineChanged, Reported, State, Waiting
+from guards.core.history import (
+    Ended,
+    Event,
+    EventsDropped,
+    FindingReported,
+    MachineChanged,
+    MachineState,
+    MachineWaiting,
+)
 from guards.core.lease_state import LastRun
 from guards.core.verdict import Decision, Finding, Result
 from guards.exits import Exit
 from guards.shared.hooks import Phase
 from guards.shared.remedies import Risk
 from guards.shared.rules import RuleId
-from guards.shared.text import clauses
+from guards.shared.text import split_clauses
 
 _PAUSE_COMMANDS = re.compile(r"\.? Brake: (?:(.+?) \(release with (?:.+?\)\.|.*$)|.*$)")
 """The end of a status message that lists the commands which pause the rollout. It may be truncated."""
@@ -54,24 +62,24 @@ def split_commands(message: str) -> tuple[str, tuple[str, ...]]:
     return reason, tuple(brake[1].split("; "))
 
 
-def last_run(last: LastRun, stored: dict[str, Any]) -> LastRun:
+def convert_last_run(last: LastRun, stored: dict[str, Any]) -> LastRun:
     """Return the last run's result, converting the old format in which the pause commands were part of the message.
 
     `stored` is the raw JSON from the Lease.
     """
     if last.earlier:
-        last = replace(last, earlier=last_run(last.earlier, stored["earlier"]))
+        last = replace(last, earlier=convert_last_run(last.earlier, stored["earlier"]))
     if "commands" not in stored:
         sentence, commands = split_commands(last.sentence)
         last = replace(last, sentence=sentence, commands=commands)
 
     if "causes" in stored or last.exit in (None, Exit.DONE):
         return last
-    result = with_causes(last.result)
+    result = recover_causes(last.result)
     return replace(last, causes=result.causes, label=result.label)
 
 
-def with_causes(result: Result) -> Result:
+def recover_causes(result: Result) -> Result:
     """Return a failure that was stored only as a message, with the findings that the message cites.
 
     The remedies are not recovered. In plain text, a command that the run suggested looks the same as one that it
@@ -88,7 +96,7 @@ def with_causes(result: Result) -> Result:
 
 def _parse_finding(text: str, rule: str) -> Finding:
     """Build a finding from one cause in a message, without the advice that follows the cause."""
-    first, *rest = clauses(text.removesuffix(".")) or [""]
+    first, *rest = split_clauses(text.removesuffix(".")) or [""]
     before_advice = takewhile(lambda clause: not _ADVICE.match(clause), rest)
     cause = Finding(cast("RuleId", rule), "; ".join([first, *before_advice]))
 
@@ -101,13 +109,13 @@ def _parse_finding(text: str, rule: str) -> Finding:
     return replace(cause, gist=first.partition(", waiting for ")[0])
 
 
-def rule_of(reason: str) -> str:
+def parse_cited_rule(reason: str) -> str:
     """Return the rule that the reason of a suspension cites, or ""."""
     match = _FINDING_LINE.fullmatch(reason)
     return match["rule"] if match else ""
 
 
-def memory(stored: Any) -> Any:
+def convert_run_state(stored: Any) -> Any:
     """Convert the JSON of a run state that an earlier release stored to the current format.
 
     Release 0.1 wrote `pins` instead of `pinned`. Older releases also stored a single `command` with each wait,
@@ -134,7 +142,7 @@ def _convert_wait(stored: Any) -> Any:
     return {**stored, "remedies": [{**remedy, "command": stored["command"]}]}
 
 
-def events(lines: Sequence[tuple[datetime | None, str]], started_at: datetime) -> tuple[list[Event], int]:
+def events_from_log(lines: Sequence[tuple[datetime | None, str]], started_at: datetime) -> tuple[list[Event], int]:
     """Convert the log lines of an older release's run to events, and count the replaced machines.
 
     A line without a time marks a gap.
@@ -145,16 +153,16 @@ def events(lines: Sequence[tuple[datetime | None, str]], started_at: datetime) -
     for time, text in lines:
         at = time or at
         if time is None:
-            history.append(Dropped(at, of=MachineChanged.type, count=0))
+            history.append(EventsDropped(at, of=MachineChanged.type, count=0))
             machines.available.clear()
         elif exit_line := _EXIT_LINE.fullmatch(text):
             reason, commands = split_commands(exit_line["message"])
-            rule = rule_of(reason.rstrip("."))
+            rule = parse_cited_rule(reason.rstrip("."))
             history.append(Ended(at, exit=int(exit_line["code"]), message=reason, commands=commands, rule=rule))
         else:
             history += machines.read(at, text)
             if finding := _FINDING_LINE.fullmatch(text):
-                history.append(Reported(at, finding["rule"], finding["text"]))
+                history.append(FindingReported(at, finding["rule"], finding["text"]))
 
     replaced = sum(min(len(names), machines.replicas[scope]) for scope, names in machines.replaced.items())
     return history, replaced
@@ -174,7 +182,7 @@ class _MachineTracker:
     """The machines that some line lists as outdated or deleting, and that therefore are not successors."""
     new_machines: set[str]
     """The machines that some line shows waiting for infrastructure or for a Node, and that therefore are new."""
-    states: dict[str, dict[str, State]] = field(default_factory=dict)
+    states: dict[str, dict[str, MachineState]] = field(default_factory=dict)
     """The last known state of each machine, by scope and name."""
     available: dict[str, int] = field(default_factory=dict)
     """The number of available machines in each scope's previous line of counts. A gap in the log clears it."""
@@ -209,12 +217,12 @@ class _MachineTracker:
             yield from self._apply_counts(at, counts)
         elif unseen := _UNSEEN_LINE.fullmatch(line):
             for scope, states in self.states.items():
-                hidden = [name for name in _parse_names(unseen[1]) if states.get(name) is State.DOWN]
+                hidden = [name for name in _parse_names(unseen[1]) if states.get(name) is MachineState.DOWN]
                 for name in hidden:
-                    yield self._set_state(at, scope, name, State.UNSEEN)
+                    yield self._set_state(at, scope, name, MachineState.UNSEEN)
         elif "waiting for" in line:
             for name, reason in _MACHINE_AND_REASON.findall(line):
-                yield Waiting(at, name, reason.strip())
+                yield MachineWaiting(at, name, reason.strip())
 
     def _apply_counts(self, at: datetime, counts: re.Match[str]) -> Iterator[Event]:
         """Yield the changes of state that a line of counts implies."""
@@ -228,14 +236,19 @@ class _MachineTracker:
 
         listed = {*_parse_names(counts["deleting"]), *_parse_names(counts["down"])}
         for name, state in after.items():
-            if after_gap and state is State.ABSENT:  # its replica may have been refilled during the gap
+            if after_gap and state is MachineState.ABSENT:  # its replica may have been refilled during the gap
                 self.states[scope][name] = state
             elif state is not before.get(name) or (after_gap and name in listed):
                 yield self._set_state(at, scope, name, state)
 
     def _inferred_states(
-        self, before: dict[str, State], certain: dict[str, State], counts: re.Match[str], *, after_gap: bool
-    ) -> dict[str, State]:
+        self,
+        before: dict[str, MachineState],
+        certain: dict[str, MachineState],
+        counts: re.Match[str],
+        *,
+        after_gap: bool,
+    ) -> dict[str, MachineState]:
         """Decide for each machine that first appears as not Ready whether it is starting or has failed.
 
         A machine that fails lowers the number of available machines, whereas a new one does not. So as many
@@ -244,8 +257,8 @@ class _MachineTracker:
         scope = counts["scope"]
         unexplained_losses = 0
         if not after_gap:
-            ready_before = sum(before.get(name, State.READY) is State.READY for name in certain)
-            ready_after = sum(state is State.READY for state in certain.values())
+            ready_before = sum(before.get(name, MachineState.READY) is MachineState.READY for name in certain)
+            ready_after = sum(state is MachineState.READY for state in certain.values())
             unexplained_losses = self.available[scope] + ready_after - ready_before - int(counts["available"])
         # Without an earlier count to compare with, only a deletion in this scope suggests a new machine.
         may_be_new = not after_gap or scope in self.scopes_with_deletions
@@ -256,21 +269,21 @@ class _MachineTracker:
                 continue
             looks_new = may_be_new and unexplained_losses <= 0 and name not in self.old_machines
             if name in self.new_machines or looks_new:
-                inferred[name] = State.STARTING
+                inferred[name] = MachineState.STARTING
             else:
-                inferred[name] = State.DOWN
+                inferred[name] = MachineState.DOWN
                 unexplained_losses -= 1
         return inferred
 
-    def _set_state(self, at: datetime, scope: str, name: str, state: State) -> MachineChanged:
+    def _set_state(self, at: datetime, scope: str, name: str, state: MachineState) -> MachineChanged:
         """Record a machine's new state, and return the event for it."""
-        if (self.states[scope].get(name), state) == (State.STARTING, State.READY):
+        if (self.states[scope].get(name), state) == (MachineState.STARTING, MachineState.READY):
             self.replaced.setdefault(scope, set()).add(name)
         self.states[scope][name] = state
         return MachineChanged(at, name, state, scope)
 
 
-def _certain_states(before: dict[str, State], counts: re.Match[str]) -> dict[str, State]:
+def _certain_states(before: dict[str, MachineState], counts: re.Match[str]) -> dict[str, MachineState]:
     """Return the states of the machines that are deleting, or that an earlier line has named."""
     deleting = _parse_names(counts["deleting"])
     down = _parse_names(counts["down"])
@@ -279,13 +292,15 @@ def _certain_states(before: dict[str, State], counts: re.Match[str]) -> dict[str
     if not is_truncated:  # only then is a machine that the line omits either gone or Ready
         for name, state in before.items():
             if name not in (*deleting, *down):
-                states[name] = State.ABSENT if state in (State.DELETING, State.ABSENT) else State.READY
+                states[name] = (
+                    MachineState.ABSENT if state in (MachineState.DELETING, MachineState.ABSENT) else MachineState.READY
+                )
 
     for name in deleting:
-        states[name] = State.DELETING
+        states[name] = MachineState.DELETING
     for name in down:
         if name in before and name not in deleting:
-            states[name] = State.DOWN if before[name] is State.READY else before[name]
+            states[name] = MachineState.DOWN if before[name] is MachineState.READY else before[name]
     return states
 
 

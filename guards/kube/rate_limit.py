@@ -7,23 +7,23 @@ object would cause continuous relisting, and further slow an overloaded API serv
 import threading
 from collections.abc import Callable
 
-READS = (1, 120)
+READ_RATE = (1, 120)
 """The rate limit for gets, lists and new watches, as (burst size, requests per minute): two requests a second.
 
 A poll may send its requests faster. It then sleeps until the average is back within the limit.
 """
-LISTS = (25, 9)
+LIST_RATE = (25, 9)
 """The rate limit for list requests, as (burst size, requests per minute).
 
 This limit and the one for watches together allow at most 150 requests in ten minutes. The burst allowance is
 refilled whenever a machine makes progress.
 """
-WATCHES = (8, 2)
+WATCH_RATE = (8, 2)
 """The rate limit for opening watches, as (burst size, requests per minute).
 
 Normally each kind's watch is reopened every five to ten minutes, but a proxy may close watches after seconds.
 """
-FOR_A_PERSON = (100, 120)
+INTERACTIVE_RATE = (100, 120)
 """The rate limit for the API requests of the CLI's `watch` command, as (burst size, requests per minute).
 
 It is generous so that the latest state is shown promptly after a burst of watch events. The burst allowance is refilled
@@ -31,7 +31,7 @@ whenever a machine makes progress.
 """
 
 
-class Pace:
+class RateLimiter:
     """A rate limiter that allows `burst` requests at once, and `per_minute` in the long run.
 
     It never blocks, but reports the delay. Thread-safe. `now` returns monotonic seconds.
@@ -49,7 +49,7 @@ class Pace:
         self._interval = 60 / per_minute
         self._burst_seconds = (burst - 1) * self._interval
 
-    def count(self) -> float:
+    def record_request(self) -> float:
         """Count one request against the rate limit, and return how many seconds it should be delayed.
 
         A caller that is able to wait should wait that long before sending it.
@@ -60,10 +60,10 @@ class Pace:
             self._used_until = max(self._used_until, now) + self._interval
             return delay
 
-    def owed(self) -> float:
+    def seconds_until_allowed(self) -> float:
         """Return the seconds to wait until the rate limit allows another request."""
         return max(0.0, self._used_until - self._burst_seconds - self._now())
 
-    def forgive(self) -> None:
+    def reset(self) -> None:
         """Reset the limiter, restoring the full burst."""
         self._used_until = float("-inf")

@@ -18,48 +18,58 @@ from pydantic.alias_generators import to_camel
 from guards.core.replacements import Cause, Departure, Records, Replacement
 from guards.core.workloads import Baseline, Workload
 from guards.kube.errors import Malformed
-from guards.kube.fields import describe, flag, instant, items, mapping, required, text, texts, whole
+from guards.kube.fields import (
+    describe_object,
+    get_bool,
+    get_dict,
+    get_int,
+    get_list,
+    get_str,
+    get_str_list,
+    get_time,
+    require_str,
+)
 from guards.kube.ports import Object
 
 
 def parse_records(item: Object) -> Records:
     """Parse the machine replacement records in a RolloutPermit's status. Raises Malformed."""
-    entries = mapping(item, "status", "replacements")
-    roster = mapping(item, "status", "roster")
+    entries = get_dict(item, "status", "replacements")
+    roster = get_dict(item, "status", "roster")
     return Records(
-        replacements=tuple(_parse_replacement(item, name, mapping(entries, name)) for name in entries),
-        roster={pool: frozenset(text(roster, pool).split()) for pool in roster},
-        cluster_uid=text(item, "status", "clusterUID"),
+        replacements=tuple(_parse_replacement(item, name, get_dict(entries, name)) for name in entries),
+        roster={pool: frozenset(get_str(roster, pool).split()) for pool in roster},
+        cluster_uid=get_str(item, "status", "clusterUID"),
     )
 
 
 def _parse_replacement(item: Object, name: str, entry: Object) -> Replacement:
     """Parse one entry of `status.replacements`. `item` is the RolloutPermit, which an error message names."""
-    opened_at = instant(entry, "openedAt")
-    cause = text(entry, "cause")
+    opened_at = get_time(entry, "openedAt")
+    cause = get_str(entry, "cause")
     if opened_at is None:
-        raise Malformed(f"{describe(item)}: status.replacements.{name} has no openedAt")
+        raise Malformed(f"{describe_object(item)}: status.replacements.{name} has no openedAt")
 
-    permitted = mapping(entry, "permitted")
+    permitted = get_dict(entry, "permitted")
     return Replacement(
         name=name,
-        pool=required(entry, "pool"),
+        pool=require_str(entry, "pool"),
         cause=Cause(cause) if cause in set(Cause) else Cause.INFERRED,
         opened_at=opened_at,
-        departed=text(entry, "departed"),
-        departed_at=instant(entry, "departedAt"),
-        gone_at=instant(entry, "goneAt"),
-        successor=text(entry, "successor"),
-        in_place=flag(entry, "inPlace"),
-        scale_down=flag(entry, "scaleDown"),
-        was_ready=flag(entry, "wasReady"),
-        node_changed_at=instant(entry, "nodeChangedAt"),
-        available_at=instant(entry, "availableAt"),
+        departed=get_str(entry, "departed"),
+        departed_at=get_time(entry, "departedAt"),
+        gone_at=get_time(entry, "goneAt"),
+        successor=get_str(entry, "successor"),
+        in_place=get_bool(entry, "inPlace"),
+        scale_down=get_bool(entry, "scaleDown"),
+        was_ready=get_bool(entry, "wasReady"),
+        node_changed_at=get_time(entry, "nodeChangedAt"),
+        available_at=get_time(entry, "availableAt"),
         permitted=_parse_departure(permitted) if permitted else None,
-        pending=tuple(map(_parse_departure, items(entry, "pending"))),
-        baseline=_parse_baseline(mapping(entry, "baseline"), opened_at),
-        checked=flag(entry, "checked"),
-        waiting_for=text(entry, "waitingFor"),
+        pending=tuple(map(_parse_departure, get_list(entry, "pending"))),
+        baseline=_parse_baseline(get_dict(entry, "baseline"), opened_at),
+        checked=get_bool(entry, "checked"),
+        waiting_for=get_str(entry, "waitingFor"),
     )
 
 
@@ -67,40 +77,40 @@ def _parse_baseline(entry: Object, opened_at: datetime) -> Baseline | None:
     if not entry:
         return None
     return Baseline(
-        node=required(entry, "node"),
-        hostname=text(entry, "hostname"),
-        read_at=instant(entry, "readAt") or opened_at,
-        workloads=tuple(map(_parse_workload, items(entry, "workloads"))),
-        omitted=whole(entry, "omitted") or 0,
+        node=require_str(entry, "node"),
+        hostname=get_str(entry, "hostname"),
+        read_at=get_time(entry, "readAt") or opened_at,
+        workloads=tuple(map(_parse_workload, get_list(entry, "workloads"))),
+        omitted=get_int(entry, "omitted") or 0,
     )
 
 
 def _parse_workload(entry: Object) -> Workload:
     return Workload(
-        kind=required(entry, "kind"),
-        namespace=required(entry, "namespace"),
-        name=required(entry, "name"),
-        ready=whole(entry, "ready") or 0,
-        broken=whole(entry, "broken") or 0,
-        labels=texts(entry, "labels"),
-        resources=texts(entry, "resources"),
-        template=text(entry, "template"),
-        selector=text(entry, "selector"),
+        kind=require_str(entry, "kind"),
+        namespace=require_str(entry, "namespace"),
+        name=require_str(entry, "name"),
+        ready=get_int(entry, "ready") or 0,
+        broken=get_int(entry, "broken") or 0,
+        labels=get_str_list(entry, "labels"),
+        resources=get_str_list(entry, "resources"),
+        template=get_str(entry, "template"),
+        selector=get_str(entry, "selector"),
     )
 
 
 def _parse_departure(entry: Object) -> Departure:
-    prepared = mapping(entry, "prepared")
+    prepared = get_dict(entry, "prepared")
     return Departure(
-        machine=required(entry, "machine"),
-        node=text(entry, "node"),
-        addresses=text(entry, "addresses"),
-        version=text(entry, "version"),
-        prepared={hook: text(prepared, hook) for hook in prepared},
+        machine=require_str(entry, "machine"),
+        node=get_str(entry, "node"),
+        addresses=get_str(entry, "addresses"),
+        version=get_str(entry, "version"),
+        prepared={hook: get_str(prepared, hook) for hook in prepared},
     )
 
 
-def record_fields(records: Records) -> Object:
+def serialize_records(records: Records) -> Object:
     """Serialize the machine replacement records as RolloutPermit status fields.
 
     Replacements are stored in a map, so that a merge patch can remove one.
@@ -126,12 +136,12 @@ def _to_json(value: object) -> object:
     if isinstance(value, Departure | Baseline | Workload):
         return _serialize(value)
     if isinstance(value, datetime):
-        return timestamp(value)
+        return format_timestamp(value)
     if isinstance(value, str):
         return str(value)  # it may be a StrEnum
     return value
 
 
-def timestamp(at: datetime | None) -> str | None:
+def format_timestamp(at: datetime | None) -> str | None:
     """Format an instant as the API server does."""
     return f"{at:%Y-%m-%dT%H:%M:%SZ}" if at else None

@@ -18,16 +18,16 @@ from guards.kube.api.connect import connect
 from guards.kube.api.service_account import IN_CLUSTER
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, KubeError, NotConfigured, Unauthenticated
-from guards.kube.fields import text
-from guards.kube.lease.lock import Unreadable
+from guards.kube.fields import get_str
+from guards.kube.lease.lock import UnreadableLease
 from guards.kube.ports import Clock, ManagementCluster
 from guards.library import recorded, settings
 from guards.library.results import GuardError
-from guards.library.sources import ReadOnly, Recording
+from guards.library.sources import ReadOnlyCluster, Recording
 from guards.parameters import Scope
-from guards.shared.cli_hints import in_python_terms
-from guards.shared.naming import ARGO_NAMESPACE, GUARDS, WORKFLOW_TEMPLATE
-from guards.shared.text import described
+from guards.shared.cli_hints import reword_for_python_api
+from guards.shared.naming import ARGO_NAMESPACE, GUARDS_ACCOUNT, WORKFLOW_TEMPLATE
+from guards.shared.text import short_repr
 
 Opener = Callable[[], AbstractContextManager[tuple[ManagementCluster, Clock]]]
 """A function that opens a management cluster and its clock for one call."""
@@ -93,17 +93,17 @@ class Cluster:
             GuardError: The settings cannot be read, or the name is invalid or ambiguous.
         """
         if not isinstance(cluster, str):
-            raise GuardError(f"cluster is {described(cluster)}, expected NAME or NAMESPACE/NAME")
-        with public_errors():
+            raise GuardError(f"cluster is {short_repr(cluster)}, expected NAME or NAMESPACE/NAME")
+        with as_guard_errors():
             connection = connect(None if kubeconfig is None else os.fspath(kubeconfig), context)
         pod_namespace = connection.namespace if connection.context == IN_CLUSTER else ""
 
         @contextmanager
         def opener() -> Iterator[tuple[ManagementCluster, Clock]]:
             with closing(Client(connection)) as client:
-                yield ReadOnly(client), client
+                yield ReadOnlyCluster(client), client
 
-        with public_errors(), opener() as (api, _):
+        with as_guard_errors(), opener() as (api, _):
             template_namespace = workflow_namespace or pod_namespace or ARGO_NAMESPACE
             return cls(opener, _read_live_settings(api, cluster, template_namespace))
 
@@ -124,20 +124,20 @@ class Cluster:
             GuardError: The objects are not a complete recording of that Cluster.
         """
         if at is not None and (not isinstance(at, datetime) or at.tzinfo is None):
-            raise GuardError(f"at is {described(at)}, expected a datetime with a time zone")
+            raise GuardError(f"at is {short_repr(at)}, expected a datetime with a time zone")
 
         recorded_at = (at or ServerClock().now()).astimezone(UTC)
-        with public_errors():
-            recording = Recording(recorded.objects_in(objects), recorded_at)
+        with as_guard_errors():
+            recording = Recording(recorded.flatten_objects(objects), recorded_at)
 
-        with public_errors(), recording.opened():
+        with as_guard_errors(), recording.open():
             namespace, name = recorded.find_cluster(recording, cluster)
             recorded.require_complete(recording, namespace, name)
             values = settings.infer_from_objects(recording, namespace, name)
-            for template in recording.all(WORKFLOW_TEMPLATE_KIND):
-                if text(template, "metadata", "name") == WORKFLOW_TEMPLATE:
+            for template in recording.objects_of_kind(WORKFLOW_TEMPLATE_KIND):
+                if get_str(template, "metadata", "name") == WORKFLOW_TEMPLATE:
                     values = settings.read_from_template(recording, template, namespace, name)
-        return cls(recording.opened, values)
+        return cls(recording.open, values)
 
     def machines(self) -> tuple[Machine, ...]:
         """Return the cluster's Machines, except those of exempt pools.
@@ -145,7 +145,7 @@ class Cluster:
         Raises:
             GuardError: The cluster cannot be read.
         """
-        with public_errors(), self._open() as (api, clock):
+        with as_guard_errors(), self._open() as (api, clock):
             snapshot = Observer(api, clock, read_parameters(self._values)).poll()
         return tuple(map(_to_public_machine, snapshot.machines))
 
@@ -155,8 +155,8 @@ def _read_live_settings(api: ManagementCluster, cluster: str, workflow_namespace
     namespace, _, name = cluster.rpartition("/")
     read_parameters({"clusterName": name, "clusterNamespace": namespace or "default"})  # validates both names
 
-    template = settings.installed_template(api, workflow_namespace)
-    namespace = namespace or settings.namespace_of(name, template)
+    template = settings.get_installed_template(api, workflow_namespace)
+    namespace = namespace or settings.find_cluster_namespace(name, template)
     if template:
         return settings.read_from_template(api, template, namespace, name)
 
@@ -181,16 +181,16 @@ def _to_public_machine(machine: model.Machine) -> Machine:
 
 
 @contextmanager
-def public_errors() -> Iterator[None]:
+def as_guard_errors() -> Iterator[None]:
     """Turn the errors of reading a cluster into GuardError."""
     try:
         yield
     except (BadInput, NotConfigured) as error:
-        raise GuardError(in_python_terms(str(error)), Exit.USAGE) from error
+        raise GuardError(reword_for_python_api(str(error)), Exit.USAGE) from error
     except Unauthenticated as error:
         raise GuardError(str(error), error.exit) from error
     except Forbidden as error:
-        advice = f"in a pod, use the ServiceAccount {GUARDS}, which `serviceAccounts: [guards]` in rollout.yaml exports"
+        advice = f"in a pod, use the ServiceAccount {GUARDS_ACCOUNT}, which `serviceAccounts: [guards]` in rollout.yaml exports"
         raise GuardError(f"{error.cause}. Next: {advice}", error.exit) from error
-    except (KubeError, Unreadable) as error:
+    except (KubeError, UnreadableLease) as error:
         raise GuardError(str(error), error.exit) from error

@@ -8,7 +8,7 @@ from datetime import timedelta
 from guards.core import verdict
 from guards.core.poll import Poll
 from guards.core.rollout import moment
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
 from guards.exits import Exit
 from guards.flags import read_parameters
@@ -17,17 +17,17 @@ from guards.kube.errors import Unreachable
 from guards.kube.lease.lock import LeaseLock
 from guards.kube.ports import Clock
 from guards.library.arguments import RunParameters, ScopeName, Unchecked
-from guards.library.cluster import Cluster, public_errors
-from guards.library.results import GuardError, Result, public_result
+from guards.library.cluster import Cluster, as_guard_errors
+from guards.library.results import GuardError, Result, to_public_result
 from guards.library.sources import Recording
-from guards.parameters import Parameters, as_texts
+from guards.parameters import Parameters, format_parameters
 from guards.probes.prober import Prober
-from guards.shared.check_specs import decode
+from guards.shared.check_specs import decode_checks
 from guards.shared.durations import format_duration, parse_duration
 from guards.shared.preconditions import Probe, parse_probes
-from guards.shared.text import described
+from guards.shared.text import short_repr
 
-POLL_EVERY = timedelta(seconds=10)
+POLL_INTERVAL = timedelta(seconds=10)
 
 
 def preflight(cluster: Cluster, parameters: RunParameters | None = None) -> Result:
@@ -46,7 +46,7 @@ def preflight(cluster: Cluster, parameters: RunParameters | None = None) -> Resu
     with _open_reader(cluster, parameters) as reader:
         poll = reader.poll()
         lease_state, holder = reader.lease.peek()
-    return public_result(moment.preflight_now(poll, lease_state, holder), _list_run_only_checks(poll.parameters))
+    return to_public_result(moment.preflight_now(poll, lease_state, holder), _list_run_only_checks(poll.parameters))
 
 
 def within_budget(
@@ -67,7 +67,7 @@ def within_budget(
         GuardError: The cluster cannot be read, or an argument is invalid.
     """
     if max_unavailable is not None and (type(max_unavailable) is not int or max_unavailable < 0):
-        raise GuardError(f"max_unavailable is {described(max_unavailable)}, expected an int of 0 or more")
+        raise GuardError(f"max_unavailable is {short_repr(max_unavailable)}, expected an int of 0 or more")
     with _open_reader(cluster, {"scope": scope}) as reader:
         poll = reader.poll()
 
@@ -75,7 +75,7 @@ def within_budget(
         # Bypass the validation of run parameters: a budget of 0 is useless for a run, but is a valid question here.
         parameters = poll.parameters.model_copy(update={"max_concurrent_unavailable": max_unavailable})
         poll = replace(poll, parameters=parameters)
-    return public_result(moment.budget_now(poll))
+    return to_public_result(moment.check_budget_now(poll))
 
 
 def wait_until_settled(
@@ -99,7 +99,7 @@ def wait_until_settled(
         if isinstance(reader.clock, Recording):
             limit = timedelta(0)  # a recording never changes, so one poll is enough
         result = _poll_until_settled(reader, limit)
-    return public_result(result, _list_run_only_checks(reader.observer.parameters))
+    return to_public_result(result, _list_run_only_checks(reader.observer.parameters))
 
 
 @dataclass
@@ -118,7 +118,7 @@ class _Reader:
         if self.prober:
             snapshot = self.prober.with_results(snapshot)
         run_state = self.run_state or RunState(started_at=snapshot.taken_at)
-        poll = advance(run_state, snapshot, self.observer.parameters)
+        poll = build_poll(run_state, snapshot, self.observer.parameters)
         self.run_state = poll.run_state
         return poll
 
@@ -127,15 +127,15 @@ class _Reader:
 def _open_reader(cluster: Cluster, run_parameters: RunParameters | None) -> Iterator[_Reader]:
     """Connect to the cluster, and yield a reader whose settings are overridden by `run_parameters`."""
     if not isinstance(cluster, Cluster):
-        raise GuardError(f"cluster is {described(cluster)}, expected the result of Cluster.connect or from_objects")
+        raise GuardError(f"cluster is {short_repr(cluster)}, expected the result of Cluster.connect or from_objects")
     try:
-        overrides = as_texts(run_parameters)
+        overrides = format_parameters(run_parameters)
     except ValueError as error:
         raise GuardError(str(error)) from error
     if overrides.keys() & {"clusterName", "clusterNamespace"}:
         raise GuardError(f"the parameters name a cluster, but it is {cluster!r}. Next: remove that parameter")
 
-    with public_errors(), cluster._open() as (api, clock):
+    with as_guard_errors(), cluster._open() as (api, clock):
         parameters = read_parameters(cluster._values | overrides)
         prober = None
         if Probe.REFERENCES in _enabled_probes(parameters):
@@ -156,7 +156,7 @@ def _list_run_only_checks(parameters: Parameters) -> tuple[str, ...]:
     """Return the names of what only a run can evaluate, because it needs Secrets, the network or the right to write."""
     if not parameters.enforce:
         return ()
-    checks = [f"check {check.name}" for check in decode(parameters.checks)]
+    checks = [f"check {check.name}" for check in decode_checks(parameters.checks)]
     probes = [f"precondition {probe}" for probe in _enabled_probes(parameters) if probe is not Probe.REFERENCES]
     return ("admission policy", "heartbeats", *dict.fromkeys(checks), *probes)
 
@@ -173,15 +173,15 @@ def _poll_until_settled(reader: _Reader, limit: timedelta) -> verdict.Result:
             if is_last_poll:
                 raise
         else:
-            findings = moment.unsettled(poll, lease_state)
+            findings = moment.why_unsettled(poll, lease_state)
             if not findings:
-                return verdict.Result(Exit.DONE, moment.settled(poll))
+                return verdict.Result(Exit.DONE, moment.describe_settled(poll))
             if is_last_poll:
                 label = f"not settled after {format_duration(limit)}" if limit else "not settled"
                 return verdict.Result.failed(Exit.TIMED_OUT, *findings, label=label)
 
         time_left = limit - (reader.clock.now() - started_at)
-        delay = max(timedelta(0), min(POLL_EVERY, time_left))
+        delay = max(timedelta(0), min(POLL_INTERVAL, time_left))
         reader.clock.wait(delay.total_seconds())
 
 
@@ -196,4 +196,4 @@ def _parse_timeout(timeout: object) -> timedelta:
         raise GuardError(f"timeout: {error}") from error
     if isinstance(timeout, timedelta) and timeout >= timedelta(0):
         return timeout
-    raise GuardError(f'timeout is {described(timeout)}, expected a duration such as "45m", seconds or a timedelta')
+    raise GuardError(f'timeout is {short_repr(timeout)}, expected a duration such as "45m", seconds or a timedelta')

@@ -4,42 +4,46 @@ from collections.abc import Mapping
 
 from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, MACHINE_SET, TALOS_CONFIG, TALOS_CONTROL_PLANE
 from guards.kube.capi.control_planes import registry
-from guards.kube.fields import describe, items, label, mapping, text
+from guards.kube.fields import describe_object, get_dict, get_label, get_list, get_str
 from guards.kube.ports import Object
 from guards.library.results import GuardError
 from guards.library.sources import Recording
 from guards.shared.naming import CLUSTER_LABEL
-from guards.shared.text import described
+from guards.shared.text import short_repr
 
-RECORD = "kubectl get cluster-api -n NAMESPACE -o json"
+RECORD_COMMAND = "kubectl get cluster-api -n NAMESPACE -o json"
 """The command that records a cluster. Cluster API and its providers put their kinds in the category `cluster-api`."""
 
 
-def objects_in(value: object) -> list[Object]:
+def flatten_objects(value: object) -> list[Object]:
     """Return the Kubernetes objects in kubectl's parsed output: one object, a `List`, or a Python list of either."""
     if isinstance(value, Mapping) and "items" in value:
-        return objects_in(value["items"])
+        return flatten_objects(value["items"])
     if isinstance(value, dict) and "kind" in value and "apiVersion" in value:
         return [value]
     if isinstance(value, dict) and "metadata" in value:
-        raise GuardError(f"{describe(value)} lacks its kind or apiVersion. Next: add it, or record with `{RECORD}`")
+        raise GuardError(
+            f"{describe_object(value)} lacks its kind or apiVersion. Next: add it, or record with `{RECORD_COMMAND}`"
+        )
     if isinstance(value, list | tuple):
         objects = []
         for element in value:
-            objects += objects_in(element)
+            objects += flatten_objects(element)
         return objects
-    raise GuardError(f"seen {described(value)}, expected Kubernetes objects. Next: pass json.loads() of `{RECORD}`")
+    raise GuardError(
+        f"seen {short_repr(value)}, expected Kubernetes objects. Next: pass json.loads() of `{RECORD_COMMAND}`"
+    )
 
 
 def find_cluster(recording: Recording, requested_name: str | None) -> tuple[str, str]:
     """Return the namespace and the name of the one recorded Cluster that matches NAME or NAMESPACE/NAME."""
     full_names = {}
-    for cluster in recording.all(CLUSTER):
-        namespace = text(cluster, "metadata", "namespace")
-        name = text(cluster, "metadata", "name")
+    for cluster in recording.objects_of_kind(CLUSTER):
+        namespace = get_str(cluster, "metadata", "namespace")
+        name = get_str(cluster, "metadata", "name")
         full_names[namespace, name] = f"{namespace}/{name}"
     if not full_names:
-        raise GuardError(f"no Cluster of {CLUSTER.group} was recorded. Next: record with `{RECORD}`")
+        raise GuardError(f"no Cluster of {CLUSTER.group} was recorded. Next: record with `{RECORD_COMMAND}`")
 
     matching = []
     for (namespace, name), full_name in full_names.items():
@@ -47,7 +51,7 @@ def find_cluster(recording: Recording, requested_name: str | None) -> tuple[str,
             matching.append((namespace, name))
     if len(matching) != 1:
         choices = ", ".join(full_names.values())
-        raise GuardError(f"cluster is {described(requested_name)}, expected one of those recorded: {choices}")
+        raise GuardError(f"cluster is {short_repr(requested_name)}, expected one of those recorded: {choices}")
     return matching[0]
 
 
@@ -56,19 +60,23 @@ def require_complete(recording: Recording, namespace: str, name: str) -> None:
 
     For example, without the TalosConfigs, outdated control-plane machines would seem to be up to date.
     """
-    status = mapping(recording.get(CLUSTER, namespace, name), "status")
-    workers = mapping(status, "workers") or mapping(status, "v1beta2", "workers")
-    if workers.get("replicas") and not recording.all(MACHINE_DEPLOYMENT):
-        raise GuardError(f"Cluster {name} has workers, but no MachineDeployment was recorded. Next: `{RECORD}`")
+    status = get_dict(recording.get(CLUSTER, namespace, name), "status")
+    workers = get_dict(status, "workers") or get_dict(status, "v1beta2", "workers")
+    if workers.get("replicas") and not recording.objects_of_kind(MACHINE_DEPLOYMENT):
+        raise GuardError(f"Cluster {name} has workers, but no MachineDeployment was recorded. Next: `{RECORD_COMMAND}`")
 
     # Each owner reference names a kind that must have been recorded too.
     owner_kinds = {MACHINE_SET.name: MACHINE_SET, MACHINE_DEPLOYMENT.name: MACHINE_DEPLOYMENT, **registry.KINDS}
-    for item in (*recording.all(MACHINE), *recording.all(MACHINE_SET)):
-        if text(item, "metadata", "namespace") != namespace or label(item, CLUSTER_LABEL) != name:
+    for item in (*recording.objects_of_kind(MACHINE), *recording.objects_of_kind(MACHINE_SET)):
+        if get_str(item, "metadata", "namespace") != namespace or get_label(item, CLUSTER_LABEL) != name:
             continue
-        for owner in items(item, "metadata", "ownerReferences"):
-            kind = owner_kinds.get(text(owner, "kind"))
-            if kind and not recording.all(kind):
-                raise GuardError(f"{describe(item)} belongs to a {kind}, but none was recorded. Next: `{RECORD}`")
-            if text(owner, "kind") == TALOS_CONTROL_PLANE.name and not recording.all(TALOS_CONFIG):
-                raise GuardError(f"{describe(item)} has a {TALOS_CONFIG}, but none was recorded. Next: `{RECORD}`")
+        for owner in get_list(item, "metadata", "ownerReferences"):
+            kind = owner_kinds.get(get_str(owner, "kind"))
+            if kind and not recording.objects_of_kind(kind):
+                raise GuardError(
+                    f"{describe_object(item)} belongs to a {kind}, but none was recorded. Next: `{RECORD_COMMAND}`"
+                )
+            if get_str(owner, "kind") == TALOS_CONTROL_PLANE.name and not recording.objects_of_kind(TALOS_CONFIG):
+                raise GuardError(
+                    f"{describe_object(item)} has a {TALOS_CONFIG}, but none was recorded. Next: `{RECORD_COMMAND}`"
+                )

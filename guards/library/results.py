@@ -78,23 +78,23 @@ class Result:
             raise GuardError(self.message, self.exit_code)
 
 
-def public_result(result: verdict.Result, not_checked: tuple[str, ...] = ()) -> Result:
+def to_public_result(result: verdict.Result, not_checked: tuple[str, ...] = ()) -> Result:
     """Convert an internal result. `not_checked` names the checks that only a run can evaluate."""
     decision: DecisionName = result.decision.value if result.decision else ""
     return Result(
         exit_code=int(result.exit),
         message=result.text,
-        findings=public_findings(result),
+        findings=to_public_findings(result),
         decision=decision,
         not_checked=not_checked,
     )
 
 
-def public_findings(result: verdict.Result) -> tuple[Finding, ...]:
+def to_public_findings(result: verdict.Result) -> tuple[Finding, ...]:
     """Convert the findings of an internal result, with each finding's remedies sorted by risk."""
     findings = []
     for finding in result.findings:
-        ordered = tuple(_public_remedy(remedy) for remedy in remedies.by_loss(finding.remedies))
+        ordered = tuple(_public_remedy(remedy) for remedy in remedies.sort_by_risk(finding.remedies))
         findings.append(Finding(rule=finding.rule, subject=finding.subject, text=finding.text, remedies=ordered))
     return tuple(findings)
 

@@ -11,12 +11,12 @@ from contextlib import suppress
 from guards.exits import Exit
 from guards.flags import read_parameters
 from guards.kube.access import CLUSTER, LEASE, ROLLOUT_PERMIT, WORKFLOW_TEMPLATE_KIND, Kind
-from guards.kube.argo.applied import applied_values, config_maps_in, site_values_row
+from guards.kube.argo.applied import config_map_reader, find_site_values_input, read_installed_parameters
 from guards.kube.capi import rows
 from guards.kube.capi.control_planes import registry
-from guards.kube.capi.listings import served_at
+from guards.kube.capi.listings import read_api_version
 from guards.kube.errors import NotFound, NotServed
-from guards.kube.fields import text
+from guards.kube.fields import get_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.library.results import GuardError
 from guards.parameters import KNOBS
@@ -24,7 +24,7 @@ from guards.shared.naming import WORKFLOW_TEMPLATE, lease_name, permit_name
 from guards.shared.site_values import read_site_values
 
 
-def installed_template(api: ManagementCluster, workflow_namespace: str) -> Object | None:
+def get_installed_template(api: ManagementCluster, workflow_namespace: str) -> Object | None:
     """Return the orchestrator's WorkflowTemplate, or None if it or Argo Workflows is not installed."""
     try:
         return api.get(WORKFLOW_TEMPLATE_KIND, workflow_namespace, WORKFLOW_TEMPLATE)
@@ -32,12 +32,12 @@ def installed_template(api: ManagementCluster, workflow_namespace: str) -> Objec
         return None
 
 
-def namespace_of(name: str, template: Object | None) -> str:
+def find_cluster_namespace(name: str, template: Object | None) -> str:
     """Return the namespace in which the WorkflowTemplate lists a Cluster of this name, or else `default`."""
-    site_input = site_values_row(template or {})
+    site_input = find_site_values_input(template or {})
     if "valueFrom" in site_input:  # a large fleet has its settings in ConfigMaps
         raise GuardError(f'the namespace of {name} is unknown. Next: pass "NAMESPACE/{name}"')
-    site_values = text(site_input, "value")
+    site_values = get_str(site_input, "value")
     if not site_values:
         return "default"
 
@@ -53,8 +53,8 @@ def namespace_of(name: str, template: Object | None) -> str:
 
 def read_from_template(api: ManagementCluster, template: Object, namespace: str, name: str) -> dict[str, str]:
     """Return the parameters that a run of the installed WorkflowTemplate would have."""
-    config_maps = config_maps_in(api, text(template, "metadata", "namespace"))
-    values = applied_values(template, namespace, name, config_maps)
+    config_maps = config_map_reader(api, get_str(template, "metadata", "namespace"))
+    values = read_installed_parameters(template, namespace, name, config_maps)
 
     # A template of a later release may have parameters that this one does not know.
     known_keys = [parameter.name for parameter in KNOBS if parameter.name != "siteValues"]
@@ -84,16 +84,16 @@ def require_not_installed(api: ManagementCluster, workflow_namespace: str, value
 def _detect_provider(api: ManagementCluster, namespace: str, name: str) -> str:
     """Return the `controlPlaneProvider` that matches the Cluster's control plane."""
     cluster = api.get(CLUSTER, namespace, name)
-    reference = rows.cluster_row(cluster, served_at(cluster, CLUSTER)).control_plane_ref
+    reference = rows.parse_cluster(cluster, read_api_version(cluster, CLUSTER)).control_plane_ref
     if reference is None:
-        return registry.OTHER
+        return registry.OTHER_PROVIDER
 
     # Two providers implement TalosControlPlane, at different API versions. A list request shows which is served.
-    for adapter in registry.of_kind(reference.kind):
+    for adapter in registry.adapters_for_kind(reference.kind):
         with suppress(NotServed):
             api.list(adapter.kind, namespace, "", lambda _: None)
             return adapter.provider
-    return registry.OTHER
+    return registry.OTHER_PROVIDER
 
 
 def _exists(api: ManagementCluster, kind: Kind, namespace: str, name: str) -> bool:

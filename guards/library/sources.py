@@ -6,10 +6,10 @@ from datetime import datetime, timedelta
 from itertools import chain
 from typing import NoReturn, Self, TypeVar
 
-from guards.kube.access import READ, Kind, pluralized
-from guards.kube.attribution import attributed
+from guards.kube.access import READ_VERBS, Kind, pluralize_kind
+from guards.kube.attribution import attribute_to_object
 from guards.kube.errors import Forbidden, Malformed, NotFound, NotServed
-from guards.kube.fields import label, text
+from guards.kube.fields import get_label, get_str
 from guards.kube.ports import ManagementCluster, Object
 
 T = TypeVar("T")
@@ -35,7 +35,7 @@ def _write_forbidden(kind: Kind) -> Forbidden:
     return Forbidden(f"the public API of guards only reads, and may not write a {kind}")
 
 
-class ReadOnly(_RejectWrites):
+class ReadOnlyCluster(_RejectWrites):
     """A wrapper that passes reads on to a management cluster, and rejects writes."""
 
     def __init__(self, cluster: ManagementCluster) -> None:
@@ -72,29 +72,29 @@ class Recording(_RejectWrites):
 
         unique_objects = {}  # recordings can overlap, and one machine must not count twice
         for item in objects:
-            group = text(item, "apiVersion").rpartition("/")[0]
-            kind = text(item, "kind")
-            namespace = text(item, "metadata", "namespace")
-            name = text(item, "metadata", "name")
+            group = get_str(item, "apiVersion").rpartition("/")[0]
+            kind = get_str(item, "kind")
+            namespace = get_str(item, "metadata", "namespace")
+            name = get_str(item, "metadata", "name")
             unique_objects[group, kind, namespace, name] = item
 
         for (group, kind, _, _), item in unique_objects.items():
             self._by_kind.setdefault((group, kind), []).append(item)
 
     @contextmanager
-    def opened(self) -> Iterator[tuple[Self, Self]]:
+    def open(self) -> Iterator[tuple[Self, Self]]:
         """Yield the recording as a cluster and as its clock, and name the recorded object in any Malformed error."""
         try:
             yield self, self
         except Malformed as error:
-            raise attributed(error, chain.from_iterable(self._by_kind.values())) from None
+            raise attribute_to_object(error, chain.from_iterable(self._by_kind.values())) from None
 
-    def all(self, kind: Kind) -> "list[Object]":
+    def objects_of_kind(self, kind: Kind) -> "list[Object]":
         """Return the objects of a kind in all namespaces."""
         return self._by_kind.get((kind.group, kind.name), [])
 
     def served_version(self, kind: Kind) -> str:
-        recorded = self.all(kind)
+        recorded = self.objects_of_kind(kind)
         version = _version_of(recorded[0]) if recorded else kind.versions[0]
         if version not in kind.versions:
             raise NotServed(f"{kind.resource} was recorded at {version}; this program reads {', '.join(kind.versions)}")
@@ -104,11 +104,11 @@ class Recording(_RejectWrites):
         recorded = self._by_kind.get((group, name))
         if not recorded:
             raise NotServed(f"no {name} was recorded")
-        return Kind(name, group, pluralized(name), (_version_of(recorded[0]),))
+        return Kind(name, group, pluralize_kind(name), (_version_of(recorded[0]),))
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
         for item in self._in_namespace(kind, namespace):
-            if text(item, "metadata", "name") == name:
+            if get_str(item, "metadata", "name") == name:
                 return item
         raise NotFound(f"{kind} {namespace}/{name} was not recorded")
 
@@ -116,17 +116,19 @@ class Recording(_RejectWrites):
         selector = dict(term.split("=", 1) for term in labels.split(",") if term)
         matching = []
         for item in self._in_namespace(kind, namespace):
-            if all(label(item, key) == value for key, value in selector.items()):
+            if all(get_label(item, key) == value for key, value in selector.items()):
                 matching.append(read(item))
         return matching
 
     def _in_namespace(self, kind: Kind, namespace: str) -> Sequence[Object]:
         self.served_version(kind)  # raises NotServed, as a server would
-        matching = [item for item in self.all(kind) if namespace in ("", text(item, "metadata", "namespace"))]
-        return sorted(matching, key=lambda item: text(item, "metadata", "name"))
+        matching = [
+            item for item in self.objects_of_kind(kind) if namespace in ("", get_str(item, "metadata", "namespace"))
+        ]
+        return sorted(matching, key=lambda item: get_str(item, "metadata", "name"))
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
-        return verb in READ
+        return verb in READ_VERBS
 
     def went_back(self) -> str:
         return ""
@@ -148,4 +150,4 @@ class Recording(_RejectWrites):
 
 
 def _version_of(item: Object) -> str:
-    return text(item, "apiVersion").rpartition("/")[2]
+    return get_str(item, "apiVersion").rpartition("/")[2]

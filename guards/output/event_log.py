@@ -9,39 +9,45 @@ from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from guards.core.history import (
-    Dropped,
     Ended,
     Event,
+    EventsDropped,
+    FindingReported,
     MachineChanged,
+    MachineWaiting,
     PermitChanged,
     ReplacementChanged,
-    Reported,
-    Waiting,
 )
-from guards.core.verdict import storable
-from guards.output.timeline import Excerpt
-from guards.shared.text import all_or_none, cut, printable
+from guards.core.verdict import shrink_findings
+from guards.output.timeline import HeadTailBuffer
+from guards.shared.text import all_commands_or_none, printable, truncate_bytes
 
-OUTPUT = "events"
-FINAL = 72 * 1024
+EVENTS_OUTPUT = "events"
+MAX_EVENTS_BYTES = 72 * 1024
 """The size limit in bytes for the output of a step's last pod. The closing `end` event does not count toward it."""
-RETRIED = 12 * 1024
+MAX_RETRIED_EVENTS_BYTES = 12 * 1024
 """The size limit in bytes for a pod that Argo will retry. The Workflow may keep the outputs of up to 50 such pods."""
 
-SHARES = {MachineChanged.type: 7, Waiting.type: 4, Reported.type: 3, PermitChanged.type: 2, ReplacementChanged.type: 2}
+SHARES_BY_EVENT_TYPE = {
+    MachineChanged.type: 7,
+    MachineWaiting.type: 4,
+    FindingReported.type: 3,
+    PermitChanged.type: 2,
+    ReplacementChanged.type: 2,
+}
 """The weights by which the size limit of the `events` output is divided among the event types.
 
 Each type has its own space, so that a flood of one type cannot displace the others.
 """
-TEXT_LIMITS = {Waiting.type: 200, Reported.type: 800, Ended.type: 8_192}
+TEXT_LIMITS = {MachineWaiting.type: 200, FindingReported.type: 800, Ended.type: 8_192}
 """The length to which each string in an event is cut, by event type."""
 _DEFAULT_TEXT_LIMIT = 253  # the longest name of a Kubernetes object
 
-COMMANDS_LIMIT = 32 * 1024
+MAX_COMMANDS_BYTES = 32 * 1024
 """The size limit for the commands in an `end` event."""
-CAUSES_LIMIT = 12 * 1024
+MAX_CAUSES_BYTES = 12 * 1024
 """The size limit for the findings in the `end` event of a step's last pod."""
-RETRIED_CAUSES = 1024
+MAX_RETRIED_CAUSES_BYTES = 1024
 """The size limit for the findings in the `end` event of a pod that Argo will retry."""
 _RESERVED_BYTES = 512
 """The bytes reserved for the JSON brackets and the `start` and `dropped` events."""
@@ -58,9 +64,12 @@ class _Entry(NamedTuple):
 class EventLog:
     """A size-limited event log that keeps the first and the last events of each type."""
 
-    def __init__(self, limit: int = FINAL) -> None:
-        half_share_bytes = (limit - _RESERVED_BYTES) // (2 * sum(SHARES.values()))
-        self._buffers = {event_type: Excerpt[_Entry](half_share_bytes * share) for event_type, share in SHARES.items()}
+    def __init__(self, limit: int = MAX_EVENTS_BYTES) -> None:
+        half_share_bytes = (limit - _RESERVED_BYTES) // (2 * sum(SHARES_BY_EVENT_TYPE.values()))
+        self._buffers = {
+            event_type: HeadTailBuffer[_Entry](half_share_bytes * share)
+            for event_type, share in SHARES_BY_EVENT_TYPE.items()
+        }
         self._single_events: dict[str, _Entry] = {}
         """The latest event of each type that has no share, such as `start` and `end`."""
         self._count = 0
@@ -69,8 +78,8 @@ class EventLog:
         self._count += 1
         entry = _Entry(self._count, event)
         if event.type in self._buffers:
-            size = len(encode(event).encode()) + len(_SEPARATOR)
-            self._buffers[event.type].keep(entry, size)
+            size = len(encode_event(event).encode()) + len(_SEPARATOR)
+            self._buffers[event.type].append(entry, size)
         else:
             self._single_events[event.type] = entry
 
@@ -79,19 +88,19 @@ class EventLog:
         entries = list(self._single_events.values())
         for event_type, buffer in self._buffers.items():
             entries += buffer.items()
-            if buffer.first_left_out is not None:
-                number, event = buffer.first_left_out
-                entries.append(_Entry(number, Dropped(event.at, of=event_type, count=buffer.left_out)))
+            if buffer.first_dropped is not None:
+                number, event = buffer.first_dropped
+                entries.append(_Entry(number, EventsDropped(event.at, of=event_type, count=buffer.dropped_count)))
 
         entries.sort(key=lambda entry: entry.number)
-        return "[" + _SEPARATOR.join(encode(entry.event) for entry in entries) + "]"
+        return "[" + _SEPARATOR.join(encode_event(entry.event) for entry in entries) + "]"
 
 
-def encode(event: Event) -> str:
+def encode_event(event: Event) -> str:
     """Return the event as one JSON object, omitting the fields that have their default value."""
     if isinstance(event, Ended):
-        event = replace(event, commands=all_or_none(event.commands, COMMANDS_LIMIT))
-        event = replace(event, causes=storable(event.causes, CAUSES_LIMIT))
+        event = replace(event, commands=all_commands_or_none(event.commands, MAX_COMMANDS_BYTES))
+        event = replace(event, causes=shrink_findings(event.causes, MAX_CAUSES_BYTES))
     plain = _to_json(event, TEXT_LIMITS.get(event.type, _DEFAULT_TEXT_LIMIT))
     return json.dumps({"type": event.type, **plain}, ensure_ascii=False, separators=(",", ":"))
 
@@ -110,5 +119,5 @@ def _to_json(value: Any, limit: int) -> Any:
     if isinstance(value, datetime):
         return f"{value.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"
     if isinstance(value, str):
-        return cut(printable(value, limit), limit)
+        return truncate_bytes(printable(value, limit), limit)
     return value

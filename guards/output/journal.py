@@ -22,21 +22,21 @@ from datetime import datetime
 from pathlib import Path
 from typing import TextIO
 
-from guards.core.history import Ended, Event, Reported
-from guards.core.verdict import Finding, Result, storable
-from guards.exits import RETRIED, Exit
+from guards.core.history import Ended, Event, FindingReported
+from guards.core.verdict import Finding, Result, shrink_findings
+from guards.exits import RETRIED_EXIT_CODES, Exit
 from guards.output import event_log
-from guards.output.timeline import OF_A_RETRIED_ATTEMPT, OF_A_RUN, Timeline
+from guards.output.timeline import MAX_RETRIED_LOG_BYTES, MAX_RUN_LOG_BYTES, Timeline
 from guards.shared import sentences, suspension
 from guards.shared.stages import display_name
 from guards.shared.text import printable
 
 TERMINATION_LOG = Path("/dev/termination-log")
-OUTPUTS = Path("/tmp/outputs")  # noqa: S108 - Argo reads output parameters from here; the pod has its own /tmp
+OUTPUTS_FOLDER = Path("/tmp/outputs")  # noqa: S108 - Argo reads output parameters from here; the pod has its own /tmp
 LINE_LIMIT = 2_000
-TERMINATION_LIMIT = 4_096
+MAX_TERMINATION_BYTES = 4_096
 """The size in bytes at which Kubernetes truncates a termination message."""
-OUTPUT_LIMIT = 8_192
+MAX_SUMMARY_BYTES = 8_192
 
 
 class Journal:
@@ -60,11 +60,11 @@ class Journal:
         self._progress_file = progress_file
 
         self._previous_lines: tuple[str | Finding, ...] = ()
-        """The lines of the previous poll, which `say` does not repeat."""
+        """The lines of the previous poll, which `log_new_lines` does not repeat."""
         self._full_timeline = Timeline()
-        self._short_timeline = Timeline(OF_A_RETRIED_ATTEMPT)
+        self._short_timeline = Timeline(MAX_RETRIED_LOG_BYTES)
         self._full_events = event_log.EventLog()
-        self._short_events = event_log.EventLog(event_log.RETRIED)
+        self._short_events = event_log.EventLog(event_log.MAX_RETRIED_EVENTS_BYTES)
 
         self._replaced: int | None = None
         self._updated: int | None = None
@@ -74,28 +74,28 @@ class Journal:
         self._lock = threading.Lock()
 
     @classmethod
-    def of_pod(cls, environment: Mapping[str, str]) -> "Journal":
+    def for_pod(cls, environment: Mapping[str, str]) -> "Journal":
         """Return a Journal that writes all the files that Argo and Kubernetes read from a pod."""
         progress = environment.get("ARGO_PROGRESS_FILE")
         log = TERMINATION_LOG if os.access(TERMINATION_LOG, os.W_OK) else None
-        return cls(outputs=OUTPUTS, termination_log=log, progress_file=Path(progress) if progress else None)
+        return cls(outputs=OUTPUTS_FOLDER, termination_log=log, progress_file=Path(progress) if progress else None)
 
-    def say(self, now: datetime, *lines: str | Finding) -> None:
+    def log_new_lines(self, now: datetime, *lines: str | Finding) -> None:
         """Log this poll's lines, skipping those that the previous poll also had."""
         for line in lines:
             if line not in self._previous_lines:
-                self.line(now, line)
+                self.log_line(now, line)
         self._previous_lines = lines
 
-    def table(self, lines: Iterable[str]) -> None:
+    def print_table(self, lines: Iterable[str]) -> None:
         """Print lines as they are, without a time."""
         with suppress(OSError, ValueError):
             print(*lines, sep="\n", file=self._out, flush=True)
 
-    def record(self, events: Iterable[Event], replaced: int, updated: int = 0) -> None:
+    def record_events(self, events: Iterable[Event], replaced: int, updated: int = 0) -> None:
         """Add one poll's events to the `events` output, and save the counts of replaced and updated machines.
 
-        The final `end` event reports those counts.
+        The final `finish` event reports those counts.
         """
         with self._lock:
             self._replaced = replaced
@@ -103,7 +103,7 @@ class Journal:
             for event in events:
                 self._store_event(event)
 
-    def progress(self, done: int, total: int) -> None:
+    def write_progress(self, done: int, total: int) -> None:
         """Write the progress as `done/total` for the Argo UI.
 
         Write nothing if `total` is 0, which Argo does not accept.
@@ -111,11 +111,11 @@ class Journal:
         if self._progress_file is not None and total:
             _write_ignoring_errors(self._progress_file, f"{done}/{total}\n")
 
-    def count(self, counters: Mapping[str, int]) -> None:
+    def write_counters(self, counters: Mapping[str, int]) -> None:
         """Write numeric output parameters for Argo's metrics and conditions."""
-        self.outputs({name: str(value) for name, value in counters.items()})
+        self.write_outputs({name: str(value) for name, value in counters.items()})
 
-    def outputs(self, values: Mapping[str, str]) -> None:
+    def write_outputs(self, values: Mapping[str, str]) -> None:
         """Write output parameters."""
         if self._outputs is not None:
             with suppress(OSError):
@@ -123,7 +123,7 @@ class Journal:
             for name, value in values.items():
                 _write_ignoring_errors(self._outputs / name, value)
 
-    def release(self, approval: str) -> None:
+    def cancel_approval_on_exit(self, approval: str) -> None:
         """Arrange for a pending approval request to be cancelled when the `wait` step exits.
 
         `approval` is the ID of the request's Argo Suspend node, or empty to cancel nothing. Cancelling does not count
@@ -132,17 +132,17 @@ class Journal:
         self._approval_to_cancel = approval
 
     @property
-    def released(self) -> str:
+    def cancelled_approval(self) -> str:
         """Return the ID of the Argo Suspend node whose approval request this step cancels, or "" if there is none.
 
-        The ID becomes the step's `released` output, which ends the node without approving it. A step that Argo will
+        The ID becomes the step's `cancelled_approval` output, which ends the node without approving it. A step that Argo will
         retry cancels nothing.
         """
-        if self._result is None or self._result.exit in RETRIED:
+        if self._result is None or self._result.exit in RETRIED_EXIT_CODES:
             return ""
         return self._approval_to_cancel or ""
 
-    def end(self, now: datetime, result: Result) -> Result:
+    def finish(self, now: datetime, result: Result) -> Result:
         """Write the step's final result to the log and all outputs, and return it.
 
         If one was already written, return that.
@@ -163,15 +163,15 @@ class Journal:
             return result
 
     def _end_event(self, now: datetime, result: Result) -> Ended:
-        """Return the `end` event for a result, with its message and causes cut to their size limits."""
+        """Return the `finish` event for a result, with its message and causes cut to their size limits."""
         # Only a refusal is caused by a rule. A timeout mentions rules merely to show what the step was waiting for.
         refusals = result.causes if result.exit is Exit.REFUSED else ()
         rule = next((cause.rule for cause in reversed(refusals) if cause.rule), "")
 
         message = result.reason_within(event_log.TEXT_LIMITS[Ended.type])
         causes = result.findings
-        if result.exit in RETRIED:
-            causes = storable(causes, event_log.RETRIED_CAUSES)
+        if result.exit in RETRIED_EXIT_CODES:
+            causes = shrink_findings(causes, event_log.MAX_RETRIED_CAUSES_BYTES)
 
         return Ended(
             at=now,
@@ -185,27 +185,29 @@ class Journal:
             label=result.label,
         )
 
-    def line(self, now: datetime, text: str | Finding, event: Event | None = None) -> None:
+    def log_line(self, now: datetime, text: str | Finding, event: Event | None = None) -> None:
         """Log one line, and add `event` to the run's events if it is given. Do nothing once the step has ended.
 
         If `text` is a Finding and no `event` is given, the Finding itself is recorded as an event.
         """
         if isinstance(text, Finding):
-            message = sentences.advised(text.text, text.remedies, event_log.TEXT_LIMITS[Reported.type])
-            event = event or Reported(now, text.rule, message, text.subject)
-            text = f"  {sentences.message([text], LINE_LIMIT - 2)}"
+            message = sentences.format_with_remedies(
+                text.text, text.remedies, event_log.TEXT_LIMITS[FindingReported.type]
+            )
+            event = event or FindingReported(now, text.rule, message, text.subject)
+            text = f"  {sentences.format_findings([text], LINE_LIMIT - 2)}"
         with self._lock:
             if self._result is None:
                 if event is not None:
                     self._store_event(event)
                 self._emit(now, self._add_to_timelines(now, text), event)
 
-    def recall(self, lines: Iterable[str]) -> None:
+    def replace_timeline(self, lines: Iterable[str]) -> None:
         """Set this step's Argo output parameter `timeline` to `lines`, the combined log of all the run's steps.
 
         The final `report` step calls this, and then adds its own status message.
         """
-        timeline = Timeline(OF_A_RUN)
+        timeline = Timeline(MAX_RUN_LOG_BYTES)
         for line in lines:
             timeline.add(printable(line, LINE_LIMIT))
         with self._lock:
@@ -239,20 +241,20 @@ class Journal:
     def _write_files(self, result: Result) -> None:
         """Write the termination log and the final output parameters."""
         if self._termination_log is not None:
-            _write_ignoring_errors(self._termination_log, result.text_within(TERMINATION_LIMIT))
+            _write_ignoring_errors(self._termination_log, result.text_within(MAX_TERMINATION_BYTES))
         if self._outputs is None:
             return
 
-        self.outputs({"decision": str(result.decision or ""), "summary": result.text_within(OUTPUT_LIMIT)})
-        self.outputs(_suspension_outputs(result))
+        self.write_outputs({"decision": str(result.decision or ""), "summary": result.text_within(MAX_SUMMARY_BYTES)})
+        self.write_outputs(_suspension_outputs(result))
         is_wait_step = self._approval_to_cancel is not None
         if is_wait_step:
-            self.outputs({suspension.RELEASED: self.released})
+            self.write_outputs({suspension.RELEASED_OUTPUT: self.cancelled_approval})
 
-        may_run_again = result.exit in RETRIED or result.suspension or is_wait_step
+        may_run_again = result.exit in RETRIED_EXIT_CODES or result.suspension or is_wait_step
         timeline = self._short_timeline if may_run_again else self._full_timeline
         events = self._short_events if may_run_again else self._full_events
-        self.outputs({"timeline": timeline.text(), event_log.OUTPUT: events.text()})
+        self.write_outputs({"timeline": timeline.text(), event_log.EVENTS_OUTPUT: events.text()})
 
 
 def _suspension_outputs(result: Result) -> dict[str, str]:
@@ -264,12 +266,12 @@ def _suspension_outputs(result: Result) -> dict[str, str]:
     if result.resume_in:
         duration = f"{math.ceil(result.resume_in.total_seconds())}s"
 
-    reason = printable(sentences.message([wait.finding], LINE_LIMIT), LINE_LIMIT)
+    reason = printable(sentences.format_findings([wait.finding], LINE_LIMIT), LINE_LIMIT)
     return {
-        suspension.SUSPEND: duration,
-        suspension.REASON: _escape_tags(reason),
-        suspension.KEY: _escape_tags(wait.suspension_key),
-        suspension.TITLE: display_name(f"{wait.before or 'rollout'}-waits-for-{wait.rule}"),
+        suspension.SUSPEND_OUTPUT: duration,
+        suspension.REASON_OUTPUT: _escape_tags(reason),
+        suspension.KEY_OUTPUT: _escape_tags(wait.suspension_key),
+        suspension.TITLE_OUTPUT: display_name(f"{wait.before or 'rollout'}-waits-for-{wait.rule}"),
     }
 
 

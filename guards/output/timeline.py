@@ -3,11 +3,11 @@
 from collections import deque
 from typing import Generic, TypeVar
 
-from guards.shared.text import cut
+from guards.shared.text import truncate_bytes
 
-OF_AN_ATTEMPT = 16 * 1024
-OF_A_RETRIED_ATTEMPT = 8 * 1024
-OF_A_RUN = 64 * 1024
+MAX_ATTEMPT_LOG_BYTES = 16 * 1024
+MAX_RETRIED_LOG_BYTES = 8 * 1024
+MAX_RUN_LOG_BYTES = 64 * 1024
 """The size limit in bytes for all logs that a run's steps store as outputs.
 
 Argo keeps outputs in the Workflow object, which it compresses above 1 MiB.
@@ -19,7 +19,7 @@ _MARKER_BYTES = 40
 T = TypeVar("T")
 
 
-class Excerpt(Generic[T]):
+class HeadTailBuffer(Generic[T]):
     """A buffer that keeps the beginning and the end of a growing sequence, and drops the items in the middle.
 
     The beginning and the end may each take up to `bytes_per_end` bytes.
@@ -30,12 +30,12 @@ class Excerpt(Generic[T]):
         self._tail: deque[tuple[T, int]] = deque()
         self._free_head_bytes = bytes_per_end
         self._free_tail_bytes = bytes_per_end
-        self.left_out = 0
-        self.first_left_out: T | None = None
+        self.dropped_count = 0
+        self.first_dropped: T | None = None
 
-    def keep(self, item: T, size: int) -> None:
+    def append(self, item: T, size: int) -> None:
         """Add an item of `size` bytes. Once the head is full, items go to the tail, and push out its oldest ones."""
-        is_filling_head = not self._tail and not self.left_out
+        is_filling_head = not self._tail and not self.dropped_count
         if is_filling_head and size <= self._free_head_bytes:
             self._head.append(item)
             self._free_head_bytes -= size
@@ -46,26 +46,26 @@ class Excerpt(Generic[T]):
         while self._free_tail_bytes < 0:
             oldest, oldest_size = self._tail.popleft()
             self._free_tail_bytes += oldest_size
-            if not self.left_out:
-                self.first_left_out = oldest
-            self.left_out += 1
+            if not self.dropped_count:
+                self.first_dropped = oldest
+            self.dropped_count += 1
 
     def items(self, *marker: T) -> list[T]:
         """Return the first and the last items, with `marker` between them in place of the dropped ones."""
         return [*self._head, *marker, *(item for item, _ in self._tail)]
 
 
-class Timeline(Excerpt[str]):
+class Timeline(HeadTailBuffer[str]):
     """A log that keeps only its first and last lines, so that it never exceeds `limit` bytes."""
 
-    def __init__(self, limit: int = OF_AN_ATTEMPT) -> None:
+    def __init__(self, limit: int = MAX_ATTEMPT_LOG_BYTES) -> None:
         self._bytes_per_end = (limit - _MARKER_BYTES) // 2
         super().__init__(self._bytes_per_end)
 
     def add(self, line: str) -> None:
-        line = cut(line, self._bytes_per_end - len("\n"))
-        self.keep(line, len(line.encode()) + len("\n"))
+        line = truncate_bytes(line, self._bytes_per_end - len("\n"))
+        self.append(line, len(line.encode()) + len("\n"))
 
     def text(self) -> str:
-        marker = [f"… lines left out: {self.left_out} …"] if self.left_out else []
+        marker = [f"… lines left out: {self.dropped_count} …"] if self.dropped_count else []
         return "\n".join(self.items(*marker))

@@ -5,25 +5,27 @@ that says `disks: kept` is wrong if the infrastructure provider erases the disks
 """
 
 from guards.core.model import Machine, Pool
-from guards.kube.access import INFRASTRUCTURE, METAL3
+from guards.kube.access import INFRA_GROUP, METAL3_GROUP
 from guards.kube.capi.control_planes.talos import TALOS
 from guards.kube.errors import Forbidden, NotServed
-from guards.kube.fields import mapping, text
+from guards.kube.fields import get_dict, get_str
 from guards.kube.ports import Object
 from guards.parameters import Remediate
-from guards.probes.context import Context
-from guards.shared.remedies import safe
+from guards.probes.context import ProbeContext
+from guards.shared.remedies import safe_remedy
 from guards.shared.storage import Disks
-from guards.storage.contradictions import BY_SIDERO, Circumstances, Erasure
+from guards.storage.contradictions import SIDERO_ERASURE, DiskErasure, RemovalCircumstances
 
 _MODE = "automatedCleaningMode"
 
 
-def circumstances(context: Context, pool: Pool, machine: Machine, machine_object: Object) -> Circumstances:
+def read_circumstances(
+    context: ProbeContext, pool: Pool, machine: Machine, machine_object: Object
+) -> RemovalCircumstances:
     """Return how this machine would be removed. Raises KubeError."""
     parameters = context.parameters
-    return Circumstances(
-        erasure=_read_erasure(context, mapping(machine_object, "spec", "infrastructureRef")),
+    return RemovalCircumstances(
+        erasure=_read_erasure(context, get_dict(machine_object, "spec", "infrastructureRef")),
         is_drained=not deletes_nodes_at_once(pool),
         remediation_deletes=parameters.max_remediations > 0 and parameters.remediate is not Remediate.REBOOT,
         health_checks=tuple(check.name for check in context.snapshot.health_checks if machine.name in check.machines),
@@ -35,47 +37,49 @@ def deletes_nodes_at_once(pool: Pool) -> bool:
     return pool.provider == TALOS.provider
 
 
-def _read_erasure(context: Context, infrastructure: Object) -> Erasure | None:
+def _read_erasure(context: ProbeContext, infrastructure: Object) -> DiskErasure | None:
     """Return what the provider of the referenced infrastructure machine does to its disks, or None if unknown."""
-    kind = text(infrastructure, "kind")
+    kind = get_str(infrastructure, "kind")
     if kind == "MetalMachine":
-        return BY_SIDERO
+        return SIDERO_ERASURE
     if kind != "Metal3Machine":
         return None
 
-    modes = _cleaning_modes(context, text(infrastructure, "name"))
+    modes = _cleaning_modes(context, get_str(infrastructure, "name"))
     if modes == {"disabled"}:
-        enable_cleaning = safe(f"set {_MODE}: metadata in the Metal3MachineTemplate")
+        enable_cleaning = safe_remedy(f"set {_MODE}: metadata in the Metal3MachineTemplate")
         effect = "Metal3's cleaning is disabled, so a successor may find old data"
-        return Erasure(Disks.KEPT, effect, (enable_cleaning,))
+        return DiskErasure(Disks.KEPT, effect, (enable_cleaning,))
 
-    disable_cleaning = safe(f"set {_MODE}: disabled in the Metal3MachineTemplates of the old and the new machines")
+    disable_cleaning = safe_remedy(
+        f"set {_MODE}: disabled in the Metal3MachineTemplates of the old and the new machines"
+    )
     if modes:
-        return Erasure(Disks.WIPED, "Metal3 cleans the disks of the host", (disable_cleaning,))
+        return DiskErasure(Disks.WIPED, "Metal3 cleans the disks of the host", (disable_cleaning,))
 
-    allow_reading = safe(
+    allow_reading = safe_remedy(
         "if the BareMetalHosts disable the cleaning, set preconditions.hosts: true, so that runs may read them"
     )
     assumption = f"Metal3 cleans the disks by default, and the host's {_MODE} is unknown"
-    return Erasure(Disks.WIPED, assumption, (disable_cleaning, allow_reading))
+    return DiskErasure(Disks.WIPED, assumption, (disable_cleaning, allow_reading))
 
 
-def _cleaning_modes(context: Context, name: str) -> set[str]:
+def _cleaning_modes(context: ProbeContext, name: str) -> set[str]:
     """Return the `automatedCleaningMode` of a Metal3Machine and of its BareMetalHost, as far as they can be read.
 
     Metal3 cleans according to the host's mode. The machine's mode matters too, because Metal3 copies it to the host.
     """
     modes = set()
     try:
-        machines = context.listed(context.cluster.discovered(INFRASTRUCTURE, "Metal3Machine"), context.namespace)
-        if mode := text(machines.get(name, {}), "spec", _MODE):
+        machines = context.list_by_name(context.cluster.discovered(INFRA_GROUP, "Metal3Machine"), context.namespace)
+        if mode := get_str(machines.get(name, {}), "spec", _MODE):
             modes.add(mode)
-        hosts = context.listed(context.cluster.discovered(METAL3, "BareMetalHost"), context.namespace)
+        hosts = context.list_by_name(context.cluster.discovered(METAL3_GROUP, "BareMetalHost"), context.namespace)
     except (Forbidden, NotServed):  # only `preconditions.hosts` lets a run list the hosts
         return modes
 
     for host in hosts.values():
-        consumer = mapping(host, "spec", "consumerRef")
-        if (text(consumer, "kind"), text(consumer, "name")) == ("Metal3Machine", name):
-            modes.add(text(host, "spec", _MODE) or "metadata")
+        consumer = get_dict(host, "spec", "consumerRef")
+        if (get_str(consumer, "kind"), get_str(consumer, "name")) == ("Metal3Machine", name):
+            modes.add(get_str(host, "spec", _MODE) or "metadata")
     return modes

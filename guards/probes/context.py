@@ -10,10 +10,10 @@ from guards.core.outcomes import Outcome
 from guards.kube.access import MACHINE_DEPLOYMENT, Kind
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
-from guards.kube.capi.references import Reference, reference
-from guards.kube.capi.templates import machine_template
+from guards.kube.capi.references import Reference, parse_reference
+from guards.kube.capi.templates import parse_machine_template
 from guards.kube.errors import Conflict, KubeError, NotFound
-from guards.kube.fields import mapping, required, whole
+from guards.kube.fields import get_dict, get_int, require_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters, Scope
 from guards.shared.naming import CLUSTER_LABEL
@@ -24,7 +24,7 @@ T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
-class Tools:
+class ProbeTools:
     """The functions that precondition probes call to read Secrets and to find talosctl.
 
     A workflow pod and the CLI on an operator's computer supply different functions.
@@ -44,7 +44,7 @@ class Tools:
 
 
 @dataclass
-class Context:
+class ProbeContext:
     """Access to the cluster's objects for the functions (probes) that evaluate preconditions, during one evaluation.
 
     The objects can contain secrets, so they are never logged or stored. Methods raise the errors of guards.kube.errors.
@@ -53,8 +53,8 @@ class Context:
     cluster: ManagementCluster
     parameters: Parameters
     snapshot: Snapshot
-    tools: Tools = field(default_factory=Tools)
-    kept: dict[Any, Any] = field(default_factory=dict)
+    tools: ProbeTools = field(default_factory=ProbeTools)
+    process_cache: dict[Any, Any] = field(default_factory=dict)
     """A cache that all probes share for the lifetime of the process. Each probe gives its keys its own prefix."""
     every_pool: bool = False
     """Whether to evaluate as if every machine were to be replaced."""
@@ -66,16 +66,16 @@ class Context:
     def namespace(self) -> str:
         return self.snapshot.cluster.namespace
 
-    def once(self, read: Callable[["Context"], T]) -> T:
+    def read_once(self, read: Callable[["ProbeContext"], T]) -> T:
         """Call `read` with this context and cache its result, so that all pools share one call."""
-        return self.shared(read, lambda: read(self))
+        return self.cached(read, lambda: read(self))
 
-    def listed(self, kind: Kind, namespace: str, labels: str = "") -> Mapping[str, Object]:
+    def list_by_name(self, kind: Kind, namespace: str, labels: str = "") -> Mapping[str, Object]:
         """Return the objects of a kind by name. An empty namespace lists a cluster-scoped kind."""
         key = (kind, namespace, labels)
-        return self.shared(key, lambda: dict(self.cluster.list(kind, namespace, labels, _by_name)))
+        return self.cached(key, lambda: dict(self.cluster.list(kind, namespace, labels, _by_name)))
 
-    def shared(self, key: Hashable, read: Callable[[], T]) -> T:
+    def cached(self, key: Hashable, read: Callable[[], T]) -> T:
         """Return the result of `read`, cached under `key` for one evaluation of the preconditions.
 
         An API error is cached too, and raised again on later calls.
@@ -90,66 +90,72 @@ class Context:
             raise result
         return result
 
-    def template(self, template_ref: Reference) -> Object | None:
+    def find_template(self, template_ref: Reference) -> Object | None:
         """Return a referenced object of the Cluster's namespace; None if it does not exist."""
         kind = self.cluster.discovered(template_ref.group, template_ref.kind)
-        return self.listed(kind, self.namespace).get(template_ref.name)
+        return self.list_by_name(kind, self.namespace).get(template_ref.name)
 
-    def object_of(self, pool: Pool) -> Object:
+    def pool_object(self, pool: Pool) -> Object:
         """Return the pool's Kubernetes object. Raise Conflict if its UID or generation has changed since the poll."""
         key = "pool", pool.uid
-        if key not in self.kept or whole(self.kept[key], "metadata", "generation") != pool.generation:
-            self.kept[key] = self._read_pool(pool)
+        if (
+            key not in self.process_cache
+            or get_int(self.process_cache[key], "metadata", "generation") != pool.generation
+        ):
+            self.process_cache[key] = self._read_pool(pool)
 
-        item: Object = self.kept[key]
-        if (required(item, "metadata", "uid"), whole(item, "metadata", "generation")) != (pool.uid, pool.generation):
+        item: Object = self.process_cache[key]
+        if (require_str(item, "metadata", "uid"), get_int(item, "metadata", "generation")) != (
+            pool.uid,
+            pool.generation,
+        ):
             raise Conflict(f"{pool} has changed since the poll")
         return item
 
     def adapter_of(self, pool: Pool) -> Adapter:
         """Return the provider adapter that matches the kind and API version of this control-plane pool."""
-        _, _, version = required(self.object_of(pool), "apiVersion").rpartition("/")
-        adapter = registry.of_version(pool.kind, version)
+        _, _, version = require_str(self.pool_object(pool), "apiVersion").rpartition("/")
+        adapter = registry.adapter_for_version(pool.kind, version)
         assert adapter is not None, "a poll has only pools that an adapter reads"
         return adapter
 
     def infrastructure_of(self, pool: Pool) -> Reference:
         """Return the infrastructure template of the pool's new machines."""
         if pool.scope is Scope.WORKERS:
-            return machine_template(self.object_of(pool)).infrastructure
-        return reference(self.object_of(pool), *self.adapter_of(pool).infrastructure_path)
+            return parse_machine_template(self.pool_object(pool)).infrastructure
+        return parse_reference(self.pool_object(pool), *self.adapter_of(pool).infrastructure_path)
 
     def bootstrap_of(self, pool: Pool) -> tuple[str, Object] | None:
         """Return the kind and spec of the pool's bootstrap configuration, or None if it has no such template."""
         if pool.scope is Scope.CONTROL_PLANE:
             adapter = self.adapter_of(pool)
-            return adapter.bootstrap.name, mapping(self.object_of(pool), *adapter.config_path)
+            return adapter.bootstrap.name, get_dict(self.pool_object(pool), *adapter.config_path)
 
-        template_ref = machine_template(self.object_of(pool)).bootstrap
-        template = self.template(template_ref) if template_ref.name else None
+        template_ref = parse_machine_template(self.pool_object(pool)).bootstrap
+        template = self.find_template(template_ref) if template_ref.name else None
         if template is None:
             return None
-        return template_ref.kind.removesuffix("Template"), mapping(template, "spec", "template", "spec")
+        return template_ref.kind.removesuffix("Template"), get_dict(template, "spec", "template", "spec")
 
     def _read_pool(self, pool: Pool) -> Object:
         if pool.scope is Scope.CONTROL_PLANE:
-            adapters = registry.of_kind(pool.kind)
+            adapters = registry.adapters_for_kind(pool.kind)
             versions = tuple(adapter.version for adapter in adapters if adapter.provider == pool.provider)
             kind = registry.KINDS[pool.kind]
             return self.cluster.get(Kind(kind.name, kind.group, kind.plural, versions), self.namespace, pool.name)
 
         labels = f"{CLUSTER_LABEL}={self.snapshot.cluster.name}"
-        deployment = self.listed(MACHINE_DEPLOYMENT, self.namespace, labels).get(pool.name)
+        deployment = self.list_by_name(MACHINE_DEPLOYMENT, self.namespace, labels).get(pool.name)
         if deployment is None:
             raise NotFound(f"{pool} no longer exists")
         return deployment
 
 
 def _by_name(item: Object) -> tuple[str, Object]:
-    return required(item, "metadata", "name"), item
+    return require_str(item, "metadata", "name"), item
 
 
-Evaluate = Callable[[Context, Pool], Iterable[Outcome]]
+ProbeFunction = Callable[[ProbeContext, Pool], Iterable[Outcome]]
 """The type of a function that checks preconditions for one pool and yields those that are not met.
 
 If the function raises an API error, its result for that pool counts as unknown.

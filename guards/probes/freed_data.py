@@ -7,36 +7,36 @@ wipes it. Another Node may have failed since the machine left, so the copies are
 from functools import partial
 
 from guards.core.freed import DataRisk, FreedHost
-from guards.core.hosts.last_copies import leaving_nodes, pool_name, unwaived
-from guards.core.hosts.tracking import replacement_of
+from guards.core.hosts.last_copies import drop_waived_risks, leaving_nodes, waiver_name_for_host
+from guards.core.hosts.tracking import find_host_replacement
 from guards.core.poll import Poll
-from guards.probes.context import Context
+from guards.probes.context import ProbeContext
 from guards.probes.workload_reads import failed_read_remedies, from_workload
 from guards.shared.remedies import in_workload_cluster
 from guards.shared.storage import parse_storage
 from guards.shared.text import printable
-from guards.shared.workload_access import KUBECONFIGS
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.copies import Wipe, lost_by
 
 
-def storage_risks(context: Context, poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
+def find_storage_risks(context: ProbeContext, poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
     """Return the risks of wiping this host, except those that the user has waived.
 
     A risk is either data that has no good copy on a remaining Node, or a storage system that cannot be read.
     """
-    record = replacement_of(poll, host)
+    record = find_host_replacement(poll, host)
     departed_at = record.departed_at if record else None
     wipe = Wipe(host.node, leaving_nodes(poll), departed_at or host.since)
 
     risks = []
     for entry in parse_storage(poll.parameters.storage):
-        last_copies = from_workload(context, KUBECONFIGS, partial(lost_by, wipe, entry))
+        last_copies = from_workload(context, KUBECONFIGS_SECRET, partial(lost_by, wipe, entry))
         if isinstance(last_copies, str):  # the cause of a failed read
             cause = f"the volumes of {entry.kind} cannot be read: {printable(last_copies, 400)}"
-            risks.append(DataRisk(pool_name(poll, host), cause, failed_read_remedies(context, last_copies)))
+            risks.append(DataRisk(waiver_name_for_host(poll, host), cause, failed_read_remedies(context, last_copies)))
             continue
 
         for copy in last_copies:
             remedies = tuple(in_workload_cluster(remedy) if remedy.commands else remedy for remedy in copy.remedies)
             risks.append(DataRisk(copy.name, copy.text, remedies))
-    return unwaived(poll, risks)
+    return drop_waived_risks(poll, risks)

@@ -8,18 +8,18 @@ one of its addresses reports the host's own UUID.
 from collections.abc import Iterable
 from dataclasses import replace
 
-from guards.core.evidence import NoAnswer, Unanswered
+from guards.core.evidence import FailedQuery, NoAnswerReason
 from guards.core.model import Machine
 from guards.core.preconditions.host_supply import machines_to_replace
-from guards.core.preconditions.hosts import Host, HostState, Inventory, Problem
-from guards.core.remediation.credential import unusable
-from guards.probes.context import Context
+from guards.core.preconditions.hosts import Host, HostProblem, HostState, Inventory
+from guards.core.remediation.credential import why_credential_unusable
+from guards.probes.context import ProbeContext
 from guards.shared.naming import talosconfig_key
 from guards.shared.values import Installation
 from guards.talos.ports import BadCredential, NoCredential, TalosHosts
 
 
-def with_reboots(context: Context, inventory: Inventory) -> Inventory:
+def allow_rebootable_hosts(context: ProbeContext, inventory: Inventory) -> Inventory:
     """Return the inventory without the power problem of each host that the run can reboot in place of a BMC.
 
     The installation that answers on such a host is added to the context. A host that was freed without a run keeps its
@@ -45,29 +45,31 @@ def with_reboots(context: Context, inventory: Inventory) -> Inventory:
     return replace(inventory, hosts=tuple(hosts))
 
 
-def _try_hosts(context: Context, hosts: list[Host], addresses: dict[str, tuple[str, ...]]) -> dict[str, Problem | None]:
+def _try_hosts(
+    context: ProbeContext, hosts: list[Host], addresses: dict[str, tuple[str, ...]]
+) -> dict[str, HostProblem | None]:
     """Contact the hosts, and return for each name why the run could not reboot that host, or None if it could."""
     talos = context.tools.hosts
     if talos is None:  # only a pod has the credential; elsewhere, the probe reports the hosts as not checked
         return dict.fromkeys(addresses)
     if credential_error := _credential_problem(talos, context):
         cause = f"has no power management, and the run cannot reboot it ({credential_error})"
-        return dict.fromkeys(addresses, Problem(cause, "store a Talos credential (docs/hosts.md#the-credential)"))
+        return dict.fromkeys(addresses, HostProblem(cause, "store a Talos credential (docs/hosts.md#the-credential)"))
 
-    problems: dict[str, Problem | None] = {}
+    problems: dict[str, HostProblem | None] = {}
     answers = talos.identify(addresses)
     for host in hosts:
         answer = _find_installation(host, answers[host.name])
         if isinstance(answer, Installation):
             context.installations[host.machine] = answer
-        problems[host.name] = answer if isinstance(answer, Problem) else None
+        problems[host.name] = answer if isinstance(answer, HostProblem) else None
     return problems
 
 
-def _credential_problem(talos: TalosHosts, context: Context) -> str | None:
+def _credential_problem(talos: TalosHosts, context: ProbeContext) -> str | None:
     """Return why the run's Talos credential cannot be used, or None if it can."""
     try:
-        return unusable(talos.credential(), context.snapshot.taken_at, context.parameters)
+        return why_credential_unusable(talos.credential(), context.snapshot.taken_at, context.parameters)
     except NoCredential:
         cluster = context.snapshot.cluster
         return f"the Talos Secret has no key {talosconfig_key(cluster.namespace, cluster.name)}"
@@ -75,21 +77,21 @@ def _credential_problem(talos: TalosHosts, context: Context) -> str | None:
         return error.problem
 
 
-def _find_installation(host: Host, answers: Iterable[Installation | Unanswered]) -> Installation | Problem:
+def _find_installation(host: Host, answers: Iterable[Installation | FailedQuery]) -> Installation | HostProblem:
     """Return the installation that runs on this host, or a problem that says what each of its addresses answered."""
     failures = []
     may_recover = False
     for answer in answers:
-        if isinstance(answer, Unanswered):
+        if isinstance(answer, FailedQuery):
             failures.append(answer.text)
-            may_recover = may_recover or answer.why is NoAnswer.UNREACHABLE
+            may_recover = may_recover or answer.why is NoAnswerReason.UNREACHABLE
         elif answer.runs_on(host.name):
             return answer
         else:
             failures.append(f"{answer.address}: the host has the UUID {answer.uuid}")
 
     details = "; ".join(failures) or "it has no IP address"
-    return Problem(
+    return HostProblem(
         f"has no power management, and does not identify itself to the run ({details})",
         "let the run's pods reach its Talos API, or waive this and reboot it by hand",
         uncertain=may_recover,

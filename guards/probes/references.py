@@ -4,16 +4,16 @@ from collections.abc import Iterator
 
 from guards.core.model import Pool
 from guards.core.outcomes import Outcome, Status
-from guards.kube.access import BOOTSTRAP, SECRET, pluralized
+from guards.kube.access import BOOTSTRAP_GROUP, SECRET, pluralize_kind
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.references import Reference
-from guards.kube.capi.templates import machine_template
+from guards.kube.capi.templates import parse_machine_template
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
-from guards.kube.fields import is_deleting, items, mapping, text
+from guards.kube.fields import get_dict, get_list, get_str, is_deleting
 from guards.kube.ports import Object
 from guards.parameters import Scope
-from guards.probes.context import Context
-from guards.shared.remedies import Remedy, safe
+from guards.probes.context import ProbeContext
+from guards.shared.remedies import Remedy, safe_remedy
 from guards.shared.text import printable
 
 _METAL3_REFERENCES = ("dataTemplate", "userData", "metaData", "networkData")
@@ -21,7 +21,7 @@ _ANY_KEY = ""
 """Stands for the key of a Secret that only has to exist."""
 
 
-def references(context: Context, pool: Pool) -> Iterator[Outcome]:
+def references(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
     """Yield each template or Secret that is missing, or that the caller may not read."""
     templates, secrets = _direct_references(context, pool)
     for template_ref in templates:  # the loop appends each Metal3DataTemplate that it finds, and then checks it too
@@ -30,7 +30,7 @@ def references(context: Context, pool: Pool) -> Iterator[Outcome]:
             yield spec
             continue
 
-        if template_ref.group == BOOTSTRAP:
+        if template_ref.group == BOOTSTRAP_GROUP:
             secrets += _secrets_in(spec)
         for key, name, namespace in _metal3_references(template_ref, spec):
             if namespace not in ("", context.namespace):
@@ -47,14 +47,14 @@ def references(context: Context, pool: Pool) -> Iterator[Outcome]:
         yield from _check_secret(context, pool, name, key)
 
 
-def _direct_references(context: Context, pool: Pool) -> tuple[list[Reference], list[tuple[str, str]]]:
+def _direct_references(context: ProbeContext, pool: Pool) -> tuple[list[Reference], list[tuple[str, str]]]:
     """Return the templates that the pool itself refers to, and the name and key of each such Secret."""
     infrastructure = context.infrastructure_of(pool)
     if pool.scope is Scope.CONTROL_PLANE:
-        config = mapping(context.object_of(pool), *context.adapter_of(pool).config_path)
+        config = get_dict(context.pool_object(pool), *context.adapter_of(pool).config_path)
         return [infrastructure], _secrets_in(config)
 
-    machine = machine_template(context.object_of(pool))
+    machine = parse_machine_template(context.pool_object(pool))
     if machine.bootstrap.name:
         return [infrastructure, machine.bootstrap], []
     if machine.data_secret:
@@ -62,13 +62,13 @@ def _direct_references(context: Context, pool: Pool) -> tuple[list[Reference], l
     return [infrastructure], []
 
 
-def _read_template_spec(context: Context, pool: Pool, template_ref: Reference) -> Object | Outcome:
+def _read_template_spec(context: ProbeContext, pool: Pool, template_ref: Reference) -> Object | Outcome:
     """Return a template's `spec.template.spec`, or the precondition result if it is missing or unreadable."""
     try:
-        template = context.template(template_ref)
+        template = context.find_template(template_ref)
     except NotServed as error:
         message = f"the kind of {template_ref} is not served ({error})"
-        fix = safe(f"install the provider of {template_ref.kind}, or correct the reference in git")
+        fix = safe_remedy(f"install the provider of {template_ref.kind}, or correct the reference in git")
         return Outcome(
             rule="missing-template",
             status=Status.FAILED,
@@ -84,21 +84,23 @@ def _read_template_spec(context: Context, pool: Pool, template_ref: Reference) -
 
     if template is None or is_deleting(template):
         return _missing_template(context, pool, template_ref, deleting=template is not None)
-    return mapping(template, "spec", "template", "spec")
+    return get_dict(template, "spec", "template", "spec")
 
 
-def _unreadable_template(context: Context, pool: Pool, template_ref: Reference) -> Outcome:
+def _unreadable_template(context: ProbeContext, pool: Pool, template_ref: Reference) -> Outcome:
     """Return the precondition result for a template that the run has no permission to list.
 
     If the template belongs to a configured provider, the generated Role should have allowed this. The result is then
     UNKNOWN, which blocks permits. For any other template it is SKIPPED, which does not.
     """
-    adapter = registry.of_provider(context.parameters.control_plane_provider)
+    adapter = registry.adapter_for_provider(context.parameters.control_plane_provider)
     is_own_bootstrap = adapter is not None and template_ref.kind == adapter.bootstrap_template.name
-    is_configured = template_ref.group != BOOTSTRAP or is_own_bootstrap
+    is_configured = template_ref.group != BOOTSTRAP_GROUP or is_own_bootstrap
 
     fix = "check `infrastructure` in rollout.yaml, export and sync" if is_configured else "grant that to check it"
-    message = f"{template_ref}: listing {pluralized(template_ref.kind)} in namespace {context.namespace} is forbidden"
+    message = (
+        f"{template_ref}: listing {pluralize_kind(template_ref.kind)} in namespace {context.namespace} is forbidden"
+    )
     status = Status.UNKNOWN if is_configured else Status.SKIPPED
     return Outcome(
         rule="missing-template",
@@ -106,11 +108,11 @@ def _unreadable_template(context: Context, pool: Pool, template_ref: Reference) 
         pool=pool.reference,
         name=template_ref.name,
         text=message,
-        remedies=(safe(fix),),
+        remedies=(safe_remedy(fix),),
     )
 
 
-def _missing_template(context: Context, pool: Pool, template_ref: Reference, *, deleting: bool) -> Outcome:
+def _missing_template(context: ProbeContext, pool: Pool, template_ref: Reference, *, deleting: bool) -> Outcome:
     state = "is being deleted" if deleting else f"does not exist in namespace {context.namespace}"
     message = f"{template_ref} {state}, so no replacement can be created"
     return Outcome(
@@ -124,39 +126,39 @@ def _missing_template(context: Context, pool: Pool, template_ref: Reference, *, 
 
 
 def _creation_remedies(missing: object) -> tuple[Remedy, ...]:
-    return (safe(f"create {printable(str(missing), 400)}, or correct the reference in git"),)
+    return (safe_remedy(f"create {printable(str(missing), 400)}, or correct the reference in git"),)
 
 
 def _secrets_in(config: Object) -> list[tuple[str, str]]:
     """Return the name and key of each Secret in a KubeadmConfig spec. A TalosConfig refers to none."""
-    sources = [mapping(file, "contentFrom", "secret") for file in items(config, "files")]
-    sources += [mapping(user, "passwdFrom", "secret") for user in items(config, "users")]
-    return [(text(source, "name"), text(source, "key")) for source in sources if text(source, "name")]
+    sources = [get_dict(file, "contentFrom", "secret") for file in get_list(config, "files")]
+    sources += [get_dict(user, "passwdFrom", "secret") for user in get_list(config, "users")]
+    return [(get_str(source, "name"), get_str(source, "key")) for source in sources if get_str(source, "name")]
 
 
 def _metal3_references(template_ref: Reference, spec: Object) -> list[tuple[str, str, str]]:
     """Return the field, name and namespace of each object that a Metal3MachineTemplate refers to."""
     if template_ref.kind != "Metal3MachineTemplate":
         return []
-    keys = [key for key in _METAL3_REFERENCES if text(spec, key, "name")]
-    return [(key, text(spec, key, "name"), text(spec, key, "namespace")) for key in keys]
+    keys = [key for key in _METAL3_REFERENCES if get_str(spec, key, "name")]
+    return [(key, get_str(spec, key, "name"), get_str(spec, key, "namespace")) for key in keys]
 
 
-def _read_secret_keys(context: Context, name: str) -> frozenset[str] | None:
+def _read_secret_keys(context: ProbeContext, name: str) -> frozenset[str] | None:
     """Return the Secret's keys, or None if it may not be read.
 
     An access review comes first, to keep denied requests out of the audit log.
     """
     if not context.cluster.allowed("get", SECRET.group, SECRET.plural, context.namespace, name):
         return None
-    return frozenset(mapping(context.cluster.get(SECRET, context.namespace, name), "data"))
+    return frozenset(get_dict(context.cluster.get(SECRET, context.namespace, name), "data"))
 
 
-def _check_secret(context: Context, pool: Pool, name: str, key: str) -> Iterator[Outcome]:
+def _check_secret(context: ProbeContext, pool: Pool, name: str, key: str) -> Iterator[Outcome]:
     """Yield an outcome if the Secret is missing, is unreadable or lacks `key`. An empty `key` requires no key."""
     subject = f"Secret {context.namespace}/{printable(name, 253)}"
     try:
-        keys = context.shared((SECRET, name), lambda: _read_secret_keys(context, name))
+        keys = context.cached((SECRET, name), lambda: _read_secret_keys(context, name))
     except NotFound:
         problem = "does not exist"
     else:

@@ -1,65 +1,65 @@
 """Give the rules of `guards.judge` a pool's live objects, and turn their findings into precondition outcomes.
 
 Those rules also check files in git, so they take no Kubernetes objects. They take a `Successor`, a description of the
-machine that the pool would create next, in which each contributing object is a `Part`. A value from a file carries its
-line number, and a value from the cluster has `NOWHERE` instead.
+machine that the pool would create next, in which each contributing object is a `ConfigObject`. A value from a file carries its
+line number, and a value from the cluster has `NO_LOCATION` instead.
 """
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 
-from guards.core.gate.machines.versions import numbers
+from guards.core.gate.machines.versions import parse_version_numbers
 from guards.core.model import Pool
 from guards.core.outcomes import Outcome, Status
 from guards.judge.findings import Level, Rule
-from guards.judge.kubeadm import needs_binding
-from guards.judge.rules import OF_THE_GATE, RULES, judge
-from guards.judge.successor import NOWHERE, Means, Part, Successor
-from guards.kube.access import CLUSTER, CLUSTER_WIDE, SIDERO
+from guards.judge.kubeadm import needs_kubelet_binding
+from guards.judge.rules import GATE_VERSION_RULES, RULES, judge
+from guards.judge.successor import NO_LOCATION, Capabilities, ConfigObject, Successor
+from guards.kube.access import CLUSTER, CLUSTER_WIDE, SIDERO_GROUP
 from guards.kube.capi.references import Reference
-from guards.kube.capi.templates import machine_template
-from guards.kube.errors import Forbidden, KubeError, NotServed, Unauthenticated, WentBack
-from guards.kube.fields import mapping
+from guards.kube.capi.templates import parse_machine_template
+from guards.kube.errors import Forbidden, KubeError, NotServed, Unauthenticated, VersionRegressed
+from guards.kube.fields import get_dict
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes import talos_inputs
-from guards.probes.context import Context, T
-from guards.probes.kubeadm_inputs import kubeadm_provider
-from guards.shared.located import Node, written
+from guards.probes.context import ProbeContext, T
+from guards.probes.kubeadm_inputs import read_kubeadm_release
+from guards.shared.located import Node, to_node
 from guards.shared.preconditions import Probe, parse_probes
 from guards.shared.text import printable
 
-OF_IMAGES = tuple(rule for rule in RULES if rule.precondition == "missing-image")
-OF_THE_CONFIGURATION = tuple(rule for rule in RULES if rule not in (*OF_IMAGES, *OF_THE_GATE))
+IMAGE_RULES = tuple(rule for rule in RULES if rule.precondition == "missing-image")
+CONFIGURATION_RULES = tuple(rule for rule in RULES if rule not in (*IMAGE_RULES, *GATE_VERSION_RULES))
 _STATUS_BY_LEVEL = {Level.ERROR: Status.FAILED, Level.UNKNOWN: Status.UNKNOWN}
 _TEMPLATE_SPEC_PATH = ("spec", "template", "spec")
 
 
-def evident(context: Context, pool: Pool) -> Iterator[Outcome]:
+def evident(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
     """Yield the errors and warnings that a pool's templates show without talosctl. `export` reports the same ones."""
     try:
-        successor = successor_of(context, pool, Means(assumes_provider=False, kept=context.kept))
-    except (Unauthenticated, WentBack):
+        successor = read_successor(context, pool, Capabilities(assumes_provider=False, cache=context.process_cache))
+    except (Unauthenticated, VersionRegressed):
         raise
     except KubeError:  # the `references` or `images` probe has read the same objects, and reports the error
         return
 
-    for outcome in outcomes(pool, successor, OF_THE_CONFIGURATION):
+    for outcome in evaluate_rules(pool, successor, CONFIGURATION_RULES):
         # The remaining outcomes would only tell the user that talosctl is off.
         if outcome.status is Status.FAILED or outcome.is_warning or outcome.rule == "removed-flag":
             yield outcome
 
 
-def outcomes(pool: Pool, successor: Successor, rules: Iterable[Rule]) -> Iterator[Outcome]:
+def evaluate_rules(pool: Pool, successor: Successor, rules: Iterable[Rule]) -> Iterator[Outcome]:
     """Apply the rules to the pool's next machine, and return their findings as outcomes, without duplicates."""
     results = []
     for rule, finding in judge(successor, rules):
-        message = finding.text if str(finding.of) == pool.reference else f"{finding.of}: {finding.text}"
+        message = finding.text if str(finding.part) == pool.reference else f"{finding.part}: {finding.text}"
         outcome = Outcome(
             rule=rule.precondition,
             status=_STATUS_BY_LEVEL.get(finding.level, Status.SKIPPED),
             pool=pool.reference,
-            name=finding.waiver,
+            name=finding.waiver_name,
             text=printable(message, 900),
             is_warning=finding.level is Level.WARNING,
         )
@@ -67,13 +67,13 @@ def outcomes(pool: Pool, successor: Successor, rules: Iterable[Rule]) -> Iterato
     return iter(dict.fromkeys(results))
 
 
-def successor_of(context: Context, pool: Pool, means: Means) -> Successor:
+def read_successor(context: ProbeContext, pool: Pool, means: Capabilities) -> Successor:
     """Return the pool's next machine. Raises the errors of guards.kube.errors.
 
     An infrastructure template, KubeadmConfigTemplate or ServerClass that the caller may not read is left out.
     """
     is_control_plane = pool.scope is Scope.CONTROL_PLANE
-    pool_part = Part(pool.kind, pool.name, written(mapping(context.object_of(pool), "spec"), NOWHERE))
+    pool_part = ConfigObject(pool.kind, pool.name, to_node(get_dict(context.pool_object(pool), "spec"), NO_LOCATION))
     bootstrap_kind, bootstrap = _read_bootstrap(context, pool)
     is_talos = bootstrap_kind == "TalosConfig"
 
@@ -81,47 +81,47 @@ def successor_of(context: Context, pool: Pool, means: Means) -> Successor:
     probes = parse_probes(context.parameters.preconditions)
     # A run has only the permissions of its probes. `plan` has talosctl, and the user's permissions.
     may_read_servers = bool(means.talosctl) or Probe.HOSTS in probes
-    may_read_classes = may_read_servers or bool(means.look_up) or Probe.IMAGES in probes
+    may_read_classes = may_read_servers or bool(means.look_up_image) or Probe.IMAGES in probes
     infrastructure = _read_infrastructure(context, reference)
     servers, server_class = _read_sidero_hosts(
         context, pool, infrastructure, with_servers=may_read_servers and is_talos, with_class=may_read_classes
     )
 
     versions = [machine.version for machine in context.snapshot.machines_in(pool) if machine.version]
-    oldest_version = min(versions, key=numbers, default="")
+    oldest_version = min(versions, key=parse_version_numbers, default="")
     needs_environments = bool(servers or server_class) and Probe.IMAGES in probes
     needs_provider = (
-        is_control_plane and bootstrap_kind == "KubeadmConfig" and needs_binding(oldest_version, pool.version)
+        is_control_plane and bootstrap_kind == "KubeadmConfig" and needs_kubelet_binding(oldest_version, pool.version)
     )
     runs_talosctl = bool(means.talosctl) and is_talos
 
     return Successor(
         pool=pool_part,
         is_control_plane=is_control_plane,
-        version=Node(pool.version, NOWHERE),
+        version=Node(pool.version, NO_LOCATION),
         bootstrap_kind=bootstrap_kind,
         bootstrap=bootstrap,
         infrastructure_kind=reference.kind,
         infrastructure=infrastructure,
         server_class=server_class,
         servers=servers,
-        environments=context.once(talos_inputs.environments) if needs_environments else {},
+        environments=context.read_once(talos_inputs.read_environments) if needs_environments else {},
         network=_read_network(context) if runs_talosctl else None,
-        provider_talos=context.once(talos_inputs.provider_talos) if runs_talosctl else None,
+        provider_talos=context.read_once(talos_inputs.read_provider_talos) if runs_talosctl else None,
         provider=context.parameters.control_plane_provider,
-        kubeadm_provider=context.once(kubeadm_provider) if needs_provider else "",
-        before=Successor(pool_part, is_control_plane, Node(oldest_version, NOWHERE)),
-        means=means,
+        kubeadm_provider=context.read_once(read_kubeadm_release) if needs_provider else "",
+        before_change=Successor(pool_part, is_control_plane, Node(oldest_version, NO_LOCATION)),
+        capabilities=means,
     )
 
 
-def _read_bootstrap(context: Context, pool: Pool) -> tuple[str, Part | None]:
+def _read_bootstrap(context: ProbeContext, pool: Pool) -> tuple[str, ConfigObject | None]:
     """Return the kind of the pool's bootstrap configuration, and that configuration if it was read."""
     if pool.scope is Scope.CONTROL_PLANE:
         kind = context.adapter_of(pool).bootstrap.name
         owner = (pool.kind, pool.name)
     else:
-        template = machine_template(context.object_of(pool)).bootstrap
+        template = parse_machine_template(context.pool_object(pool)).bootstrap
         kind = template.kind.removesuffix("Template")
         owner = (template.kind, template.name)
 
@@ -135,20 +135,20 @@ def _read_bootstrap(context: Context, pool: Pool) -> tuple[str, Part | None]:
     if config is None:
         return kind, None
     _, spec = config
-    return kind, Part(*owner, written(spec, NOWHERE))
+    return kind, ConfigObject(*owner, to_node(spec, NO_LOCATION))
 
 
-def _read_infrastructure(context: Context, reference: Reference) -> Part | None:
+def _read_infrastructure(context: ProbeContext, reference: Reference) -> ConfigObject | None:
     try:
-        template = _try_read(lambda: context.template(reference))
+        template = _try_read(lambda: context.find_template(reference))
     except _Inaccessible:
         return None
     return _make_part(reference.kind, reference.name, template, *_TEMPLATE_SPEC_PATH)
 
 
 def _read_sidero_hosts(
-    context: Context, pool: Pool, template: Part | None, *, with_servers: bool, with_class: bool
-) -> tuple[tuple[Part, ...] | None, Part | None]:
+    context: ProbeContext, pool: Pool, template: ConfigObject | None, *, with_servers: bool, with_class: bool
+) -> tuple[tuple[ConfigObject, ...] | None, ConfigObject | None]:
     """Return the Servers and the ServerClass that an infrastructure template selects. Each is None if not read.
 
     `with_servers` and `with_class` say which of the two to read.
@@ -160,10 +160,12 @@ def _read_sidero_hosts(
     is_pinned = bool(template.spec.at("serverRef"))  # then Sidero ignores the class
     servers = server_class = None
     if with_servers and (class_name or is_pinned):
-        servers = talos_inputs.servers(context, pool, template)
+        servers = talos_inputs.read_candidate_servers(context, pool, template)
     if with_class and class_name and not is_pinned:
         with suppress(_Inaccessible):
-            classes = _try_read(lambda: context.listed(context.cluster.discovered(SIDERO, "ServerClass"), CLUSTER_WIDE))
+            classes = _try_read(
+                lambda: context.list_by_name(context.cluster.discovered(SIDERO_GROUP, "ServerClass"), CLUSTER_WIDE)
+            )
             server_class = _make_part("ServerClass", class_name, classes.get(class_name), "spec")
     return servers, server_class
 
@@ -182,15 +184,15 @@ def _try_read(read: Callable[[], T]) -> T:
         raise _Inaccessible from error
 
 
-def _make_part(kind: str, name: str, item: Object | None, *path: str) -> Part | None:
-    return None if item is None else Part(kind, name, written(mapping(item, *path), NOWHERE))
+def _make_part(kind: str, name: str, item: Object | None, *path: str) -> ConfigObject | None:
+    return None if item is None else ConfigObject(kind, name, to_node(get_dict(item, *path), NO_LOCATION))
 
 
-def _read_network(context: Context) -> Node:
+def _read_network(context: ProbeContext) -> Node:
     """Return the Cluster's network, to which a JSON6902 patch may refer."""
     key = "successor", "network"
-    if key not in context.kept:
+    if key not in context.process_cache:
         cluster = context.cluster.get(CLUSTER, context.namespace, context.snapshot.cluster.name)
-        context.kept[key] = written(mapping(cluster, "spec", "clusterNetwork"), NOWHERE)
-    network: Node = context.kept[key]
+        context.process_cache[key] = to_node(get_dict(cluster, "spec", "clusterNetwork"), NO_LOCATION)
+    network: Node = context.process_cache[key]
     return network

@@ -10,15 +10,15 @@ from functools import cache
 
 from guards.core.model import Pool
 from guards.core.outcomes import Outcome, Status
-from guards.judge.successor import Means
-from guards.kube.capi.templates import machine_template
-from guards.probes.context import Context
-from guards.probes.successors import OF_THE_CONFIGURATION, outcomes, successor_of
-from guards.shared.remedies import safe
-from guards.talos.talosctl import Talosctl, Unavailable, session
+from guards.judge.successor import Capabilities
+from guards.kube.capi.templates import parse_machine_template
+from guards.probes.context import ProbeContext
+from guards.probes.successors import CONFIGURATION_RULES, evaluate_rules, read_successor
+from guards.shared.remedies import safe_remedy
+from guards.talos.talosctl import Talosctl, TalosctlUnavailable, talosctl_session
 
 
-def talos_config(context: Context, pool: Pool) -> Iterator[Outcome]:
+def talos_config(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
     """Yield each fault in the configuration of the pool's next machine, and what could not be checked."""
     with ExitStack() as stack:
 
@@ -27,14 +27,16 @@ def talos_config(context: Context, pool: Pool) -> Iterator[Outcome]:
             """Start a talosctl session on first use."""
             program = context.tools.talosctl()
             if program is None:
-                raise Unavailable("talosctl is not available; install it")
-            return stack.enter_context(session(program))
+                raise TalosctlUnavailable("talosctl is not available; install it")
+            return stack.enter_context(talosctl_session(program))
 
-        successor = successor_of(context, pool, Means(talosctl=open_talosctl, live=True, kept=context.kept))
-        if successor.uses_talos and successor.talos is None:
-            template_ref = machine_template(context.object_of(pool)).bootstrap
+        successor = read_successor(
+            context, pool, Capabilities(talosctl=open_talosctl, live=True, cache=context.process_cache)
+        )
+        if successor.uses_talos and successor.talos_config is None:
+            template_ref = parse_machine_template(context.pool_object(pool)).bootstrap
             text = f"{template_ref.kind} {template_ref.name}: it does not exist"
-            fix = safe(f"create {template_ref.kind} {template_ref.name}, or correct the reference in git")
+            fix = safe_remedy(f"create {template_ref.kind} {template_ref.name}, or correct the reference in git")
             yield Outcome(
                 rule="talos-config",
                 status=Status.UNKNOWN,
@@ -44,4 +46,4 @@ def talos_config(context: Context, pool: Pool) -> Iterator[Outcome]:
                 remedies=(fix,),
             )
 
-        yield from outcomes(pool, successor, OF_THE_CONFIGURATION)
+        yield from evaluate_rules(pool, successor, CONFIGURATION_RULES)

@@ -11,73 +11,75 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 
 from guards.core.gate.conditions.preconditions import pools_to_replace
-from guards.core.gate.machines.order import living
-from guards.core.gate.machines.roster import key_of
+from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.roster import pool_key_of
 from guards.core.model import Machine, Pool
 from guards.core.outcomes import Outcome, Status
 from guards.kube.access import MACHINE
-from guards.kube.capi.drains import drain_timeout
-from guards.kube.fields import annotation
+from guards.kube.capi.drains import read_drain_timeout
+from guards.kube.fields import get_annotation
 from guards.kube.ports import Object
-from guards.probes.circumstances import circumstances, deletes_nodes_at_once
-from guards.probes.context import Context
+from guards.probes.circumstances import deletes_nodes_at_once, read_circumstances
+from guards.probes.context import ProbeContext
 from guards.probes.workload_reads import connect_hint, failed_read_remedies, from_workload
 from guards.shared.naming import CLUSTER_LABEL
 from guards.shared.preconditions import is_waived
-from guards.shared.remedies import in_workload_cluster, safe
+from guards.shared.remedies import in_workload_cluster, safe_remedy
 from guards.shared.rules import RuleId
 from guards.shared.storage import parse_storage
 from guards.shared.text import printable
-from guards.shared.workload_access import KUBECONFIGS
-from guards.storage.contradictions import Contradiction, contradictions
+from guards.shared.workload_access import KUBECONFIGS_SECRET
+from guards.storage.contradictions import Contradiction, find_contradictions
 from guards.storage.copies import Copies, LastCopy, copies_of
 from guards.storage.unguarded import advice
-from guards.storage.unguarded.decision import RULE, Policy, Question, Unguarded, holds
+from guards.storage.unguarded.decision import UNGUARDED_RULE, Question, UnguardedVolumes, VolumePolicy, holds_rollout
 from guards.storage.unguarded.reading import read_unguarded
 
 _SKIP_DRAIN_ANNOTATION = "machine.cluster.x-k8s.io/exclude-node-draining"
 
 
-def local_volumes(context: Context, pool: Pool) -> Iterator[Outcome]:
+def local_volumes(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
     """Yield an outcome for each question about the cluster's volumes, and each node-local volume left in the pool."""
-    policy = Policy.of(context.parameters)
-    result = context.once(_read_unguarded)
+    policy = VolumePolicy.from_parameters(context.parameters)
+    result = context.read_once(_read_unguarded)
     if isinstance(result, str):
         # A waiver of `local-volume` would hide the failed read. If other volumes must be checked too, report the
         # failure under their rule instead.
-        needs_a_read = policy.all_volumes or context.kept.get((RULE, pool.uid))
+        needs_a_read = policy.all_volumes or context.process_cache.get((UNGUARDED_RULE, pool.uid))
         needs_other_rule = needs_a_read and is_waived(policy.waivers, "local-volume", pool.name)
-        yield _failed_read_outcome(context, pool, RULE if needs_other_rule else "local-volume", result)
+        yield _failed_read_outcome(context, pool, UNGUARDED_RULE if needs_other_rule else "local-volume", result)
         return
 
     # What would hold a later pool holds this one too, so that the run waits before its first machine.
-    pools = [key_of(other) for other in (pool, *context.once(_rolling_pools))]
-    context.kept[RULE, pool.uid] = False
-    for question in context.once(_relevant_questions):
-        is_held = holds(question, policy, pools)
-        if is_held and not is_waived(policy.waivers, RULE, question.name):
-            context.kept[RULE, pool.uid] = True  # so that a read that fails later does not end the hold
+    pools = [pool_key_of(other) for other in (pool, *context.read_once(_rolling_pools))]
+    context.process_cache[UNGUARDED_RULE, pool.uid] = False
+    for question in context.read_once(_relevant_questions):
+        is_held = holds_rollout(question, policy, pools)
+        if is_held and not is_waived(policy.waivers, UNGUARDED_RULE, question.name):
+            context.process_cache[UNGUARDED_RULE, pool.uid] = (
+                True  # so that a read that fails later does not end the hold
+            )
         if is_held or _is_first_rolling_pool(context, pool):
             yield Outcome(
-                rule=RULE,
+                rule=UNGUARDED_RULE,
                 status=Status.FAILED if is_held else Status.SKIPPED,
                 pool=pool.reference,
                 name=question.name,
-                text=advice.cause(question),
+                text=advice.describe_question(question),
                 is_warning=not is_held,
-                remedies=advice.answers(question, policy),
+                remedies=advice.question_remedies(question, policy),
             )
 
-    yield from _hold_outcomes(context, pool, context.once(_local_volume_holds))
+    yield from _hold_outcomes(context, pool, context.read_once(_local_volume_holds))
     yield from _warn_of_stranded_claims(context, pool, result)
 
 
-def _warn_of_stranded_claims(context: Context, pool: Pool, volumes: Unguarded) -> Iterator[Outcome]:
+def _warn_of_stranded_claims(context: ProbeContext, pool: Pool, volumes: UnguardedVolumes) -> Iterator[Outcome]:
     """Warn of each disposable claim that will stay bound to a volume on a replaced machine.
 
     `preconditions.workloads` would notice such a claim only if a pod uses it during the rollout.
     """
-    machine_by_node = {machine.node: machine.name for machine in living(context.snapshot.machines_in(pool))}
+    machine_by_node = {machine.node: machine.name for machine in exclude_deleting(context.snapshot.machines_in(pool))}
     for bound in volumes.disposable:
         claim = bound.volume.claim
         for node in sorted(bound.nodes & machine_by_node.keys()):
@@ -95,17 +97,17 @@ def _warn_of_stranded_claims(context: Context, pool: Pool, volumes: Unguarded) -
             )
 
 
-def last_copies(context: Context, pool: Pool) -> Iterator[Outcome]:
+def last_copies(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
     """Yield an outcome for each last copy, or obstacle, that a `storage` entry finds on the pool's machines."""
-    copies = context.once(systems)
+    copies = context.read_once(systems)
     if isinstance(copies, str):
         yield _failed_read_outcome(context, pool, "last-copy", copies)
         return
 
-    yield from _hold_outcomes(context, pool, context.once(_last_copies_by_node))
+    yield from _hold_outcomes(context, pool, context.read_once(_last_copies_by_node))
     for system in copies:
         for name, text in system.unchecked:
-            fix = safe("to have it checked, connect the cluster again", connect_hint(context))
+            fix = safe_remedy("to have it checked, connect the cluster again", connect_hint(context))
             yield Outcome(
                 rule="storage-setup", status=Status.SKIPPED, pool=pool.reference, name=name, text=text, remedies=(fix,)
             )
@@ -113,97 +115,97 @@ def last_copies(context: Context, pool: Pool) -> Iterator[Outcome]:
         yield from _setup_warnings(context, pool, copies)
 
 
-def _setup_warnings(context: Context, pool: Pool, copies: list[Copies]) -> Iterator[Outcome]:
+def _setup_warnings(context: ProbeContext, pool: Pool, copies: list[Copies]) -> Iterator[Outcome]:
     warning = partial(Outcome, "storage-setup", Status.SKIPPED, pool.reference, is_warning=True)
     for system in copies:
         for name, text in system.warnings:
             yield warning(name, text)
-    for contradiction in context.once(_nodes_by_contradiction):
-        if not contradiction.holds:
+    for contradiction in context.read_once(_nodes_by_contradiction):
+        if not contradiction.holds_machine:
             yield warning(contradiction.name, contradiction.text, remedies=contradiction.remedies)
 
 
-def _nodes_by_contradiction(context: Context) -> Mapping[Contradiction, set[str]]:
+def _nodes_by_contradiction(context: ProbeContext) -> Mapping[Contradiction, set[str]]:
     """Return the Nodes with data on which an entry has each contradiction."""
-    copies = context.once(systems)
+    copies = context.read_once(systems)
     assert not isinstance(copies, str)
 
     nodes_of: dict[Contradiction, set[str]] = {}
     for entry, system in zip(parse_storage(context.parameters.storage), copies, strict=True):
         for pool in context.snapshot.pools:
-            for machine in living(context.snapshot.machines_in(pool)):
+            for machine in exclude_deleting(context.snapshot.machines_in(pool)):
                 if machine.node not in system.data_nodes:
                     continue
-                removal = circumstances(context, pool, machine, _machine_object(context, machine) or {})
-                for contradiction in contradictions(entry, removal):
+                removal = read_circumstances(context, pool, machine, _machine_object(context, machine) or {})
+                for contradiction in find_contradictions(entry, removal):
                     nodes_of.setdefault(contradiction, set()).add(machine.node)
     return nodes_of
 
 
-def systems(context: Context) -> list[Copies] | str:
+def systems(context: ProbeContext) -> list[Copies] | str:
     """Return what each storage system knows about its copies, or why that cannot be read."""
     if not (entries := parse_storage(context.parameters.storage)):
         return []
-    return from_workload(context, KUBECONFIGS, lambda client: [copies_of(entry, client) for entry in entries])
+    return from_workload(context, KUBECONFIGS_SECRET, lambda client: [copies_of(entry, client) for entry in entries])
 
 
-def drains_without_limit(context: Context, machine: Machine) -> bool:
+def drains_without_limit(context: ProbeContext, machine: Machine) -> bool:
     """Return whether Cluster API drains this machine with no timeout, so that a blocked drain would never end."""
     if (item := _machine_object(context, machine)) is None:
         return False
     version = context.cluster.served_version(MACHINE)
-    return annotation(item, _SKIP_DRAIN_ANNOTATION) is None and drain_timeout(item, version, ("spec",)) is None
+    return get_annotation(item, _SKIP_DRAIN_ANNOTATION) is None and read_drain_timeout(item, version, ("spec",)) is None
 
 
-def _machine_object(context: Context, machine: Machine) -> Object | None:
-    listed = context.listed(MACHINE, context.namespace, f"{CLUSTER_LABEL}={context.snapshot.cluster.name}")
+def _machine_object(context: ProbeContext, machine: Machine) -> Object | None:
+    listed = context.list_by_name(MACHINE, context.namespace, f"{CLUSTER_LABEL}={context.snapshot.cluster.name}")
     return listed.get(machine.name)
 
 
-def _hold_applies(context: Context, pool: Pool, machine: Machine, hold: LastCopy) -> bool:
+def _hold_applies(context: ProbeContext, pool: Pool, machine: Machine, hold: LastCopy) -> bool:
     if hold.only_blocks_drain:
         return drains_without_limit(context, machine)
     if hold.only_if_node_goes_at_once:
         return deletes_nodes_at_once(pool)
     if hold.unless_annotated:
-        return annotation(_machine_object(context, machine) or {}, hold.unless_annotated) is None
+        return get_annotation(_machine_object(context, machine) or {}, hold.unless_annotated) is None
     return True
 
 
-def _is_first_rolling_pool(context: Context, pool: Pool) -> bool:
+def _is_first_rolling_pool(context: ProbeContext, pool: Pool) -> bool:
     """Return whether this is the first pool to be replaced, so that a warning about the cluster appears only once."""
-    rolling = context.once(_rolling_pools)
+    rolling = context.read_once(_rolling_pools)
     return not rolling or rolling[0] == pool
 
 
-def _rolling_pools(context: Context) -> list[Pool]:
+def _rolling_pools(context: ProbeContext) -> list[Pool]:
     pools = pools_to_replace(context.snapshot)
     return [pool for pool in pools if context.parameters.covers(pool.scope) and not pool.is_paused]
 
 
-def _read_unguarded(context: Context) -> Unguarded | str:
+def _read_unguarded(context: ProbeContext) -> UnguardedVolumes | str:
     """Return the volumes that nothing accounts for, or why they cannot be read."""
-    if isinstance(copies := context.once(systems), str):
+    if isinstance(copies := context.read_once(systems), str):
         return copies
     covered = frozenset[str]().union(*(system.covered for system in copies))
-    policy = Policy.of(context.parameters)
-    return from_workload(context, KUBECONFIGS, lambda client: read_unguarded(client, policy, covered))
+    policy = VolumePolicy.from_parameters(context.parameters)
+    return from_workload(context, KUBECONFIGS_SECRET, lambda client: read_unguarded(client, policy, covered))
 
 
-def _relevant_questions(context: Context) -> list[Question]:
+def _relevant_questions(context: ProbeContext) -> list[Question]:
     """Return the questions about volumes that concern this rollout.
 
     Node-local volumes on machines that stay are left out, or the user would have to give them up to continue.
     """
-    result = context.once(_read_unguarded)
+    result = context.read_once(_read_unguarded)
     assert not isinstance(result, str)
     if context.every_pool:
         return list(result.questions)
 
     outdated_nodes: set[str | None] = set()
-    for pool in context.once(_rolling_pools):
+    for pool in context.read_once(_rolling_pools):
         outdated_nodes.update(
-            machine.node for machine in living(context.snapshot.machines_in(pool)) if machine.outdated
+            machine.node for machine in exclude_deleting(context.snapshot.machines_in(pool)) if machine.outdated
         )
 
     questions = []
@@ -213,30 +215,30 @@ def _relevant_questions(context: Context) -> list[Question]:
     return questions
 
 
-def _local_volume_holds(context: Context) -> Mapping[str | None, list[LastCopy]]:
+def _local_volume_holds(context: ProbeContext) -> Mapping[str | None, list[LastCopy]]:
     """Return the node-local volumes for which no question holds the run. For all that is known, each is a last copy."""
-    policy = Policy.of(context.parameters)
-    result = context.once(_read_unguarded)
+    policy = VolumePolicy.from_parameters(context.parameters)
+    result = context.read_once(_read_unguarded)
     assert not isinstance(result, str)
 
     node_holds = []
-    for bound in result.local_outside(context.once(_relevant_questions), policy):
+    for bound in result.local_volumes_outside(context.read_once(_relevant_questions), policy):
         for node in sorted(bound.nodes):
-            text = advice.local_cause(bound, node)
-            fixes = advice.local_answers(bound, policy)
+            text = advice.describe_local_volume(bound, node)
+            fixes = advice.local_volume_remedies(bound, policy)
             node_holds.append(LastCopy(node, bound.volume.claim, text, remedies=fixes, rule="local-volume"))
     return _group_by_node(node_holds)
 
 
-def _last_copies_by_node(context: Context) -> Mapping[str | None, list[LastCopy]]:
+def _last_copies_by_node(context: ProbeContext) -> Mapping[str | None, list[LastCopy]]:
     """Return all holds of the storage systems, by the name of the Node that they hold."""
-    copies = context.once(systems)
+    copies = context.read_once(systems)
     assert not isinstance(copies, str)
 
     node_holds = []
     # These come first, because a wrong `disks` leads to wrong advice in the others.
-    for contradiction, nodes in context.once(_nodes_by_contradiction).items():
-        if not contradiction.holds:
+    for contradiction, nodes in context.read_once(_nodes_by_contradiction).items():
+        if not contradiction.holds_machine:
             continue
         for node in nodes:
             text = f"Node {node} has data, and {contradiction.text}"
@@ -254,15 +256,17 @@ def _group_by_node(node_holds: Iterable[LastCopy]) -> Mapping[str | None, list[L
     return by_node
 
 
-def _failed_read_outcome(context: Context, pool: Pool, rule: RuleId, cause: str) -> Outcome:
+def _failed_read_outcome(context: ProbeContext, pool: Pool, rule: RuleId, cause: str) -> Outcome:
     text = f"the volumes cannot be read: {printable(cause, 400)}"
     fixes = failed_read_remedies(context, cause)
     return Outcome(rule=rule, status=Status.UNKNOWN, pool=pool.reference, name=pool.name, text=text, remedies=fixes)
 
 
-def _hold_outcomes(context: Context, pool: Pool, by_node: Mapping[str | None, list[LastCopy]]) -> Iterator[Outcome]:
+def _hold_outcomes(
+    context: ProbeContext, pool: Pool, by_node: Mapping[str | None, list[LastCopy]]
+) -> Iterator[Outcome]:
     """Yield a failed outcome for each hold that applies to one of the pool's machines."""
-    for machine in living(context.snapshot.machines_in(pool)):
+    for machine in exclude_deleting(context.snapshot.machines_in(pool)):
         for hold in by_node.get(machine.node, ()):
             if not _hold_applies(context, pool, machine, hold):
                 continue

@@ -8,14 +8,14 @@ import time
 from collections.abc import Callable
 from typing import TypeVar
 
-from guards.checks.outcome import Unusable
+from guards.checks.outcome import UnusableCredential
 from guards.checks.session import WorkloadCluster
 from guards.kube.api.client import Client
-from guards.kube.api.transport import TIMEOUT, ConnectionFailed
+from guards.kube.api.transport import TIMEOUT_FAILURE, ConnectionFailed
 from guards.kube.errors import KubeError
-from guards.probes.context import Context
+from guards.probes.context import ProbeContext
 from guards.shared.cli_hints import cli_hint
-from guards.shared.remedies import Remedy, safe
+from guards.shared.remedies import Remedy, safe_remedy
 
 T = TypeVar("T")
 
@@ -27,19 +27,19 @@ class TimedOut(str):
     """Why a read failed, if it ran out of time. Renewing the access would not help."""
 
 
-def from_workload(context: Context, secret: str, read: Callable[[Client], T]) -> T | str:
+def from_workload(context: ProbeContext, secret: str, read: Callable[[Client], T]) -> T | str:
     """Call `read` with a client for the kubeconfig in `secret`. Return its result, or the cause of a failure."""
     new_workload = WorkloadCluster(context.namespace, context.snapshot.cluster.name, context.tools.secrets)
-    workload: WorkloadCluster = context.kept.setdefault("workload-cluster", new_workload)
-    deadline = context.shared("workload-deadline", lambda: time.monotonic() + WORKLOAD_READ_SECONDS)
+    workload: WorkloadCluster = context.process_cache.setdefault("workload-cluster", new_workload)
+    deadline = context.cached("workload-deadline", lambda: time.monotonic() + WORKLOAD_READ_SECONDS)
 
     try:
         with workload.session(secret, max(0.0, deadline - time.monotonic())) as client:
             return read(client)
-    except (KubeError, OSError, Unusable, ValueError) as error:
+    except (KubeError, OSError, UnusableCredential, ValueError) as error:
         if time.monotonic() >= deadline:
             return TimedOut(f"the workload cluster gave no result within {WORKLOAD_READ_SECONDS:.0f}s")
-        if isinstance(error, ConnectionFailed) and error.kind == TIMEOUT:
+        if isinstance(error, ConnectionFailed) and error.kind == TIMEOUT_FAILURE:
             return TimedOut(error)
         return str(error)
 
@@ -49,13 +49,13 @@ def timeout_remedies(cause: str) -> tuple[Remedy, ...]:
     if not isinstance(cause, TimedOut):
         return ()
     suspects = "the load of the workload cluster's API server, the network to it, and the CPU of the run's pod"
-    return (safe(f"check {suspects}; a run repeats the read by itself"),)
+    return (safe_remedy(f"check {suspects}; a run repeats the read by itself"),)
 
 
-def failed_read_remedies(context: Context, cause: str) -> tuple[Remedy, ...]:
+def failed_read_remedies(context: ProbeContext, cause: str) -> tuple[Remedy, ...]:
     """Return the remedies for a failed read: look for overload after a timeout, and otherwise renew the access."""
-    return timeout_remedies(cause) or (safe("if access is missing, connect the cluster", connect_hint(context)),)
+    return timeout_remedies(cause) or (safe_remedy("if access is missing, connect the cluster", connect_hint(context)),)
 
 
-def connect_hint(context: Context) -> str:
+def connect_hint(context: ProbeContext) -> str:
     return cli_hint("connect", context.snapshot.cluster.name, context.namespace)

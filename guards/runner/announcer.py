@@ -5,10 +5,10 @@ from dataclasses import dataclass, field
 
 from guards.core.poll import Poll
 from guards.core.rollout.messages import log_lines
-from guards.core.rollout.messages.machine_events import Observed, changes, observe
+from guards.core.rollout.messages.machine_events import MachineObservation, machine_change_events, observe_machines
 from guards.core.rollout.messages.notifications import Message
 from guards.core.verdict import Verdict
-from guards.kube.capi.events import announce_wait
+from guards.kube.capi.events import emit_wait_event
 from guards.runner.poller import Poller
 
 
@@ -17,23 +17,23 @@ class Announcer:
     """Reports the polls of one step, and remembers what it has already reported."""
 
     poller: Poller
-    _machines: dict[str, Observed] | None = None
+    _machines: dict[str, MachineObservation] | None = None
     """The machines at the previous poll. None before the first."""
     _announced_ids: set[str] = field(default_factory=set)
 
     def log_machine_changes(self, poll: Poll) -> None:
-        machines = observe(poll)
-        events = changes(poll.now, self._machines, machines)
+        machines = observe_machines(poll)
+        events = machine_change_events(poll.now, self._machines, machines)
         self._machines = machines
-        self.poller.journal.record(events, poll.run_state.replaced, poll.run_state.updated_machines)
+        self.poller.journal.record_events(events, poll.run_state.replaced, poll.run_state.updated_machines)
 
     def log_verdict(self, poll: Poll, verdict: Verdict) -> None:
-        self.poller.journal.say(poll.now, *log_lines.lines(verdict))
-        self.poller.journal.progress(*log_lines.weighted_progress(poll))
+        self.poller.journal.log_new_lines(poll.now, *log_lines.verdict_lines(verdict))
+        self.poller.journal.write_progress(*log_lines.weighted_progress(poll))
 
     def create_events(self, poll: Poll, messages: Iterable[Message]) -> None:
         """Create an Event on the Cluster for each message that this pod has not announced yet."""
         for message in messages:
             if message.id not in self._announced_ids:
-                announce_wait(self.poller.observer.cluster, self.poller.clock, poll, message)
+                emit_wait_event(self.poller.observer.cluster, self.poller.clock, poll, message)
                 self._announced_ids.add(message.id)

@@ -13,20 +13,20 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW, Kind
 from guards.kube.argo import suspensions
-from guards.kube.argo.nodes import nodes_of, oldest_first, read_steps
-from guards.kube.argo.queue import Queued, waiting_since
+from guards.kube.argo.nodes import list_argo_nodes, read_steps, sort_by_start_time
+from guards.kube.argo.queue import QueuePeriod, in_queue_since
 from guards.kube.argo.run_status import is_suspended
-from guards.kube.argo.stops import as_stop, deleted
-from guards.kube.argo.workflow import of_finished, of_message, without_slot
+from guards.kube.argo.stops import deleted_run_result, reword_if_stopped
+from guards.kube.argo.workflow import find_queue_failure, parse_failure_message, result_from_finished_steps
 from guards.kube.errors import NotFound, Unreachable
-from guards.kube.fields import text
+from guards.kube.fields import get_str
 from guards.kube.ports import Object
-from guards.runner.poller import OUTAGE_LIMIT
+from guards.runner.poller import MANAGEMENT_OUTAGE_LIMIT
 from guards.shared.durations import format_duration
-from guards.shared.stages import HOOKS_ENDED
+from guards.shared.stages import HOOKS_ENDED_STEP
 from guards.shared.text import printable
 
-REPORT = "report"
+REPORT_TEMPLATE = "report"
 POLL_SECONDS = 5.0
 """Seconds between polls; a watch event ends the pause early."""
 _FINAL_PHASES = ("Succeeded", "Failed", "Error")
@@ -38,7 +38,7 @@ class WorkflowSource(Protocol):
     def get(self, kind: Kind, namespace: str, name: str) -> Object: ...
 
 
-class Pauses(Protocol):
+class WaitClock(Protocol):
     """The part of a clock that waiting for a Workflow needs."""
 
     def now(self) -> datetime: ...
@@ -46,7 +46,7 @@ class Pauses(Protocol):
     def wait(self, seconds: float) -> object: ...
 
 
-class Unfinished(Result):
+class UnfinishedResult(Result):
     """The result returned when waiting stopped before the run finished."""
 
 
@@ -55,11 +55,11 @@ class Follower:
     """Polls one Workflow, identified by name and UID."""
 
     cluster: WorkflowSource
-    clock: Pauses
+    clock: WaitClock
     namespace: str
     name: str
     uid: str
-    tell: Callable[[str], object] | None = None
+    on_wait: Callable[[str], object] | None = None
     """A callback that receives a message when the run is suspended or queued."""
     workflow: Object = field(default_factory=dict, init=False)
     """The Workflow as last read."""
@@ -68,10 +68,10 @@ class Follower:
     _queued_since: datetime | None = None
     _unreachable_since: datetime | None = None
 
-    def to_the_end(self, timeout: timedelta | None) -> Result:
+    def wait_for_result(self, timeout: timedelta | None) -> Result:
         """Wait for the run to end, and return its result.
 
-        Return an `Unfinished` result if `timeout` passes or the API stays unreachable for too long.
+        Return an `UnfinishedResult` result if `timeout` passes or the API stays unreachable for too long.
         """
         started_at = self.clock.now()
         while True:
@@ -84,7 +84,7 @@ class Follower:
 
             seconds_left = (started_at + timeout - self.clock.now()).total_seconds()
             if seconds_left <= 0:
-                return Unfinished(
+                return UnfinishedResult(
                     Exit.CLI_TIMEOUT, f"not finished within {format_duration(timeout)}; the run continues"
                 )
             self.clock.wait(min(POLL_SECONDS, seconds_left))
@@ -97,22 +97,22 @@ class Follower:
             # A Workflow that vanishes while it is followed was deleted. If it was never seen, it may have expired long
             # ago.
             if self.workflow:
-                return deleted(self.namespace, self.name)
-            return unknown(f"Workflow {self.namespace}/{self.name} is gone")
+                return deleted_run_result(self.namespace, self.name)
+            return unknown_outcome(f"Workflow {self.namespace}/{self.name} is gone")
         except Unreachable as error:
             return self._note_outage(error)
 
         self._unreachable_since = None
         if workflow["metadata"].get("uid") != self.uid:
-            return unknown(f"Workflow {self.namespace}/{self.name} is another one of the same name")
+            return unknown_outcome(f"Workflow {self.namespace}/{self.name} is another one of the same name")
         self.workflow = workflow
-        if self.tell:
-            self._report_new_waits(workflow, self.tell)
-        return result_of(workflow)
+        if self.on_wait:
+            self._report_new_waits(workflow, self.on_wait)
+        return read_run_result(workflow)
 
     def _report_new_waits(self, workflow: Object, notify: Callable[[str], object]) -> None:
         """Call `notify` if the run has been suspended or queued since the last poll."""
-        suspension = suspensions.active(workflow)
+        suspension = suspensions.find_active_suspension(workflow)
         if suspension and suspension != self._last_suspension:
             self._last_suspension = suspension
             notify(f"{self.name} is suspended: {printable(suspension.reason, 2_000)}")
@@ -121,79 +121,80 @@ class Follower:
             notify(f"{self.name} is suspended in Argo. Next: capi-rollout explain")
         self._was_suspended = is_suspended(workflow)
 
-        queued_since = waiting_since(workflow)
+        queued_since = in_queue_since(workflow)
         if queued_since and queued_since != self._queued_since:
             self._queued_since = queued_since
-            notify(f"{self.name} {Queued(queued_since, None)}")
+            notify(f"{self.name} {QueuePeriod(queued_since, None)}")
 
     def _note_outage(self, error: Unreachable) -> Result | None:
         """Return None to keep retrying, or a result once the API has been unreachable for too long."""
         now = self.clock.now()
         self._unreachable_since = self._unreachable_since or now
-        if now - self._unreachable_since < OUTAGE_LIMIT:
+        if now - self._unreachable_since < MANAGEMENT_OUTAGE_LIMIT:
             return None
-        return Unfinished(
-            Exit.UNREACHABLE, f"unreachable for {format_duration(OUTAGE_LIMIT)}: {error}; the run continues"
+        return UnfinishedResult(
+            Exit.UNREACHABLE, f"unreachable for {format_duration(MANAGEMENT_OUTAGE_LIMIT)}: {error}; the run continues"
         )
 
 
-def result_of(workflow: Object) -> Result | None:
+def read_run_result(workflow: Object) -> Result | None:
     """Return the run's result from its `report` step, or None while it runs.
 
     Without a report the outcome is unknown, unless a person has stopped the run.
     """
     result = _reported_result(workflow)
-    return as_stop(workflow, result) if result else None
+    return reword_if_stopped(workflow, result) if result else None
 
 
 def _reported_result(workflow: Object) -> Result | None:
     """Return the result that the `report` step has published, or None if the Workflow is still running."""
-    phase = text(workflow, "status", "phase")
-    message = text(workflow, "status", "message") or "without a message"
+    phase = get_str(workflow, "status", "phase")
+    message = get_str(workflow, "status", "message") or "without a message"
     if phase not in _FINAL_PHASES:
         return None
     # A run that ended while it waited for a slot may have no report: `stop` sets a deadline, and Argo does not wait for
     # the report after it.
-    if ended := without_slot(workflow):
+    if ended := find_queue_failure(workflow):
         return ended
 
-    attempts = reports(workflow)
+    attempts = report_nodes(workflow)
     if not attempts:
-        return unknown(f"the Workflow ended as {phase} ({message}) without its report")
+        return unknown_outcome(f"the Workflow ended as {phase} ({message}) without its report")
 
     report = attempts[-1]
     # The report succeeded, but Argo marks its node as Error if the artifact store is down.
-    if text(report, "phase") == "Error" and text(report, "outputs", "exitCode") == "0":
+    if get_str(report, "phase") == "Error" and get_str(report, "outputs", "exitCode") == "0":
         return Result(
-            Exit.DONE, f"{_success_message(workflow)}; Argo could not store the report: {text(report, 'message')}"
+            Exit.DONE, f"{_success_message(workflow)}; Argo could not store the report: {get_str(report, 'message')}"
         )
-    if text(report, "phase") != "Succeeded":
-        message = text(report, "message")
-        return of_message(message, report) or unknown(f"its report step ended with {message!r}")
+    if get_str(report, "phase") != "Succeeded":
+        message = get_str(report, "message")
+        return parse_failure_message(message, report) or unknown_outcome(f"its report step ended with {message!r}")
 
     stopped_late = any(
-        text(node, "displayName") == HOOKS_ENDED and text(node, "phase") == "Failed" for node in nodes_of(workflow)
+        get_str(node, "displayName") == HOOKS_ENDED_STEP and get_str(node, "phase") == "Failed"
+        for node in list_argo_nodes(workflow)
     )
     if phase != "Succeeded" and not stopped_late:
-        return unknown(f"its report step succeeded, but the Workflow ended as {phase} ({message})")
+        return unknown_outcome(f"its report step succeeded, but the Workflow ended as {phase} ({message})")
     return Result(Exit.DONE, _success_message(workflow))
 
 
-def unknown(reason: str) -> Result:
+def unknown_outcome(reason: str) -> Result:
     """Return the result of a run whose outcome cannot be determined."""
     return Result(Exit.BUG, f"outcome not established: {reason}. Next: capi-rollout plan")
 
 
 def _success_message(workflow: Object) -> str:
     """Return the status message of a run that has succeeded. Like the exit handler's, it covers every scope."""
-    result = of_finished(read_steps(workflow))
+    result = result_from_finished_steps(read_steps(workflow))
     return result.sentence if result and result.sentence else "the rollout is done"
 
 
-def reports(workflow: Object) -> list[dict[str, Any]]:
+def report_nodes(workflow: Object) -> list[dict[str, Any]]:
     """Return the Argo nodes of each attempt of the `report` exit handler, oldest first.
 
     Their parent Retry node is omitted, because it lacks their message.
     """
-    nodes = (node for node in nodes_of(workflow) if text(node, "templateName") == REPORT)
-    return oldest_first(node for node in nodes if text(node, "type") != "Retry")
+    nodes = (node for node in list_argo_nodes(workflow) if get_str(node, "templateName") == REPORT_TEMPLATE)
+    return sort_by_start_time(node for node in nodes if get_str(node, "type") != "Retry")

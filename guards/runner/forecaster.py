@@ -7,7 +7,7 @@ the operator is warned before the run reaches the limit.
 from dataclasses import dataclass, field
 
 from guards.core.poll import Poll
-from guards.core.rollout.messages.forecast import fills_the_workflow, past_the_deadline
+from guards.core.rollout.messages.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.rollout.messages.notifications import forecast_message
 from guards.core.rollout.rules.waiting import active_time
 from guards.core.verdict import Finding
@@ -30,20 +30,20 @@ class Forecaster:
         """Announce each limit once. Call it before the gatekeeper, which may grant a permit at the first poll."""
         deadline = poll.parameters.deadline or self.session.argo_deadline
         self._findings = [
-            *past_the_deadline(poll, deadline, active_time(poll)),
-            *fills_the_workflow(poll, poll.run_state.replaced),
+            *deadline_warnings(poll, deadline, active_time(poll)),
+            *workflow_size_warnings(poll, poll.run_state.replaced),
         ]
 
         unannounced = [finding for finding in self._findings if finding.key not in self._logged_keys]
         for finding in unannounced:
             self._logged_keys.add(finding.key)
-            self.journal.line(poll.now, finding)
+            self.journal.log_line(poll.now, finding)
             # Deliveries are recorded in the Lease. At the first poll it still has the previous run's state, so store
             # ours first.
             self.session.renew_and_store(poll)
         return self._send(poll, unannounced)
 
-    def repeat(self, poll: Poll) -> Poll:
+    def resend(self, poll: Poll) -> Poll:
         """Retry or refresh the forecast's notifications.
 
         Call it after the poll's other notifications, because a failed delivery pauses all deliveries for a minute.
@@ -53,4 +53,4 @@ class Forecaster:
     def _send(self, poll: Poll, findings: list[Finding]) -> Poll:
         if self.notifier is None:
             return poll
-        return self.notifier.tell(poll, [forecast_message(poll, finding) for finding in findings])
+        return self.notifier.send_pending(poll, [forecast_message(poll, finding) for finding in findings])

@@ -18,37 +18,37 @@ from guards.core.freed import FreedHost, HostStage
 from guards.core.hosts import reboots
 from guards.core.hosts.last_copies import awaits_first_heartbeats, data_risks, needs_storage_read, why_peers_may_be_dead
 from guards.core.hosts.tracking import (
+    can_read_servers,
     is_any_host_awaited,
-    left_hosts,
-    reads_servers,
+    vacated_hosts,
     with_host,
     with_next_hosts,
     with_servers,
 )
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.core.remediation.credential import unusable
+from guards.core.remediation.credential import why_credential_unusable
 from guards.core.verdict import Finding, Verdict
 from guards.kube.access import CLUSTER
-from guards.kube.capi.rows import cluster_row
+from guards.kube.capi.rows import parse_cluster
 from guards.kube.errors import KubeError
-from guards.kube.lease.lock import Lost
+from guards.kube.lease.lock import LeaseLost
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
 from guards.parameters import RebootMode, Scope
 from guards.probes.prober import Prober
 from guards.probes.sidero_servers import boot_service_nodes, read_servers
 from guards.runner.own_workflow import OwnWorkflow
-from guards.runner.renewal import FRESH
+from guards.runner.renewal import MAX_SNAPSHOT_AGE
 from guards.runner.revocation import Withheld
 from guards.runner.session import LeaseSession
 from guards.shared.text import printable
 from guards.shared.values import Installation
-from guards.talos.ports import TalosError, TalosHosts, Unproven
+from guards.talos.ports import OutcomeUnknown, TalosError, TalosHosts
 
-READ_EVERY = timedelta(seconds=10)
+SERVER_POLL_INTERVAL = timedelta(seconds=10)
 """How often the Servers are read while a host is on its way back. A run may list them, but not watch them."""
-AT_ONCE = timedelta(seconds=1)
+RISK_CHANGE_POLL_DELAY = timedelta(seconds=1)
 """The delay until the next poll after a host's storage risks have changed, so that the operator is told promptly."""
 
 
@@ -61,13 +61,13 @@ class HostKeeper:
     journal: Journal
     session: LeaseSession
     prober: Prober | None
-    look_again: Callable[[], Snapshot]
+    read_snapshot: Callable[[], Snapshot]
     """Reads the Machines and the heartbeats anew. Raises KubeError."""
     _servers_read_at: datetime | None = None
     _reboots_tried_at: datetime | None = None
     _logged_lines: set[str] = field(default_factory=set)
 
-    def before_decision(self, poll: Poll) -> Poll:
+    def track_hosts(self, poll: Poll) -> Poll:
         """Return the poll with the next hosts recorded, and with the freed ones at their current stage."""
         poll = with_next_hosts(poll)
         if _has_identified_host(poll):
@@ -77,30 +77,30 @@ class HostKeeper:
 
         self._servers_read_at = poll.now
         try:
-            servers = read_servers(self.cluster, [host.server for host in left_hosts(poll)])
+            servers = read_servers(self.cluster, [host.server for host in vacated_hosts(poll)])
         except KubeError as error:
             self._log_once(poll, f"the Servers cannot be read: {type(error).__name__}")
             return poll
         return with_servers(poll, servers)
 
-    def after_decision(self, poll: Poll, verdict: Verdict) -> tuple[Poll, Verdict]:
+    def reboot_due_hosts(self, poll: Poll, verdict: Verdict) -> tuple[Poll, Verdict]:
         """Reboot the hosts that are due, unless the step is ending and so could not watch them come back."""
         if verdict.exit is not None or not _has_hosts_to_follow(poll):
             return poll, verdict
 
-        hosts_with_storage = [host for host in left_hosts(poll) if needs_storage_read(poll, host)]
-        has_work = bool(hosts_with_storage or reboots.due_hosts(poll))
-        next_poll_in = READ_EVERY if has_work or is_any_host_awaited(poll) else verdict.poll_within
+        hosts_with_storage = [host for host in vacated_hosts(poll) if needs_storage_read(poll, host)]
+        has_work = bool(hosts_with_storage or reboots.hosts_to_contact(poll))
+        next_poll_in = SERVER_POLL_INTERVAL if has_work or is_any_host_awaited(poll) else verdict.poll_within
 
         if has_work and _is_due(self._reboots_tried_at, poll):
             for host in hosts_with_storage:
                 self.session.renew_and_store(poll)  # the read can take most of the Lease's duration
                 poll = with_host(poll, self._with_storage_risks(poll, host))
-            for host in reboots.due_hosts(poll):
+            for host in reboots.hosts_to_contact(poll):
                 poll = self._try_reboot(poll, host)
             self._reboots_tried_at = self.clock.now()
             if any(_have_risks_changed(poll, host) for host in hosts_with_storage):
-                next_poll_in = AT_ONCE
+                next_poll_in = RISK_CHANGE_POLL_DELAY
         return poll, replace(verdict, poll_within=min(verdict.poll_within, next_poll_in))
 
     def _try_reboot(self, poll: Poll, host: FreedHost) -> Poll:
@@ -110,7 +110,7 @@ class HostKeeper:
         try:
             talos = self._usable_client(poll)
             identities = talos.identify({host.server: host.addresses})
-            answer = reboots.old_installation(host, identities[host.server])
+            answer = reboots.find_old_installation(host, identities[host.server])
             if isinstance(answer, str):  # the reason why the old installation was not found
                 # After a reboot request, getting no answer is expected: the host is booting Sidero's agent.
                 return with_host(poll, replace(host, obstacle="" if host.reboots else answer))
@@ -118,10 +118,10 @@ class HostKeeper:
                 returned = replace(host, stage=HostStage.RETURNED, since=poll.snapshot.server_time, obstacle="")
                 return with_host(poll, returned)
 
-            _withhold_if(reboots.why_no_more(host) or reboots.why_by_hand(poll, host))
+            _withhold_if(reboots.why_reboots_exhausted(host) or reboots.why_manual_reboot(poll, host))
             _withhold_if(_why_data_needs_it(poll, host))
             return self._reboot(poll, host, talos, answer)
-        except (Withheld, TalosError, KubeError, Lost) as error:
+        except (Withheld, TalosError, KubeError, LeaseLost) as error:
             return self._note_obstacle(poll, host, str(error))
 
     def _note_obstacle(self, poll: Poll, host: FreedHost, reason: str) -> Poll:
@@ -136,31 +136,31 @@ class HostKeeper:
     def _with_storage_risks(self, poll: Poll, host: FreedHost) -> FreedHost:
         if not poll.parameters.storage or not host.node:
             return host
-        from guards.probes.freed_data import storage_risks
+        from guards.probes.freed_data import find_storage_risks
 
         assert self.prober is not None, "a run follows hosts only with preconditions.hosts"
-        return replace(host, storage_risks=storage_risks(self.prober.context(poll.snapshot), poll, host))
+        return replace(host, storage_risks=find_storage_risks(self.prober.new_context(poll.snapshot), poll, host))
 
     def _log_once(self, poll: Poll, text: str) -> None:
         if text not in self._logged_lines:
             self._logged_lines.add(text)
-            self.journal.line(poll.now, Finding("freed-host", text))
+            self.journal.log_line(poll.now, Finding("freed-host", text))
 
     def _usable_client(self, poll: Poll) -> TalosHosts:
         talos = self.prober.tools.hosts if self.prober else None
         if talos is None:
             raise Withheld("this pod has no Talos client")
-        _withhold_if(unusable(talos.credential(), self.clock.now(), poll.parameters))
+        _withhold_if(why_credential_unusable(talos.credential(), self.clock.now(), poll.parameters))
         return talos
 
     def _reboot(self, poll: Poll, host: FreedHost, talos: TalosHosts, answer: Installation) -> Poll:
         """Check, record and send one reboot, in the order that the module's docstring explains."""
         if host.scope is Scope.CONTROL_PLANE:
-            _withhold_if(reboots.why_etcd_needs_it(talos.ask(reboots.etcd_peers(poll, host))))
+            _withhold_if(reboots.why_etcd_needs_host(talos.ask(reboots.etcd_peers(poll, host))))
 
         with closing(talos.connect_to(answer)) as channel:
             began_at = self.clock.now()
-            _withhold_if(reboots.why_still_needed(poll, host, boot_service_nodes(self.cluster)))
+            _withhold_if(reboots.why_host_must_stay_up(poll, host, boot_service_nodes(self.cluster)))
             self._require_authority(poll)
             self._require_released(host)
             recorded_host = self._record_request(poll, host, answer)
@@ -168,35 +168,35 @@ class HostKeeper:
             # Everything is read again, because connecting and the Lease's write may have taken long.
             storage_read_at = self.clock.now()
             host = self._with_storage_risks(poll, host)
-            # Reading a large storage system is slow and has its own time limit, so it does not count towards `FRESH`.
+            # Reading a large storage system is slow and has its own time limit, so it does not count towards `MAX_SNAPSHOT_AGE`.
             began_at += self.clock.now() - storage_read_at
-            if obstacle := _why_data_needs_it(replace(poll, snapshot=self.look_again()), host):
+            if obstacle := _why_data_needs_it(replace(poll, snapshot=self.read_snapshot()), host):
                 return self._note_obstacle(poll, host, obstacle)  # this also takes back the record
             self._require_authority(poll)
 
             host = recorded_host
             try:
                 self._require_released(host)
-                if self.clock.now() - began_at > FRESH:
+                if self.clock.now() - began_at > MAX_SNAPSHOT_AGE:
                     raise Withheld("the API server answers too slowly for current checks")
                 channel.reboot(RebootMode.FORCE)  # the default mode bypasses the firmware, and so the network boot
-            except Unproven:
+            except OutcomeUnknown:
                 result = f"{host} may be rebooting: it did not answer the request"
             except (Withheld, TalosError, KubeError) as error:
                 host = replace(host, obstacle=printable(str(error), 400))
                 result = f"{host} is not rebooted: {host.obstacle}"
             else:
                 result = f"rebooted {host}, which {host.machine} has left, so that Sidero wipes it"
-        self.journal.line(self.clock.now(), Finding("freed-host", result))
+        self.journal.log_line(self.clock.now(), Finding("freed-host", result))
         return with_host(poll, host)
 
     def _require_authority(self, poll: Poll) -> None:
         """Raise Withheld unless this run holds the Lease, its step still runs, and nothing on the Cluster stops it."""
         parameters = poll.parameters
-        _withhold_if(self.session.why_not)
+        _withhold_if(self.session.why_not_held)
         OwnWorkflow(self.cluster, self.session).require_running()
         cluster = self.cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name)
-        _withhold_if(reboots.why_stopped(cluster_row(cluster, self.cluster.served_version(CLUSTER))))
+        _withhold_if(reboots.why_cluster_stopped(parse_cluster(cluster, self.cluster.served_version(CLUSTER))))
 
     def _require_released(self, host: FreedHost) -> None:
         _withhold_if(reboots.why_not_released(read_servers(self.cluster, [host.server]).get(host.server)))
@@ -213,7 +213,7 @@ class HostKeeper:
             boot_time=answer.boot_time,
             obstacle="it has not acted on an earlier reboot request" if host.reboots else "",
         )
-        if not self.session.store(self.session.lease_state(with_host(poll, recorded_host))):
+        if not self.session.store(self.session.build_lease_state(with_host(poll, recorded_host))):
             raise Withheld("the request could not be recorded in the Lease")
         return recorded_host
 
@@ -229,7 +229,7 @@ def _have_risks_changed(poll: Poll, earlier: FreedHost) -> bool:
 
 
 def _has_hosts_to_follow(poll: Poll) -> bool:
-    return bool(left_hosts(poll)) and reads_servers(poll)
+    return bool(vacated_hosts(poll)) and can_read_servers(poll)
 
 
 def _has_identified_host(poll: Poll) -> bool:
@@ -237,7 +237,7 @@ def _has_identified_host(poll: Poll) -> bool:
 
 
 def _is_due(last: datetime | None, poll: Poll) -> bool:
-    return last is None or poll.now - last >= READ_EVERY
+    return last is None or poll.now - last >= SERVER_POLL_INTERVAL
 
 
 def _withhold_if(reason: str | None) -> None:

@@ -7,10 +7,10 @@ permit, no poll has seen that. The only proof is on the Machine that is being de
 
 from dataclasses import replace
 
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError
-from guards.kube.lease.lock import LeaseLock, Lost, Unreadable
+from guards.kube.lease.lock import LeaseLock, LeaseLost, UnreadableLease
 from guards.kube.ports import Clock, ManagementCluster
 from guards.parameters import Parameters
 
@@ -33,13 +33,13 @@ def record_last_departures(cluster: ManagementCluster, clock: Clock, parameters:
             return ""
 
         snapshot = Observer(cluster, clock, parameters).poll()
-        poll = advance(run_state, snapshot, parameters)
+        poll = build_poll(run_state, snapshot, parameters)
         hosts = dict(run_state.freed_hosts)
         for server, host in run_state.freed_hosts.items():
             current_host = poll.run_state.freed_hosts.get(server)
             if current_host and current_host.machine == host.machine:
                 hosts[server] = replace(host, permitted=current_host.permitted)
         lock.write(replace(lock.lease_state, progress=replace(run_state, freed_hosts=hosts)))
-    except (KubeError, Lost, Unreadable) as error:
+    except (KubeError, LeaseLost, UnreadableLease) as error:
         return f"a freed host may need a reboot by hand, because the last departure could not be recorded: {error}"
     return ""

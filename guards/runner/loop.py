@@ -5,14 +5,14 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from guards.core.explain.certificates import expiry_note
+from guards.core.explain.certificates import describe_due_expiry
 from guards.core.gate.queries import workload_queries
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
-from guards.core.rollout.agenda import needs_current_preconditions, with_rounds, without_rounds
+from guards.core.rollout.advance import build_poll
+from guards.core.rollout.agenda import needs_current_preconditions, with_rounds, with_rounds_ended
 from guards.core.rollout.decide import decide
-from guards.core.rollout.messages.notifications import waiting
+from guards.core.rollout.messages.notifications import attention_messages
 from guards.core.rollout.rules.waiting import with_waits
 from guards.core.run_state import RunState
 from guards.core.verdict import Result, Verdict
@@ -85,16 +85,18 @@ class _Phases:
         if isinstance(session, LeaseSession) and session.parameters.enforce:
             cluster = poller.observer.cluster
             self._gatekeeper = Gatekeeper(cluster, poller.clock, poller.journal, session)
-            self._host_keeper = HostKeeper(cluster, poller.clock, poller.journal, session, poller.prober, poller.glance)
+            self._host_keeper = HostKeeper(
+                cluster, poller.clock, poller.journal, session, poller.prober, poller.read_without_probes
+            )
 
     def update_state(self, run_state: RunState, snapshot: Snapshot) -> Poll:
         """Update the run state from the snapshot, the Lease and the run's Workflow."""
         observer = self._poller.observer
-        poll = advance(self._session.caught_up(run_state), snapshot, observer.parameters)
+        poll = build_poll(self._session.with_inherited_copies(run_state), snapshot, observer.parameters)
         poll = self._forecaster.announce(poll)
         if poll.run_state.progress != run_state.progress:
             # Polls are rate-limited in case objects change constantly. Real progress lifts that limit.
-            observer.pace.forgive()
+            observer.rate_limiter.reset()
         if self._gatekeeper is not None:
             poll = self._gatekeeper.with_workflow(poll)
         return poll
@@ -110,7 +112,7 @@ class _Phases:
         if self._gatekeeper is not None:
             poll = with_rounds(poll, self._session.step)
         if self._host_keeper is not None:
-            poll = self._host_keeper.before_decision(poll)
+            poll = self._host_keeper.track_hosts(poll)
         return with_waits(poll, self._session.step)
 
     def log_machine_changes(self, poll: Poll) -> None:
@@ -125,7 +127,7 @@ class _Phases:
     def reboot_or_remediate(self, poll: Poll, verdict: Verdict) -> tuple[Poll, Verdict]:
         """Reboot the freed hosts that are due, and reboot or delete a stuck machine."""
         if self._host_keeper is not None:
-            poll, verdict = self._host_keeper.after_decision(poll, verdict)
+            poll, verdict = self._host_keeper.reboot_due_hosts(poll, verdict)
         if self._remediator is not None:
             poll, verdict = self._remediator.after_poll(poll, verdict)
         return poll, verdict
@@ -133,7 +135,7 @@ class _Phases:
     def revoke_and_end(self, poll: Poll, verdict: Verdict) -> Result:
         if self._gatekeeper is not None:
             verdict = self._gatekeeper.finish(poll, verdict)
-        last_poll = without_rounds(poll, verdict.sentence)
+        last_poll = with_rounds_ended(poll, verdict.sentence)
         self._session.renew_and_store(last_poll)
         self._announcer.log_verdict(poll, verdict)
         return end_step(verdict, self._session, last_poll, self._notifier)
@@ -145,15 +147,15 @@ class _Phases:
 
     def notify(self, poll: Poll, verdict: Verdict) -> Poll:
         """Create Events, send notifications, and record which of those were delivered."""
-        self._announcer.create_events(poll, waiting(poll, verdict, self._session.step))
+        self._announcer.create_events(poll, attention_messages(poll, verdict, self._session.step))
         if self._notifier is None:
             return poll
-        return self._forecaster.repeat(self._notifier.after_poll(poll, verdict))
+        return self._forecaster.resend(self._notifier.send_for_poll(poll, verdict))
 
     def wait_and_read(self, poll: Poll, verdict: Verdict) -> Snapshot:
         """Sleep until the next poll is due or an object changes, and return the next snapshot."""
-        rest(self._poller, self._session, poll, verdict.poll_within)
-        kinds_for_renewal = self._gatekeeper.renewal.to_relist() if self._gatekeeper else frozenset()
+        sleep_until_next_poll(self._poller, self._session, poll, verdict.poll_within)
+        kinds_for_renewal = self._gatekeeper.renewal.kinds_to_relist() if self._gatekeeper else frozenset()
         return self._poller.poll(whole=verdict.relist, also=kinds_for_renewal)
 
 
@@ -164,19 +166,19 @@ def end_step(verdict: Verdict, session: Session, poll: Poll, notifier: Notifier 
     result = result.noting(session.summary_of_acts())
 
     if wait := verdict.suspension:
-        poll = notifier.before_suspension(poll, verdict) if notifier else poll
+        poll = notifier.flush_before_suspension(poll, verdict) if notifier else poll
         session.suspend(poll, wait)
         resume_in = wait.until - poll.snapshot.server_time if wait.until else None
         return replace(result, suspension=wait, resume_in=resume_in)
 
-    result = result.noting(expiry_note(poll))
+    result = result.noting(describe_due_expiry(poll))
     result = result.noting(session.finish(poll, result))
     if notifier is not None:
-        notifier.end(poll, result)
+        notifier.send_result(poll, result)
     return result
 
 
-def rest(
+def sleep_until_next_poll(
     poller: Poller, session: Session, poll: Poll, period: timedelta, changed: Callable[[], bool] = lambda: False
 ) -> None:
     """Sleep for `period`, or until a watched Kubernetes object changes, and keep renewing the Lease meanwhile.

@@ -16,22 +16,22 @@ from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
 
-from guards.core.checkpoint import lasting_part
-from guards.core.lease_state import LeaseState, has_ended
+from guards.core.checkpoint import extract_persisted_state
+from guards.core.lease_state import LeaseState, has_run_ended
 from guards.core.poll import Poll
-from guards.core.rollout.messages.notifications import Message, last_message, news
+from guards.core.rollout.messages.notifications import Message, current_notifications, result_message
 from guards.core.verdict import Result, Verdict
 from guards.exits import Exit
 from guards.kube.ports import Clock
 from guards.output.journal import Journal
 from guards.parameters import Notify, Parameters
-from guards.runner.receivers import request
+from guards.runner.receivers import build_request
 from guards.runner.secret_url import SecretUrl
 from guards.runner.session import LeaseSession
 
 SEND_TIMEOUT_SECONDS = 5.0
 """The timeout in seconds for sending one message."""
-AGAIN_AFTER = timedelta(minutes=1)
+RESEND_INTERVAL = timedelta(minutes=1)
 """How long all sending pauses after a failed delivery. It is also the interval at which alerts are refreshed."""
 DELIVERY_TIMEOUT = timedelta(minutes=1)
 """The time for which a run's final message is retried."""
@@ -52,8 +52,8 @@ class Receiver:
 
     def send(self, message: Message) -> str | None:
         """Send the message. Return None if its delivery is confirmed, otherwise the reason why not."""
-        url = SecretUrl(service=self.form, secret=self.secret, folder=self.folder, seconds=SEND_TIMEOUT_SECONDS)
-        return url.send("POST", partial(request, self.form, message=message))
+        url = SecretUrl(service=self.form, secret=self.secret, folder=self.folder, timeout_seconds=SEND_TIMEOUT_SECONDS)
+        return url.send("POST", partial(build_request, self.form, message=message))
 
 
 def _loses_messages(receiver: Receiver) -> bool:
@@ -79,15 +79,15 @@ class Notifier:
         self._sent_at: dict[str, datetime] = {}
         """The time at which this pod last sent each message, by message ID."""
 
-    def after_poll(self, poll: Poll, verdict: Verdict, priority_messages: Iterable[Message] = ()) -> Poll:
+    def send_for_poll(self, poll: Poll, verdict: Verdict, priority_messages: Iterable[Message] = ()) -> Poll:
         """Send the messages in `priority_messages`, and then the notifications that this poll gives rise to.
 
         Return the poll with a run state that records which were delivered.
         """
-        messages = news(poll, verdict, self._session.step, self._session.fence.lease_state.acts)
-        return self.tell(poll, (*priority_messages, *messages))
+        messages = current_notifications(poll, verdict, self._session.step, self._session.lock.lease_state.acts)
+        return self.send_pending(poll, (*priority_messages, *messages))
 
-    def tell(self, poll: Poll, messages: Iterable[Message]) -> Poll:
+    def send_pending(self, poll: Poll, messages: Iterable[Message]) -> Poll:
         """Send those of the messages that have not been delivered, and return the poll with the deliveries noted."""
         for message in messages:
             if self._paused_until is not None and poll.now < self._paused_until:
@@ -95,7 +95,7 @@ class Notifier:
             poll = self._deliver(poll, message)
         return poll
 
-    def before_suspension(self, poll: Poll, verdict: Verdict) -> Poll:
+    def flush_before_suspension(self, poll: Poll, verdict: Verdict) -> Poll:
         """Send the pending notifications before the Workflow is suspended.
 
         A failed delivery is retried for up to DELIVERY_TIMEOUT, because a suspended run has no pod that could send it
@@ -105,19 +105,19 @@ class Notifier:
         while True:
             self._paused_until = None
             self._last_error = None
-            poll = self.after_poll(poll, verdict)
+            poll = self.send_for_poll(poll, verdict)
             if self._last_error is None or self._clock.now() >= deadline:
                 return poll
             self._clock.wait(FINAL_RETRY_SECONDS)
             self._session.renew_and_store(poll)
 
-    def end(self, poll: Poll, result: Result) -> None:
+    def send_result(self, poll: Poll, result: Result) -> None:
         """Send the notification with the run's result, if this step ended the run and recorded that in the Lease.
 
         Otherwise the Workflow's final `report` step sends it.
         """
-        if has_ended(self._session.fence.lease_state, self._session.parameters.workflow_uid):
-            self._deliver(poll, last_message(poll.parameters, result, poll.now))
+        if has_run_ended(self._session.lock.lease_state, self._session.parameters.workflow_uid):
+            self._deliver(poll, result_message(poll.parameters, result, poll.now))
 
     def _deliver(self, poll: Poll, message: Message) -> Poll:
         """Send one message unless it is already confirmed, and return the poll with the attempt recorded."""
@@ -131,12 +131,12 @@ class Notifier:
         was_attempted = message.id in confirmed_by_id
         error = self._receiver.send(replace(message, repeat=was_attempted))
         if error and error != self._last_error:
-            self._journal.line(self._clock.now(), f"notification “{message.title}” was not sent: {error}")
+            self._journal.log_line(self._clock.now(), f"notification “{message.title}” was not sent: {error}")
         self._last_error = error
 
         if error is None:
             return self._record_delivery(poll, message, is_confirmed=True)
-        self._paused_until = poll.now + AGAIN_AFTER
+        self._paused_until = poll.now + RESEND_INTERVAL
         return poll
 
     def _refresh_alert(self, now: datetime, message: Message) -> None:
@@ -144,25 +144,25 @@ class Notifier:
         if not _loses_messages(self._receiver):
             return
         last_sent_at = self._sent_at.get(message.id)
-        if last_sent_at is not None and now - last_sent_at < AGAIN_AFTER:
+        if last_sent_at is not None and now - last_sent_at < RESEND_INTERVAL:
             return
 
         self._sent_at[message.id] = now
         error = self._receiver.send(message)
         if error:
-            self._paused_until = now + AGAIN_AFTER
+            self._paused_until = now + RESEND_INTERVAL
             if error != self._last_error:
-                self._journal.line(self._clock.now(), f"alert “{message.title}” was not refreshed: {error}")
+                self._journal.log_line(self._clock.now(), f"alert “{message.title}” was not refreshed: {error}")
         self._last_error = error
 
     def _record_delivery(self, poll: Poll, message: Message, *, is_confirmed: bool) -> Poll:
         run_state = replace(poll.run_state, told={**poll.run_state.told, message.id: is_confirmed})
-        if self._session.fence.held:
-            self._session.store(replace(self._session.fence.lease_state, progress=lasting_part(run_state)))
+        if self._session.lock.is_held:
+            self._session.store(replace(self._session.lock.lease_state, progress=extract_persisted_state(run_state)))
         return replace(poll, run_state=run_state)
 
 
-def tell_end(
+def send_final_notification(
     clock: Clock, receiver: Receiver, parameters: Parameters, result: Result, lease_state: LeaseState | None
 ) -> str:
     """Send the run's final notification, with its result. The `report` step calls this.
@@ -172,7 +172,7 @@ def tell_end(
 
     If the delivery fails, return a warning for the run's status message. Otherwise return an empty string.
     """
-    message = last_message(parameters, result, clock.now())
+    message = result_message(parameters, result, clock.now())
     had_nothing_to_do = result.exit is Exit.DONE and result.decision is not None
     if had_nothing_to_do:
         return ""

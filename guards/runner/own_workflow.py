@@ -6,12 +6,12 @@ An operator can suspend or stop a Workflow while the step's pod keeps running, s
 from dataclasses import dataclass, replace
 
 from guards.core.poll import Poll
-from guards.core.rounds import Display
+from guards.core.rounds import RoundsStatus
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.nodes import nodes_by_id
-from guards.kube.argo.rounds import display_of
+from guards.kube.argo.rounds import read_rounds_state
 from guards.kube.argo.run_status import is_suspended, stops_after_machine, why_not_rolling, why_not_running
-from guards.kube.argo.unstarted import is_failed_hook, unscheduled_hook, with_causes
+from guards.kube.argo.unstarted import describe_unscheduled_hook, explain_unstarted_pods, is_failed_hook
 from guards.kube.errors import KubeError
 from guards.kube.ports import ManagementCluster, Object
 from guards.runner.revocation import Withheld
@@ -66,10 +66,12 @@ class OwnWorkflow:
         parameters = self.session.parameters
         return self.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
 
-    def _read_display(self, workflow: Object, poll: Poll) -> Display:
+    def _read_display(self, workflow: Object, poll: Poll) -> RoundsStatus:
         """Return the state of the hooks as the Workflow's nodes show it, with the cause of any failure."""
         nodes = nodes_by_id(workflow)
-        display = display_of(workflow, nodes)
+        display = read_rounds_state(workflow, nodes)
         if any(hook.failure for hook in display.hooks):
-            display = display_of(workflow, nodes_by_id(with_causes(self.cluster, workflow, is_failed_hook)))
-        return replace(display, unscheduled=unscheduled_hook(workflow, nodes, poll.snapshot.server_time))
+            display = read_rounds_state(
+                workflow, nodes_by_id(explain_unstarted_pods(self.cluster, workflow, is_failed_hook))
+            )
+        return replace(display, unscheduled=describe_unscheduled_hook(workflow, nodes, poll.snapshot.server_time))

@@ -7,7 +7,7 @@ a new permit is written only if all of this is true immediately beforehand:
 2. The Lease has what a restarted pod could not find out again: which machines may have the last copy of some data, and
    which Talos installations the run may reboot.
 3. The permit violates no safety invariant. This is a second check, independent of the rules that chose it.
-4. The poll on which the permit is based is at most `FRESH` old.
+4. The poll on which the permit is based is at most `MAX_SNAPSHOT_AGE` old.
 
 A `Gate` is the parsed RolloutPermit. A revoked permit stays in it for a grace period, because a removal that was
 already admitted can still take effect.
@@ -17,23 +17,23 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from guards.core.explain.findings import summary
-from guards.core.gate.conditions.records import records
+from guards.core.explain.findings import summarize_gate
+from guards.core.gate.conditions.records import current_records
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.history import PermitChanged
-from guards.core.invariants import violations
+from guards.core.invariants import find_permit_violations
 from guards.core.permits import Gate, Permit
 from guards.core.poll import Poll
 from guards.core.replacements import Records
 from guards.core.rollout.messages.machine_events import replacement_events
-from guards.kube.permits import MESSAGE_LIMIT, is_stored, write_gate
+from guards.kube.permits import MAX_MESSAGE_CHARS, is_stored, write_gate
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
-from guards.runner.renewal import FRESH, Renewal
-from guards.runner.revocation import Withheld, run_name
+from guards.runner.renewal import MAX_SNAPSHOT_AGE, Renewal
+from guards.runner.revocation import Withheld, qualified_run_name
 from guards.runner.session import LeaseSession
 
-Grant = tuple[Permit, datetime | None]
+TimedPermit = tuple[Permit, datetime | None]
 """A permit with the time of its grant.
 
 A Machine that is updated in place stays, and can later get an equal permit. Only the time tells the two apart.
@@ -89,8 +89,10 @@ class PermitWriter:
     ) -> Gate:
         """Return the RolloutPermit as it should be after this write."""
         old_gate = gate_of(poll.snapshot)
-        message = summary(poll, MESSAGE_LIMIT)
-        new_gate = replace(old_gate, permits=permits, current_sets=sets, run=run_name(poll.parameters), message=message)
+        message = summarize_gate(poll, MAX_MESSAGE_CHARS)
+        new_gate = replace(
+            old_gate, permits=permits, current_sets=sets, run=qualified_run_name(poll.parameters), message=message
+        )
         sets_expire_at = self.renewal.tied_until(poll, permits, awaiting_grant=awaiting_grant)
         if not self.lease_has_last_copies(poll):
             # The record of an open replacement can be the only evidence that a machine has the last copy of some
@@ -101,7 +103,7 @@ class PermitWriter:
         # `!=` would miss a permit that is granted again, because it equals its revoked predecessor.
         if permits is not old_gate.permits:
             poll = replace(poll, snapshot=replace(poll.snapshot, gate=new_gate))
-        return replace(new_gate, records=records(poll), current_sets_expire_at=sets_expire_at)
+        return replace(new_gate, records=current_records(poll), current_sets_expire_at=sets_expire_at)
 
     def _require_the_lease(self, old_gate: Gate, new_gate: Gate) -> None:
         """Raise Withheld if the write grants or renews a permit while another pod of this run is writing the Lease."""
@@ -109,7 +111,7 @@ class PermitWriter:
         new_grants = _active_grants(new_gate.permits)
         # Revoking this run's own permits is always safe, and must not be delayed by a slow read of the Lease.
         only_revokes_its_own = new_grants < old_grants and old_gate.run == new_gate.run
-        is_only_writer = only_revokes_its_own or self.session.fence.confirm()
+        is_only_writer = only_revokes_its_own or self.session.lock.confirm_unchanged()
 
         adds_permit = bool(new_grants - old_grants)
         old_expiries = {permit.expires_at for permit in old_gate.permits}
@@ -124,14 +126,14 @@ class PermitWriter:
         if not self._lease_has_installations(poll):
             raise Withheld("the Lease does not record yet which installation the run may reboot")
 
-        violated_invariants = violations(poll.snapshot, poll.parameters, new_gate, permit)
+        violated_invariants = find_permit_violations(poll.snapshot, poll.parameters, new_gate, permit)
         if violated_invariants:
             causes = "; ".join(f"{violation.invariant}: {violation.text}" for violation in violated_invariants)
             raise UnsafePermit(f"the permit for {permit} was withheld, because it violates an invariant ({causes})")
-        if self.clock.now() - poll.now > FRESH:
+        if self.clock.now() - poll.now > MAX_SNAPSHOT_AGE:
             raise Withheld("the API server answers too slowly for current lists")
 
-    def _with_revocation_times(self, gate: Gate, ended: set[Grant]) -> Gate:
+    def _with_revocation_times(self, gate: Gate, ended: set[TimedPermit]) -> Gate:
         """Return the gate with the `ended` grants marked as revoked now.
 
         The time of the poll may be long past, and using it would shorten their grace period.
@@ -145,22 +147,22 @@ class PermitWriter:
 
     def lease_has_last_copies(self, poll: Poll) -> bool:
         """Return whether the Lease lists every machine that this run suspects of having the last copy of some data."""
-        return poll.run_state.last_copies <= self.session.fence.lease_state.last_copies
+        return poll.run_state.last_copies <= self.session.lock.lease_state.last_copies
 
     def _lease_has_installations(self, poll: Poll) -> bool:
         """Return whether the Lease lists every Talos installation that this run has identified for a later reboot."""
-        progress = self.session.fence.lease_state.progress
+        progress = self.session.lock.lease_state.progress
         stored = {host.installation for host in progress.freed_hosts.values()} if progress else set()
         return all(host.installation in stored for host in poll.run_state.freed_hosts.values() if host.installation)
 
     def log_permit(self, poll: Poll, permit: Permit, *, granted: bool) -> None:
         event = PermitChanged(at=poll.now, granted=granted, kind=permit.kind, name=permit.name, floor=permit.floor)
-        self.journal.line(poll.now, event.finding, event)
+        self.journal.log_line(poll.now, event.finding, event)
 
     def log_replacements(self, poll: Poll, after: Records) -> None:
         for event in replacement_events(poll, gate_of(poll.snapshot).records, after):
-            self.journal.line(poll.now, event.finding, event)
+            self.journal.log_line(poll.now, event.finding, event)
 
 
-def _active_grants(permits: Iterable[Permit]) -> set[Grant]:
+def _active_grants(permits: Iterable[Permit]) -> set[TimedPermit]:
     return {(permit, permit.granted_at) for permit in permits if permit.revoked_at is None}

@@ -14,17 +14,17 @@ from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError, Malformed, Unreachable
 from guards.kube.ports import Clock
 from guards.output.journal import Journal
-from guards.probes.prober import LONGEST, SLOW, Prober
+from guards.probes.prober import MAX_EVALUATION_TIME, SLOW_EVALUATION, Prober
 from guards.shared.durations import format_duration
 from guards.shared.values import Boot
 
-OUTAGE_LIMIT = timedelta(minutes=15)
+MANAGEMENT_OUTAGE_LIMIT = timedelta(minutes=15)
 """The longest outage of the management cluster's API that a step tolerates.
 
 Outages are expected in a self-managed cluster, where the rollout also upgrades the API servers.
 """
 RETRY_AFTER = timedelta(seconds=5)
-SHORTEST_WAIT = timedelta(milliseconds=1)
+MIN_SLEEP = timedelta(milliseconds=1)
 
 T = TypeVar("T")
 
@@ -58,11 +58,11 @@ class Poller:
         With `whole`, list all Kubernetes kinds again, not only `also` and those that a watch reported as changed.
         """
         self._changed_kinds |= also
-        snapshot = self.reachable(self.relist if whole else lambda: self._read(self._changed_kinds))
+        snapshot = self.call_with_retries(self.relist if whole else lambda: self._read(self._changed_kinds))
         self._changed_kinds = frozenset()
         return snapshot
 
-    def reachable(self, ask: Callable[[], T]) -> T:
+    def call_with_retries(self, ask: Callable[[], T]) -> T:
         """Return the result of the read-only call `ask`, retrying through outages."""
         is_outage_handled = False
         while True:
@@ -71,7 +71,7 @@ class Poller:
             except (Unreachable, Malformed) as error:
                 is_outage_handled = is_outage_handled or self.on_outage()
                 self._note_failure(error)
-                self._sleep(self.observer.pace.owed())
+                self._sleep(self.observer.rate_limiter.seconds_until_allowed())
                 self._changed_kinds |= self.clock.wait(RETRY_AFTER.total_seconds())
             else:
                 self._unreachable_since = None
@@ -80,9 +80,9 @@ class Poller:
 
     def wait(self, period: timedelta) -> bool:
         """Sleep for `period`, or return True early once a watched object changes and the rate limit allows a poll."""
-        self.reachable(self.observer.watch)
+        self.call_with_retries(self.observer.watch)
         seconds = period.total_seconds()
-        throttle = min(self.observer.pace.owed(), seconds)
+        throttle = min(self.observer.rate_limiter.seconds_until_allowed(), seconds)
         self._sleep(throttle)
         if throttle == seconds:
             return False
@@ -95,14 +95,14 @@ class Poller:
         Record which Kubernetes kinds change meanwhile, so that the next poll rereads them.
         """
         until = self.clock.now() + timedelta(seconds=seconds)
-        while (time_left := until - self.clock.now()) >= SHORTEST_WAIT:
+        while (time_left := until - self.clock.now()) >= MIN_SLEEP:
             self._changed_kinds |= self.clock.wait(time_left.total_seconds())
 
     def relist(self) -> Snapshot:
         """Relist all kinds and return the snapshot. Raises KubeError without retrying."""
         return self._read(self.observer.kinds, fresh=True)
 
-    def glance(self) -> Snapshot:
+    def read_without_probes(self) -> Snapshot:
         """Relist the Machines, and return a snapshot without preconditions. Raises KubeError without retrying."""
         return replace(self.observer.poll(), heartbeats=self.heartbeats())
 
@@ -129,27 +129,31 @@ class Poller:
         if snapshot.probed.at != snapshot.taken_at:
             return snapshot  # cached results must keep their age, even if this pod has stalled meanwhile
 
-        prober.is_slow = probe_time > SLOW
-        if probe_time <= SLOW:
+        prober.is_slow = probe_time > SLOW_EVALUATION
+        if probe_time <= SLOW_EVALUATION:
             return snapshot
-        if probe_time > LONGEST:
+        if probe_time > MAX_EVALUATION_TIME:
             return snapshot  # the results are too old, and the snapshot's age keeps a permit from being granted
 
         fresh_snapshot = self.observer.poll(self.observer.kinds if snapshot.whole else kinds)
         # The first snapshot is discarded. If a successor was Ready in it or shortly afterwards, it may have received
         # data without any rule noticing. So a change of readiness is reported as a gap in the run's observations.
         has_gap = snapshot.after_failure or _node_transitions(fresh_snapshot) != _node_transitions(snapshot)
-        return prober.carried_over(snapshot, replace(fresh_snapshot, after_failure=has_gap))
+        return prober.carry_results_over(snapshot, replace(fresh_snapshot, after_failure=has_gap))
 
     def _note_failure(self, error: KubeError) -> None:
         """Log the failed read, and raise OutageTooLong once the outage has reached its limit."""
         now = self.clock.now()
         self._unreachable_since = self._unreachable_since or now
         self._outage_exit_codes.add(error.exit)
-        self.journal.say(now, f"poll failed: {error}; retrying for up to {format_duration(OUTAGE_LIMIT)}")
-        if now - self._unreachable_since >= OUTAGE_LIMIT:
+        self.journal.log_new_lines(
+            now, f"poll failed: {error}; retrying for up to {format_duration(MANAGEMENT_OUTAGE_LIMIT)}"
+        )
+        if now - self._unreachable_since >= MANAGEMENT_OUTAGE_LIMIT:
             end = error.exit if self._outage_exit_codes == {error.exit} else Exit.UNREACHABLE
-            raise OutageTooLong(f"no successful poll for {format_duration(OUTAGE_LIMIT)}: {error}", end) from error
+            raise OutageTooLong(
+                f"no successful poll for {format_duration(MANAGEMENT_OUTAGE_LIMIT)}: {error}", end
+            ) from error
 
 
 def _node_transitions(snapshot: Snapshot) -> dict[str, datetime | None]:
@@ -157,7 +161,7 @@ def _node_transitions(snapshot: Snapshot) -> dict[str, datetime | None]:
 
 
 class OutageTooLong(KubeError):
-    """Raised when reading the management cluster has kept failing for `OUTAGE_LIMIT`.
+    """Raised when reading the management cluster has kept failing for `MANAGEMENT_OUTAGE_LIMIT`.
 
     Retrying the step helps if the API was unreachable, but not if an object was malformed.
     """

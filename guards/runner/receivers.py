@@ -13,11 +13,11 @@ from functools import partial
 from typing import Any
 from urllib.parse import urlsplit, urlunsplit
 
-from guards.core.rollout.messages.notifications import Event, Message
+from guards.core.rollout.messages.notifications import Message, NotificationEvent
 from guards.parameters import Notify
 from guards.shared import sentences
-from guards.shared.remedies import as_json
-from guards.shared.text import cut
+from guards.shared.remedies import remedy_to_json
+from guards.shared.text import truncate_bytes
 from guards.shared.urls import split_login
 
 NTFY_LIMIT = 4_095
@@ -47,13 +47,13 @@ class Request:
     headers: dict[str, str] = field(default_factory=dict)
 
 
-def request(receiver: Notify, url: str, key: str, message: Message) -> Request:
+def build_request(receiver: Notify, url: str, key: str, message: Message) -> Request:
     """Build the request that delivers a message to a receiver. Raise ValueError if `url` or `key` is malformed.
 
     `url` may contain a username and password. `key` signs the request, unless it is empty.
     """
-    base_request = ping_request(url)
-    formatted = FORMS[receiver](base_request.url, message)
+    base_request = build_ping_request(url)
+    formatted = REQUEST_BUILDERS[receiver](base_request.url, message)
     headers = {
         "Content-Type": "application/json",
         **_signature_headers(key, formatted.body, message),
@@ -62,7 +62,7 @@ def request(receiver: Notify, url: str, key: str, message: Message) -> Request:
     return Request(formatted.url, formatted.body, headers)
 
 
-def ping_request(url: str) -> Request:
+def build_ping_request(url: str) -> Request:
     """Build a request without a body, with the URL's login as a header. Raise ValueError if `url` is malformed."""
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https") or not parts.hostname:
@@ -91,7 +91,7 @@ def _ntfy_request(url: str, message: Message) -> Request:
 def _ntfy_priority(message: Message) -> int:
     if message.urgent:
         return _NTFY_PRIORITY_MAX
-    return _NTFY_PRIORITY_LOW if message.event is Event.HELD else _NTFY_PRIORITY_DEFAULT
+    return _NTFY_PRIORITY_LOW if message.event is NotificationEvent.HELD else _NTFY_PRIORITY_DEFAULT
 
 
 def _slack_request(url: str, message: Message) -> Request:
@@ -125,7 +125,7 @@ def _discord_request(url: str, message: Message) -> Request:
 def _webhook_request(url: str, message: Message) -> Request:
     """Build a generic webhook request with all fields of the message, as described in docs/alerts.md."""
     body = {name: value for name, value in asdict(message).items() if name not in ("cause", "advice")}
-    return Request(url, {**body, "at": message.at.isoformat(), "remedies": list(map(as_json, message.remedies))})
+    return Request(url, {**body, "at": message.at.isoformat(), "remedies": list(map(remedy_to_json, message.remedies))})
 
 
 def _alertmanager_request(url: str, message: Message) -> Request:
@@ -148,12 +148,12 @@ def _alertmanager_request(url: str, message: Message) -> Request:
 
 
 def _severity(message: Message) -> str:
-    if message.event is Event.FAILED:
+    if message.event is NotificationEvent.FAILED:
         return "critical"
     return "warning" if message.urgent else "info"
 
 
-FORMS: dict[Notify, Callable[[str, Message], Request]] = {
+REQUEST_BUILDERS: dict[Notify, Callable[[str, Message], Request]] = {
     Notify.NTFY: _ntfy_request,
     Notify.SLACK: _slack_request,
     Notify.DISCORD: _discord_request,
@@ -182,9 +182,9 @@ def _format_text(
     reserved_for_cause = min(len(cause.encode()), limit // 8)
 
     advice = ""
-    for introduction, remedy in sentences.introduced(message.advice):
+    for introduction, remedy in sentences.with_connecting_words(message.advice):
         lines = ""
-        for index, (text, commands) in enumerate(sentences.instructions(remedy)):
+        for index, (text, commands) in enumerate(sentences.group_instructions(remedy)):
             instruction = introduction + text if index == 0 else text
             capitalized = instruction[0].upper() + instruction[1:]
             punctuation = ":" if commands else "."
@@ -193,7 +193,7 @@ def _format_text(
         if len((advice + lines).encode()) > limit - reserved_for_cause:
             break
         advice += lines
-    return cut(cause, max(3, limit - len(advice.encode()))) + advice
+    return truncate_bytes(cause, max(3, limit - len(advice.encode()))) + advice
 
 
 def _signature_headers(key: str, body: Any, message: Message) -> dict[str, str]:

@@ -1,6 +1,6 @@
 """Schedule the renewal of permits, so that they expire only if the run stops confirming them.
 
-A permit expires after `LIFETIME`, so that a run which dies does not leave the gate open. A live run extends the permit
+A permit expires after `PERMIT_LIFETIME`, so that a run which dies does not leave the gate open. A live run extends the permit
 shortly before then, after it has listed the MachineSets and MachineDeployments again.
 
 The RolloutPermit's `currentSets` *ties* a MachineDeployment to its up-to-date MachineSet: the admission policy keeps it
@@ -12,20 +12,20 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from guards.core.gate.machines.accounting import GRACE, gate_of, outstanding, usable_by
-from guards.core.gate.transitions import LIFETIME, renewed
+from guards.core.gate.machines.accounting import WRITE_GRACE, find_pool_able_to_use, gate_of, outstanding_permits
+from guards.core.gate.transitions import PERMIT_LIFETIME, renew_permits
 from guards.core.permits import Permit
 from guards.core.poll import Poll
 from guards.kube.access import MACHINE_DEPLOYMENT, MACHINE_SET, Kind
 from guards.kube.ports import Clock
 
-FRESH = timedelta(seconds=10)
+MAX_SNAPSHOT_AGE = timedelta(seconds=10)
 """The maximum age of the cluster snapshot on which a new permit may be based."""
-DUE = timedelta(seconds=30)
+RENEW_BEFORE_EXPIRY = timedelta(seconds=30)
 """A permit is renewed once this much of its lifetime is left."""
-AGAIN = timedelta(seconds=5)
+RENEWAL_POLL_INTERVAL = timedelta(seconds=5)
 """The longest time between polls while a renewal is due."""
-BEFORE_GRANT = timedelta(minutes=3)
+PENDING_TIE_LIFETIME = timedelta(minutes=3)
 """How long `currentSets` applies while its permit is not granted yet. It outlasts the back-off after a failed grant."""
 
 
@@ -34,7 +34,7 @@ class Renewal:
     """The expiries of one step's permits. Not thread-safe."""
 
     clock: Clock
-    is_enforced: bool = False
+    is_expiry_enforced: bool = False
     """Whether the last successful probe proved that the admission policy has a clock. If not, no expiry is written."""
     _earliest_expiry: datetime | None = None
     _relisted: bool = False
@@ -47,7 +47,7 @@ class Renewal:
         """Note the permits that the RolloutPermit now has."""
         expiries = []
         for permit in permits:
-            is_usable = permit.revoked_at is None and usable_by(permit, poll.snapshot)
+            is_usable = permit.revoked_at is None and find_pool_able_to_use(permit, poll.snapshot)
             if is_usable and permit.expires_at and not permit.has_expired(poll.snapshot.server_time):
                 expiries.append(permit.expires_at)
         self._earliest_expiry = min(expiries, default=None)
@@ -56,28 +56,28 @@ class Renewal:
         """Return how soon the next poll is needed, to renew a permit or to revoke an expired one."""
         if self._earliest_expiry is None:
             return timedelta.max
-        return max(self._earliest_expiry - self._server_now - DUE, timedelta(0)) + AGAIN
+        return max(self._earliest_expiry - self._server_now - RENEW_BEFORE_EXPIRY, timedelta(0)) + RENEWAL_POLL_INTERVAL
 
-    def to_relist(self) -> frozenset[Kind]:
+    def kinds_to_relist(self) -> frozenset[Kind]:
         """Return the kinds that the next poll must list again for a renewal. Other polls trust their watches."""
         self._relisted = self._is_due
         return frozenset((MACHINE_SET, MACHINE_DEPLOYMENT) if self._relisted else ())
 
     @property
     def _is_due(self) -> bool:
-        return self._earliest_expiry is not None and self._earliest_expiry - self._server_now <= DUE
+        return self._earliest_expiry is not None and self._earliest_expiry - self._server_now <= RENEW_BEFORE_EXPIRY
 
-    def permits(self, poll: Poll, *, confirmed: bool) -> tuple[Permit, ...]:
+    def renewed_permits(self, poll: Poll, *, confirmed: bool) -> tuple[Permit, ...]:
         """Return the RolloutPermit's permits with their expiries up to date: the same tuple if none changes.
 
         `confirmed` tells whether the run may still grant them.
         """
         stored_permits = gate_of(poll.snapshot).permits
-        if not (self.is_enforced and outstanding(poll.snapshot)):
+        if not (self.is_expiry_enforced and outstanding_permits(poll.snapshot)):
             return stored_permits
 
         has_fresh_lists = poll.snapshot.whole or self._relisted
-        updated_permits = renewed(poll, self._server_now, extend=confirmed and has_fresh_lists and self._is_due)
+        updated_permits = renew_permits(poll, self._server_now, extend=confirmed and has_fresh_lists and self._is_due)
         old_expiries = [permit.expires_at for permit in stored_permits]
         new_expiries = [permit.expires_at for permit in updated_permits]
         return stored_permits if new_expiries == old_expiries else updated_permits
@@ -86,24 +86,26 @@ class Renewal:
         """Return whether the pools were tied to `sets` before this poll, and stay so until a grant is stored."""
         gate = gate_of(poll.snapshot)
         expires_at = gate.current_sets_expire_at
-        lasts_long_enough = not sets or expires_at is None or expires_at - poll.snapshot.server_time > FRESH + GRACE
+        lasts_long_enough = (
+            not sets or expires_at is None or expires_at - poll.snapshot.server_time > MAX_SNAPSHOT_AGE + WRITE_GRACE
+        )
         return sets == gate.current_sets and lasts_long_enough
 
     def tied_until(self, poll: Poll, permits: Iterable[Permit], *, awaiting_grant: bool) -> datetime | None:
         """Return the expiry of `currentSets`.
 
-        The tie outlasts each permit by `GRACE`, because a renewal that was admitted in time can take effect that late.
+        The tie outlasts each permit by `WRITE_GRACE`, because a renewal that was admitted in time can take effect that late.
 
         `awaiting_grant` says that the permit for which the tie is made has not been written yet.
         """
-        if not self.is_enforced:
+        if not self.is_expiry_enforced:
             return None
         if awaiting_grant:
-            return self._server_now + BEFORE_GRANT
+            return self._server_now + PENDING_TIE_LIFETIME
 
-        latest_expiry = poll.snapshot.server_time + LIFETIME
+        latest_expiry = poll.snapshot.server_time + PERMIT_LIFETIME
         expires_at = min(gate_of(poll.snapshot).current_sets_expire_at or latest_expiry, latest_expiry)
         for permit in permits:
             if permit.revoked_at is None and permit.expires_at is not None:
-                expires_at = max(expires_at, permit.expires_at + GRACE)
+                expires_at = max(expires_at, permit.expires_at + WRITE_GRACE)
         return expires_at

@@ -9,45 +9,47 @@ from datetime import datetime
 
 from guards.core.lease_state import LastRun
 from guards.core.poll import Poll
-from guards.core.request_record import ENDED, Ending, RequestRecord, with_ending, with_notification, with_stop
-from guards.core.requests.admission import after_admitting, after_declining, declined
+from guards.core.request_record import ENDED_TOPIC, Ending, RequestRecord, with_ending, with_notification, with_stop
+from guards.core.requests.admission import decline_unrequested_run, record_admitted_run, record_declined_run
 from guards.core.verdict import Result
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.endings import ending_of
-from guards.kube.argo.nodes import attempts
+from guards.kube.argo.endings import classify_ending
+from guards.kube.argo.nodes import count_attempts
 from guards.kube.argo.run_status import stops_after_machine
-from guards.kube.argo.submissions import submission_of
-from guards.kube.argo.workflow import judge
+from guards.kube.argo.submissions import read_submission
+from guards.kube.argo.workflow import derive_run_result
 from guards.kube.errors import Forbidden, KubeError, NotFound
-from guards.kube.fields import created, instant, text
+from guards.kube.fields import creation_time, get_str, get_time
 from guards.kube.lease.holder import FINISHED
-from guards.kube.lease.lock import Unreadable
-from guards.kube.lease.requests import Change, change_record
+from guards.kube.lease.lock import UnreadableLease
+from guards.kube.lease.requests import RecordUpdate, update_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import SCOPES, Parameters
 
 
-def admit(cluster: ManagementCluster, poll: Poll, last_run: LastRun | None) -> Result | None:
+def admit_run(cluster: ManagementCluster, poll: Poll, last_run: LastRun | None) -> Result | None:
     """Record the run's request and return None, or return the result of a run that nobody has asked for."""
     parameters = poll.parameters
     workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-    if stops_after_machine(workflow) or text(workflow, "spec", "shutdown"):
+    if stops_after_machine(workflow) or get_str(workflow, "spec", "shutdown"):
         return None  # a stopping run grants no permit, and recording its request would cancel the recorded stop
-    if attempts(workflow, SCOPES):
+    if count_attempts(workflow, SCOPES):
         # The run was admitted earlier, and is back from a wait. If the Lease was deleted meanwhile, writing a new
         # record would hide the deletion.
         return None
 
-    submission = submission_of(workflow, parameters.tcp_generation)
+    submission = read_submission(workflow, parameters.tcp_generation)
     result = None
 
     def decide(record: RequestRecord) -> RequestRecord:
         nonlocal result
         record = with_missed_ending(cluster, parameters, record, last_run)
-        result = declined(poll, record, submission, last_run)
-        return after_declining(poll, record, submission) if result else after_admitting(poll, record, submission)
+        result = decline_unrequested_run(poll, record, submission, last_run)
+        return (
+            record_declined_run(poll, record, submission) if result else record_admitted_run(poll, record, submission)
+        )
 
-    change_record(cluster, parameters, decide)
+    update_request_record(cluster, parameters, decide)
     return result
 
 
@@ -66,19 +68,19 @@ def with_missed_ending(
         workflow = {}
 
     # The run's Workflow is gone. Treat that as a deliberate stop, since nothing shows that it was an accident.
-    if text(workflow, "metadata", "uid") != submission.uid:
+    if get_str(workflow, "metadata", "uid") != submission.uid:
         return with_ending(record, submission.uid, Ending.STOPPED, last_seen_at)
     if not _has_ended(workflow):
         return record
 
-    ended_at = instant(workflow, "status", "finishedAt") or last_seen_at
+    ended_at = get_time(workflow, "status", "finishedAt") or last_seen_at
     run_parameters = parameters.model_copy(update={"workflow_name": submission.name, "workflow_uid": submission.uid})
-    result = judge(workflow, run_parameters)
-    return with_ending(record, submission.uid, ending_of(workflow, result, last_run, ended_at), ended_at)
+    result = derive_run_result(workflow, run_parameters)
+    return with_ending(record, submission.uid, classify_ending(workflow, result, last_run, ended_at), ended_at)
 
 
 def _has_ended(workflow: Object) -> bool:
-    return text(workflow, "status", "phase") in FINISHED or bool(text(workflow, "spec", "shutdown"))
+    return get_str(workflow, "status", "phase") in FINISHED or bool(get_str(workflow, "spec", "shutdown"))
 
 
 def record_ending(
@@ -90,26 +92,26 @@ def record_ending(
     def add_ending(record: RequestRecord) -> RequestRecord:
         workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
         # This run was created after the recorded stop, and has been stopped too. Record a new stop that covers it.
-        if text(workflow, "spec", "shutdown") and record.stopped_at and created(workflow) > record.stopped_at:
+        if get_str(workflow, "spec", "shutdown") and record.stopped_at and creation_time(workflow) > record.stopped_at:
             return with_stop(record, now)
-        return with_ending(record, parameters.workflow_uid, ending_of(workflow, result, last_run, now), now)
+        return with_ending(record, parameters.workflow_uid, classify_ending(workflow, result, last_run, now), now)
 
     return _try_change(cluster, parameters, add_ending)
 
 
 def record_announcement(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> None:
     """Record that the run's failure was notified. If this write fails, the backstop merely reminds too early."""
-    _try_change(cluster, parameters, lambda record: with_notification(record, ENDED, _server_time(clock)))
+    _try_change(cluster, parameters, lambda record: with_notification(record, ENDED_TOPIC, _server_time(clock)))
 
 
-def _try_change(cluster: ManagementCluster, parameters: Parameters, change: Change) -> str:
+def _try_change(cluster: ManagementCluster, parameters: Parameters, change: RecordUpdate) -> str:
     """Change the record. Return a note for the status message if a failure is worth reporting, otherwise "".
 
     One attempt is enough, because the next run or the backstop reads a missing ending from the Workflow.
     """
     try:
-        change_record(cluster, parameters, change)
-    except (Forbidden, NotFound, Unreadable):
+        update_request_record(cluster, parameters, change)
+    except (Forbidden, NotFound, UnreadableLease):
         return ""  # the Cluster has no Lease, or the run has failed with the same error
     except KubeError as error:
         return f"the end of the run could not be recorded: {error}"

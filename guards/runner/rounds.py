@@ -21,26 +21,37 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW
-from guards.kube.argo.attempts import has_failed_for_good, wake_argo
-from guards.kube.argo.nodes import nodes_by_id, step_of
-from guards.kube.argo.rounds import shown, supervisor_of
+from guards.kube.argo.attempts import has_failed_permanently, wake_argo
+from guards.kube.argo.nodes import nodes_by_id, read_retried_step
+from guards.kube.argo.rounds import find_supervisor_node, latest_round_number
 from guards.kube.errors import KubeError, Malformed, NotFound, Unreachable
-from guards.kube.fields import text
-from guards.kube.lease.annotations import lease_state_of
+from guards.kube.fields import get_str
+from guards.kube.lease.annotations import parse_lease_state
 from guards.kube.lease.holder import FINISHED
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
 from guards.parameters import RoundParameters
 from guards.shared.naming import lease_name
-from guards.shared.stages import FIELDS, MACHINE, NO_ROUND, NUMBER, POOL, ROUND, SEPARATOR, STAGES, Stage, display_name
+from guards.shared.stages import (
+    MACHINE_TEMPLATE,
+    NO_ROUND,
+    NUMBER_INPUT,
+    POOL_INPUT,
+    ROUND,
+    ROUND_FIELDS,
+    ROUND_SEPARATOR,
+    STAGES_INPUT,
+    Stage,
+    display_name,
+)
 
-SHORTEST = timedelta(seconds=1)
-LONGEST = timedelta(seconds=5)
+MIN_POLL_INTERVAL = timedelta(seconds=1)
+MAX_POLL_INTERVAL = timedelta(seconds=5)
 """The minimum and maximum interval at which a round's pod polls the Lease.
 
 Within these limits, the interval is a tenth of the time that the pod has been waiting.
 """
-SILENCE = timedelta(seconds=45)
+MAX_LEASE_SILENCE = timedelta(seconds=45)
 """How long the Lease may go without renewal before the supervising step is suspected to have died.
 
 A round's pod then checks whether that step is still running.
@@ -66,10 +77,12 @@ def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parame
         if parameters.stage:
             result = _follow_round(observations, clock, journal, parameters)
         else:
-            result = _wait_for_next_round(observations, shown(_read_nodes(cluster, parameters)), journal, parameters)
+            result = _wait_for_next_round(
+                observations, latest_round_number(_read_nodes(cluster, parameters)), journal, parameters
+            )
     except KubeError as error:
         result = Result(error.exit, str(error))
-    return journal.end(clock.now(), result)
+    return journal.finish(clock.now(), result)
 
 
 def _wait_for_next_round(
@@ -84,7 +97,7 @@ def _wait_for_next_round(
         if observation.step_phase:
             break
     if parameters.chained:
-        journal.outputs({ROUND: NO_ROUND})
+        journal.write_outputs({ROUND: NO_ROUND})
     if observation.step_phase == "Succeeded":
         return Result(Exit.DONE, "no further machine")
     return Result(Exit.REFUSED, f"the step {parameters.scope} has failed")
@@ -93,18 +106,18 @@ def _wait_for_next_round(
 def _write_outputs(round_: Round, journal: Journal, parameters: RoundParameters) -> None:
     """Write the output parameters from which Argo starts the round."""
     values = {
-        MACHINE: display_name(round_.machine),
-        NUMBER: str(round_.number),
-        POOL: round_.pool,
-        STAGES: " ".join(round_.stages),
+        MACHINE_TEMPLATE: display_name(round_.machine),
+        NUMBER_INPUT: str(round_.number),
+        POOL_INPUT: round_.pool,
+        STAGES_INPUT: " ".join(round_.stages),
         **_call_outputs(round_),
     }
     if parameters.chained:
-        journal.outputs({ROUND: SEPARATOR.join(values.get(name, "") for name in FIELDS)})
+        journal.write_outputs({ROUND: ROUND_SEPARATOR.join(values.get(name, "") for name in ROUND_FIELDS)})
     else:  # the template of an earlier release has a loop, and this output adds an iteration to it
-        journal.outputs({ROUND: f"{parameters.sequence} {parameters.round + 1}"})
+        journal.write_outputs({ROUND: f"{parameters.sequence} {parameters.round + 1}"})
     if not parameters.stage:
-        journal.outputs(values)
+        journal.write_outputs(values)
 
 
 def _is_dropped(announced: Round, observation: Observation) -> bool:
@@ -123,11 +136,11 @@ def _follow_round(
             reason = current.abandoned
             break
         if current and current.finished and parameters.chained:
-            journal.say(clock.now(), f"{current.machine}: complete; waiting for the next machine")
+            journal.log_new_lines(clock.now(), f"{current.machine}: complete; waiting for the next machine")
             next_result = _wait_for_next_round(chain([observation], observations), current.number, journal, parameters)
             return Result(Exit.DONE, f"{current.machine}: complete; {next_result.sentence}")
         if current and _has_left_stage(current, parameters):
-            journal.outputs(_call_outputs(current))
+            journal.write_outputs(_call_outputs(current))
             return Result(Exit.DONE, f"{current.machine}: {parameters.stage} has ended")
 
         if observation.rounds and not current:
@@ -136,7 +149,7 @@ def _follow_round(
         if observation.step_phase:
             break
         if current:
-            journal.say(clock.now(), f"{current.machine}: {current.stage}")
+            journal.log_new_lines(clock.now(), f"{current.machine}: {current.stage}")
     return Result(Exit.REFUSED, f"not complete: {reason}")
 
 
@@ -157,7 +170,7 @@ def _poll_lease(
     """Poll the Lease forever, and yield the rounds that it records.
 
     The Workflow object can be large, so it is read only when the step that supervises the rollout may have ended. That
-    includes the first poll, or each pod that follows the step's end would wait for `SILENCE` again.
+    includes the first poll, or each pod that follows the step's end would wait for `MAX_LEASE_SILENCE` again.
     """
     began_at = renewed_at = clock.now()
     last_renew_time = ""
@@ -167,23 +180,23 @@ def _poll_lease(
             lease = _read_lease(cluster, parameters)
             run_state = _read_run_state(lease, parameters)
             now = clock.now()
-            renew_time = text(lease, "spec", "renewTime")
+            renew_time = get_str(lease, "spec", "renewTime")
             if renew_time != last_renew_time:
                 last_renew_time = renew_time
                 renewed_at = now
 
             may_have_ended = is_first or run_state is None or run_state.rounds_ended
-            phase = _step_phase(cluster, parameters) if may_have_ended or now - renewed_at >= SILENCE else ""
+            phase = _step_phase(cluster, parameters) if may_have_ended or now - renewed_at >= MAX_LEASE_SILENCE else ""
             if phase:  # the step may have written its last rounds since the Lease was read
                 run_state = _read_run_state(_read_lease(cluster, parameters), parameters)
         except (Unreachable, Malformed) as error:
-            journal.say(clock.now(), f"poll failed: {error}; retrying")
+            journal.log_new_lines(clock.now(), f"poll failed: {error}; retrying")
         else:
             is_first = False
             yield Observation(run_state.rounds if run_state else (), phase)
 
-        interval = max((clock.now() - began_at) / 10, SHORTEST)
-        clock.wait(min(interval, LONGEST).total_seconds())
+        interval = max((clock.now() - began_at) / 10, MIN_POLL_INTERVAL)
+        clock.wait(min(interval, MAX_POLL_INTERVAL).total_seconds())
 
 
 def _read_lease(cluster: ManagementCluster, parameters: RoundParameters) -> Object:
@@ -195,7 +208,7 @@ def _read_lease(cluster: ManagementCluster, parameters: RoundParameters) -> Obje
 def _read_run_state(lease: Object, parameters: RoundParameters) -> RunState | None:
     """Return this run's state from the Lease, or None if the Lease is malformed or has another run's state."""
     with suppress(Malformed):  # the supervising step reports a malformed Lease
-        lease_state = lease_state_of(lease)
+        lease_state = parse_lease_state(lease)
         return lease_state.progress if lease_state.progress_run == parameters.workflow_uid else None
     return None
 
@@ -203,14 +216,14 @@ def _read_run_state(lease: Object, parameters: RoundParameters) -> RunState | No
 def _step_phase(cluster: ManagementCluster, parameters: RoundParameters) -> str:
     """Return the final Argo phase of the supervising step, or "" if it is running or will be retried."""
     nodes = _read_nodes(cluster, parameters)
-    supervisor = supervisor_of(nodes, parameters.sequence, parameters.scope)
+    supervisor = find_supervisor_node(nodes, parameters.sequence, parameters.scope)
     if not supervisor:
         return ""
-    step = step_of(supervisor, nodes)
+    step = read_retried_step(supervisor, nodes)
     if step.phase in FINISHED:
         return step.phase
     wake_argo(cluster, parameters.workflow_namespace, step)
-    return "Failed" if has_failed_for_good(step) else ""
+    return "Failed" if has_failed_permanently(step) else ""
 
 
 def _read_nodes(cluster: ManagementCluster, parameters: RoundParameters) -> Object:

@@ -6,9 +6,9 @@ from pathlib import Path
 
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.proxies import is_supported
-from guards.kube.api.transport import Limits, Transport, kind_of
+from guards.kube.api.transport import Limits, Transport, describe_failure_kind
 from guards.kube.errors import KubeError
-from guards.runner.receivers import Request, ping_request
+from guards.runner.receivers import Request, build_ping_request
 
 
 @dataclass(frozen=True)
@@ -21,11 +21,11 @@ class SecretUrl:
     """The Secret's `namespace/name`, for error messages."""
     folder: Path
     """The folder with the Secret's keys as files: `url`, and optionally `key` for signing and `proxy`."""
-    seconds: float
+    timeout_seconds: float
     """The timeout for one request."""
 
     def ping(self) -> str | None:
-        return self.send("GET", lambda url, _: ping_request(url))
+        return self.send("GET", lambda url, _: build_ping_request(url))
 
     def send(self, method: str, build: Callable[[str, str], Request]) -> str | None:
         """Send the request that `build(url, signing_key)` returns. Return None after a 2xx, or else the error."""
@@ -43,12 +43,14 @@ class SecretUrl:
 
     def _exchange(self, method: str, request: Request, proxy: str) -> str | None:
         endpoint = Endpoint(request.url, proxy=proxy or None)
-        transport = Transport(endpoint, Limits(connect=self.seconds, read=self.seconds, body=1 << 20))
+        transport = Transport(endpoint, Limits(connect=self.timeout_seconds, read=self.timeout_seconds, body=1 << 20))
         try:
-            response = transport.send(method, request.url, request.headers, request.body or None, seconds=self.seconds)
+            response = transport.send(
+                method, request.url, request.headers, request.body or None, seconds=self.timeout_seconds
+            )
         except KubeError as error:
             route = " through its proxy" if proxy else ""
-            return f"{self.service} cannot be reached{route} ({kind_of(error)})"
+            return f"{self.service} cannot be reached{route} ({describe_failure_kind(error)})"
         finally:
             transport.close()
         return None if 200 <= response.status < 300 else f"{self.service} answered {response.status}"

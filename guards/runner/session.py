@@ -1,7 +1,7 @@
 """Persist a step's state in the Cluster's Lease, so that a restarted pod continues where the previous one stopped.
 
 The Lease is also the lock that lets only one run act on a Cluster, and `LeaseSession.fence` is that lock. A step calls
-`inherit`, then `take_up` if the run is already under way, and `begin`. It calls `renew_and_store` at every poll, and
+`inherit`, then `reacquire` if the run is already under way, and `begin`. It calls `renew_and_store` at every poll, and
 ends with `finish` or `suspend`.
 """
 
@@ -9,36 +9,44 @@ from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from guards.core.checkpoint import lasting_part, resumed, same, suspended
-from guards.core.lease_state import LastRun, LeaseState, ended_as, is_under_way, pruned, unseen, with_history
+from guards.core.checkpoint import extract_persisted_state, is_same_state, restore_run_state, state_for_suspension
+from guards.core.lease_state import (
+    LastRun,
+    LeaseState,
+    find_uncovered_failure,
+    is_run_under_way,
+    prune_actions,
+    with_history,
+    with_run_result,
+)
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.core.rollout.rules.spec_changes import supervised
-from guards.core.rollout.tracking.timings import learnt
-from guards.core.run_state import RunState, Streak, WorkflowState, acted, longer
+from guards.core.rollout.rules.spec_changes import supervised_generations
+from guards.core.rollout.tracking.timings import updated_paces
+from guards.core.run_state import RunState, Streak, WorkflowState, extend_streak, record_action_as_progress
 from guards.core.verdict import Result, Wait
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.nodes import attempts
-from guards.kube.argo.run_status import deadline_of
+from guards.kube.argo.nodes import count_attempts
+from guards.kube.argo.run_status import read_active_deadline
 from guards.kube.errors import Conflict, Forbidden, KubeError, Unreachable
-from guards.kube.lease.annotations import fits
-from guards.kube.lease.lock import RENEW_EVERY, LeaseLock, Lost
+from guards.kube.lease.annotations import fits_in_lease
+from guards.kube.lease.lock import RENEW_INTERVAL, LeaseLock, LeaseLost
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
 from guards.parameters import SCOPES, Parameters, Scope
 from guards.shared.durations import format_duration
 
-GONE_LOOKS = 3
+GONE_POLLS = 3
 GONE_PERIOD = timedelta(seconds=30)
-"""How long a Machine must be missing before it counts as gone, over at least `GONE_LOOKS` consecutive polls.
+"""How long a Machine must be missing before it counts as gone, over at least `GONE_POLLS` consecutive polls.
 
 A brief absence proves nothing: a Machine also disappears from the list while someone edits its label and then restores
 it.
 """
 OUTCOME_TIMEOUT = timedelta(minutes=2)
 """The time for which storing the run's result is retried, because the next run depends on it."""
-OUTCOME_RETRY = 5.0
+OUTCOME_RETRY_SECONDS = 5.0
 """The seconds between attempts to store the run's result."""
 
 
@@ -48,14 +56,14 @@ class LeaseSession:
     Without the Lease, a step that only monitors keeps running, but loses more state if its pod restarts.
     """
 
-    renew_every = RENEW_EVERY
+    renew_every = RENEW_INTERVAL
     argo_deadline = timedelta(0)
     """The time after which Argo fails the Workflow. Only the pod that begins a run reads it."""
 
     def __init__(
         self, cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: Parameters, step: Scope
     ) -> None:
-        self.fence = LeaseLock(cluster, clock, parameters)
+        self.lock = LeaseLock(cluster, clock, parameters)
         self._cluster = cluster
         self._clock = clock
         self._journal = journal
@@ -68,16 +76,20 @@ class LeaseSession:
         self._counted_at: datetime | None = None
         self._last_logged_reason = ""
         self._inherited_last_copies: frozenset[str] = frozenset()
-        """The last copies that the Lease listed when it was acquired, until `caught_up` adds them to the run state."""
+        """The last copies that the Lease listed when it was acquired, until `with_inherited_copies` adds them to the run state."""
 
     @property
-    def why_not(self) -> str | None:
+    def why_not_held(self) -> str | None:
         """Return why this run may not act now, or None if it holds the Lease."""
-        return None if self.fence.held else (self.fence.lost or self._last_logged_reason or "the Lease is not held")
+        return (
+            None
+            if self.lock.is_held
+            else (self.lock.lost_reason or self._last_logged_reason or "the Lease is not held")
+        )
 
     def summary_of_acts(self) -> str:
         """Return a note for the status message that lists this run's reboots and deletes. Empty if there were none."""
-        acts = [str(act) for act in self.fence.lease_state.acts if act.run == self.parameters.workflow_uid]
+        acts = [str(act) for act in self.lock.lease_state.acts if act.run == self.parameters.workflow_uid]
         return f"this run did: {', '.join(acts)}" if acts else ""
 
     def inherit(self, stored: LeaseState) -> None:
@@ -86,20 +98,20 @@ class LeaseSession:
         If `begin` cannot read the Lease, the run would otherwise start without the history of earlier runs, and
         overwrite that history once it acquires the Lease.
         """
-        self.fence.found = stored
+        self.lock.previous_state = stored
 
-    def take_up(self) -> None:
+    def reacquire(self) -> None:
         """Reacquire the Lease for a run that is already in progress. This must be called before `begin`.
 
         API errors propagate, because a step that continued without the Lease would overwrite the state stored in it.
         """
-        self._after_acquire(self.fence.acquire(first_pod=False))
+        self._after_acquire(self.lock.acquire(first_pod=False))
 
     def begin(self, first: Snapshot) -> RunState:
         """Return the RunState to start from: the one that an earlier pod of this run stored, or a new one."""
         return replace(self._initial_state(first), workflow=self.workflow)
 
-    def caught_up(self, run_state: RunState) -> RunState:
+    def with_inherited_copies(self, run_state: RunState) -> RunState:
         """Return the run state for the next poll. Another run may have recorded last copies after this one began."""
         inherited = self._inherited_last_copies
         self._inherited_last_copies = frozenset()
@@ -111,15 +123,15 @@ class LeaseSession:
         The state is "forgetful" if an earlier pod's observations were lost.
         """
         self._acquire()
-        lease_state = self.fence.lease_state
-        under_way = is_under_way(lease_state, self.parameters.workflow_uid)  # `argo retry` starts the timeout anew
-        if not self.fence.held or lease_state.progress is None or not under_way:
-            history = lease_state if self.fence.held else self.fence.found
+        lease_state = self.lock.lease_state
+        under_way = is_run_under_way(lease_state, self.parameters.workflow_uid)  # `argo retry` starts the timeout anew
+        if not self.lock.is_held or lease_state.progress is None or not under_way:
+            history = lease_state if self.lock.is_held else self.lock.previous_state
             return with_history(RunState(started_at=first.taken_at), history)
-        if self.fence.renewed_at is None:
+        if self.lock.renewed_at is None:
             return RunState(started_at=first.taken_at, forgetful=True)
 
-        run_state = resumed(lease_state.progress, self.fence.renewed_at, first.taken_at)
+        run_state = restore_run_state(lease_state.progress, self.lock.renewed_at, first.taken_at)
         if run_state.forgetful:
             self._log_once(
                 "an earlier pod's state was too large for the Lease: G4 cannot use it, and remediation is disabled"
@@ -127,24 +139,26 @@ class LeaseSession:
 
         if lease_state.progress_step == str(self.step) or not run_state.progress:
             return run_state
-        return acted(run_state, self.step, first.taken_at, f"waiting for {self.step} began")
+        return record_action_as_progress(run_state, self.step, first.taken_at, f"waiting for {self.step} began")
 
     def renew_and_store(self, poll: Poll) -> None:
-        """Renew the Lease if RENEW_EVERY has passed, and store the run state in it if that has changed.
+        """Renew the Lease if RENEW_INTERVAL has passed, and store the run state in it if that has changed.
 
         Most calls write nothing, so this is cheap to call often.
         """
         self._count_absent(poll.snapshot)
         now = self._clock.now()
-        is_renewal_due = self._written_at is None or now - self._written_at >= RENEW_EVERY
+        is_renewal_due = self._written_at is None or now - self._written_at >= RENEW_INTERVAL
         if is_renewal_due:
             self._written_at = now
             self._acquire()
-        if self.fence.held and (is_renewal_due or self._has_unsaved_changes(poll)):
-            self.store(self.lease_state(poll))
+        if self.lock.is_held and (is_renewal_due or self._has_unsaved_changes(poll)):
+            self.store(self.build_lease_state(poll))
 
     def _has_unsaved_changes(self, poll: Poll) -> bool:
-        return self._stored_state is None or not same(lasting_part(poll.run_state), self._stored_state)
+        return self._stored_state is None or not is_same_state(
+            extract_persisted_state(poll.run_state), self._stored_state
+        )
 
     def finish(self, poll: Poll, result: Result) -> str:
         """Store the step's result, with retries.
@@ -152,52 +166,52 @@ class LeaseSession:
         Return a note for the status message if that failed, otherwise an empty string.
         """
         self._acquire()
-        return self._store_with_retries(replace(self.lease_state(poll), outcome=self._outcome(poll, result)))
+        return self._store_with_retries(replace(self.build_lease_state(poll), outcome=self._outcome(poll, result)))
 
     def suspend(self, poll: Poll, wait: Wait) -> None:
         """Store the state that the next pod needs after the run is suspended.
 
         A suspended run keeps both the Lease and its Argo mutex.
         """
-        run_state = suspended(poll.run_state, wait, poll.snapshot.server_time)
-        self._store_with_retries(replace(self.lease_state(poll), progress=run_state))
+        run_state = state_for_suspension(poll.run_state, wait, poll.snapshot.server_time)
+        self._store_with_retries(replace(self.build_lease_state(poll), progress=run_state))
 
     def _store_with_retries(self, final_state: LeaseState) -> str:
         """Store the state while the Lease is held. Return a note for the status message if time runs out, else ""."""
         deadline = self._clock.now() + OUTCOME_TIMEOUT
-        while self.fence.held:
-            if self.store(replace(final_state, acts=self.fence.lease_state.acts)):
+        while self.lock.is_held:
+            if self.store(replace(final_state, acts=self.lock.lease_state.acts)):
                 return ""
             if self._clock.now() >= deadline:
                 tried = f"for {format_duration(OUTCOME_TIMEOUT)}"
                 return f"this outcome could not be stored in the Lease {tried}: the next run will not see it"
-            self._clock.wait(OUTCOME_RETRY)
+            self._clock.wait(OUTCOME_RETRY_SECONDS)
         return ""
 
     def store(self, lease_state: LeaseState) -> bool:
         """Write the state to the Lease. Return False if the write failed or its outcome is unknown."""
         try:
-            self.fence.write(lease_state)
-        except (KubeError, Lost) as error:
+            self.lock.write(lease_state)
+        except (KubeError, LeaseLost) as error:
             self._log_once(f"{error}; remediation is suspended until it is acquired")
             return False
         self._stored_state = lease_state.progress
-        if not fits(lease_state):
+        if not fits_in_lease(lease_state):
             self._log_once(
                 "the state is too large to persist: after a pod restart, G4 cannot use it and remediation is disabled"
             )
         return True
 
-    def lease_state(self, poll: Poll) -> LeaseState:
+    def build_lease_state(self, poll: Poll) -> LeaseState:
         """Return the state to store in the Lease, updated with the run state from this poll."""
-        gone = [uid for uid, absence in self._absences.items() if absence.lasted(poll.now, GONE_LOOKS, GONE_PERIOD)]
+        gone = [uid for uid, absence in self._absences.items() if absence.has_lasted(poll.now, GONE_POLLS, GONE_PERIOD)]
         return replace(
-            pruned(self.fence.lease_state, poll.snapshot, gone),
+            prune_actions(self.lock.lease_state, poll.snapshot, gone),
             progress_run=self.parameters.workflow_uid,
             progress_step=str(self.step),
-            progress=lasting_part(poll.run_state),
+            progress=extract_persisted_state(poll.run_state),
             outcome=self._outcome(poll, None),
-            paces=learnt(self.fence.lease_state.paces, poll),
+            paces=updated_paces(self.lock.lease_state.paces, poll),
             last_copies=poll.run_state.last_copies | self._inherited_last_copies,
         )
 
@@ -207,8 +221,8 @@ class LeaseSession:
             return
         self._counted_at = snapshot.taken_at
         present = {machine.uid for machine in snapshot.machines}
-        absent = {act.uid for act in self.fence.lease_state.acts} - present
-        self._absences = {uid: longer(self._absences.get(uid), snapshot.taken_at) for uid in absent}
+        absent = {act.uid for act in self.lock.lease_state.acts} - present
+        self._absences = {uid: extend_streak(self._absences.get(uid), snapshot.taken_at) for uid in absent}
 
     def _outcome(self, poll: Poll, result: Result | None) -> LastRun:
         """Return the run's result for storing in the Lease.
@@ -221,24 +235,24 @@ class LeaseSession:
         outcome = LastRun(
             run=self.parameters.workflow_uid,
             workflow=self.parameters.workflow_name,
-            generations=supervised(poll, ended_by_hook=ended_by_hook),
+            generations=supervised_generations(poll, ended_by_hook=ended_by_hook),
             exit=None,
             sentence="it did not say how it ended",
             at=self._clock.now(),
-            earlier=unseen(self.fence.lease_state.outcome, self.parameters.workflow_uid, pool_uids),
+            earlier=find_uncovered_failure(self.lock.lease_state.outcome, self.parameters.workflow_uid, pool_uids),
         )
 
         is_last_step = poll.scopes_with_pools[-1:] == (self.step,)
         if result and (result.exit is not Exit.DONE or is_last_step):
-            return ended_as(outcome, result)
+            return with_run_result(outcome, result)
         return outcome
 
     def _acquire(self) -> None:
         """Try to acquire the Lease, unless it is held or lost for good. A failure is only logged."""
-        if self.fence.held or self.fence.lost:
+        if self.lock.is_held or self.lock.lost_reason:
             return
         try:
-            reason = self.fence.acquire(first_pod=self._is_first_pod())
+            reason = self.lock.acquire(first_pod=self._is_first_pod())
         except KubeError as error:
             reason = str(error)
         self._after_acquire(reason)
@@ -247,19 +261,19 @@ class LeaseSession:
         if problem:
             self._log_once(f"{problem}; remediation is suspended until it is acquired")
         else:
-            self._inherited_last_copies = self.fence.lease_state.last_copies
+            self._inherited_last_copies = self.lock.lease_state.last_copies
 
     def _is_first_pod(self) -> bool:
         name = self.parameters.workflow_name
         namespace = self.parameters.workflow_namespace
         workflow = self._cluster.get(WORKFLOW, namespace, name)
-        self.argo_deadline = deadline_of(workflow)
-        return attempts(workflow, [str(scope) for scope in SCOPES]) <= 1
+        self.argo_deadline = read_active_deadline(workflow)
+        return count_attempts(workflow, [str(scope) for scope in SCOPES]) <= 1
 
     def _log_once(self, reason: str) -> None:
         if reason != self._last_logged_reason:
             self._last_logged_reason = reason
-            self._journal.line(self._clock.now(), f"the Lease: {reason}")
+            self._journal.log_line(self._clock.now(), f"the Lease: {reason}")
 
 
 class NoLease:
@@ -274,7 +288,7 @@ class NoLease:
     def begin(self, first: Snapshot) -> RunState:
         return RunState(started_at=first.taken_at)
 
-    def caught_up(self, run_state: RunState) -> RunState:
+    def with_inherited_copies(self, run_state: RunState) -> RunState:
         return run_state
 
     def renew_and_store(self, poll: Poll) -> None:
@@ -309,7 +323,7 @@ def release(cluster: ManagementCluster, clock: Clock, parameters: Parameters, re
             sentence="",
             at=clock.now(),
         )
-        outcome = ended_as(this_run, result)
+        outcome = with_run_result(this_run, result)
 
     deadline = clock.now() + OUTCOME_TIMEOUT
     while True:
@@ -322,4 +336,4 @@ def release(cluster: ManagementCluster, clock: Clock, parameters: Parameters, re
                 return f"the Lease could not be released: {error}"
         else:
             return ""
-        clock.wait(OUTCOME_RETRY)
+        clock.wait(OUTCOME_RETRY_SECONDS)

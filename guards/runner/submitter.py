@@ -5,24 +5,31 @@ import json
 import re
 from dataclasses import replace
 
-from guards.core.verdict import Decision, Finding, Result, storable
-from guards.exits import RETRIED, Exit
+from guards.core.verdict import Decision, Finding, Result, shrink_findings
+from guards.exits import RETRIED_EXIT_CODES, Exit
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.argo import mutex
 from guards.kube.argo.nodes import read_steps
-from guards.kube.argo.triggered import run_workflow, undeclared
+from guards.kube.argo.triggered import build_run_workflow, find_undeclared_arguments
 from guards.kube.errors import Conflict, Forbidden, KubeError, NotFound
-from guards.kube.fields import label, text
+from guards.kube.fields import get_label, get_str
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
 from guards.parameters import SubmitParameters
-from guards.runner.follower import Follower, Unfinished
+from guards.runner.follower import Follower, UnfinishedResult
 from guards.shared.cli_hints import cli_hint
-from guards.shared.naming import BY_A_WORKFLOW, INSTANCE_LABEL, SUBMITTED_BY, SUBMITTER, WORKFLOW_TEMPLATE, name_prefix
-from guards.shared.remedies import as_json, by_loss, inspection, safe
-from guards.shared.submit_step import EXIT_CODE, FINDINGS, RUN
+from guards.shared.naming import (
+    INSTANCE_LABEL,
+    SUBMITTED_BY,
+    SUBMITTER_ACCOUNT,
+    WORKFLOW_SUBMITTER_PREFIX,
+    WORKFLOW_TEMPLATE,
+    run_name_prefix,
+)
+from guards.shared.remedies import inspection_remedy, remedy_to_json, safe_remedy, sort_by_risk
+from guards.shared.submit_step import EXIT_CODE_OUTPUT, FINDINGS_OUTPUT, RUN_OUTPUT
 
-FINDINGS_LIMIT = 16_000
+MAX_FINDINGS_BYTES = 16_000
 """The most bytes of findings in the step's output. Argo stores outputs in the Workflow."""
 _RETRY_NUMBER = re.compile(r"\(\d+\)$")
 """What Argo appends to a node's name for each pod. The item of a loop is `(INDEX:VALUE)`, and does not match."""
@@ -42,53 +49,57 @@ def run_submit(cluster: ManagementCluster, clock: Clock, journal: Journal, param
     except _Refused as refused:
         result = refused.result
     except Forbidden as error:
-        fix = safe(f"add `serviceAccounts: [submitter]` to rollout.yaml, which exports {SUBMITTER}, and apply that")
+        fix = safe_remedy(
+            f"add `serviceAccounts: [submitter]` to rollout.yaml, which exports {SUBMITTER_ACCOUNT}, and apply that"
+        )
         result = Result.failed(error.exit, Finding(rule="", text=error.cause, remedies=(fix,)))
     except KubeError as error:  # after an outage, Argo retries the step, and the run's name shows whether it exists
-        result = Unfinished(error.exit, str(error))
+        result = UnfinishedResult(error.exit, str(error))
 
-    journal.outputs({EXIT_CODE: str(int(result.exit)), FINDINGS: findings_json(result)})
-    if result.exit in RETRIED and not isinstance(result, Unfinished):
+    journal.write_outputs({EXIT_CODE_OUTPUT: str(int(result.exit)), FINDINGS_OUTPUT: findings_json(result)})
+    if result.exit in RETRIED_EXIT_CODES and not isinstance(result, UnfinishedResult):
         # The run has ended with this code. Argo would retry the step for it, and each pod would find the same result.
         result = replace(result, exit=Exit.REFUSED)
-    return journal.end(clock.now(), result)
+    return journal.finish(clock.now(), result)
 
 
-def run_name(parameters: SubmitParameters) -> str:
+def submitted_run_name(parameters: SubmitParameters) -> str:
     """Return the name of the step's run. It is the same for each retry of the step, so only one run is created.
 
     If Argo repeats a whole block that contains the step, the node's name differs, and the step starts a new run.
     """
     step = _RETRY_NUMBER.sub("", parameters.node)
     identity = json.dumps([parameters.workflow_uid, step, dict(parameters.arguments)], sort_keys=True)
-    return name_prefix(parameters.cluster_name) + hashlib.sha256(identity.encode()).hexdigest()[:10]
+    return run_name_prefix(parameters.cluster_name) + hashlib.sha256(identity.encode()).hexdigest()[:10]
 
 
 def _start_and_follow(
     cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: SubmitParameters
 ) -> Result:
     namespace = parameters.workflow_namespace
-    name = run_name(parameters)
+    name = submitted_run_name(parameters)
     try:
         run = cluster.get(WORKFLOW, namespace, name)
-        journal.line(clock.now(), f"following run {name}, which an earlier attempt started")
+        journal.log_line(clock.now(), f"following run {name}, which an earlier attempt started")
     except NotFound:
         run = _create_run(cluster, parameters, name)
-        journal.line(clock.now(), f"started run {name}")
+        journal.log_line(clock.now(), f"started run {name}")
 
-    journal.outputs({RUN: name})
+    journal.write_outputs({RUN_OUTPUT: name})
     stop_command = cli_hint("stop", parameters.cluster_name, parameters.cluster_namespace, f"-n {namespace}")
-    journal.line(clock.now(), f"stopping {parameters.workflow_name} does not stop that run. To stop it: {stop_command}")
+    journal.log_line(
+        clock.now(), f"stopping {parameters.workflow_name} does not stop that run. To stop it: {stop_command}"
+    )
 
     def log(message: str) -> None:
-        journal.line(clock.now(), message)
+        journal.log_line(clock.now(), message)
 
-    follower = Follower(cluster, clock, namespace, name, text(run, "metadata", "uid"), log)
-    result = follower.to_the_end(timeout=None)
+    follower = Follower(cluster, clock, namespace, name, get_str(run, "metadata", "uid"), log)
+    result = follower.wait_for_result(timeout=None)
     if result.exit is Exit.DONE and _was_superseded(follower.workflow):
         # A run that gives way to a newer one ends successfully, but the user's next step expects a finished rollout.
         command = cli_hint("watch", parameters.cluster_name, parameters.cluster_namespace)
-        watch = inspection("follow the newer run", command)
+        watch = inspection_remedy("follow the newer run", command)
         return Result.failed(Exit.REFUSED, Finding("new-run", result.sentence, remedies=(watch,)))
     return result
 
@@ -98,8 +109,8 @@ def _create_run(cluster: ManagementCluster, parameters: SubmitParameters, name: 
     namespace = parameters.workflow_namespace
     _require_mutex_free(cluster, parameters)
     template = _read_template(cluster, parameters)
-    body = run_workflow({"name": name}, namespace, parameters.arguments, label(template, INSTANCE_LABEL))
-    body["metadata"]["annotations"][SUBMITTED_BY] = BY_A_WORKFLOW + parameters.workflow_name
+    body = build_run_workflow({"name": name}, namespace, parameters.arguments, get_label(template, INSTANCE_LABEL))
+    body["metadata"]["annotations"][SUBMITTED_BY] = WORKFLOW_SUBMITTER_PREFIX + parameters.workflow_name
     try:
         return cluster.create(WORKFLOW, namespace, body)
     except Conflict:  # an earlier pod of this step was still alive
@@ -109,24 +120,24 @@ def _create_run(cluster: ManagementCluster, parameters: SubmitParameters, name: 
 def _require_mutex_free(cluster: ManagementCluster, parameters: SubmitParameters) -> None:
     """Refuse if the user's Workflow holds the cluster's mutex around this step, which would deadlock the run."""
     workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-    if mutex.held_around(workflow, parameters.node, parameters.cluster_namespace, parameters.cluster_name):
+    if mutex.is_held_during_node(workflow, parameters.node, parameters.cluster_namespace, parameters.cluster_name):
         cause = (
             f"Workflow {parameters.workflow_name} holds the mutex of {parameters.cluster_namespace}/"
             f"{parameters.cluster_name}, so the run would wait for it for ever"
         )
-        fix = safe("move the mutex to the templates that need it, and keep the rollout outside them")
+        fix = safe_remedy("move the mutex to the templates that need it, and keep the rollout outside them")
         raise _Refused(Exit.USAGE, Finding(rule="", text=cause, remedies=(fix,)))
 
 
 def _read_template(cluster: ManagementCluster, parameters: SubmitParameters) -> Object:
     """Return the rollout's WorkflowTemplate. Refuse if it is missing, or lacks a parameter that the step passes."""
     description = f"WorkflowTemplate {parameters.workflow_namespace}/{WORKFLOW_TEMPLATE}"
-    apply_overlay = (safe("export and apply the overlay", "capi-rollout export"),)
+    apply_overlay = (safe_remedy("export and apply the overlay", "capi-rollout export"),)
     try:
         template = cluster.get(WORKFLOW_TEMPLATE_KIND, parameters.workflow_namespace, WORKFLOW_TEMPLATE)
     except NotFound as error:
         raise _Refused(Exit.CONTRACT, Finding("", f"there is no {description}", remedies=apply_overlay)) from error
-    if unknown := undeclared(template, parameters.arguments):
+    if unknown := find_undeclared_arguments(template, parameters.arguments):
         cause = f"the {description} has no parameter {', '.join(unknown)}: it was exported by a different release"
         raise _Refused(Exit.CONTRACT, Finding(rule="", text=cause, remedies=apply_overlay))
     return template
@@ -143,7 +154,7 @@ def findings_json(result: Result) -> str:
     quotes, Argo expands `{{`, and Kubernetes expands `$(`, so those characters are written as escapes.
     """
     rows = []
-    for finding in storable(result.findings, FINDINGS_LIMIT):
-        remedies = [as_json(remedy) for remedy in by_loss(finding.remedies)]
+    for finding in shrink_findings(result.findings, MAX_FINDINGS_BYTES):
+        remedies = [remedy_to_json(remedy) for remedy in sort_by_risk(finding.remedies)]
         rows.append({"rule": finding.rule, "subject": finding.subject, "text": finding.text, "remedies": remedies})
     return re.sub(r"['$`]|\{(?=\{)", lambda match: f"\\u{ord(match[0]):04x}", json.dumps(rows))

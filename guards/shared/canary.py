@@ -43,7 +43,7 @@ def parse_canary(text: str) -> dict[str, Canary]:
     return TypeAdapter(dict[str, Canary]).validate_json(text) if text else {}
 
 
-def of_pool(text: str, scope: str = "", name: str = "") -> Canary:
+def canary_settings_for(text: str, scope: str = "", name: str = "") -> Canary:
     """Return a pool's soak and approval settings, parsed from `text`, the value of the `canary` run parameter.
 
     Return the defaults if the pool has no settings of its own, or if no pool is given.

@@ -10,7 +10,7 @@ from typing import Any, get_type_hints
 SECRETS_FOLDER = "/var/run/capi-rollout/checks"
 """The folder in which the Secrets of health checks are mounted: one subfolder per Secret, one file per key."""
 _TENANT_ID = r"[A-Za-z0-9!_.*'()-]{1,150}"
-TENANT = rf"^{_TENANT_ID}(\|{_TENANT_ID})*$"
+TENANT_PATTERN = rf"^{_TENANT_ID}(\|{_TENANT_ID})*$"
 """Mimir's tenant IDs, joined with `|` for a federated query. The value is sent as a header."""
 LINSTOR_SERVICE = "linstor-controller:3370"
 """The Service and port of LINSTOR's REST API, as the path of the service proxy and RBAC name them."""
@@ -59,7 +59,7 @@ class PrometheusCheck:
     """The value of the header X-Scope-OrgID. If empty, the header is not sent."""
 
     def __post_init__(self) -> None:
-        if self.tenant and not re.fullmatch(TENANT, self.tenant):
+        if self.tenant and not re.fullmatch(TENANT_PATTERN, self.tenant):
             raise ValueError(f"tenant {self.tenant!r} is not a tenant ID")
 
 
@@ -77,7 +77,7 @@ class LinstorCheck:
     """The volumes of which LINSTOR need not report any replica, as patterns with commas between them."""
 
 
-MISSING_VOLUME = "storage-setup/linstor/missing/"
+MISSING_VOLUME_PREFIX = "storage-setup/linstor/missing/"
 """The prefix of the entries in `preconditions.waive` that set `LinstorCheck.may_be_missing`.
 
 A wider waiver, such as `storage-setup`, does not set that field. A user who accepts the loss of volumes with a single
@@ -107,12 +107,12 @@ class Check:
         return self.key
 
 
-def admin_secret(cluster: str) -> str:
+def admin_secret_name(cluster: str) -> str:
     """Return the name of the Secret in which Cluster API keeps a Cluster's admin kubeconfig."""
     return f"{cluster}-kubeconfig"
 
 
-def encode(checks: Iterable[Check]) -> str:
+def encode_checks(checks: Iterable[Check]) -> str:
     """Serialize the health checks as JSON.
 
     Optional fields are omitted at their defaults, so that a new field does not change manifests that were already
@@ -132,8 +132,8 @@ def _without_defaults(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 
 
 @lru_cache(maxsize=16)
-def decode(text: str) -> tuple[Check, ...]:
-    """Parse the JSON that `encode` produces. Raise ValueError if it is invalid."""
+def decode_checks(text: str) -> tuple[Check, ...]:
+    """Parse the JSON that `encode_checks` produces. Raise ValueError if it is invalid."""
     try:
         return tuple(_decode_check(**row) for row in json.loads(text or "[]"))
     except (TypeError, ValueError) as error:

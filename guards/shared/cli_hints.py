@@ -7,7 +7,7 @@ PROGRAM = "capi-rollout"
 
 If the CLI was started under another name, its terminal output shows that name.
 """
-MODULE = "python -m workflows"
+MODULE_COMMAND = "python -m workflows"
 """The command that runs the CLI from a Git clone. Messages stored by earlier releases use this form."""
 
 
@@ -23,7 +23,7 @@ def cli_hint(verb: str, cluster: str, namespace: str = "", *flags: str) -> str:
     return " ".join(word for word in words if word)
 
 
-def in_python_terms(message: str) -> str:
+def reword_for_python_api(message: str) -> str:
     """Return an error message with the Python API's argument names in place of the CLI's flags."""
     # `pass --context NAME` becomes `pass context`. A flag within a suggested kubectl command stays as it is.
     message = re.sub(r"(^|pass |check )--(context|kubeconfig)( NAME| FILE)?", r"\1\2", message)

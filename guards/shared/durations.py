@@ -20,13 +20,13 @@ def parse_duration(text: str) -> timedelta:
         form = "h, m and s in this order, each with up to 6 digits"
         raise ValueError(f"{text!r} is not a duration in {form}: write for example 30s, 1.5h or 1h30m")
 
-    duration = timedelta(seconds=go_seconds(text))
+    duration = timedelta(seconds=parse_go_seconds(text))
     if duration.microseconds:
         raise ValueError(f"{text!r} is not a whole number of seconds: write {int(duration.total_seconds()) + 1}s")
     return duration
 
 
-def go_seconds(text: str) -> float:
+def parse_go_seconds(text: str) -> float:
     """Return the seconds in a Go duration such as `10m0s`, `1.5h`, `20ms` or `0`. Raise ValueError if it is invalid."""
     parts = _NUMBER_AND_UNIT.findall(text)
     is_fully_parsed = bool(parts) and "".join(number + unit for number, unit in parts) == text

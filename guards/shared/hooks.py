@@ -16,7 +16,7 @@ from functools import cache
 
 from pydantic import TypeAdapter
 
-PREFIX = "hook-"
+HOOK_TEMPLATE_PREFIX = "hook-"
 """The prefix of the name of each hook's Argo template."""
 
 
@@ -35,10 +35,10 @@ class Phase(StrEnum):
 
     def template_of(self, hook: str) -> str:
         """Return the name of the template of one hook."""
-        return f"{PREFIX}{self.template}-{hook}"
+        return f"{HOOK_TEMPLATE_PREFIX}{self.template}-{hook}"
 
 
-VALUES = {
+HOOK_INPUTS = {
     "cluster": "Name of the Cluster.",
     "namespace": "Namespace of the Cluster.",
     "run": "Name of the Workflow.",
@@ -55,26 +55,26 @@ VALUES = {
     "outcome": "`afterRollout`: `succeeded`, `failed`, `stopped` or `superseded`.",
 }
 """The inputs that a hook may declare. Each is text, and empty where it does not apply or is unknown."""
-DRY_RUN = "dry_run"
+DRY_RUN_INPUT = "dry_run"
 """An extra input of a hook with `drill: true`: `true` in a drill, and empty in a run.
 
-It is not in `VALUES`, because other hooks may have a parameter or a `with` key of this name.
+It is not in `HOOK_INPUTS`, because other hooks may have a parameter or a `with` key of this name.
 """
-ENTRY = "storage_entry"
+STORAGE_ENTRY_INPUT = "storage_entry"
 """An extra input of a storage step: its entry of `storage`."""
-GONE_AT = "gone_at"
+GONE_AT_INPUT = "gone_at"
 """An extra input of a storage step: the time at which the run saw that the Machine no longer exists."""
-SKIP = "skip_command"
+SKIP_COMMAND_INPUT = "skip_command"
 """An extra input of a storage step: the command that skips it."""
-OTHERS = "other_records"
+OTHER_RECORDS_INPUT = "other_records"
 """An extra input of a storage step in a retry: a JSON list of its results for the replacement's other machines."""
 
-CALL = "call"
+CALL_PARAMETER = "call"
 """The name of the Argo parameter that carries the input values of all hooks in one phase, such as `beforeMachine`.
 
 It is the only input of that phase's template. `encode_call` builds its value.
 """
-LONGEST_RESULT = 4_096
+MAX_HOOK_RESULT_BYTES = 4_096
 """The maximum size in bytes of a stored `beforeMachine` hook result. A longer one is not stored."""
 
 _ALL_POOLS_KEY = ""
@@ -90,7 +90,7 @@ def parse_hooks(text: str) -> dict[str, dict[Phase, tuple[str, ...]]]:
     return TypeAdapter(dict[str, dict[Phase, tuple[str, ...]]]).validate_json(text) if text else {}
 
 
-def hooks_of(text: str, phase: Phase, pools: Iterable[str]) -> tuple[str, ...]:
+def select_hook_names(text: str, phase: Phase, pools: Iterable[str]) -> tuple[str, ...]:
     """Return the names of this phase's hooks that apply to any of `pools`, in the order in which they run.
 
     `text` is the run parameter `hooks`, and each pool is given as `control-plane` or `workers/NAME`.
@@ -117,14 +117,14 @@ def encode_call(
 ) -> str:
     """Encode the hooks' input values as base64 JSON, so that Argo cannot mistake a value for a `{{…}}` template tag.
 
-    `calls` has the inputs listed in `VALUES`, and `extra_inputs` any others. Both are keyed by hook name.
+    `calls` has the inputs listed in `HOOK_INPUTS`, and `extra_inputs` any others. Both are keyed by hook name.
     """
     if not calls:
         return ""
 
     inputs_by_hook = {}
     for name, values in calls.items():
-        inputs_by_hook[name] = {key: values.get(key, "") for key in VALUES}
+        inputs_by_hook[name] = {key: values.get(key, "") for key in HOOK_INPUTS}
         if extra_inputs and name in extra_inputs:
             inputs_by_hook[name].update(extra_inputs[name])
 
@@ -140,12 +140,12 @@ def decode_call(call: str) -> dict[str, dict[str, str]]:
         return {}
 
 
-def names_in_call(call: str) -> tuple[str, ...]:
+def hook_names_in_call(call: str) -> tuple[str, ...]:
     """Return the hook names in a result of `encode_call`. Empty for any other input."""
     return tuple(decode_call(call))
 
 
-def values_in_call(call: str) -> dict[str, str]:
+def shared_inputs_in_call(call: str) -> dict[str, str]:
     """Return the input values of a call's first hook. Use it only for values that all hooks share, such as `run`."""
     return next(iter(decode_call(call).values()), {})
 

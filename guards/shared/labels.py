@@ -4,7 +4,7 @@ import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
-OPERATORS = ("In", "NotIn", "Exists", "DoesNotExist")
+SELECTOR_OPERATORS = ("In", "NotIn", "Exists", "DoesNotExist")
 HOST_OPERATORS = ("=", "==", "!=", "in", "notin", "exists", "!", "gt", "lt")
 """The operators of Metal3's `hostSelector`, in lower case."""
 _INTEGER = re.compile(r"[-+]?[0-9]{1,18}")
@@ -25,7 +25,7 @@ class Selector:
         if any(labels.get(key) != value for key, value in self.labels.items()):
             return False
         for key, operator, values in self.expressions:
-            if operator in OPERATORS and not meets_expression(labels.get(key), operator, values):
+            if operator in SELECTOR_OPERATORS and not meets_expression(labels.get(key), operator, values):
                 return False
         return True
 
@@ -51,7 +51,7 @@ def meets_expression(value: str | None, operator: str, values: Collection[str]) 
     return False
 
 
-def meets_requirement(value: str | None, operator: str, values: tuple[str, ...]) -> bool:
+def meets_host_requirement(value: str | None, operator: str, values: tuple[str, ...]) -> bool:
     """Return whether a label value satisfies one hostSelector requirement.
 
     As in Metal3, an invalid requirement matches no host. For example, Metal3 does not accept the operator

@@ -7,7 +7,7 @@ from typing import Any
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Place:
+class SourceLocation:
     """A line in a file."""
 
     path: str
@@ -21,29 +21,29 @@ class Node:
 
     value: Any
     """A scalar, or dict[str, Node], or list[Node]."""
-    place: Place
+    place: SourceLocation
     style: str = ""
     """The YAML style of a scalar: a quote character, a block indicator, or "" for plain."""
-    typed: str = field(default="", compare=False)
+    raw_text: str = field(default="", compare=False)
     """The original text of an unquoted boolean or number, such as `off` or `1.10`. Empty for other values."""
     tag: str = field(default="", compare=False)
     """A scalar's local tag, such as `!` or `!secret`, which is not part of its value. Empty if there is none."""
 
     @property
-    def block(self) -> bool:
+    def is_block(self) -> bool:
         """Return whether this is a block scalar, whose text starts on the line after its key."""
         return self.style in ("|", ">")
 
     @property
-    def quoted(self) -> bool:
+    def is_quoted(self) -> bool:
         return self.style in ("'", '"')
 
     def at(self, *path: str | int) -> "Node | None":
         """Return the node at the path, or None if it is absent or null."""
-        node, missing_path = self.nearest(*path)
+        node, missing_path = self.find_nearest(*path)
         return None if missing_path or node.value is None else node
 
-    def nearest(self, *path: str | int) -> tuple["Node", tuple[str | int, ...]]:
+    def find_nearest(self, *path: str | int) -> tuple["Node", tuple[str | int, ...]]:
         """Return the deepest existing node on the path and the rest of the path, to locate an absent field."""
         node = self
         for depth, key in enumerate(path):
@@ -68,21 +68,21 @@ class Node:
         node = self.at(*path)
         return node.value if node and isinstance(node.value, list) else []
 
-    def plain(self) -> Any:
+    def to_python(self) -> Any:
         """Return the value as plain Python data, without source locations."""
         if isinstance(self.value, dict):
-            return {key: node.plain() for key, node in self.value.items()}
+            return {key: node.to_python() for key, node in self.value.items()}
         if isinstance(self.value, list):
-            return [node.plain() for node in self.value]
+            return [node.to_python() for node in self.value]
         return self.value
 
-    def scalars(self, transform: Callable[["Node"], "Node"]) -> "Node":
+    def map_scalars(self, transform: Callable[["Node"], "Node"]) -> "Node":
         """Return a copy with `transform` applied to every scalar, or this node if nothing changed."""
         if isinstance(self.value, dict):
-            content: Any = {key: node.scalars(transform) for key, node in self.value.items()}
+            content: Any = {key: node.map_scalars(transform) for key, node in self.value.items()}
             unchanged = all(map(is_, content.values(), self.value.values()))
         elif isinstance(self.value, list):
-            content = [node.scalars(transform) for node in self.value]
+            content = [node.map_scalars(transform) for node in self.value]
             unchanged = all(map(is_, content, self.value))
         else:
             return transform(self)
@@ -100,10 +100,10 @@ def _child(value: Any, key: str | int) -> Node | None:
     return None
 
 
-def written(content: Any, place: Place) -> Node:
+def to_node(content: Any, place: SourceLocation) -> Node:
     """Convert plain data to nodes that all have the same source location."""
     if isinstance(content, dict):
-        return Node({key: written(value, place) for key, value in content.items()}, place)
+        return Node({key: to_node(value, place) for key, value in content.items()}, place)
     if isinstance(content, list):
-        return Node([written(value, place) for value in content], place)
+        return Node([to_node(value, place) for value in content], place)
     return Node(content, place)

@@ -4,11 +4,11 @@ import re
 
 from guards.shared.text import printable
 
-LINES = 5
+MAX_LOG_LINES = 5
 """The maximum number of log lines to show."""
-WIDTH = 200
+MAX_LOG_LINE_CHARS = 200
 """The length at which a log line is truncated."""
-IN_A_MESSAGE = 400
+MAX_LOG_CHARS_IN_MESSAGE = 400
 """The maximum length of the log excerpt in a status message."""
 
 _EXECUTOR_LINE = re.compile(r'^time=.* argo=true\b|^\{.*"argo":true|^Error: exit status \d+$')
@@ -19,25 +19,25 @@ _MESSAGE_WITH_LOG = re.compile(r"([^\n]*?\(exit code \d+\)): (.*\n.*)", re.DOTAL
 """Splits Argo's message `main: Error (exit code 1): LOG` into the status and the log."""
 
 
-def last_lines(log: str) -> tuple[str, ...]:
+def tail_hook_log(log: str) -> tuple[str, ...]:
     """Return the last lines that the hook itself has printed, without blank lines, colors and control characters."""
     lines = []
     for raw_line in re.split(r"[\r\n]", log):
-        line = printable(_ESCAPE_SEQUENCE.sub("", raw_line), WIDTH).rstrip()
+        line = printable(_ESCAPE_SEQUENCE.sub("", raw_line), MAX_LOG_LINE_CHARS).rstrip()
         if line and not _EXECUTOR_LINE.search(line):
             lines.append(line)
-    return tuple(lines[-LINES:])
+    return tuple(lines[-MAX_LOG_LINES:])
 
 
-def one_line(message: str) -> str:
+def flatten_hook_message(message: str) -> str:
     """Return Argo's message for a failed hook as one line. With `logInMessage`, that message ends with the log.
 
     `{{` becomes `{ {`, because the text reaches output parameters, where Argo could take it for a template tag.
     """
     if match := _MESSAGE_WITH_LOG.match(message):
         status, full_log = match.groups()
-        log = " | ".join(line.strip() for line in last_lines(full_log))
-        if len(log) > IN_A_MESSAGE:
-            log = "…" + log[1 - IN_A_MESSAGE :]  # the cause is usually printed last
+        log = " | ".join(line.strip() for line in tail_hook_log(full_log))
+        if len(log) > MAX_LOG_CHARS_IN_MESSAGE:
+            log = "…" + log[1 - MAX_LOG_CHARS_IN_MESSAGE :]  # the cause is usually printed last
         message = f"{status}: {log}" if log else status
     return re.sub(r"\{(?=\{)", "{ ", printable(message, len(message)))

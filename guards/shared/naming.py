@@ -9,9 +9,9 @@ DRILL_TEMPLATE = "capi-rollout-drill"
 ARGO_NAMESPACE = "argo"
 """The default namespace of the WorkflowTemplate."""
 
-SUBMITTER = "capi-rollout-submitter"
+SUBMITTER_ACCOUNT = "capi-rollout-submitter"
 """The ServiceAccount with which a user's own Workflow starts runs."""
-GUARDS = "capi-rollout-guards"
+GUARDS_ACCOUNT = "capi-rollout-guards"
 """The ServiceAccount with which a user's own Workflow calls the public guards."""
 
 LOCK_NAMESPACE = "capi-rollout"
@@ -20,7 +20,7 @@ LOCK_NAMESPACE = "capi-rollout"
 It is fixed so that runs in different namespaces share the mutex; no such namespace needs to exist.
 """
 
-RUN_KEPT = timedelta(days=7)
+RUN_RETENTION = timedelta(days=7)
 """How long a finished run's Workflow is kept.
 
 Within this period, a missing Workflow proves that a spec change never started a run.
@@ -29,9 +29,9 @@ Within this period, a missing Workflow proves that a spec change never started a
 RUN_DEADLINE = "48h"
 """The default of `argo.deadline`: Argo fails a run that takes longer."""
 
-CERTIFICATE_NOTICE = timedelta(days=7)
+CERTIFICATE_NOTICE_PERIOD = timedelta(days=7)
 """The minimum warning time before certificates expire, which equals the lowest valid `certificatesExpiryDays`."""
-PATIENCE = timedelta(minutes=55)
+WAIT_OVERDUE_AFTER = timedelta(minutes=55)
 """How long a run waits for something that may never resolve, such as a failing check, before it notifies anyone."""
 
 INSTANCE_LABEL = "workflows.argoproj.io/controller-instanceid"
@@ -51,7 +51,7 @@ It is separate because a credential in TALOS_FOLDER would also enable remediatio
 """
 
 TALOSCTL_FOLDER = "/var/run/capi-rollout/talosctl"
-TALOSCTL = f"{TALOSCTL_FOLDER}/talosctl"
+TALOSCTL_PATH = f"{TALOSCTL_FOLDER}/talosctl"
 """The path in a step's pod at which a sidecar container puts the talosctl binary."""
 
 NOTIFY_FOLDER = "/var/run/capi-rollout/notify"
@@ -72,22 +72,22 @@ SKIP_CHECKS = "machineset.cluster.x-k8s.io/skip-preflight-checks"
 STABLE_CONTROL_PLANE = "ControlPlaneIsStable"
 """The name of Cluster API's preflight check that delays new workers while the control plane is being upgraded."""
 
-MARK = "capi-rollout/"
+KEY_PREFIX = "capi-rollout/"
 """The prefix of the annotations with which operators control a run."""
-SUBMITTED_BY = f"{MARK}submitted-by"
+SUBMITTED_BY = f"{KEY_PREFIX}submitted-by"
 """The Workflow annotation that records who submitted the run."""
-BY_A_WORKFLOW = "workflow/"
+WORKFLOW_SUBMITTER_PREFIX = "workflow/"
 """The prefix of SUBMITTED_BY if a step of a user's Workflow has submitted the run. That Workflow's name follows."""
-BY_THE_BACKSTOP = "cronworkflow/capi-rollout-backstop"
+BACKSTOP_SUBMITTER = "cronworkflow/capi-rollout-backstop"
 """The value of SUBMITTED_BY if the backstop has decided to start the run."""
-STOP_AFTER_MACHINE = f"{MARK}stop-after-machine"
+STOP_AFTER_MACHINE = f"{KEY_PREFIX}stop-after-machine"
 """The Workflow annotation that makes a run finish the current machine, and take no other.
 
 Its value is the Workflow's name, so that it has no effect on the copy that Resubmit makes.
 """
-HOLD_ANNOTATION = f"{MARK}hold"
+HOLD_ANNOTATION = f"{KEY_PREFIX}hold"
 """The Cluster annotation with which an operator puts the rollout on hold."""
-PAUSE_CLUSTER = '{"spec":{"paused":true}}'
+PAUSE_CLUSTER_PATCH = '{"spec":{"paused":true}}'
 """The merge patch that pauses the reconciliation of all objects of a Cluster."""
 
 # Cluster API's annotations for in-place updates.
@@ -99,30 +99,30 @@ UPDATE_MACHINE = "UpdateMachine"
 
 ETCD_LEAVING = "controlplane.cluster.x-k8s.io/etcd-leaving"
 """The Talos control-plane provider sets this Machine annotation to "true" before it removes the etcd member."""
-NUDGE_ANNOTATION = f"{MARK}nudge"
+NUDGE_ANNOTATION = f"{KEY_PREFIX}nudge"
 """The annotation that an operator sets on a pool to make its controller retry at once.
 
 The value does not matter: a change to any annotation of the pool ends the controller's back-off.
 """
 
-GATE_LABEL = f"{MARK}gate"
+GATE_LABEL = f"{KEY_PREFIX}gate"
 GATE_DISABLED = "disabled"
 """The value of GATE_LABEL that excludes a Namespace from the admission policy."""
-GATE_LIVE = "capi-rollout gate is live at resourceVersion "
+GATE_LIVE_PREFIX = "capi-rollout gate is live at resourceVersion "
 """The start of the message by which a run recognizes that the admission policy is active.
 
 The run sends a dry-run write to the RolloutPermit, and an active policy rejects it with this message. The message
 continues with the resourceVersion of the RolloutPermit that the policy sees, and a full stop.
 """
-GATES_SPEC = " It ties each permit to a spec."
+GATES_SPEC_MARKER = " It ties each permit to a spec."
 """Text by which a run recognizes that the installed admission policy supports the RolloutPermit's `status.currentSets`.
 
 The run sends a dry-run write, which an active policy always rejects. A policy that supports the field adds this text to
 its rejection message.
 """
-GATE_CLOCK = " Its clock reads "
+GATE_CLOCK_PREFIX = " Its clock reads "
 """Text by which a run recognizes that permits can expire. The policy's reply to the dry run continues with the time."""
-GATES_DELETE = " It gates the DELETE of the control-plane provider."
+GATES_DELETE_MARKER = " It gates the DELETE of the control-plane provider."
 """The sentence by which the admission policy announces that it also blocks Machine deletions without a permit.
 
 It appears in the policy's reply to a dry-run write. Such blocking is needed for a control-plane provider that deletes a
@@ -217,12 +217,12 @@ def instance_labels(instance_id: str | None) -> dict[str, str]:
     return {INSTANCE_LABEL: instance_id} if instance_id else {}
 
 
-def name_prefix(cluster: str) -> str:
+def run_name_prefix(cluster: str) -> str:
     """Return the start of a submitted run's name. It leaves 17 of the 63 characters that Argo allows."""
     return f"capi-{cluster[:40].rstrip('-')}-"
 
 
-def triggered_workflow(control_plane: str, uid: str, generation: int | str) -> str:
+def triggered_workflow_name(control_plane: str, uid: str, generation: int | str) -> str:
     """Return the name of the Workflow that rolls out one generation of a control plane.
 
     The Argo Events Sensor builds the same name, so a second Workflow for that generation fails with AlreadyExists. The

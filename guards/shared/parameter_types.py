@@ -14,7 +14,7 @@ from pydantic import AfterValidator, BeforeValidator
 from guards.shared.canary import parse_canary
 from guards.shared.durations import parse_duration
 from guards.shared.hooks import parse_hooks
-from guards.shared.preconditions import valid_waiver
+from guards.shared.preconditions import validate_waiver
 
 _DNS_LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _DNS_NAME = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
@@ -78,7 +78,7 @@ def parses_with(parse: Callable[[str], object]) -> AfterValidator:
 
 
 Texts = Annotated[tuple[str, ...], BeforeValidator(_split_optional_names)]
-Waiver = Annotated[str, AfterValidator(valid_waiver)]
+Waiver = Annotated[str, AfterValidator(validate_waiver)]
 Waivers = Annotated[tuple[Waiver, ...], BeforeValidator(_split_optional_names)]
 HooksText = Annotated[str, parses_with(parse_hooks)]
 CanaryText = Annotated[str, parses_with(parse_canary)]

@@ -13,7 +13,7 @@ from enum import StrEnum
 from fnmatch import fnmatchcase
 from itertools import chain
 
-from guards.shared.rules import PRECONDITIONS, RuleId
+from guards.shared.rules import PRECONDITION_RULES, RuleId
 
 _WAIVER = re.compile(r"(?P<rule>[a-z-]+)(?:/(?P<name>[-A-Za-z0-9._*/]{1,320}))?")
 _WORKLOAD_NAME = re.compile(r"(label|resource)/.+|[-a-z0-9*]+/[-a-z0-9.*]+|[^/]*\*[^/]*")
@@ -37,38 +37,38 @@ class Probe(StrEnum):
     """The only probe without a key under `preconditions`. Any entry under `storage` enables it."""
 
 
-PER_MACHINE: dict[Probe, tuple[RuleId, ...]] = {
+PER_MACHINE_PROBES: dict[Probe, tuple[RuleId, ...]] = {
     Probe.LOCAL_VOLUMES: ("local-volume", "unguarded-volume"),
     Probe.STORAGE: ("last-copy", "storage-setup"),
 }
 """The probes that protect data, each with its rules. They hold only the machines on which the data may be stored."""
-PER_MACHINE_RULES = tuple(chain.from_iterable(PER_MACHINE.values()))
-WORKLOADS = "workloads"
+PER_MACHINE_RULES = tuple(chain.from_iterable(PER_MACHINE_PROBES.values()))
+WORKLOADS_ENTRY = "workloads"
 """The entry in the run parameter `preconditions` that enables `preconditions.workloads`.
 
 It is not a `Probe`, because the workloads are read in the background.
 """
-WAIVABLE = (*PRECONDITIONS, "workload")
+WAIVABLE_RULES = (*PRECONDITION_RULES, "workload")
 
 
 def parse_probes(text: str) -> dict[Probe, str]:
     """Parse `references,disruptionBudgets=SECRET` into each probe's Secret name, or "". Raises ValueError."""
     probes = {}
     for entry in filter(None, text.split(",")):
-        if entry == WORKLOADS:
+        if entry == WORKLOADS_ENTRY:
             continue
         match = _PROBE_ENTRY.fullmatch(entry)
         if not match or match["probe"] not in set(Probe):
-            raise ValueError(f"{entry!r} is not one of {', '.join(Probe)}, {WORKLOADS}")
+            raise ValueError(f"{entry!r} is not one of {', '.join(Probe)}, {WORKLOADS_ENTRY}")
         probes[Probe(match["probe"])] = match["secret"] or ""
     return probes
 
 
-def valid_waiver(text: str) -> str:
+def validate_waiver(text: str) -> str:
     """Return the text if it is RULE or RULE/NAME. Raises ValueError."""
     match = _WAIVER.fullmatch(text)
-    if not match or match["rule"] not in WAIVABLE:
-        rules = ", ".join(WAIVABLE)
+    if not match or match["rule"] not in WAIVABLE_RULES:
+        rules = ", ".join(WAIVABLE_RULES)
         raise ValueError(f"{text!r} is not RULE or RULE/NAME, where NAME may contain * and RULE is one of {rules}")
 
     workload_name = match["name"] if match["rule"] == "workload" else None
@@ -78,7 +78,7 @@ def valid_waiver(text: str) -> str:
     return text
 
 
-def how_to_waive(rule: str, name: str) -> str:
+def waiver_instructions(rule: str, name: str) -> str:
     """Return instructions for waiving an unmet precondition."""
     return f"to waive it, add {rule}/{name} to preconditions.waive, export and sync"
 

@@ -11,7 +11,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from guards.shared.remedies import Remedy
 
-OUTPUT = "refusal"
+REFUSAL_OUTPUT = "refusal"
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,7 @@
 """Advice as data: what an operator can do about a finding, and what that can lose.
 
 A finding states why a run waits or has failed. Each of its remedies is one way out: an instruction, usually with a
-command, and any steps that must come first. Operators tend to try the first remedy, so `by_loss` lists the safest
+command, and any steps that must come first. Operators tend to try the first remedy, so `sort_by_risk` lists the safest
 first.
 
 There is one exception. If the operator has already reverted a bad change in git, the run that finishes this revert is
@@ -97,27 +97,27 @@ class Remedy:
         return (self.ends_with_a_run or self.purpose is Purpose.RERUN) and not self.first
 
 
-def safe(text: str, command: str = "", *first: Step) -> Remedy:
+def safe_remedy(text: str, command: str = "", *first: Step) -> Remedy:
     """Return a remedy that loses nothing."""
     return Remedy(text, command, loss=Risk.NOTHING, first=first)
 
 
-def inspection(text: str, command: str) -> Remedy:
+def inspection_remedy(text: str, command: str) -> Remedy:
     """Return a remedy whose command only reads, such as one that shows a log."""
     return Remedy(text, command, loss=Risk.NOTHING, purpose=Purpose.INSPECT)
 
 
-def new_run(command: str, *first: Step, text: str = "start a run", loss: Risk = Risk.NOTHING) -> Remedy:
+def new_run_remedy(command: str, *first: Step, text: str = "start a run", loss: Risk = Risk.NOTHING) -> Remedy:
     """Return a remedy that starts a run after the steps `first`."""
     return Remedy(text, command, loss=loss, first=first, purpose=Purpose.RUN)
 
 
-def rerun(command: str, text: str = "start a run") -> Remedy:
+def suggest_rerun(command: str, text: str = "start a run") -> Remedy:
     """Return the remedy that starts a run after the operator has applied one of the other remedies."""
     return Remedy(text, command, loss=Risk.NOTHING, purpose=Purpose.RERUN)
 
 
-def several(text: str, commands: Iterable[str], purpose: Purpose = Purpose.FIX) -> Remedy:
+def multi_command_remedy(text: str, commands: Iterable[str], purpose: Purpose = Purpose.FIX) -> Remedy:
     """Return a risk-free remedy that consists of running all `commands` in order. There must be at least one."""
     *earlier_commands, last_command = commands
     earlier_steps = tuple(Step(text, command) for command in earlier_commands)
@@ -133,12 +133,12 @@ def in_workload_cluster(remedy: Remedy) -> Remedy:
     return replace(remedy, text=f"in the workload cluster, {remedy.text}")
 
 
-def without_the_lead(remedy: Remedy) -> Remedy:
-    """Return the remedy without the mark of finishing a revert, so that `by_loss` does not move it to the top."""
+def drop_revert_priority(remedy: Remedy) -> Remedy:
+    """Return the remedy without the mark of finishing a revert, so that `sort_by_risk` does not move it to the top."""
     return replace(remedy, purpose=Purpose.RUN) if remedy.finishes_a_revert else remedy
 
 
-def by_loss(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
+def sort_by_risk(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
     """Return the remedies without duplicates, the least destructive first.
 
     Remedies of equal risk keep their order, except that a rerun comes after the fixes. A remedy that finishes a
@@ -152,7 +152,7 @@ def by_loss(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
     return tuple(ordered)
 
 
-def as_json(remedy: Remedy) -> dict[str, object]:
+def remedy_to_json(remedy: Remedy) -> dict[str, object]:
     """Return the form in which `-o json` and webhooks show a remedy."""
     first = [{"text": step.text, "command": step.command} for step in remedy.first]
     return {"text": remedy.text, "command": remedy.command, "loss": remedy.loss.value, "first": first}

@@ -20,7 +20,7 @@ CEPH_CLUSTERS = "cephclusters.ceph.rook.io"
 LINSTOR_SATELLITES = "linstorsatellites.piraeus.io"
 
 
-def of_pool(kind: str) -> str:
+def pool_resource_name(kind: str) -> str:
     """Return the full name of a pool's kind, which is MachineDeployment or a control plane."""
     if kind == "MachineDeployment":
         return MACHINE_DEPLOYMENTS

@@ -39,7 +39,7 @@ StoredRuleId = Annotated[RuleId | Literal[""], GetPydanticSchema(lambda _, schem
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Rule:
+class RuleTraits:
     """How a run and the commands treat a finding of a rule."""
 
     ends_run: bool = False
@@ -52,11 +52,11 @@ class Rule:
     """A repair run ends at this hold too, although an ordinary run waits for the operator."""
     needs_commit: bool = False
     """Only a change of the spec can make this precondition pass."""
-    pages: bool = False
+    triggers_alert: bool = False
     """This wait may never end unless an operator acts, so it counts toward the alert."""
-    may_restart: bool = False
+    timer_may_restart: bool = False
     """The wait's timer can restart indefinitely, so the alert's delay counts from when the wait first began."""
-    warns: bool = False
+    is_warning: bool = False
     """`status` and `explain` show the finding as a warning."""
     is_routine: bool = False
     """The wait is built in and normally short, so the run sends a notification only if it becomes overdue."""
@@ -64,13 +64,13 @@ class Rule:
     """This hold says nothing about a later run, because it ends by itself or has a remedy of its own."""
     awaits_controllers: bool = False
     """This hold ends without an operator, as soon as the controllers have caught up."""
-    blames_hooks: bool = True
+    may_be_caused_by_hooks: bool = True
     """If the wait begins after a machine's before hooks have run, those hooks may have caused it."""
     has_wait_notice: bool = False
     """`status` and `explain` show this wait with its remedies once it is urgent or overdue."""
     headline: str = ""
     """The problem in one short sentence."""
-    awaits: str = ""
+    waiting_for: str = ""
     """The end of the sentence "The rollout is waiting for"."""
     advice: str = ""
     """What to do about a wait that is overdue."""
@@ -78,300 +78,300 @@ class Rule:
 
 _BAD_VERSION = "The new Kubernetes version cannot be rolled out"
 
-GUARDS = {
-    "G1": Rule(),
-    "G2": Rule(),
-    "G3": Rule(),
-    "G4": Rule(),
-    "G5": Rule(),
-    "G6": Rule(),
+BUDGET_RULES = {
+    "G1": RuleTraits(),
+    "G2": RuleTraits(),
+    "G3": RuleTraits(),
+    "G4": RuleTraits(),
+    "G5": RuleTraits(),
+    "G6": RuleTraits(),
 }
 """The rules that limit how many machines may be unavailable. Each scope is evaluated separately."""
-REFUSALS = {
-    "max-surge": Rule(),
-    "max-unavailable": Rule(),
-    "strategy": Rule(),
-    "control-plane-size": Rule(),
-    "provider": Rule(),
-    "has-pools": Rule(),
-    "paused": Rule(
+REFUSAL_RULES = {
+    "max-surge": RuleTraits(),
+    "max-unavailable": RuleTraits(),
+    "strategy": RuleTraits(),
+    "control-plane-size": RuleTraits(),
+    "provider": RuleTraits(),
+    "has-pools": RuleTraits(),
+    "paused": RuleTraits(
         waits_after_commit=True,  # pausing is itself a change of the spec
         is_transient=True,
-        blames_hooks=False,
+        may_be_caused_by_hooks=False,
     ),
-    "hold": Rule(
+    "hold": RuleTraits(
         ends_run=True,
         completes_machine=True,
-        warns=True,
+        is_warning=True,
         is_transient=True,
         headline="An operator has put the rollout on hold",
-        blames_hooks=False,
+        may_be_caused_by_hooks=False,
     ),
-    "parallel-deployments": Rule(),
-    "shared-budget": Rule(),
-    "budget-left": Rule(),
-    "deleting": Rule(),
-    "fence": Rule(),
-    "last-run": Rule(),
-    "stopped": Rule(),
-    "not-requested": Rule(),
-    "health-check": Rule(
-        warns=True,
+    "parallel-deployments": RuleTraits(),
+    "shared-budget": RuleTraits(),
+    "budget-left": RuleTraits(),
+    "deleting": RuleTraits(),
+    "fence": RuleTraits(),
+    "last-run": RuleTraits(),
+    "stopped": RuleTraits(),
+    "not-requested": RuleTraits(),
+    "health-check": RuleTraits(
+        is_warning=True,
     ),
-    "stuck-after": Rule(),
-    "replicas": Rule(),
-    "identity": Rule(),
+    "stuck-after": RuleTraits(),
+    "replicas": RuleTraits(),
+    "identity": RuleTraits(),
 }
 """The problems that make a run fail, either in preflight or when they arise later."""
-OBJECTIONS = {
-    "R-budget": Rule(),
-    "R-ladder": Rule(),
-    "R-others": Rule(),
-    "R-updating": Rule(),
-    "R-restored": Rule(),
-    "R-memory": Rule(),
-    "R-refused": Rule(),
-    "R-deleting": Rule(),
-    "R-foreign": Rule(),
-    "R-hands-off": Rule(),
-    "R-paused": Rule(),
-    "R-hold": Rule(),
-    "R-before": Rule(),
-    "R-own-node": Rule(),
-    "R-sight": Rule(),
-    "R-silence": Rule(),
-    "R-identity": Rule(),
-    "R-maintenance": Rule(),
-    "R-stage": Rule(),
-    "R-infrastructure": Rule(),
-    "R-hook": Rule(),
-    "R-data": Rule(),
-    "R-successor": Rule(),
-    "R-withheld": Rule(),
+REMEDIATION_RULES = {
+    "R-budget": RuleTraits(),
+    "R-ladder": RuleTraits(),
+    "R-others": RuleTraits(),
+    "R-updating": RuleTraits(),
+    "R-restored": RuleTraits(),
+    "R-memory": RuleTraits(),
+    "R-refused": RuleTraits(),
+    "R-deleting": RuleTraits(),
+    "R-foreign": RuleTraits(),
+    "R-hands-off": RuleTraits(),
+    "R-paused": RuleTraits(),
+    "R-hold": RuleTraits(),
+    "R-before": RuleTraits(),
+    "R-own-node": RuleTraits(),
+    "R-sight": RuleTraits(),
+    "R-silence": RuleTraits(),
+    "R-identity": RuleTraits(),
+    "R-maintenance": RuleTraits(),
+    "R-stage": RuleTraits(),
+    "R-infrastructure": RuleTraits(),
+    "R-hook": RuleTraits(),
+    "R-data": RuleTraits(),
+    "R-successor": RuleTraits(),
+    "R-withheld": RuleTraits(),
 }
 """The conditions that block rebooting or deleting a stuck machine, by rule ID."""
-QUORUM = {
-    "Q-others": Rule(),
-    "Q-silent": Rule(),
-    "Q-learner": Rule(),
-    "Q-member": Rule(),
-    "Q-leader": Rule(),
-    "Q-alarm": Rule(),
-    "Q-lists": Rule(),
-    "Q-unmatched": Rule(),
-    "Q-voters": Rule(),
+QUORUM_RULES = {
+    "Q-others": RuleTraits(),
+    "Q-silent": RuleTraits(),
+    "Q-learner": RuleTraits(),
+    "Q-member": RuleTraits(),
+    "Q-leader": RuleTraits(),
+    "Q-alarm": RuleTraits(),
+    "Q-lists": RuleTraits(),
+    "Q-unmatched": RuleTraits(),
+    "Q-voters": RuleTraits(),
 }
 """The etcd conditions that block remediating a control-plane machine, by rule ID."""
-REMARKS = {
-    "newest-spec": Rule(),
-    "window": Rule(
-        awaits="a maintenance window",
+INFO_RULES = {
+    "newest-spec": RuleTraits(),
+    "window": RuleTraits(
+        waiting_for="a maintenance window",
     ),
-    "clock": Rule(),
-    "required-condition": Rule(warns=True),
-    "credential": Rule(),
-    "in-place": Rule(),
-    "update-failed": Rule(warns=True),
-    "drain": Rule(),
-    "etcd-hook": Rule(),
-    "quorum-hold": Rule(),
-    "unserved-hook": Rule(),
-    "stuck-deletion": Rule(),
-    "no-effect": Rule(),
-    "run-limit": Rule(warns=True),
-    "expiring": Rule(),
-    "no-run": Rule(),
-    "stalled-run": Rule(),
-    "note": Rule(),
-    "act": Rule(),
+    "clock": RuleTraits(),
+    "required-condition": RuleTraits(is_warning=True),
+    "credential": RuleTraits(),
+    "in-place": RuleTraits(),
+    "update-failed": RuleTraits(is_warning=True),
+    "drain": RuleTraits(),
+    "etcd-hook": RuleTraits(),
+    "quorum-hold": RuleTraits(),
+    "unserved-hook": RuleTraits(),
+    "stuck-deletion": RuleTraits(),
+    "no-effect": RuleTraits(),
+    "run-limit": RuleTraits(is_warning=True),
+    "expiring": RuleTraits(),
+    "no-run": RuleTraits(),
+    "stalled-run": RuleTraits(),
+    "note": RuleTraits(),
+    "act": RuleTraits(),
 }
 """The informational messages, by rule ID."""
-GATE = {
-    "next": Rule(),
-    "permit": Rule(),
-    "order": Rule(
+GATE_RULES = {
+    "next": RuleTraits(),
+    "permit": RuleTraits(),
+    "order": RuleTraits(
         awaits_controllers=True,
     ),
-    "quorum": Rule(),
-    "budget": Rule(is_transient=True),
-    "unknown": Rule(awaits_controllers=True),
-    "scope": Rule(warns=True, headline="The rollout needs another run"),
-    "replacement": Rule(),
-    "suspended": Rule(pages=True, blames_hooks=False),
-    "maintenance": Rule(
+    "quorum": RuleTraits(),
+    "budget": RuleTraits(is_transient=True),
+    "unknown": RuleTraits(awaits_controllers=True),
+    "scope": RuleTraits(is_warning=True, headline="The rollout needs another run"),
+    "replacement": RuleTraits(),
+    "suspended": RuleTraits(triggers_alert=True, may_be_caused_by_hooks=False),
+    "maintenance": RuleTraits(
         ends_repair_run=True,
-        pages=True,
-        warns=True,
-        blames_hooks=False,
+        triggers_alert=True,
+        is_warning=True,
+        may_be_caused_by_hooks=False,
         headline="A machine is marked for maintenance",
-        awaits="the end of a host's maintenance",
+        waiting_for="the end of a host's maintenance",
     ),
-    "soak": Rule(
-        awaits="a soak time to end",
-        blames_hooks=False,
+    "soak": RuleTraits(
+        waiting_for="a soak time to end",
+        may_be_caused_by_hooks=False,
     ),
-    "check": Rule(
+    "check": RuleTraits(
         headline="A health check holds the rollout",
-        awaits="a health check",
+        waiting_for="a health check",
         advice="repair what the check reports, and the run continues",
         has_wait_notice=True,
     ),
-    "workload": Rule(
+    "workload": RuleTraits(
         is_routine=True,
         headline="A workload does not work after a replacement",
-        awaits="the workloads of a replaced Node",
-        blames_hooks=False,
+        waiting_for="the workloads of a replaced Node",
+        may_be_caused_by_hooks=False,
         has_wait_notice=True,
     ),
-    "baseline": Rule(
+    "baseline": RuleTraits(
         is_routine=True,
-        pages=True,
+        triggers_alert=True,
         headline="The workloads of the next machine cannot be read",
-        awaits="a read of the next machine's workloads",
-        blames_hooks=False,
+        waiting_for="a read of the next machine's workloads",
+        may_be_caused_by_hooks=False,
         has_wait_notice=True,
     ),
-    "heartbeat": Rule(
+    "heartbeat": RuleTraits(
         is_routine=True,
         headline="A missing heartbeat holds the rollout",
     ),
-    "downtime": Rule(
+    "downtime": RuleTraits(
         is_routine=True,
-        awaits="confirmation that a machine stays down",
-        blames_hooks=False,
+        waiting_for="confirmation that a machine stays down",
+        may_be_caused_by_hooks=False,
     ),
-    "recovery": Rule(
-        may_restart=True,
+    "recovery": RuleTraits(
+        timer_may_restart=True,
         headline="A machine that may have a last copy holds the rollout",
-        awaits="confirmation that a machine stays Ready",
+        waiting_for="confirmation that a machine stays Ready",
         advice="if the five minutes keep restarting, check the machine's Ready condition, the lastTransitionTime of "
         "each required condition, pauses, and Cluster API's connection to the workload cluster",
-        blames_hooks=False,
+        may_be_caused_by_hooks=False,
         has_wait_notice=True,
     ),
-    "hook": Rule(
+    "hook": RuleTraits(
         headline="A hook holds the rollout",
-        awaits="a hook",
+        waiting_for="a hook",
         advice="find out why the hook does not finish, or why it has to repeat",
-        blames_hooks=False,
+        may_be_caused_by_hooks=False,
         has_wait_notice=True,
     ),
-    "approval": Rule(pages=True, awaits="your approval", blames_hooks=False),
-    "back-off": Rule(),
-    "unused-permit": Rule(
-        warns=True,
+    "approval": RuleTraits(triggers_alert=True, waiting_for="your approval", may_be_caused_by_hooks=False),
+    "back-off": RuleTraits(),
+    "unused-permit": RuleTraits(
+        is_warning=True,
         headline="A controller does not use its permit",
     ),
-    "delete-machine": Rule(ends_repair_run=True, warns=True),
-    "manual-delete": Rule(warns=True),
-    "override": Rule(warns=True, blames_hooks=False),
-    "unpermitted": Rule(warns=True),
-    "gate": Rule(),
-    "new-run": Rule(
+    "delete-machine": RuleTraits(ends_repair_run=True, is_warning=True),
+    "manual-delete": RuleTraits(is_warning=True),
+    "override": RuleTraits(is_warning=True, may_be_caused_by_hooks=False),
+    "unpermitted": RuleTraits(is_warning=True),
+    "gate": RuleTraits(),
+    "new-run": RuleTraits(
         ends_run=True,
-        warns=True,
+        is_warning=True,
         headline="The rollout needs another run",
     ),
-    "certificates": Rule(),
-    "no-window": Rule(
+    "certificates": RuleTraits(),
+    "no-window": RuleTraits(
         ends_run=True,
-        warns=True,
+        is_warning=True,
         headline="No maintenance window is long enough for a replacement",
     ),
-    "cycle": Rule(
+    "cycle": RuleTraits(
         ends_run=True,
-        warns=True,
-        pages=True,
+        is_warning=True,
+        triggers_alert=True,
         headline="The control plane and the workers wait for each other",
         has_wait_notice=True,
     ),
-    "deadlock": Rule(pages=True),
-    "repair": Rule(
+    "deadlock": RuleTraits(triggers_alert=True),
+    "repair": RuleTraits(
         ends_run=True,
-        warns=True,
+        is_warning=True,
     ),
-    "repair-after": Rule(),
-    "retry": Rule(
+    "repair-after": RuleTraits(),
+    "retry": RuleTraits(
         headline="The named successor cannot be replaced next",
     ),
-    "scale-down": Rule(
+    "scale-down": RuleTraits(
         ends_run=True,
-        warns=True,
+        is_warning=True,
         headline="A scale-down would remove too many machines at once",
     ),
-    "freed-host": Rule(
-        warns=True,
+    "freed-host": RuleTraits(
+        is_warning=True,
         headline="A freed host needs an operator",
-        awaits="a freed host to be wiped",
-        blames_hooks=False,
+        waiting_for="a freed host to be wiped",
+        may_be_caused_by_hooks=False,
         has_wait_notice=True,
     ),
-    "invariant": Rule(),
+    "invariant": RuleTraits(),
 }
 """The rules of enforce mode, by rule ID.
 
 Messages cite these IDs, such as `[quorum]`, to explain why a permit is granted or withheld.
 """
-PRECONDITIONS = {
-    "minor-skip": Rule(
+PRECONDITION_RULES = {
+    "minor-skip": RuleTraits(
         ends_run=True,
         needs_commit=True,
-        warns=True,
+        is_warning=True,
         headline=_BAD_VERSION,
     ),
-    "downgrade": Rule(
+    "downgrade": RuleTraits(
         ends_run=True,
         needs_commit=True,
-        warns=True,
+        is_warning=True,
         headline=_BAD_VERSION,
     ),
-    "kubelet-skew": Rule(
+    "kubelet-skew": RuleTraits(
         ends_run=True,
         needs_commit=True,
-        warns=True,
+        is_warning=True,
         headline=_BAD_VERSION,
     ),
-    "version-skew": Rule(
+    "version-skew": RuleTraits(
         ends_run=True,
         waits_after_commit=True,  # the workers of a commit can arrive one sync wave before its control plane
         needs_commit=True,
-        warns=True,
+        is_warning=True,
         headline=_BAD_VERSION,
     ),
-    "talos-config": Rule(
+    "talos-config": RuleTraits(
         ends_run=True,
         needs_commit=True,
-        warns=True,
+        is_warning=True,
         headline="The Talos configuration is invalid",
     ),
-    "removed-flag": Rule(
+    "removed-flag": RuleTraits(
         ends_run=True,
         needs_commit=True,
-        warns=True,
+        is_warning=True,
         headline="A Kubernetes component would not start with its configuration",
     ),
-    "missing-template": Rule(),
-    "missing-secret": Rule(),
-    "host-match": Rule(),
-    "host-power": Rule(),
-    "host-contention": Rule(),
-    "host-provider": Rule(),
-    "missing-image": Rule(),
-    "disruption-budget": Rule(),
-    "unguarded-volume": Rule(),
-    "local-volume": Rule(),
-    "last-copy": Rule(),
-    "storage-setup": Rule(),
+    "missing-template": RuleTraits(),
+    "missing-secret": RuleTraits(),
+    "host-match": RuleTraits(),
+    "host-power": RuleTraits(),
+    "host-contention": RuleTraits(),
+    "host-provider": RuleTraits(),
+    "missing-image": RuleTraits(),
+    "disruption-budget": RuleTraits(),
+    "unguarded-volume": RuleTraits(),
+    "local-volume": RuleTraits(),
+    "last-copy": RuleTraits(),
+    "storage-setup": RuleTraits(),
 }
 """The ways in which a precondition can fail, keyed by rule ID.
 
 The config key `preconditions.waive` accepts these IDs.
 """
 
-RULES = GUARDS | GATE | PRECONDITIONS | REFUSALS | OBJECTIONS | QUORUM | REMARKS
+RULES = BUDGET_RULES | GATE_RULES | PRECONDITION_RULES | REFUSAL_RULES | REMEDIATION_RULES | QUORUM_RULES | INFO_RULES
 """All rules by their ID."""
 
 
-def traits(rule: str) -> Rule:
+def look_up_rule(rule: str) -> RuleTraits:
     """Return the traits of the rule with this ID, or the defaults if this release does not know the rule."""
-    return RULES.get(rule, Rule())
+    return RULES.get(rule, RuleTraits())

@@ -13,15 +13,15 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, groupby
 from typing import Protocol
 
-from guards.shared.naming import PAUSE_CLUSTER, PAUSED_ANNOTATION
-from guards.shared.remedies import Purpose, Remedy, Risk, by_loss
-from guards.shared.text import cut
+from guards.shared.naming import PAUSE_CLUSTER_PATCH, PAUSED_ANNOTATION
+from guards.shared.remedies import Purpose, Remedy, Risk, sort_by_risk
+from guards.shared.text import truncate_bytes
 
 UNLIMITED = sys.maxsize
 _MORE_REMEDIES_NOTE = "; `explain` lists more remedies"
 
 
-class Cause(Protocol):
+class FindingLike(Protocol):
     """The attributes of a finding that are needed to format it."""
 
     @property
@@ -34,59 +34,59 @@ class Cause(Protocol):
     def remedies(self) -> tuple[Remedy, ...]: ...
 
 
-def advised(cause: str, remedies: Iterable[Remedy], limit: int = UNLIMITED) -> str:
+def format_with_remedies(cause: str, remedies: Iterable[Remedy], limit: int = UNLIMITED) -> str:
     """Return the cause and its remedies as one line, the least destructive remedy first."""
     return _join_within_limit(cause, [tuple(remedies)], limit)
 
 
-def with_fix(cause: str, remedies: Iterable[Remedy]) -> str:
+def format_with_fix(cause: str, remedies: Iterable[Remedy]) -> str:
     """Return the cause and the instructions of its remedies, without `next:` and without commands.
 
     This is for a mistake in a file, where the caller prints its own next command.
     """
-    return f"{cause}; {', or '.join(remedy.text for remedy in by_loss(remedies))}"
+    return f"{cause}; {', or '.join(remedy.text for remedy in sort_by_risk(remedies))}"
 
 
-def cited(cause: Cause) -> str:
+def format_with_rule(cause: FindingLike) -> str:
     """Return a finding's subject, text and rule, without its remedies."""
     return _subject_and_text(cause) + _rule_tag(cause)
 
 
-def message(causes: Sequence[Cause], limit: int = UNLIMITED) -> str:
+def format_findings(causes: Sequence[FindingLike], limit: int = UNLIMITED) -> str:
     """Return the causes as one line, followed once by all their remedies."""
     if len(causes) == 1:
         cause = causes[0]
         tag = _rule_tag(cause)
-        return advised(_subject_and_text(cause), cause.remedies, limit - len(tag)) + tag
+        return format_with_remedies(_subject_and_text(cause), cause.remedies, limit - len(tag)) + tag
 
-    all_causes = "; ".join(cited(cause) for cause in causes)
+    all_causes = "; ".join(format_with_rule(cause) for cause in causes)
     return _join_within_limit(all_causes, [cause.remedies for cause in causes], limit)
 
 
-def failure(causes: Sequence[Cause], label: str = "", limit: int = UNLIMITED) -> str:
+def format_failure(causes: Sequence[FindingLike], label: str = "", limit: int = UNLIMITED) -> str:
     """Return the status message of a failed step, prefixed with `label`.
 
     The message ends with a full stop only if it has no remedies, because a full stop after a command could be
     copied with it.
     """
     prefix = f"{label}: " if label else ""
-    text = message(causes, limit - len(prefix) - 1)
+    text = format_findings(causes, limit - len(prefix) - 1)
     if not any(cause.remedies for cause in causes):
         text = text.removesuffix(".") + "."
     return prefix + text
 
 
-def success(summaries: Iterable[str]) -> str:
+def format_success(summaries: Iterable[str]) -> str:
     """Join the summaries of a successful run's steps into the run's status message."""
     return " · ".join(filter(None, summaries))
 
 
-def referring(cause: Cause) -> tuple[str, tuple[str, ...]]:
+def separate_commands(cause: FindingLike) -> tuple[str, tuple[str, ...]]:
     """Return a finding's text and, separately, its commands. The text refers to them as in `command 2 below`.
 
     The caller can then wrap the text, and print each command on one line so that it can be copied.
     """
-    all_commands = chain.from_iterable(remedy.commands for remedy in by_loss(cause.remedies))
+    all_commands = chain.from_iterable(remedy.commands for remedy in sort_by_risk(cause.remedies))
     commands = tuple(dict.fromkeys(all_commands))
 
     def reference(command: str) -> str:
@@ -96,20 +96,20 @@ def referring(cause: Cause) -> tuple[str, tuple[str, ...]]:
     return _subject_and_text(cause) + advice, commands
 
 
-def instructions(remedy: Remedy) -> Iterator[tuple[str, tuple[str, ...]]]:
+def group_instructions(remedy: Remedy) -> Iterator[tuple[str, tuple[str, ...]]]:
     """Yield the text and the commands of each step. Consecutive steps with one text are shown as one."""
     for index, (text, steps) in enumerate(groupby(remedy.steps, key=lambda step: step.text)):
         instruction = f"then {text}" if index else text
         yield instruction, tuple(step.command for step in steps if step.command)
 
 
-def introduced(groups: Sequence[Sequence[Remedy]]) -> Iterator[tuple[str, Remedy]]:
-    """Yield the remedies in the order of `by_loss`, each after its connecting words, such as `or ` or `then `.
+def with_connecting_words(groups: Sequence[Sequence[Remedy]]) -> Iterator[tuple[str, Remedy]]:
+    """Yield the remedies in the order of `sort_by_risk`, each after its connecting words, such as `or ` or `then `.
 
     Each of the `groups` holds the remedies of one finding, which are alternatives to each other.
     """
     previous: Remedy | None = None
-    for remedy in by_loss(chain.from_iterable(groups)):
+    for remedy in sort_by_risk(chain.from_iterable(groups)):
         yield _conjunction(previous, remedy, groups) + _risk_warning(previous, remedy), remedy
         previous = remedy
 
@@ -131,14 +131,14 @@ def _conjunction(previous: Remedy | None, remedy: Remedy, groups: Sequence[Seque
 def _risk_warning(previous: Remedy | None, remedy: Remedy) -> str:
     """Return the words that warn of a remedy's risk, or "". Consecutive last resorts share one warning."""
     if remedy.finishes_a_revert:
-        return f"{finishing(remedy)}, "
+        return f"{revert_introduction(remedy)}, "
     already_warned = previous is not None and previous.is_last_resort and not previous.finishes_a_revert
     if remedy.is_last_resort and not already_warned:
         return "as a last resort, "
     return ""
 
 
-def finishing(remedy: Remedy) -> str:
+def revert_introduction(remedy: Remedy) -> str:
     """Return the words that introduce a remedy which finishes a revert.
 
     Such a remedy is listed first, where a reader expects the safest one, so the words state its risk.
@@ -147,13 +147,13 @@ def finishing(remedy: Remedy) -> str:
     return f"to finish the revert, which {risk}"
 
 
-def brake(commands: Sequence[str], limit: int = UNLIMITED) -> str:
+def format_pause_commands(commands: Sequence[str], limit: int = UNLIMITED) -> str:
     """Return the suffix of a status message that lists the commands to pause the rollout. Empty if there are none."""
     if not commands:
         return ""
 
     how_to_resume = f"release with {PAUSED_ANNOTATION}- in place of {PAUSED_ANNOTATION}=true"
-    if any(PAUSE_CLUSTER in command for command in commands):
+    if any(PAUSE_CLUSTER_PATCH in command for command in commands):
         how_to_resume += " and false in place of true"
 
     text = f". Brake: {'; '.join(commands)} ({how_to_resume}; while paused no replacement is created)."
@@ -176,24 +176,24 @@ def _join_within_limit(cause: str, groups: Sequence[Sequence[Remedy]], limit: in
     advice = "".join(parts)
     if advice:
         cause = cause.removesuffix(".")
-    return cut(cause, limit - _byte_length(advice)) + advice
+    return truncate_bytes(cause, limit - _byte_length(advice)) + advice
 
 
 def _format_remedies(groups: Sequence[Sequence[Remedy]], format_command: Callable[[str], str]) -> Iterator[str]:
     """Yield the text of each remedy. `format_command` returns what to print for a command."""
-    for words, remedy in introduced(groups):
+    for words, remedy in with_connecting_words(groups):
         steps = []
-        for text, commands in instructions(remedy):
+        for text, commands in group_instructions(remedy):
             command_line = "; ".join(format_command(command) for command in commands)
             steps.append(": ".join(part for part in (text, command_line) if part))
         yield f"; {words}{'; '.join(steps)}"
 
 
-def _subject_and_text(cause: Cause) -> str:
+def _subject_and_text(cause: FindingLike) -> str:
     return ": ".join(filter(None, (cause.subject, cause.text)))
 
 
-def _rule_tag(cause: Cause) -> str:
+def _rule_tag(cause: FindingLike) -> str:
     return f" [{cause.rule}]" if cause.rule else ""
 
 

@@ -17,13 +17,13 @@ from pydantic.alias_generators import to_snake
 
 from guards.shared.check_specs import escape_substitutions
 
-DEFAULTS = "defaults"
+DEFAULTS_KEY = "defaults"
 """The YAML key for default settings in the `siteValues` parameter.
 
 A top-level `defaults` applies to all clusters. A `defaults` under `canary` (soak times and approvals) applies to all
 pools.
 """
-ALL_POOLS = "all"
+ALL_POOLS_KEY = "all"
 """The key under which `hooks` lists the hooks that apply to every pool.
 
 `hooks` is a section of the `siteValues` parameter, which holds the per-cluster settings as YAML.
@@ -47,7 +47,7 @@ def read_site_values(text: str) -> dict[str, dict[str, str]]:
         document = yaml.load(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))  # noqa: S506 - a SafeLoader
         by_cluster = {}
         for cluster, settings in document.items():
-            key = "" if cluster == DEFAULTS else cluster
+            key = "" if cluster == DEFAULTS_KEY else cluster
             by_cluster[key] = {name: _to_parameter_text(name, value) for name, value in settings.items()}
         return _SITE_VALUES.validate_python(by_cluster, strict=True)
     except (yaml.YAMLError, AttributeError, TypeError, RecursionError) as error:
@@ -63,11 +63,11 @@ def _to_parameter_text(name: str, value: Any) -> Any:
         case "windows", list():
             return "; ".join(value)
         case "canary", dict():
-            shared = value.get(DEFAULTS, {})
-            pools = {"" if pool == DEFAULTS else pool: shared | settings for pool, settings in value.items()}
+            shared = value.get(DEFAULTS_KEY, {})
+            pools = {"" if pool == DEFAULTS_KEY else pool: shared | settings for pool, settings in value.items()}
             return json.dumps(pools, separators=(",", ":"))
         case "hooks", dict():
-            pools = {"" if pool == ALL_POOLS else pool: phases for pool, phases in value.items()}
+            pools = {"" if pool == ALL_POOLS_KEY else pool: phases for pool, phases in value.items()}
             return json.dumps(pools, separators=(",", ":"))
         case "storage" | "volumes", list():
             return json.dumps([_with_snake_case_keys(entry) for entry in value], separators=(",", ":"))

@@ -10,7 +10,7 @@ from enum import StrEnum
 
 from guards.shared.hooks import Phase
 
-ROUNDS = "rounds"
+ROUNDS_TEMPLATE = "rounds"
 """The name of the Argo Steps template for a batch of rounds.
 
 It runs in parallel with the step `control-plane` or `workers`.
@@ -21,37 +21,44 @@ ROUND = "round"
 Two other things have the same name: the subcommand that the template's pods run, and the parameter with which they
 pass on the following round.
 """
-MACHINE = "machine"
+MACHINE_TEMPLATE = "machine"
 """The name of the Argo Steps template for a round's hooks and pods. The Argo UI shows it under the Machine's name."""
-NEXT = "next"
+NEXT_ROUND_TEMPLATE = "next"
 """The name of the Argo Script template whose pod waits for a round to begin in the Lease."""
-STAGE = "stage"
+STAGE_TEMPLATE = "stage"
 """The name of the Argo Script template whose pod follows a round.
 
 It waits until the `afterMachine` hooks are due, or else until the round has ended and the following one begins.
 """
 
 # Three inputs of the template `machine`: the round's number, its pool, and its optional stages.
-NUMBER = "number"
-POOL = "pool"
-STAGES = "stages"
+NUMBER_INPUT = "number"
+POOL_INPUT = "pool"
+STAGES_INPUT = "stages"
 
-# The parameter `round` holds the `FIELDS` of a round with `SEPARATOR` between them, or NO_ROUND after the last one.
-FIELDS = (NUMBER, MACHINE, POOL, STAGES, Phase.BEFORE_ROLLOUT.template, Phase.BEFORE_MACHINE.template)
-SEPARATOR = ";"
+# The parameter `round` holds the `ROUND_FIELDS` of a round with `ROUND_SEPARATOR` between them, or NO_ROUND after the last one.
+ROUND_FIELDS = (
+    NUMBER_INPUT,
+    MACHINE_TEMPLATE,
+    POOL_INPUT,
+    STAGES_INPUT,
+    Phase.BEFORE_ROLLOUT.template,
+    Phase.BEFORE_MACHINE.template,
+)
+ROUND_SEPARATOR = ";"
 NO_ROUND = "none"
 
 MACHINE_WEIGHT = 1000
 """The units that one machine adds to Argo's progress column. It dwarfs the one unit that each finished pod adds."""
-CONCLUDE = "conclude"
+CONCLUDE_STEP = "conclude"
 """The name of the Workflow step that revokes all permits and computes the input of the `afterRollout` hooks."""
-NOT_TERMINATED = "not-terminated"
+NOT_TERMINATED_STEP = "not-terminated"
 """The name of the entrypoint's last step."""
-ENDING = "ending"
-"""The name of the template of the step `NOT_TERMINATED`, if there are `afterRollout` hooks."""
-HOOKS_ENDED = "hooks-not-terminated"
-"""The name of the step in `ENDING` that fails if the run was shut down during the `afterRollout` hooks."""
-REFERENCED = "referenced"
+ENDING_TEMPLATE = "ending"
+"""The name of the template of the step `NOT_TERMINATED_STEP`, if there are `afterRollout` hooks."""
+HOOKS_ENDED_STEP = "hooks-not-terminated"
+"""The name of the step in `ENDING_TEMPLATE` that fails if the run was shut down during the `afterRollout` hooks."""
+TEMPLATE_REF_STEP = "referenced"
 """The name of the Argo step that runs a hook defined by `templateRef`."""
 
 

@@ -14,7 +14,7 @@ from functools import cache
 
 from pydantic import TypeAdapter
 
-from guards.shared.hooks import ENTRY
+from guards.shared.hooks import STORAGE_ENTRY_INPUT
 
 
 class StorageKind(StrEnum):
@@ -33,16 +33,16 @@ class Disks(StrEnum):
     KEPT = "kept"
 
 
-NAMESPACES = {
+DEFAULT_NAMESPACES = {
     StorageKind.ROOK: "rook-ceph",
     StorageKind.LONGHORN: "longhorn-system",
     StorageKind.CLOUDNATIVEPG: "",
     StorageKind.LINSTOR: "piraeus-datastore",
 }
 """The default namespace of each system."""
-ACCESS = "access"
+ACCESS_ARGUMENT = "access"
 """The argument of `python -m guards.storage` that only verifies the permissions of later steps."""
-TRIAL = "trial"
+TRIAL_ARGUMENT = "trial"
 """The argument of `python -m guards.storage` that tries a hook phase with the read-only account."""
 
 
@@ -65,7 +65,7 @@ class Entry:
         still found if the user corrects those settings during a replacement.
         """
         name = f"storage-{self.kind}"
-        if self.namespace in ("", NAMESPACES[self.kind]):
+        if self.namespace in ("", DEFAULT_NAMESPACES[self.kind]):
             return name
 
         name += f"-{self.namespace}"
@@ -90,6 +90,6 @@ def parse_storage(text: str) -> tuple[Entry, ...]:
     return _ENTRIES.validate_json(text) if text else ()
 
 
-def step_values(text: str, values: Mapping[str, str]) -> dict[str, dict[str, str]]:
+def storage_step_inputs(text: str, values: Mapping[str, str]) -> dict[str, dict[str, str]]:
     """Return the values that only the storage steps get, by hook name. `text` is the run parameter `storage`."""
-    return {entry.name: {ENTRY: encode_storage([entry]), **values} for entry in parse_storage(text)}
+    return {entry.name: {STORAGE_ENTRY_INPUT: encode_storage([entry]), **values} for entry in parse_storage(text)}

@@ -7,11 +7,11 @@ them.
 from dataclasses import dataclass
 from typing import Self
 
-from guards.shared.naming import MARK
+from guards.shared.naming import KEY_PREFIX
 
-STEP_LABEL = f"{MARK}strict"
+SCALE_DOWN_STEP_LABEL = f"{KEY_PREFIX}strict"
 """The label whose value is the number of machines that one scale-down of a held pool may remove."""
-HELD_ANNOTATION = f"{MARK}held-pools"
+HELD_POOLS_ANNOTATION = f"{KEY_PREFIX}held-pools"
 """The annotation that lists the `HeldPools`."""
 
 

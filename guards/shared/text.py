@@ -25,7 +25,7 @@ _CLAUSE_TOKEN = re.compile(
     """,
     re.VERBOSE,
 )
-"""The tokens that `clauses` looks at. A quotation is a single token, so the punctuation inside it is skipped."""
+"""The tokens that `split_clauses` looks at. A quotation is a single token, so the punctuation inside it is skipped."""
 
 
 def printable(text: str, limit: int) -> str:
@@ -34,7 +34,7 @@ def printable(text: str, limit: int) -> str:
     return plain if len(plain) <= limit else plain[: limit - 1] + _ELLIPSIS
 
 
-def cut(text: str, limit: int) -> str:
+def truncate_bytes(text: str, limit: int) -> str:
     """Truncate the text to at most `limit` bytes of UTF-8."""
     raw = text.encode()
     if len(raw) <= limit:
@@ -43,7 +43,7 @@ def cut(text: str, limit: int) -> str:
     return raw[:kept_bytes].decode(errors="ignore") + _ELLIPSIS  # drops a character that was cut in half
 
 
-def all_or_none(commands: tuple[str, ...], limit: int) -> tuple[str, ...]:
+def all_commands_or_none(commands: tuple[str, ...], limit: int) -> tuple[str, ...]:
     """Return the commands if they fit into `limit` bytes together, and otherwise none.
 
     A failed run offers the commands that pause the rollout. An operator who ran only some of them would believe that
@@ -53,7 +53,7 @@ def all_or_none(commands: tuple[str, ...], limit: int) -> tuple[str, ...]:
     return commands if size <= limit else ()
 
 
-def clauses(text: str) -> list[str]:
+def split_clauses(text: str) -> list[str]:
     """Split a text into lines at its semicolons and full stops, except inside quotations and parentheses."""
     parts = []
     start = 0
@@ -70,7 +70,7 @@ def clauses(text: str) -> list[str]:
     return [part for part in parts if part]
 
 
-def described(value: object) -> str:
+def short_repr(value: object) -> str:
     """Describe an invalid argument in an error message: return its `repr` if that is short, or else its type."""
     text = repr(value)
     return text if len(text) <= _MAX_REPR_CHARS else f"a {type(value).__name__}"

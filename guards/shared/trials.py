@@ -13,27 +13,27 @@ from pydantic import TypeAdapter
 
 from guards.shared.hooks import Phase
 
-DRILL = "drill"
+DRILL_STEP = "drill"
 """The name of the drill's first step, which evaluates the preconditions and checks, and of its subcommand."""
-TRIALS = "trials"
-"""The Argo template that runs `TRY` and `VERDICT` in parallel."""
-TRY = "try"
+TRIALS_TEMPLATE = "trials"
+"""The Argo template that runs `TRY_TEMPLATE` and `VERDICT_TEMPLATE` in parallel."""
+TRY_TEMPLATE = "try"
 """The Argo template that has one task for each trial."""
-VERDICT = "verdict"
+VERDICT_TEMPLATE = "verdict"
 """The Argo template of the pod that waits for the trials, and reports their results."""
-ROWS = "rows"
+ROWS_OUTPUT = "rows"
 """The output parameter that holds a step's rows of the result table, as JSON."""
-SIDECAR = "talosctl"
+SIDECAR_TRIAL = "talosctl"
 """The name of the trial of the talosctl sidecar."""
-LABEL = "capi-rollout/trial"
+TRIAL_LABEL = "capi-rollout/trial"
 """The pod label whose value is the trial's name."""
-NODES = "nodes"
+NODES_INPUT = "nodes"
 """An extra input of a storage step in a drill: the names of the Nodes, separated by commas."""
-PREPARED_BY = "prepared_by"
+PREPARED_BY_INPUT = "prepared_by"
 """An extra input in a drill: the name of the `beforeMachine` trial whose result the hook receives as `prepared`."""
 
 
-class Method(StrEnum):
+class TrialMethod(StrEnum):
     """How a hook is tried."""
 
     CALLED = "called"
@@ -53,7 +53,7 @@ class Method(StrEnum):
 
     @property
     def has_pod(self) -> bool:
-        return self not in (Method.REFERENCE, Method.OPAQUE)
+        return self not in (TrialMethod.REFERENCE, TrialMethod.OPAQUE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +64,7 @@ class Trial:
     """The name of the trial's Argo task, and its key in the input of `hooks.encode_call`."""
     title: str
     """The trial's label in the result table, such as `afterMachine hook confirm`."""
-    method: Method
+    method: TrialMethod
     seconds: int
     """How long the pod may stay pending before the trial fails."""
     secret_keys: tuple[tuple[str, str], ...] = ()
@@ -72,7 +72,7 @@ class Trial:
 
     @property
     def template(self) -> str:
-        return f"{TRY}-{self.name}"
+        return f"{TRY_TEMPLATE}-{self.name}"
 
 
 def trial_name(phase: Phase, hook: str) -> str:

@@ -63,7 +63,7 @@ class Installation:
         """Return whether this is the host of the Sidero Server with this name."""
         return self.uuid.lower() == server.lower()
 
-    def booted_with(self, boot_time: int) -> bool:
+    def is_same_boot(self, boot_time: int) -> bool:
         """Return whether an earlier response with this `boot_time` came from the same boot."""
         return abs(self.boot_time - boot_time) <= _BOOT_TIME_TOLERANCE_SECONDS
 
@@ -86,7 +86,7 @@ class Deletion:
     None if the Machine is not being deleted, or if no DeletionStage applies.
     """
     detail: str
-    unsafe: str
+    unsafe_reason: str
     """The reason why deleting this Machine now would not remove its etcd member safely. Empty if it would."""
     endless_drain: bool
     """True if the Machine has a Node and no drain timeout, so that its drain can block indefinitely."""

@@ -20,7 +20,7 @@ class Data(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Declaration:
+class VolumeDeclaration:
     """What the user has stated about the volumes of a driver, of a StorageClass, or of both."""
 
     driver: str | None = None
@@ -31,16 +31,16 @@ class Declaration:
     """The name of the health check that covers these volumes."""
 
 
-_DECLARATIONS = TypeAdapter(tuple[Declaration, ...], config={"defer_build": True})
+_DECLARATIONS = TypeAdapter(tuple[VolumeDeclaration, ...], config={"defer_build": True})
 
 
-def encode_volumes(declarations: Iterable[Declaration]) -> str:
+def encode_volumes(declarations: Iterable[VolumeDeclaration]) -> str:
     """Return the run parameter `volumes`."""
     entries = tuple(declarations)
     return _DECLARATIONS.dump_json(entries, exclude_none=True).decode() if entries else ""
 
 
 @cache
-def parse_volumes(text: str) -> tuple[Declaration, ...]:
+def parse_volumes(text: str) -> tuple[VolumeDeclaration, ...]:
     """Parse the run parameter `volumes`. Raises ValueError."""
     return _DECLARATIONS.validate_json(text) if text else ()

@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 from guards.shared.durations import parse_duration
 
 DAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
-LONGEST = timedelta(days=7)
+MAX_WINDOW_DURATION = timedelta(days=7)
 _DAY = timedelta(days=1)
 _FULL_DAY_NAMES = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 _DAY_NUMBERS = {name: number % 7 for number, name in enumerate(DAYS + _FULL_DAY_NAMES)}
@@ -30,7 +30,7 @@ class Window:
     days: tuple[int, ...]
     """The weekdays on which the window starts, with Monday as 0."""
     start: time
-    lasts: timedelta
+    duration: timedelta
     zone: str
     fixed_end: bool = False
     """Whether the window ends at a fixed local time instead of after a fixed duration.
@@ -38,7 +38,7 @@ class Window:
     The two differ when daylight saving time starts or ends.
     """
 
-    def around(self, now: datetime) -> Iterator[Opening]:
+    def occurrences_around(self, now: datetime) -> Iterator[Opening]:
         """Yield the start and end of each occurrence of this window from a week ago until two weeks ahead.
 
         Raise ZoneInfoNotFoundError if the time zone is unknown.
@@ -47,7 +47,7 @@ class Window:
         today = now.astimezone(zone).date()
         for offset in range(-7, 15):
             begin = datetime.combine(today + timedelta(days=offset), self.start, zone)
-            end = begin + self.lasts if self.fixed_end else _add_elapsed(begin, self.lasts)
+            end = begin + self.duration if self.fixed_end else _add_elapsed(begin, self.duration)
             if begin.weekday() in self.days and begin.timestamp() < end.timestamp():
                 yield begin, end
 
@@ -96,7 +96,7 @@ def _parse_words(words: list[str]) -> Window:
         raise ValueError(f"it has no duration or end; write for example {start_text} 6h or 22:00-04:00")
 
     start_time = (datetime.min + start).time()
-    return Window(days=days, start=start_time, lasts=duration, zone=_parse_zone_name(rest), fixed_end=bool(dash))
+    return Window(days=days, start=start_time, duration=duration, zone=_parse_zone_name(rest), fixed_end=bool(dash))
 
 
 def _is_duration(word: str) -> bool:
@@ -152,7 +152,7 @@ def _parse_length(parts: list[str]) -> timedelta:
     for part in parts:  # each needs a unit, or `1 30m` would be read as 130 minutes
         parse_duration(part.lower())
     duration = parse_duration(text.lower())
-    if not timedelta(0) < duration <= LONGEST:
+    if not timedelta(0) < duration <= MAX_WINDOW_DURATION:
         raise ValueError(f"it lasts {text}, expected more than 0s and 7 days at most")
     return duration
 
@@ -162,11 +162,11 @@ def parse_windows(text: str) -> tuple[Window, ...]:
     return tuple(parse_window(part.strip()) for part in text.split(";") if part.strip())
 
 
-def openings(windows: Iterable[Window], now: datetime) -> list[Opening]:
+def upcoming_openings(windows: Iterable[Window], now: datetime) -> list[Opening]:
     """Return the current and upcoming maintenance periods in order, merging windows that touch or overlap."""
     occurrences: list[Opening] = []
     for window in windows:
-        occurrences += window.around(now)
+        occurrences += window.occurrences_around(now)
     # Compare timestamps: within one zone, Python compares local times, which repeat when daylight saving time ends.
     occurrences.sort(key=lambda opening: opening[0].timestamp())
 

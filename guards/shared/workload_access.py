@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from guards.shared.storage import StorageKind
 
-KUBECONFIGS = "capi-rollout-kubeconfigs"
+KUBECONFIGS_SECRET = "capi-rollout-kubeconfigs"  # noqa: S105 - a name
 """The Secret in `argo.namespace` with the read-only kubeconfigs, each under the key `<namespace>.<cluster>`."""
 
 
@@ -12,7 +12,7 @@ _CORE_GROUP = ""
 
 
 @dataclass(frozen=True, slots=True)
-class Grant:
+class AccessRule:
     """An RBAC rule in a workload cluster."""
 
     group: str
@@ -27,34 +27,39 @@ class Grant:
     """Whether a run also works without this rule, which an earlier release of `connect` may not have granted."""
 
 
-HEARTBEATS = (Grant("coordination.k8s.io", ("leases",), verbs=("list",), namespace="kube-node-lease"),)
+HEARTBEAT_ACCESS = (AccessRule("coordination.k8s.io", ("leases",), verbs=("list",), namespace="kube-node-lease"),)
 """What a run needs to read the Node Leases."""
-LOCAL_VOLUMES = (Grant(_CORE_GROUP, ("nodes", "persistentvolumeclaims", "persistentvolumes", "pods"), verbs=("list",)),)
+LOCAL_VOLUME_ACCESS = (
+    AccessRule(_CORE_GROUP, ("nodes", "persistentvolumeclaims", "persistentvolumes", "pods"), verbs=("list",)),
+)
 """What `preconditions.localVolumes` needs to find the node-local volumes."""
-EXTERNAL_CEPHS = (Grant("ceph.rook.io", ("cephclusters",), verbs=("list",), advisory=True),)
+EXTERNAL_CEPH_ACCESS = (AccessRule("ceph.rook.io", ("cephclusters",), verbs=("list",), advisory=True),)
 """What a run needs to see that Rook's volumes are stored on a Ceph outside the workload cluster."""
-STORAGE_SYSTEMS = (
-    Grant("longhorn.io", ("nodes",), verbs=("list",), advisory=True),
-    Grant("piraeus.io", ("linstorsatellites",), verbs=("list",), advisory=True),
+STORAGE_SYSTEM_ACCESS = (
+    AccessRule("longhorn.io", ("nodes",), verbs=("list",), advisory=True),
+    AccessRule("piraeus.io", ("linstorsatellites",), verbs=("list",), advisory=True),
 )
 """What `preconditions.allVolumes` needs to detect a storage system that has neither volumes nor running pods."""
-DISRUPTION_BUDGETS = (
-    Grant("policy", ("poddisruptionbudgets",), verbs=("list",)),
-    Grant(_CORE_GROUP, ("pods",), verbs=("list",)),
+DISRUPTION_BUDGET_ACCESS = (
+    AccessRule("policy", ("poddisruptionbudgets",), verbs=("list",)),
+    AccessRule(_CORE_GROUP, ("pods",), verbs=("list",)),
 )
 """What `preconditions.disruptionBudgets` needs."""
-WORKLOADS = (*LOCAL_VOLUMES, Grant("apps", ("daemonsets", "deployments", "statefulsets"), verbs=("list",)))
+WORKLOAD_ACCESS = (
+    *LOCAL_VOLUME_ACCESS,
+    AccessRule("apps", ("daemonsets", "deployments", "statefulsets"), verbs=("list",)),
+)
 """What `preconditions.workloads` needs."""
 
 
 def connected_key(namespace: str, cluster: str) -> str:
-    """Return the key in `KUBECONFIGS` that records that `capi-rollout connect` has set up this cluster.
+    """Return the key in `KUBECONFIGS_SECRET` that records that `capi-rollout connect` has set up this cluster.
 
     If the key exists, runs require recent heartbeats from the cluster's Nodes.
     """
     return f"{namespace}.{cluster}_connected"
 
 
-def storage_secret(kind: StorageKind) -> str:
-    """Return the name of the Secret with the kubeconfigs that may change a storage system, keyed like `KUBECONFIGS`."""
+def storage_secret_name(kind: StorageKind) -> str:
+    """Return the name of the Secret with the kubeconfigs that may change a storage system, keyed like `KUBECONFIGS_SECRET`."""
     return f"capi-rollout-storage-{kind}"

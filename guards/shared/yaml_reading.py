@@ -14,7 +14,7 @@ from typing import Any
 
 import yaml
 
-from guards.shared.located import Node, Place
+from guards.shared.located import Node, SourceLocation
 
 _LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _CORE_TAG_PREFIX = "tag:yaml.org,2002:"
@@ -35,52 +35,52 @@ _TYPES_BY_TAG: dict[str, tuple[type, ...]] = {
 }
 """The allowed Python types for each YAML core tag."""
 
-DIGITS = 400
+MAX_NUMBER_CHARS = 400
 """The maximum length of a YAML number, in characters. A longer one is parsed as a string, as in Kubernetes.
 
 The limit also avoids integers of over 4,300 digits, which Python refuses to print.
 """
-ALIASED = 100_000
+MAX_ALIASED_VALUES = 100_000
 """The maximum number of values that one document's aliases may expand to. Typical files have a few hundred."""
-VALUES = 3_000_000
+MAX_YAML_VALUES = 3_000_000
 """The maximum number of YAML values in one verified repository: about 50,000 manifests, ten seconds and 400 MiB."""
-LEVELS = 200
+MAX_YAML_DEPTH = 200
 """The maximum nesting depth of one document. Large CustomResourceDefinitions need a fraction of it."""
 
 
-class TooMany(Exception):
+class YamlLimitExceeded(Exception):
     """Raised if the YAML files being read exceed a resource limit. The message names the limit."""
 
 
-class NotYaml(Exception):
+class InvalidYaml(Exception):
     """Raised for a syntax error. `place` is its file and line."""
 
-    def __init__(self, place: Place, reason: str) -> None:
+    def __init__(self, place: SourceLocation, reason: str) -> None:
         super().__init__(reason)
         self.place = place
 
 
-class Budget:
+class ValueQuota:
     """A counter of how many more YAML values may be parsed before the limit is reached. Aliases count as expanded."""
 
     def __init__(self) -> None:
-        self.left = VALUES
+        self.remaining = MAX_YAML_VALUES
 
 
-def documents(text: str, path: str, line_offset: int = 0, budget: Budget | None = None) -> Iterator[Node]:
+def parse_documents(text: str, path: str, line_offset: int = 0, budget: ValueQuota | None = None) -> Iterator[Node]:
     """Yield the non-empty YAML documents in `text`. `line_offset` is the number of lines before it in its file.
 
-    Raises `NotYaml` at the first invalid document, after yielding the earlier ones. Raises `TooMany` if a size limit is
-    exceeded, and RecursionError if a document is nested more than `LEVELS` deep.
+    Raises `InvalidYaml` at the first invalid document, after yielding the earlier ones. Raises `YamlLimitExceeded` if a size limit is
+    exceeded, and RecursionError if a document is nested more than `MAX_YAML_DEPTH` deep.
     """
-    budget = budget or Budget()
+    budget = budget or ValueQuota()
     try:
         events = yaml.parse(text, Loader=_LOADER)
         for event in events:
             if isinstance(event, yaml.DocumentStartEvent):
-                document = _DocumentBuilder(events, path, line_offset, budget.left)
+                document = _DocumentBuilder(events, path, line_offset, budget.remaining)
                 node = document.root()
-                budget.left -= document.size
+                budget.remaining -= document.size
                 if node.value is not None:
                     yield node
     except yaml.MarkedYAMLError as error:
@@ -88,12 +88,12 @@ def documents(text: str, path: str, line_offset: int = 0, budget: Budget | None 
         is_unclosed = error.context and re.search("quoted|flow", error.context)
         mark = error.context_mark if is_unclosed else error.problem_mark
         assert mark is not None
-        place = Place(path, line_offset + mark.line + 1)
+        place = SourceLocation(path, line_offset + mark.line + 1)
         parts = (error.context, error.problem, _whitespace_hint(text, mark.line))
-        raise NotYaml(place, " ".join(part for part in parts if part)) from error
+        raise InvalidYaml(place, " ".join(part for part in parts if part)) from error
     except yaml.reader.ReaderError as error:
         line = line_offset + text.encode()[: error.position].count(b"\n") + 1  # libyaml counts bytes
-        raise NotYaml(Place(path, line), f"{error.reason} (character {error.character!r})") from error
+        raise InvalidYaml(SourceLocation(path, line), f"{error.reason} (character {error.character!r})") from error
 
 
 def _whitespace_hint(text: str, line_number: int) -> str:
@@ -127,18 +127,18 @@ class _DocumentBuilder:
 
     def _build_node(self, event: Any, line: int) -> Node:
         """Build the node that starts with this event. `line` is that of its key, or its own if it has no key."""
-        place = Place(self._path, self._line_offset + line + 1)
+        place = SourceLocation(self._path, self._line_offset + line + 1)
         if isinstance(event, yaml.AliasEvent):
             node = self._resolve_alias(event)
-            return Node(node.value, place, style=node.style, typed=node.typed, tag=node.tag)
+            return Node(node.value, place, style=node.style, raw_text=node.raw_text, tag=node.tag)
 
         if event.anchor:
             self._anchors[event.anchor] = None
         size_before = self.size
         self._count_values(1)
         self._depth += 1
-        if self._depth > LEVELS:
-            raise RecursionError(f"more than {LEVELS} levels")
+        if self._depth > MAX_YAML_DEPTH:
+            raise RecursionError(f"more than {MAX_YAML_DEPTH} levels")
 
         if isinstance(event, yaml.ScalarEvent):
             node = _build_scalar(event, place)
@@ -162,8 +162,8 @@ class _DocumentBuilder:
 
         node, size = anchored
         self._aliased_values += size
-        if self._aliased_values > ALIASED:
-            raise _syntax_error(event, f"aliases that stand for more than {ALIASED:,} values")
+        if self._aliased_values > MAX_ALIASED_VALUES:
+            raise _syntax_error(event, f"aliases that stand for more than {MAX_ALIASED_VALUES:,} values")
         self._count_values(size)
         return node
 
@@ -171,7 +171,7 @@ class _DocumentBuilder:
         """Add to the number of values in the document, and raise if the limit is exceeded."""
         self.size += values
         if self.size > self._max_size:
-            raise TooMany(f"{VALUES:,} values")
+            raise YamlLimitExceeded(f"{MAX_YAML_VALUES:,} values")
 
     def _build_sequence(self) -> list[Node]:
         elements = []
@@ -206,7 +206,7 @@ class _DocumentBuilder:
         if not isinstance(event, yaml.ScalarEvent):
             raise _syntax_error(event, "a key that is not text")
         if event.anchor:
-            node = Node(event.value, Place(self._path, self._line_offset + 1))
+            node = Node(event.value, SourceLocation(self._path, self._line_offset + 1))
             self._anchors[event.anchor] = node, 1
         return str(event.value)
 
@@ -228,23 +228,23 @@ def _is_plain(event: Any) -> bool:
     return bool(event.implicit[0])
 
 
-def _build_scalar(event: Any, place: Place) -> Node:
+def _build_scalar(event: Any, place: SourceLocation) -> Node:
     value = _scalar_value(event)
     raw_text = event.value if event.tag is None and isinstance(value, int | float) else ""
     tag = (event.tag or "").replace(_CORE_TAG_PREFIX, "!!")
     if not tag.startswith("!") or tag.removeprefix("!!") in (*_TYPES_BY_TAG, "str"):
         tag = ""  # only a local tag is kept; the type of the value shows a core tag
-    return Node(value, place, style=event.style or "", typed=raw_text, tag=tag)
+    return Node(value, place, style=event.style or "", raw_text=raw_text, tag=tag)
 
 
 def _scalar_value(event: Any) -> Any:
     """Return the Python value of a scalar event, according to its tag and its quoting."""
     if event.tag is None:
-        return plain_value(event.value) if _is_plain(event) else _scalar_text(event)
+        return parse_plain_scalar(event.value) if _is_plain(event) else _scalar_text(event)
     kind = event.tag.removeprefix(_CORE_TAG_PREFIX)
     if kind not in _TYPES_BY_TAG:
         return _scalar_text(event)  # unknown tags such as `!secret` or `!vault` are plain data
-    value = plain_value(event.value)
+    value = parse_plain_scalar(event.value)
     if type(value) not in _TYPES_BY_TAG[kind]:
         raise _syntax_error(event, f"{event.value[:40]!r} is not a valid {kind}")
     return value
@@ -256,11 +256,11 @@ def _scalar_text(event: Any) -> Any:
 
 
 @lru_cache(4096)
-def plain_value(text: str) -> Any:
+def parse_plain_scalar(text: str) -> Any:
     """Return the typed value of an unquoted scalar. Dates and base-60 numbers stay strings, as in Kubernetes."""
     if text in _CONSTANTS:
         return _CONSTANTS[text]
-    if text[0] not in "+-.0123456789" or len(text) > DIGITS:
+    if text[0] not in "+-.0123456789" or len(text) > MAX_NUMBER_CHARS:
         return text
     if _INTEGER.fullmatch(text):
         return _parse_integer(text)

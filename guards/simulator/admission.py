@@ -15,16 +15,16 @@ from datetime import datetime
 from guards.kube.errors import Invalid
 from guards.kube.ports import Object
 from guards.shared.strict import HeldPools
-from guards.simulator.records import MachineRecord, Pool, Record, SetRecord
+from guards.simulator.records import MachineRecord, MachineSetRecord, ObjectRecord, PoolRecord
 
-ETCD_LEAVING = "controlplane.cluster.x-k8s.io/etcd-leaving"
+ETCD_LEAVING_ANNOTATION = "controlplane.cluster.x-k8s.io/etcd-leaving"
 ETCD_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
 KUBEADM_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/kcp-cleanup"
-DESIRED_REPLICAS = "machinedeployment.clusters.x-k8s.io/desired-replicas"
+DESIRED_REPLICAS_ANNOTATION = "machinedeployment.clusters.x-k8s.io/desired-replicas"
 
 
 @dataclass(frozen=True, slots=True)
-class Revision:
+class PermitRevision:
     """One version of the RolloutPermit in the simulated API server's history.
 
     `status` is None if the object was deleted.
@@ -51,7 +51,7 @@ class Admission:
         """Whether the policy has a binding, and so is in effect."""
         self.gates_delete = False
         """Whether the simulated policy also gates Machine deletion, as it does for community Talos and kubeadm."""
-        self.hook = ETCD_HOOK
+        self.pre_terminate_hook = ETCD_HOOK
         """The pre-terminate hook of the provider whose DELETE is gated."""
         self.exempt: set[str] = set()
         """The names of the pools that the simulated admission policy does not gate."""
@@ -59,11 +59,11 @@ class Admission:
         """The pools whose scale-down needs a permit too. See `strict.enable`."""
         self.lag = 0.0
         """Seconds until admission sees a write to the RolloutPermit."""
-        self.frozen: Revision | None = None
-        """The version at which the API server's cache is stuck, or None. To freeze the cache, set it to `cached`."""
-        self.revisions: list[Revision] = []
+        self.frozen: PermitRevision | None = None
+        """The version at which the API server's cache is stuck, or None. To freeze the cache, set it to `cached_revision`."""
+        self.revisions: list[PermitRevision] = []
         """Every write to the RolloutPermit, oldest first."""
-        self.deliver: Callable[[Record], bool] = lambda record: True
+        self.deliver: Callable[[ObjectRecord], bool] = lambda record: True
         """Called when a write that needs a permit is admitted. Tests use it to delay the write.
 
         It returns whether the write is stored now.
@@ -71,17 +71,17 @@ class Admission:
 
     def store(self, version: int, status: Object | None) -> None:
         """Record a write to the RolloutPermit."""
-        self.revisions.append(Revision(self._seconds(), version, deepcopy(status)))
+        self.revisions.append(PermitRevision(self._seconds(), version, deepcopy(status)))
 
     @property
-    def cached(self) -> Revision:
+    def cached_revision(self) -> PermitRevision:
         """Return the API server's cached copy of the RolloutPermit, which may lag behind the latest write."""
         if self.frozen:
             return self.frozen
         for revision in reversed(self.revisions):
             if revision.seconds + self.lag <= self._seconds():
                 return revision
-        return Revision(seconds=0, version=0, status=None)
+        return PermitRevision(seconds=0, version=0, status=None)
 
     def admits_leaving(self, machine: MachineRecord, *, delete: bool = False) -> bool:
         """Return whether the admission policy lets the provider take this control-plane Machine out of service.
@@ -104,10 +104,10 @@ class Admission:
         """Return whether the admission policy lets the control-plane provider delete this Machine."""
         if not self.gates_delete:
             return True
-        needs_no_permit = self.hook not in machine.annotations or _is_remediated(machine)
+        needs_no_permit = self.pre_terminate_hook not in machine.annotations or _is_remediated(machine)
         return self._apply_binding(needs_no_permit or self.admits_leaving(machine, delete=True))
 
-    def admits_replicas(self, machine_set: SetRecord, replicas: int, ready: int = 0) -> bool:
+    def admits_replicas(self, machine_set: MachineSetRecord, replicas: int, ready: int = 0) -> bool:
         """Return whether the controller may scale the MachineSet to `replicas`.
 
         `ready` is its number of Ready machines.
@@ -127,9 +127,9 @@ class Admission:
         needs_permit = removes_machines and machine_set.deleted is None
         return self._apply_binding(not needs_permit or self._admits(machine_set, covers))
 
-    def admits_current(self, pool: Pool, machine_set: str) -> bool:
+    def admits_switch_to(self, pool: PoolRecord, machine_set: str) -> bool:
         """Return whether the controller may switch to this MachineSet, by creating it or by raising its revision."""
-        status = self.cached.status or {}
+        status = self.cached_revision.status or {}
         current = status.get("currentSets", {}).get(pool.name, machine_set)
         may_switch = current == machine_set or self._is_ungated(pool) or self._current_sets_expired(status)
         return self._apply_binding(may_switch)
@@ -140,7 +140,7 @@ class Admission:
         Without a binding every write is admitted. If the RolloutPermit is missing, the binding denies every write
         before the policy is evaluated, even in an exempt pool.
         """
-        return not self.bound or (self.cached.status is not None and is_valid)
+        return not self.bound or (self.cached_revision.status is not None and is_valid)
 
     def _current_sets_expired(self, status: Object) -> bool:
         """Return whether `currentSets` and all worker permits have expired.
@@ -157,7 +157,7 @@ class Admission:
 
     def _active_overrides(self, *, delete: bool) -> Object:
         """Return the overrides in effect by KIND/NAME. An override with an expiry never admits a DELETE."""
-        status = self.cached.status or {}
+        status = self.cached_revision.status or {}
         in_effect = {}
         for target, entry in (status.get("overrides") or {}).items():
             if delete and self.has_clock and "expiresAt" in entry:
@@ -166,12 +166,12 @@ class Admission:
                 in_effect[target] = entry
         return in_effect
 
-    def _admits(self, record: Record, covers: Callable[[Object], bool], *, delete: bool = False) -> bool:
+    def _admits(self, record: ObjectRecord, covers: Callable[[Object], bool], *, delete: bool = False) -> bool:
         """Return whether the write to this object has a permit or an override, or its pool needs neither.
 
         `covers` decides whether one permit or override for the object allows this particular write.
         """
-        entries = _unrevoked_permits(self.cached.status or {})
+        entries = _unrevoked_permits(self.cached_revision.status or {})
         if not delete:  # a DELETE has no clock
             entries = [permit for permit in entries if not self._has_expired(permit.get("expiresAt"))]
         override = self._active_overrides(delete=delete).get(f"{record.kind}/{record.name}")
@@ -182,11 +182,13 @@ class Admission:
             return self.deliver(record)
         return self._is_ungated(record.owner, delete=delete)
 
-    def _is_ungated(self, owner: Record | None, *, delete: bool = False) -> bool:
+    def _is_ungated(self, owner: ObjectRecord | None, *, delete: bool = False) -> bool:
         """Return whether this owner, or one above it, is exempt or has an override."""
         overrides = self._active_overrides(delete=delete)
         while owner is not None:
-            if f"{owner.kind}/{owner.name}" in overrides or (isinstance(owner, Pool) and owner.name in self.exempt):
+            if f"{owner.kind}/{owner.name}" in overrides or (
+                isinstance(owner, PoolRecord) and owner.name in self.exempt
+            ):
                 return True
             owner = owner.owner
         return False
@@ -197,7 +199,7 @@ class Admission:
             return
 
         prefix = "ValidatingAdmissionPolicy denied request:"
-        if self.cached.status is None:
+        if self.cached_revision.status is None:
             raise Invalid(f"{prefix} no params found for policy binding with `Deny` parameterNotFoundAction")
         if "probe" in status:
             raise Invalid(f"{prefix} {self._answer_to_probe(status)}")
@@ -212,7 +214,7 @@ class Admission:
 
     def _answer_to_probe(self, status: Object) -> str:
         """Return the denial from which a run learns that the gate is live, and what it can do."""
-        answer = f"capi-rollout gate is live at resourceVersion {self.cached.version}. It ties each permit to a spec."
+        answer = f"capi-rollout gate is live at resourceVersion {self.cached_revision.version}. It ties each permit to a spec."
         if self.has_clock and "currentSetsExpireAt" in status:
             answer += f" Its clock reads {self._wall():%Y-%m-%dT%H:%M:%SZ}."
         if self.gates_delete:

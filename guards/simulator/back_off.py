@@ -3,10 +3,10 @@
 Source: cluster-api v1.14.2, util/controller/builder.go, typedItemExponentialFailureRateLimiter.When.
 """
 
-from guards.simulator.records import Pool
-from guards.simulator.state import State
+from guards.simulator.records import PoolRecord
+from guards.simulator.state import ClusterState
 
-RESYNC = 600.0
+RESYNC_SECONDS = 600.0
 """Seconds between periodic reconciles, which cap the back-off."""
 _MIN_DELAY_SECONDS = 1
 _BASE_DELAY_SECONDS = 0.005
@@ -14,9 +14,9 @@ _BASE_DELAY_SECONDS = 0.005
 _MAX_DOUBLINGS = 20
 
 
-def back_off(world: State, pool: Pool) -> None:
+def back_off(world: ClusterState, pool: PoolRecord) -> None:
     """Count a failed reconcile of the pool, and schedule the next attempt."""
     delay = _MIN_DELAY_SECONDS + _BASE_DELAY_SECONDS * 2 ** min(pool.failures, _MAX_DOUBLINGS)
     pool.failures += 1
-    until_resync = RESYNC - world.engine.seconds % RESYNC
+    until_resync = RESYNC_SECONDS - world.engine.seconds % RESYNC_SECONDS
     world.requeue(pool, min(delay, until_resync))

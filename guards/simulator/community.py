@@ -11,34 +11,34 @@ from datetime import datetime, timedelta
 
 from guards.shared.naming import UPDATE_IN_PROGRESS
 from guards.simulator import stored
-from guards.simulator.admission import ETCD_HOOK, ETCD_LEAVING
+from guards.simulator.admission import ETCD_HOOK, ETCD_LEAVING_ANNOTATION
 from guards.simulator.control_plane import (
-    RETRY,
+    PROVIDER_RETRY_SECONDS,
     add_hooks,
-    etcd_healthy,
-    next_to_go,
-    outdated_in,
-    surge_of,
-    waiting_for_hook,
+    find_outdated,
+    find_waiting_for_hook,
+    is_etcd_healthy,
+    max_surge_of,
+    select_for_deletion,
     write_status,
 )
-from guards.simulator.deletion import delete
-from guards.simulator.etcd import quorum
+from guards.simulator.deletion import delete_machine
+from guards.simulator.etcd import quorum_size
 from guards.simulator.lifecycle import create_machine, provision
-from guards.simulator.records import MachineRecord, Pool
-from guards.simulator.state import State
+from guards.simulator.records import MachineRecord, PoolRecord
+from guards.simulator.state import ClusterState
 from guards.simulator.updates import start_update
-from guards.simulator.wire import instant
+from guards.simulator.wire import format_timestamp
 
-OBSERVED_AT = "controlplane.cluster.x-k8s.io/etcd-cleanup-observed-at"
-FAIL_OPEN = timedelta(minutes=2)
+CLEANUP_STARTED_ANNOTATION = "controlplane.cluster.x-k8s.io/etcd-cleanup-observed-at"
+ETCD_CLEANUP_TIMEOUT = timedelta(minutes=2)
 """The time after which the provider gives up removing an etcd member: the default of --etcd-cleanup-timeout."""
-HOOK_RETRY = 15.0
-EVENT_REFRESH = timedelta(minutes=30)
+HOOK_RETRY_SECONDS = 15.0
+EVENT_REFRESH_INTERVAL = timedelta(minutes=30)
 """The interval at which client-go rewrites a recurring Kubernetes event. It writes the first repetition at once."""
 
 
-def reconcile_community(world: State, pool: Pool) -> None:
+def reconcile_community(world: ClusterState, pool: PoolRecord) -> None:
     """Simulate one reconcile of the community Talos control-plane provider.
 
     Do nothing, not even process the etcd pre-terminate hook, if the control plane is paused or the provider is down.
@@ -50,23 +50,23 @@ def reconcile_community(world: State, pool: Pool) -> None:
     add_hooks(world, machines, ETCD_HOOK)
     _handle_pre_terminate_hook(world, machines)
     if all(machine.node_seen for machine in machines):
-        world.etcd.audit({machine.hostname for machine in machines})
+        world.etcd.remove_unknown_members({machine.hostname for machine in machines})
 
     scaling_message = _scale(world, pool, machines)
     write_status(world, pool, machines, resized=scaling_message)
 
 
-def _scale(world: State, pool: Pool, machines: list[MachineRecord]) -> str:
+def _scale(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord]) -> str:
     """Create or delete at most one control-plane Machine.
 
     Return the message of the Resized=False condition, or "" if no scaling is needed.
     """
-    outdated = outdated_in(pool, machines)
+    outdated = find_outdated(pool, machines)
     if pool.in_place and _try_update_in_place(world, machines, outdated):
         outdated = []
 
     counts = f"control plane to {pool.replicas} replicas (actual {len(machines)})"
-    surge = surge_of(pool) if outdated else 0
+    surge = max_surge_of(pool) if outdated else 0
     if len(machines) < pool.replicas + surge:
         failure = _preflight_failure(world, machines)
         if not failure:
@@ -80,17 +80,17 @@ def _scale(world: State, pool: Pool, machines: list[MachineRecord]) -> str:
     if len(machines) == 1:
         return "Cannot scale down control plane nodes to 0"
 
-    leaving = next_to_go(machines, outdated)
+    leaving = select_for_deletion(machines, outdated)
     failure = _preflight_failure(world, machines, leaving)
     if not failure and all(machine.booted for machine in machines):
         if world.admission.admits_delete(leaving):
-            delete(world, leaving)
+            delete_machine(world, leaving)
         else:
-            world.requeue(pool, RETRY)
+            world.requeue(pool, PROVIDER_RETRY_SECONDS)
     return f"Scaling down {counts}: {failure}".removesuffix(": ")
 
 
-def _try_update_in_place(world: State, machines: list[MachineRecord], outdated: list[MachineRecord]) -> bool:
+def _try_update_in_place(world: ClusterState, machines: list[MachineRecord], outdated: list[MachineRecord]) -> bool:
     """Start an in-place update of the oldest eligible machine. Return False if the machines must be replaced.
 
     A Machine counts as up to date as soon as its update has begun. The provider therefore starts the next update
@@ -107,15 +107,15 @@ def _try_update_in_place(world: State, machines: list[MachineRecord], outdated: 
         return False
 
     oldest = min(eligible, key=lambda machine: machine.created)
-    if etcd_healthy(world, machines):
+    if is_etcd_healthy(world, machines):
         if world.admission.admits_leaving(oldest):
             start_update(world, oldest, oldest.pool.template)
         else:
-            world.requeue(oldest.pool, RETRY)
+            world.requeue(oldest.pool, PROVIDER_RETRY_SECONDS)
     return True
 
 
-def _preflight_failure(world: State, machines: list[MachineRecord], leaving: MachineRecord | None = None) -> str:
+def _preflight_failure(world: ClusterState, machines: list[MachineRecord], leaving: MachineRecord | None = None) -> str:
     """Return why the provider's preflight checks fail, or "" if they pass."""
     if deleting := sorted(machine.name for machine in machines if machine.deleted):
         return f"waiting for machines to be deleted: {', '.join(deleting)}"
@@ -124,30 +124,30 @@ def _preflight_failure(world: State, machines: list[MachineRecord], leaving: Mac
     for machine in machines:
         if machine is not leaving and not machine.node_seen:
             failures.append(f'machine "{machine.name}" does not have a corresponding Node yet')
-    if not etcd_healthy(world, machines):
+    if not is_etcd_healthy(world, machines):
         running = sum(member.up for member in world.etcd.voters)
         failures.append(f"etcd cluster is not healthy: expected to have {len(machines)} members, got {running}")
     return "; ".join(failures)
 
 
-def _handle_pre_terminate_hook(world: State, machines: list[MachineRecord]) -> None:
+def _handle_pre_terminate_hook(world: ClusterState, machines: list[MachineRecord]) -> None:
     """Remove the etcd member of the oldest deleting Machine, then release its pre-terminate hook."""
-    leaving = waiting_for_hook(machines, ETCD_HOOK)
+    leaving = find_waiting_for_hook(machines, ETCD_HOOK)
     if leaving is None:
         return
-    if OBSERVED_AT not in leaving.annotations:
-        leaving.annotations[OBSERVED_AT] = instant(world.wall())
+    if CLEANUP_STARTED_ANNOTATION not in leaving.annotations:
+        leaving.annotations[CLEANUP_STARTED_ANNOTATION] = format_timestamp(world.wall_clock())
         world.touch(leaving)
 
     other_machines = [machine for machine in machines if machine is not leaving]
     if _remove_member(world, leaving, other_machines):
-        del leaving.annotations[ETCD_HOOK], leaving.annotations[OBSERVED_AT]
+        del leaving.annotations[ETCD_HOOK], leaving.annotations[CLEANUP_STARTED_ANNOTATION]
         world.touch(leaving)
     else:
-        world.requeue(leaving.pool, HOOK_RETRY)
+        world.requeue(leaving.pool, HOOK_RETRY_SECONDS)
 
 
-def _remove_member(world: State, leaving: MachineRecord, other_machines: list[MachineRecord]) -> bool:
+def _remove_member(world: ClusterState, leaving: MachineRecord, other_machines: list[MachineRecord]) -> bool:
     """Try to remove the etcd member of a deleting Machine.
 
     Return whether its pre-terminate hook can be released.
@@ -155,7 +155,7 @@ def _remove_member(world: State, leaving: MachineRecord, other_machines: list[Ma
     if not other_machines:
         return True
 
-    staying = [machine for machine in other_machines if ETCD_LEAVING not in machine.annotations]
+    staying = [machine for machine in other_machines if ETCD_LEAVING_ANNOTATION not in machine.annotations]
     peers = [machine for machine in staying if machine.deleted is None]
     peer = min(peers, key=lambda machine: machine.name, default=None)  # the provider asks only this one
     if peer is None or not _runs_etcd(world, peer):
@@ -165,44 +165,47 @@ def _remove_member(world: State, leaving: MachineRecord, other_machines: list[Ma
 
     healthy = sum(_runs_etcd(world, machine) for machine in staying)
     remaining = len(world.etcd.members) - 1
-    if healthy < quorum(remaining):
-        del leaving.annotations[OBSERVED_AT]  # restarts the timeout, so that this hold never expires
+    if healthy < quorum_size(remaining):
+        del leaving.annotations[CLEANUP_STARTED_ANNOTATION]  # restarts the timeout, so that this hold never expires
         world.touch(leaving)
         note = (
             f'removing etcd member "{leaving.hostname}" would leave {healthy} healthy members of {remaining}, '
-            f"below the quorum of {quorum(remaining)}; holding the deletion"
+            f"below the quorum of {quorum_size(remaining)}; holding the deletion"
         )
         _emit_warning(world, leaving, "EtcdQuorumAtRisk", note)
         return False
 
-    leaving.annotations[ETCD_LEAVING] = "true"
+    leaving.annotations[ETCD_LEAVING_ANNOTATION] = "true"
     return world.etcd.remove(leaving) or _give_up_if_overdue(world, leaving)
 
 
-def _runs_etcd(world: State, machine: MachineRecord) -> bool:
+def _runs_etcd(world: ClusterState, machine: MachineRecord) -> bool:
     member = world.etcd.member_of(machine)
     return member is not None and member.up and machine.apid.silence is None
 
 
-def _give_up_if_overdue(world: State, leaving: MachineRecord) -> bool:
+def _give_up_if_overdue(world: ClusterState, leaving: MachineRecord) -> bool:
     """Return whether the provider gives up, and lets the Machine go although its etcd member remains."""
-    expired = world.wall() - datetime.fromisoformat(leaving.annotations[OBSERVED_AT]) > FAIL_OPEN
+    expired = (
+        world.wall_clock() - datetime.fromisoformat(leaving.annotations[CLEANUP_STARTED_ANNOTATION])
+        > ETCD_CLEANUP_TIMEOUT
+    )
     if expired:
         _emit_warning(world, leaving, "EtcdCleanupOrphaned", "gave up removing the etcd member after 2m0s")
     return expired
 
 
-def _emit_warning(world: State, machine: MachineRecord, reason: str, note: str) -> None:
+def _emit_warning(world: ClusterState, machine: MachineRecord, reason: str, note: str) -> None:
     """Create a warning Event about the Machine, or count a repetition of it."""
     name = f"{machine.name}.{reason.lower()}"
-    now = f"{world.wall():%Y-%m-%dT%H:%M:%S.%fZ}"
+    now = f"{world.wall_clock():%Y-%m-%dT%H:%M:%S.%fZ}"
     event = world.find("Event", name)
-    if not isinstance(event, stored.Stored):
-        event = stored.Stored(
+    if not isinstance(event, stored.StoredObject):
+        event = stored.StoredObject(
             kind="Event",
             name=name,
             uid=world.uid("Event", name),
-            created=world.wall(),
+            created=world.wall_clock(),
             namespace=world.namespace,
             body={},
         )
@@ -212,6 +215,9 @@ def _emit_warning(world: State, machine: MachineRecord, reason: str, note: str) 
         return
 
     series = event.body.get("series")
-    if series is None or world.wall() - datetime.fromisoformat(series["lastObservedTime"]) >= EVENT_REFRESH:
+    if (
+        series is None
+        or world.wall_clock() - datetime.fromisoformat(series["lastObservedTime"]) >= EVENT_REFRESH_INTERVAL
+    ):
         event.body["series"] = {"count": series["count"] + 1 if series else 2, "lastObservedTime": now}
         world.touch(event)

@@ -6,12 +6,12 @@ from functools import partial
 from guards.exits import Exit
 from guards.simulator import etcd_faults, faults
 from guards.simulator.admission import ETCD_HOOK
-from guards.simulator.fault import Fault, Stage
-from guards.simulator.remediation_faults import hang_for_good
+from guards.simulator.fault import Fault, FaultContext
+from guards.simulator.remediation_faults import hang_permanently
 from guards.simulator.state import COMMUNITY
 from guards.simulator.world import World
 
-WITH_COMMUNITY = {"controlPlaneProvider": COMMUNITY}
+COMMUNITY_PARAMETERS = {"controlPlaneProvider": COMMUNITY}
 
 
 def stop_provider(world: World) -> None:
@@ -19,62 +19,62 @@ def stop_provider(world: World) -> None:
     world.provider_down = True
 
 
-def quorum_hold(context: Stage) -> None:
+def stop_etcd_during_drain(context: FaultContext) -> None:
     """Stop etcd on a second control-plane machine while the first machine to be replaced is draining."""
     _while_draining(context, partial(etcd_faults.stop_etcd, context.world, context.neighbour))
 
 
-def unserved_hook(context: Stage) -> None:
+def stop_provider_during_drain(context: FaultContext) -> None:
     """Stop the provider while the first machine drains, so that nothing handles its pre-terminate hook."""
     _while_draining(context, partial(stop_provider, context.world))
 
 
-def in_place(context: Stage) -> None:
+def enable_in_place_updates(context: FaultContext) -> None:
     """Make the provider update the machines in place. Each update reboots its machine."""
     context.pool.in_place = True
 
 
-def _while_draining(context: Stage, action: Callable[[], None]) -> None:
+def _while_draining(context: FaultContext, action: Callable[[], None]) -> None:
     """Run `action` as soon as the first machine to be replaced begins to drain."""
-    machine = faults.named(context.world, context.leaving)
+    machine = faults.get_machine(context.world, context.leaving)
     context.world.once(lambda: machine.drain_started is not None, action)
 
 
-def _hang_without_etcd_hook(context: Stage) -> None:
+def _hang_without_etcd_hook(context: FaultContext) -> None:
     """Make the new machine hang, and remove its etcd hook. The provider is stopped, or it would restore the hook."""
 
     def remove() -> None:
         stop_provider(context.world)
-        machine = faults.named(context.world, context.newcomer)
+        machine = faults.get_machine(context.world, context.newcomer)
         del machine.annotations[ETCD_HOOK]
         context.world.touch(machine)
 
-    hang_for_good(context)
-    context.meanwhile(1, remove)
+    hang_permanently(context)
+    context.after_new_node(1, remove)
 
 
-_community_fault = partial(Fault, scope="control-plane", parameters=WITH_COMMUNITY)
+_community_fault = partial(Fault, scope="control-plane", parameters=COMMUNITY_PARAMETERS)
 
 COMMUNITY_FAULTS = (
     _community_fault(
         name="quorum-hold",
         summary="another etcd member stops during a drain",
         expected=Exit.TIMED_OUT,
-        inject=quorum_hold,
+        inject=stop_etcd_during_drain,
         rule="quorum-hold",
     ),
     _community_fault(
         name="unserved-hook",
         summary="the provider stops during a drain",
         expected=Exit.TIMED_OUT,
-        inject=unserved_hook,
+        inject=stop_provider_during_drain,
         rule="unserved-hook",
     ),
     _community_fault(
         name="all-in-place",
         summary="the provider updates all its machines in place at once",
         expected=Exit.REFUSED,
-        inject=in_place,
+        inject=enable_in_place_updates,
         rule="G2",
     ),
     _community_fault(
@@ -84,6 +84,6 @@ COMMUNITY_FAULTS = (
         inject=_hang_without_etcd_hook,
         rule="R-hook",
         remediates=True,
-        hung=True,
+        follows_hang=True,
     ),
 )

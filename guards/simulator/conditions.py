@@ -9,7 +9,7 @@ from typing import NamedTuple
 from guards.simulator.records import Condition, MachineRecord, Node
 
 
-class Verdict(NamedTuple):
+class ConditionValue(NamedTuple):
     """The content of a condition, without its transition time."""
 
     status: str
@@ -21,35 +21,37 @@ PRE_TERMINATE_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io"
 """Prefix of annotations that block a deletion after the drain until their owner removes them."""
 
 # Reasons of the Available and Deleting conditions.
-MIN_READY = "WaitingForMinReadySeconds"
-HELD = "WaitingForPreTerminateHook"
-WIPING = "WaitingForInfrastructureDeletion"
+WAITING_FOR_MIN_READY = "WaitingForMinReadySeconds"
+WAITING_FOR_HOOK = "WaitingForPreTerminateHook"
+WAITING_FOR_WIPE = "WaitingForInfrastructureDeletion"
 
 # Condition types.
-NODE_LABELS = "NodeKubeadmLabelsAndTaintsSet"
-ETCD_POD = "EtcdPodHealthy"
-ETCD_MEMBER = "EtcdMemberHealthy"
-STATIC_PODS = ("APIServerPodHealthy", "ControllerManagerPodHealthy", "SchedulerPodHealthy", ETCD_POD)
-KUBEADM_GATES = (NODE_LABELS, *STATIC_PODS, ETCD_MEMBER)
+NODE_LABELS_SET = "NodeKubeadmLabelsAndTaintsSet"
+ETCD_POD_HEALTHY = "EtcdPodHealthy"
+ETCD_MEMBER_HEALTHY = "EtcdMemberHealthy"
+STATIC_POD_CONDITIONS = ("APIServerPodHealthy", "ControllerManagerPodHealthy", "SchedulerPodHealthy", ETCD_POD_HEALTHY)
+KUBEADM_GATES = (NODE_LABELS_SET, *STATIC_POD_CONDITIONS, ETCD_MEMBER_HEALTHY)
 """The conditions that a KubeadmControlPlane writes on its Machines, and lists as their readiness gates."""
-NOT_REPORTED = Verdict("Unknown", "NotYetReported", "Condition not yet reported")
+NOT_REPORTED = ConditionValue("Unknown", "NotYetReported", "Condition not yet reported")
 
 DELETION_OVERDUE = timedelta(minutes=15)
 """Time after which the Ready condition's message reports a deletion as slow."""
 
 
-def machine_conditions(machine: MachineRecord, now: datetime, node: tuple[Verdict, Verdict]) -> dict[str, Verdict]:
+def machine_conditions(
+    machine: MachineRecord, now: datetime, node: tuple[ConditionValue, ConditionValue]
+) -> dict[str, ConditionValue]:
     """Return all conditions of one machine. `node` holds the values for NodeReady and NodeHealthy."""
-    values: dict[str, Verdict] = {
+    values: dict[str, ConditionValue] = {
         "Deleting": _deleting_condition(machine),
         "Updating": _updating_condition(machine),
         "BootstrapConfigReady": _bootstrap_condition(machine),
         "InfrastructureReady": _infrastructure_condition(machine),
-        "Paused": Verdict("False", "NotPaused"),
+        "Paused": ConditionValue("False", "NotPaused"),
     }
     values["NodeReady"], values["NodeHealthy"] = node
     if machine.pool.scope == "workers":
-        values["UpToDate"] = up_to_date(machine)
+        values["UpToDate"] = up_to_date_condition(machine)
     else:
         values |= _kubeadm_conditions(machine)
     values["Ready"] = _ready_condition(machine, values, now)
@@ -57,18 +59,18 @@ def machine_conditions(machine: MachineRecord, now: datetime, node: tuple[Verdic
     return values
 
 
-def _available_condition(machine: MachineRecord, ready: Verdict, now: datetime) -> Verdict:
+def _available_condition(machine: MachineRecord, ready: ConditionValue, now: datetime) -> ConditionValue:
     """Return the Available condition, which is True once the Machine has been Ready for minReadySeconds."""
     if ready.status != "True":
-        return Verdict("False", "NotReady")
+        return ConditionValue("False", "NotReady")
     ready_since = machine.conditions["Ready"].since if machine.ready() else now
     if machine.pool.min_ready and (now - ready_since).total_seconds() < machine.pool.min_ready:
-        return Verdict("False", MIN_READY)
-    return Verdict("True", "Available")
+        return ConditionValue("False", WAITING_FOR_MIN_READY)
+    return ConditionValue("True", "Available")
 
 
-def _value_of(condition: Condition) -> Verdict:
-    return Verdict(condition.status, condition.reason, condition.message)
+def _value_of(condition: Condition) -> ConditionValue:
+    return ConditionValue(condition.status, condition.reason, condition.message)
 
 
 def readiness_gates(machine: MachineRecord) -> tuple[str, ...]:
@@ -76,13 +78,15 @@ def readiness_gates(machine: MachineRecord) -> tuple[str, ...]:
     return KUBEADM_GATES if machine.pool.kind == "KubeadmControlPlane" else ()
 
 
-def _kubeadm_conditions(machine: MachineRecord) -> dict[str, Verdict]:
+def _kubeadm_conditions(machine: MachineRecord) -> dict[str, ConditionValue]:
     """Return the conditions that a KubeadmControlPlane has written, which the Machine controller leaves alone."""
     types = ("UpToDate", *readiness_gates(machine))
     return {type_: _value_of(machine.conditions[type_]) for type_ in types if type_ in machine.conditions}
 
 
-def transition(old: dict[str, Condition], values: dict[str, Verdict], now: datetime) -> dict[str, Condition]:
+def apply_transitions(
+    old: dict[str, Condition], values: dict[str, ConditionValue], now: datetime
+) -> dict[str, Condition]:
     """Return the updated conditions, keeping the transition time of those whose status is unchanged."""
     new = {}
     for type_, (status, reason, message) in values.items():
@@ -92,57 +96,67 @@ def transition(old: dict[str, Condition], values: dict[str, Verdict], now: datet
     return new
 
 
-def hooks(machine: MachineRecord) -> list[str]:
+def pre_terminate_hooks(machine: MachineRecord) -> list[str]:
     """Return the pre-terminate hook annotations that block the machine's deletion."""
     return sorted(key for key in machine.annotations if key.startswith(PRE_TERMINATE_HOOK))
 
 
-def _deleting_condition(machine: MachineRecord) -> Verdict:
+def _deleting_condition(machine: MachineRecord) -> ConditionValue:
     if not machine.deleting:
-        return Verdict("False", "NotDeleting")
+        return ConditionValue("False", "NotDeleting")
     if machine.deleting == "DrainingNode":
         node = machine.node.name if machine.node else ""
-        return Verdict("True", "DrainingNode", f"Drain not completed yet (Node {node})")
-    if machine.deleting == HELD:
-        return Verdict("True", HELD, f"Waiting for pre-terminate hooks to succeed (hooks: {','.join(hooks(machine))})")
-    if machine.deleting == WIPING:
-        return Verdict("True", WIPING, f"Waiting for {machine.infrastructure.kind} to be deleted")
-    return Verdict("True", machine.deleting)
+        return ConditionValue("True", "DrainingNode", f"Drain not completed yet (Node {node})")
+    if machine.deleting == WAITING_FOR_HOOK:
+        return ConditionValue(
+            "True",
+            WAITING_FOR_HOOK,
+            f"Waiting for pre-terminate hooks to succeed (hooks: {','.join(pre_terminate_hooks(machine))})",
+        )
+    if machine.deleting == WAITING_FOR_WIPE:
+        return ConditionValue("True", WAITING_FOR_WIPE, f"Waiting for {machine.infrastructure.kind} to be deleted")
+    return ConditionValue("True", machine.deleting)
 
 
-def _updating_condition(machine: MachineRecord) -> Verdict:
-    if machine.updating == "InPlaceUpdateFailed":
-        return Verdict("True", machine.updating, "UpdateMachine hook failed: please check controller logs for errors")
-    if machine.updating:
-        return Verdict("True", machine.updating, "In-place update in progress: applying the configuration")
-    return Verdict("False", "NotUpdating")
+def _updating_condition(machine: MachineRecord) -> ConditionValue:
+    if machine.updating_reason == "InPlaceUpdateFailed":
+        return ConditionValue(
+            "True", machine.updating_reason, "UpdateMachine hook failed: please check controller logs for errors"
+        )
+    if machine.updating_reason:
+        return ConditionValue(
+            "True", machine.updating_reason, "In-place update in progress: applying the configuration"
+        )
+    return ConditionValue("False", "NotUpdating")
 
 
-def _bootstrap_condition(machine: MachineRecord) -> Verdict:
+def _bootstrap_condition(machine: MachineRecord) -> ConditionValue:
     if machine.infrastructure_gone:
-        return Verdict("False", "Deleted", f"{machine.config.kind} has been deleted")
+        return ConditionValue("False", "Deleted", f"{machine.config.kind} has been deleted")
     if machine.bootstrap_ready:
-        return Verdict("True", "Ready")
-    return Verdict("False", "NotReady", f"{machine.config.kind} status.initialization.dataSecretCreated is false")
+        return ConditionValue("True", "Ready")
+    return ConditionValue(
+        "False", "NotReady", f"{machine.config.kind} status.initialization.dataSecretCreated is false"
+    )
 
 
-def _infrastructure_condition(machine: MachineRecord) -> Verdict:
+def _infrastructure_condition(machine: MachineRecord) -> ConditionValue:
     if machine.infrastructure_gone:
-        return Verdict("False", "Deleted", "MetalMachine has been deleted")
+        return ConditionValue("False", "Deleted", "MetalMachine has been deleted")
     if machine.infrastructure_fault:
-        return Verdict("False", "NotReady", machine.infrastructure_fault)
+        return ConditionValue("False", "NotReady", machine.infrastructure_fault)
     if machine.infrastructure_ready:
-        return Verdict("True", "Ready")
-    return Verdict("False", "NotReady", "MetalMachine status.initialization.provisioned is false")
+        return ConditionValue("True", "Ready")
+    return ConditionValue("False", "NotReady", "MetalMachine status.initialization.provisioned is false")
 
 
-def connection_down(probed_at: datetime) -> tuple[Verdict, Verdict]:
+def connection_down_conditions(probed_at: datetime) -> tuple[ConditionValue, ConditionValue]:
     """Return NodeReady and NodeHealthy for when Cluster API considers the workload API unreachable."""
-    down = Verdict("Unknown", "ConnectionDown", f"Last successful probe at {probed_at:%Y-%m-%dT%H:%M:%SZ}")
+    down = ConditionValue("Unknown", "ConnectionDown", f"Last successful probe at {probed_at:%Y-%m-%dT%H:%M:%SZ}")
     return down, down
 
 
-def last_node_verdicts(machine: MachineRecord) -> tuple[Verdict, Verdict] | None:
+def last_node_conditions(machine: MachineRecord) -> tuple[ConditionValue, ConditionValue] | None:
     """Return the NodeReady and NodeHealthy conditions that the Machine already has, or None if either is missing."""
     ready = machine.conditions.get("NodeReady")
     healthy = machine.conditions.get("NodeHealthy")
@@ -151,7 +165,7 @@ def last_node_verdicts(machine: MachineRecord) -> tuple[Verdict, Verdict] | None
     return _value_of(ready), _value_of(healthy)
 
 
-def node_verdicts(machine: MachineRecord) -> tuple[Verdict, Verdict]:
+def node_conditions(machine: MachineRecord) -> tuple[ConditionValue, ConditionValue]:
     """Return NodeReady and NodeHealthy, derived from the Node in the workload cluster."""
     node = machine.node
     if node is not None and not node.removed:
@@ -160,44 +174,44 @@ def node_verdicts(machine: MachineRecord) -> tuple[Verdict, Verdict]:
     return missing, missing
 
 
-def _node_missing(machine: MachineRecord) -> Verdict:
+def _node_missing(machine: MachineRecord) -> ConditionValue:
     """Return the value of both Node conditions for a Machine whose Node is deleted or has not registered yet."""
     if machine.node is not None and machine.deleted:
-        return Verdict("False", "NodeDeleted", f"Node {machine.node.name} has been deleted")
+        return ConditionValue("False", "NodeDeleted", f"Node {machine.node.name} has been deleted")
     if machine.node is not None:
-        return Verdict(
+        return ConditionValue(
             "False", "NodeDeleted", f"Node {machine.node.name} has been deleted while the Machine still exists"
         )
     if machine.deleted:
-        return Verdict("Unknown", "NodeDoesNotExist", "Node does not exist")
-    return Verdict("Unknown", "InspectionFailed", awaited_node(machine))
+        return ConditionValue("Unknown", "NodeDoesNotExist", "Node does not exist")
+    return ConditionValue("Unknown", "InspectionFailed", describe_awaited_node(machine))
 
 
-def awaited_node(machine: MachineRecord) -> str:
+def describe_awaited_node(machine: MachineRecord) -> str:
     """Return the message for a Machine that has no Node yet."""
     if machine.infrastructure_ready:
         return f"Waiting for a Node with spec.providerID {provider_id(machine)} to exist"
     return "Waiting for MetalMachine to report spec.providerID"
 
 
-def _node_ready(node: Node) -> Verdict:
+def _node_ready(node: Node) -> ConditionValue:
     if node.status == "True":
-        return Verdict("True", "NodeReady")
+        return ConditionValue("True", "NodeReady")
     reason = "NodeNotReady" if node.status == "False" else "NodeReadyUnknown"
-    return Verdict(node.status, reason, f"* Node.Ready: {node.message}")
+    return ConditionValue(node.status, reason, f"* Node.Ready: {node.message}")
 
 
-def _node_healthy(node: Node) -> Verdict:
+def _node_healthy(node: Node) -> ConditionValue:
     if node.status == "True" and node.pressure:
-        return Verdict("False", "NodeNotHealthy", "* Node.DiskPressure: kubelet has disk pressure")
+        return ConditionValue("False", "NodeNotHealthy", "* Node.DiskPressure: kubelet has disk pressure")
     if node.status == "True":
-        return Verdict("True", "NodeHealthy")
+        return ConditionValue("True", "NodeHealthy")
     if node.status == "False":
-        return Verdict("False", "NodeNotHealthy", f"* Node.Ready: {node.message}")
-    return Verdict("Unknown", "NodeHealthyUnknown", f"* Node.AllConditions: {node.message}")
+        return ConditionValue("False", "NodeNotHealthy", f"* Node.Ready: {node.message}")
+    return ConditionValue("Unknown", "NodeHealthyUnknown", f"* Node.AllConditions: {node.message}")
 
 
-def up_to_date(machine: MachineRecord) -> Verdict:
+def up_to_date_condition(machine: MachineRecord) -> ConditionValue:
     """Return the UpToDate condition, whose message lists how the Machine differs from its pool's template."""
     desired = machine.pool.template
     actual = machine.template
@@ -209,11 +223,11 @@ def up_to_date(machine: MachineRecord) -> Verdict:
     if desired.infrastructure != actual.infrastructure:
         differences.append("* MetalMachine is not up-to-date")
     if differences:
-        return Verdict("False", "NotUpToDate", "\n".join(differences))
-    return Verdict("True", "UpToDate")
+        return ConditionValue("False", "NotUpToDate", "\n".join(differences))
+    return ConditionValue("True", "UpToDate")
 
 
-def _ready_condition(machine: MachineRecord, values: dict[str, Verdict], now: datetime) -> Verdict:
+def _ready_condition(machine: MachineRecord, values: dict[str, ConditionValue], now: datetime) -> ConditionValue:
     """Summarize the other conditions. The message lists those that are False before those that are Unknown."""
     lines: dict[str, list[str]] = {"False": [], "Unknown": []}
     if values["Deleting"].status == "True":
@@ -234,17 +248,19 @@ def _ready_condition(machine: MachineRecord, values: dict[str, Verdict], now: da
         lines[status] += component_lines(messages)
 
     if lines["False"]:
-        return Verdict("False", "NotReady", "\n".join(lines["False"] + lines["Unknown"]))
+        return ConditionValue("False", "NotReady", "\n".join(lines["False"] + lines["Unknown"]))
     if lines["Unknown"]:
-        return Verdict("Unknown", "ReadyUnknown", "\n".join(lines["Unknown"]))
-    return Verdict("True", "Ready")
+        return ConditionValue("Unknown", "ReadyUnknown", "\n".join(lines["Unknown"]))
+    return ConditionValue("True", "Ready")
 
 
 def component_lines(messages: dict[str, str]) -> list[str]:
     """Return a line for each condition's message. The static pods share one line if all have the same message."""
-    pods = {messages.get(type_) for type_ in STATIC_PODS}
+    pods = {messages.get(type_) for type_ in STATIC_POD_CONDITIONS}
     if len(pods) == 1:
-        messages = {"Control plane components" if key in STATIC_PODS else key: text for key, text in messages.items()}
+        messages = {
+            "Control plane components" if key in STATIC_POD_CONDITIONS else key: text for key, text in messages.items()
+        }
     return [f"* {name}: {text}" for name, text in messages.items()]
 
 

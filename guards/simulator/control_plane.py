@@ -8,46 +8,46 @@ Source: cluster-api-control-plane-provider-talos v0.5.12, controllers/{upgrade,s
 """
 
 from guards.shared.naming import DELETE_MACHINE
-from guards.simulator.admission import ETCD_LEAVING
-from guards.simulator.conditions import ETCD_MEMBER, HELD, STATIC_PODS
-from guards.simulator.deletion import delete, remove_node
+from guards.simulator.admission import ETCD_LEAVING_ANNOTATION
+from guards.simulator.conditions import ETCD_MEMBER_HEALTHY, STATIC_POD_CONDITIONS, WAITING_FOR_HOOK
+from guards.simulator.deletion import delete_machine, remove_node
 from guards.simulator.lifecycle import create_machine, provision
-from guards.simulator.records import MachineRecord, Pool
-from guards.simulator.state import State
+from guards.simulator.records import MachineRecord, PoolRecord
+from guards.simulator.state import ClusterState
 
-RETRY = 5.0
+PROVIDER_RETRY_SECONDS = 5.0
 """Seconds until the simulated control-plane provider retries a rejected write.
 
 The real provider was measured at 1 to 6 seconds, no matter how long its writes had been rejected.
 """
 
 
-def reconcile_control_plane(world: State, pool: Pool) -> None:
+def reconcile_control_plane(world: ClusterState, pool: PoolRecord) -> None:
     """Reconcile a TalosControlPlane once: write its status, then create or delete at most one machine."""
     if world.is_paused(pool):
         return
 
     machines = world.machines(pool)
     if all(machine.node_seen for machine in machines):
-        world.etcd.audit({machine.hostname for machine in machines})
+        world.etcd.remove_unknown_members({machine.hostname for machine in machines})
     write_status(world, pool, machines)
 
-    outdated = outdated_in(pool, machines)
-    surge = surge_of(pool) if outdated else 0
+    outdated = find_outdated(pool, machines)
+    surge = max_surge_of(pool) if outdated else 0
     if len(machines) < pool.replicas + surge:
         provision(world, create_machine(world, pool, pool.template, pool))
     elif outdated or len(machines) > pool.replicas:
         _scale_down(world, machines, outdated)
 
 
-def outdated_in(pool: Pool, machines: list[MachineRecord]) -> list[MachineRecord]:
+def find_outdated(pool: PoolRecord, machines: list[MachineRecord]) -> list[MachineRecord]:
     """Return the outdated machines that the provider will replace."""
     if pool.strategy == "OnDelete":
         return []
     return [machine for machine in machines if machine.deleted is None and not machine.up_to_date]
 
 
-def next_to_go(machines: list[MachineRecord], outdated: list[MachineRecord]) -> MachineRecord:
+def select_for_deletion(machines: list[MachineRecord], outdated: list[MachineRecord]) -> MachineRecord:
     """Return the machine that the provider deletes next.
 
     Only a KubeadmControlPlane reports failing components, and it prefers such machines: see
@@ -64,7 +64,7 @@ def next_to_go(machines: list[MachineRecord], outdated: list[MachineRecord]) -> 
     return min(eligible, key=lambda machine: machine.created)
 
 
-def add_hooks(world: State, machines: list[MachineRecord], hook: str) -> None:
+def add_hooks(world: ClusterState, machines: list[MachineRecord], hook: str) -> None:
     """Add a provider's pre-terminate hook to every Machine that is not deleting yet."""
     for machine in machines:
         if machine.deleted is None and hook not in machine.annotations:
@@ -72,7 +72,7 @@ def add_hooks(world: State, machines: list[MachineRecord], hook: str) -> None:
             world.touch(machine)
 
 
-def waiting_for_hook(machines: list[MachineRecord], hook: str) -> MachineRecord | None:
+def find_waiting_for_hook(machines: list[MachineRecord], hook: str) -> MachineRecord | None:
     """Return the oldest deleting Machine, if it has been drained and waits for the provider's pre-terminate hook.
 
     None if any deleting Machine lacks the hook, because only one at a time leaves etcd.
@@ -81,10 +81,10 @@ def waiting_for_hook(machines: list[MachineRecord], hook: str) -> MachineRecord 
     if not deleting or any(hook not in machine.annotations for machine in deleting):
         return None
     oldest = min(deleting, key=lambda machine: (machine.deleted, machine.name))
-    return oldest if oldest.deleting == HELD else None
+    return oldest if oldest.deleting == WAITING_FOR_HOOK else None
 
 
-def surge_of(pool: Pool) -> int:
+def max_surge_of(pool: PoolRecord) -> int:
     """Return maxSurge as IntOrString.IntValue() does: 0 for a non-numeric string. It defaults to 1 if unset."""
     max_surge = pool.max_surge
     if max_surge is None:
@@ -92,29 +92,29 @@ def surge_of(pool: Pool) -> int:
     return int(max_surge) if isinstance(max_surge, int) or max_surge.isdecimal() else 0
 
 
-def _scale_down(world: State, machines: list[MachineRecord], outdated: list[MachineRecord]) -> None:
+def _scale_down(world: ClusterState, machines: list[MachineRecord], outdated: list[MachineRecord]) -> None:
     """Remove the next machine from etcd and delete it, once all machines have booted and the gate admits that."""
     if len(machines) == 1 or not world.workload_reachable:
         return
     all_started = all(machine.booted and machine.node_seen for machine in machines)
-    if not all_started or not etcd_healthy(world, machines):
+    if not all_started or not is_etcd_healthy(world, machines):
         return
     if any(machine.deleted for machine in machines):
         return
 
-    leaving = next_to_go(machines, outdated)
-    if ETCD_LEAVING not in leaving.annotations:
+    leaving = select_for_deletion(machines, outdated)
+    if ETCD_LEAVING_ANNOTATION not in leaving.annotations:
         if not world.admission.admits_leaving(leaving):
-            world.requeue(leaving.pool, RETRY)
+            world.requeue(leaving.pool, PROVIDER_RETRY_SECONDS)
             return
-        leaving.annotations[ETCD_LEAVING] = "true"
+        leaving.annotations[ETCD_LEAVING_ANNOTATION] = "true"
         world.touch(leaving)
 
     world.etcd.leave(leaving)  # the provider ignores the result
     if leaving.delete_fails:
-        world.requeue(leaving.pool, RETRY)
+        world.requeue(leaving.pool, PROVIDER_RETRY_SECONDS)
         return
-    delete(world, leaving)
+    delete_machine(world, leaving)
     remove_node(world, leaving)
 
 
@@ -126,12 +126,12 @@ def _with_failing_component(machines: list[MachineRecord]) -> list[MachineRecord
     """Return the machines with a component whose condition is False. Unknown, as after a power loss, does not count."""
     failing = []
     for machine in machines:
-        if any(machine.reports(component, "False") for component in (*STATIC_PODS, ETCD_MEMBER)):
+        if any(machine.reports(component, "False") for component in (*STATIC_POD_CONDITIONS, ETCD_MEMBER_HEALTHY)):
             failing.append(machine)
     return failing
 
 
-def etcd_healthy(world: State, machines: list[MachineRecord]) -> bool:
+def is_etcd_healthy(world: ClusterState, machines: list[MachineRecord]) -> bool:
     """Return whether etcd consists of one running voter for each machine that is not being removed.
 
     A NotReady Node does not matter. If another client deletes a Machine, etcd is unhealthy until the provider finds and
@@ -139,13 +139,13 @@ def etcd_healthy(world: State, machines: list[MachineRecord]) -> bool:
     """
     staying = set()
     for machine in machines:
-        if machine.deleted is None and ETCD_LEAVING not in machine.annotations:
+        if machine.deleted is None and ETCD_LEAVING_ANNOTATION not in machine.annotations:
             staying.add(machine.hostname)
     running = {member.name for member in world.etcd.voters if member.up}
     return running == staying and len(world.etcd.members) == len(staying)
 
 
-def write_status(world: State, pool: Pool, machines: list[MachineRecord], **extra_fields: object) -> None:
+def write_status(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord], **extra_fields: object) -> None:
     """Write the provider's status, with its quirks: `ready` counts Nodes, and `version` is the lowest Machine's."""
     ready_nodes = sum(machine.node is not None and machine.node.serving for machine in machines)
     ready = min(ready_nodes, pool.replicas) if world.workload_reachable else 0
@@ -155,26 +155,26 @@ def write_status(world: State, pool: Pool, machines: list[MachineRecord], **extr
         "ready": ready,
         "unavailable": max(pool.replicas - ready, 0),
         "version": lowest_version(pool, machines),
-        "etcd": etcd_healthy(world, machines) and world.workload_reachable,
+        "etcd": is_etcd_healthy(world, machines) and world.workload_reachable,
         **extra_fields,
     }
     if has_outdated or "rolling" in pool.status:  # the condition is absent until the first rollout
         status["rolling"] = has_outdated
 
-    if status != pool.status or pool.observed != pool.generation:
+    if status != pool.status or pool.observed_generation != pool.generation:
         pool.status = status
-        pool.observed = pool.generation
+        pool.observed_generation = pool.generation
         world.touch(pool)
-    copy_to_cluster(world, pool, machines)
+    copy_counters_to_cluster(world, pool, machines)
 
 
-def lowest_version(pool: Pool, machines: list[MachineRecord]) -> str:
+def lowest_version(pool: PoolRecord, machines: list[MachineRecord]) -> str:
     """Return a control plane's `status.version`."""
     versions = [machine.template.version for machine in machines]
     return min(versions, default=pool.template.version, key=_version_numbers)
 
 
-def copy_to_cluster(world: State, pool: Pool, machines: list[MachineRecord]) -> None:
+def copy_counters_to_cluster(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord]) -> None:
     """Update the counters that the Cluster copies from its control plane."""
     counters = {"desiredReplicas": pool.replicas, "upToDateReplicas": sum(machine.up_to_date for machine in machines)}
     if counters != world.cluster.control_plane_status:

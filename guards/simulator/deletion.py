@@ -1,24 +1,24 @@
 """Simulated Machine deletion: deleted, drained, wiped, removed. Each stage schedules the next."""
 
-from guards.simulator.conditions import DELETION_OVERDUE, HELD, WIPING, hooks
-from guards.simulator.lifecycle import RETRY, observe
+from guards.simulator.conditions import DELETION_OVERDUE, WAITING_FOR_HOOK, WAITING_FOR_WIPE, pre_terminate_hooks
+from guards.simulator.lifecycle import RETRY_SECONDS, update_machine_status
 from guards.simulator.records import MachineRecord
-from guards.simulator.state import State
+from guards.simulator.state import ClusterState
 from guards.simulator.timing import NEVER
 
 
-def delete(world: State, machine: MachineRecord) -> None:
+def delete_machine(world: ClusterState, machine: MachineRecord) -> None:
     """Set the Machine's deletionTimestamp, if unset. The finalizer keeps the object until the server is wiped."""
     if machine.deleted is not None:
         return
-    machine.deleted = world.wall()
+    machine.deleted = world.wall_clock()
     machine.generation += 1
     world.touch(machine)
-    world.poke(machine.pool)
+    world.schedule_reconcile(machine.pool)
     world.engine.after(machine.plan.notice, lambda: _start_drain(world, machine))
 
 
-def remove_node(world: State, machine: MachineRecord) -> None:
+def remove_node(world: ClusterState, machine: MachineRecord) -> None:
     """Delete the Node object, so that no drain happens.
 
     The Talos control-plane provider does this right after it deletes the Machine.
@@ -27,77 +27,77 @@ def remove_node(world: State, machine: MachineRecord) -> None:
         machine.node.removed = True
 
 
-def remove_finalizer(world: State, machine: MachineRecord) -> None:
+def remove_finalizer(world: ClusterState, machine: MachineRecord) -> None:
     """Remove the finalizer of the Machine's infrastructure object, as an operator would.
 
     The deletion continues without a wipe, and the server does not return to its pool. If the object is not being
     deleted, its provider restores the finalizer and nothing changes.
     """
-    if machine.deleting == WIPING:
+    if machine.deleting == WAITING_FOR_WIPE:
         machine.server = ""
         _remove_infrastructure(world, machine)
 
 
-def _start_drain(world: State, machine: MachineRecord) -> None:
+def _start_drain(world: ClusterState, machine: MachineRecord) -> None:
     """Begin to drain the Node, or go straight to the wipe if there is no Node. A paused Machine is retried."""
     if world.is_paused(machine):
-        world.engine.after(RETRY, lambda: _start_drain(world, machine))
+        world.engine.after(RETRY_SECONDS, lambda: _start_drain(world, machine))
         return
     if machine.node is None or machine.node.removed:
         _start_wipe(world, machine)
         return
 
     machine.deleting = "DrainingNode"
-    machine.drain_started = world.wall()
-    observe(world, machine)
+    machine.drain_started = world.wall_clock()
+    update_machine_status(world, machine)
 
     drain_seconds = min(machine.plan.drain, machine.pool.drain_timeout)
     world.engine.after(drain_seconds, lambda: _start_wipe(world, machine))
     # The message of the Ready condition changes when the deletion becomes overdue.
-    world.engine.after(DELETION_OVERDUE.total_seconds() + 1, lambda: observe(world, machine))
+    world.engine.after(DELETION_OVERDUE.total_seconds() + 1, lambda: update_machine_status(world, machine))
 
 
-def _start_wipe(world: State, machine: MachineRecord) -> None:
+def _start_wipe(world: ClusterState, machine: MachineRecord) -> None:
     """Delete the infrastructure object, once the drain has ended and no pre-terminate hook is left."""
     draining = machine.deleting == "DrainingNode"
     if world.is_paused(machine) or (draining and not world.workload_reachable):
-        world.engine.after(RETRY, lambda: _start_wipe(world, machine))
+        world.engine.after(RETRY_SECONDS, lambda: _start_wipe(world, machine))
         return
 
-    if hooks(machine):
-        machine.deleting = HELD
-        machine.hooks_started = machine.hooks_started or world.wall()
-        observe(world, machine)
-        world.engine.after(RETRY, lambda: _start_wipe(world, machine))
+    if pre_terminate_hooks(machine):
+        machine.deleting = WAITING_FOR_HOOK
+        machine.hooks_started = machine.hooks_started or world.wall_clock()
+        update_machine_status(world, machine)
+        world.engine.after(RETRY_SECONDS, lambda: _start_wipe(world, machine))
         return
 
-    machine.deleting = WIPING
-    machine.infrastructure.deleted = world.wall()
+    machine.deleting = WAITING_FOR_WIPE
+    machine.infrastructure.deleted = world.wall_clock()
     machine.infrastructure.generation += 1
     world.touch(machine.infrastructure)
     machine.booted_at = None
     if machine.node is not None:
         machine.node.off = True
-    observe(world, machine)
+    update_machine_status(world, machine)
     world.engine.after(machine.plan.shutdown, lambda: _finish_wipe(world, machine))
 
 
-def _finish_wipe(world: State, machine: MachineRecord) -> None:
-    if machine.deleting == WIPING and machine.plan.shutdown != NEVER:
+def _finish_wipe(world: ClusterState, machine: MachineRecord) -> None:
+    if machine.deleting == WAITING_FOR_WIPE and machine.plan.shutdown != NEVER:
         _remove_infrastructure(world, machine)
 
 
-def _remove_infrastructure(world: State, machine: MachineRecord) -> None:
+def _remove_infrastructure(world: ClusterState, machine: MachineRecord) -> None:
     """Remove the infrastructure and bootstrap objects, free the server, and schedule the Machine's removal."""
     machine.infrastructure_gone = True
     machine.deleting = "DeletingNode"
     world.remove(machine.infrastructure)
     world.remove(machine.config)
     world.servers.release(machine)
-    observe(world, machine)
+    update_machine_status(world, machine)
     world.engine.after(machine.plan.finalize, lambda: _remove_machine(world, machine))
 
 
-def _remove_machine(world: State, machine: MachineRecord) -> None:
+def _remove_machine(world: ClusterState, machine: MachineRecord) -> None:
     world.remove(machine)
-    world.poke(machine.pool)
+    world.schedule_reconcile(machine.pool)

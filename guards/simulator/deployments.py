@@ -9,46 +9,50 @@ Source: core/reconcilers/machinedeployment/machinedeployment_rollout_rollingupda
 import hashlib
 
 from guards.shared.naming import DELETE_MACHINE, SKIP_CHECKS, STABLE_CONTROL_PLANE
-from guards.simulator.admission import DESIRED_REPLICAS
+from guards.simulator.admission import DESIRED_REPLICAS_ANNOTATION
 from guards.simulator.back_off import back_off
-from guards.simulator.deletion import delete
+from guards.simulator.deletion import delete_machine
 from guards.simulator.lifecycle import create_machine, provision
-from guards.simulator.records import MachineRecord, Pool, SetRecord
-from guards.simulator.rolling_update import Size, planned_replicas
-from guards.simulator.state import State
+from guards.simulator.records import MachineRecord, MachineSetRecord, PoolRecord
+from guards.simulator.rolling_update import ReplicaCounts, planned_replicas
+from guards.simulator.state import ClusterState
 
-REVISION = "machinedeployment.clusters.x-k8s.io/revision"
-PREFLIGHT_RETRY = 15.0
+REVISION_ANNOTATION = "machinedeployment.clusters.x-k8s.io/revision"
+PREFLIGHT_RETRY_SECONDS = 15.0
 """Seconds until a MachineSet that failed its preflight checks is reconciled again."""
 
 
-def reconcile_deployment(world: State, pool: Pool) -> None:
+def reconcile_deployment(world: ClusterState, pool: PoolRecord) -> None:
     """Reconcile a MachineDeployment, its MachineSets and their Machines once."""
     if world.is_paused(pool):
-        pool.watched = None  # so that resuming the pool ends its back-off
+        pool.watched_state = None  # so that resuming the pool ends its back-off
     else:
-        current = current_set(world, pool)
+        current = ensure_current_set(world, pool)
         if current and not pool.paused and pool.strategy == "RollingUpdate":
             _rolling_update(world, pool, current)
-    for machine_set in sets_of(world, pool):
+    for machine_set in machine_sets_of(world, pool):
         if not world.is_paused(machine_set):  # pausing the MachineDeployment does not pause the set
             _reconcile_machines(world, machine_set)
-            _update_status(world, machine_set, counters(machines_of(world, machine_set)))
+            _update_status(world, machine_set, replica_counters(machines_of(world, machine_set)))
     if not world.is_paused(pool):
         _write_status(world, pool)
 
 
-def sets_of(world: State, pool: Pool) -> list[SetRecord]:
+def machine_sets_of(world: ClusterState, pool: PoolRecord) -> list[MachineSetRecord]:
     """The MachineSets of a MachineDeployment, the oldest first."""
-    return [record for record in world.all("MachineSet") if isinstance(record, SetRecord) and record.deployment is pool]
+    return [
+        record
+        for record in world.all("MachineSet")
+        if isinstance(record, MachineSetRecord) and record.deployment is pool
+    ]
 
 
-def current_set(world: State, pool: Pool) -> SetRecord | None:
+def ensure_current_set(world: ClusterState, pool: PoolRecord) -> MachineSetRecord | None:
     """Return the MachineSet with the MachineDeployment's template, after making it the latest revision.
 
     None if the admission policy rejects that write, or the controller is still backing off.
     """
-    sets = sets_of(world, pool)
+    sets = machine_sets_of(world, pool)
     current = next((machine_set for machine_set in sets if machine_set.template == pool.template), None)
     latest = max(map(_revision, sets), default=0)
     if current and _revision(current) == latest:
@@ -56,48 +60,48 @@ def current_set(world: State, pool: Pool) -> SetRecord | None:
 
     if _is_backing_off(world, pool, [size_of(world, machine_set) for machine_set in sets]):
         return None
-    if not world.admission.admits_current(pool, _set_name(pool)):
+    if not world.admission.admits_switch_to(pool, _set_name(pool)):
         back_off(world, pool)
         return None
-    pool.watched = None
+    pool.watched_state = None
 
     if current is None:
         return create_set(world, pool, replicas=0)
-    current.annotations[REVISION] = str(latest + 1)
+    current.annotations[REVISION_ANNOTATION] = str(latest + 1)
     world.touch(current)
     return current
 
 
-def _revision(machine_set: SetRecord) -> int:
-    return int(machine_set.annotations[REVISION])
+def _revision(machine_set: MachineSetRecord) -> int:
+    return int(machine_set.annotations[REVISION_ANNOTATION])
 
 
-def _set_name(pool: Pool) -> str:
+def _set_name(pool: PoolRecord) -> str:
     return f"{pool.name}-{hashlib.sha256(repr(pool.template).encode()).hexdigest()[:5]}"
 
 
-def create_set(world: State, pool: Pool, replicas: int) -> SetRecord:
+def create_set(world: ClusterState, pool: PoolRecord, replicas: int) -> MachineSetRecord:
     """Create a MachineSet with the pool's current template and the next revision number."""
     name = _set_name(pool)
     labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name, "cluster.x-k8s.io/deployment-name": pool.name}
-    machine_set = SetRecord(
+    machine_set = MachineSetRecord(
         kind="MachineSet",
         name=name,
         uid=world.uid("MachineSet", name),
-        created=world.wall(),
+        created=world.wall_clock(),
         labels=labels,
         owner=pool,
         deployment=pool,
         template=pool.template,
         replicas=replicas,
     )
-    machine_set.annotations[REVISION] = str(max(map(_revision, sets_of(world, pool)), default=0) + 1)
-    machine_set.annotations[DESIRED_REPLICAS] = str(pool.replicas)
+    machine_set.annotations[REVISION_ANNOTATION] = str(max(map(_revision, machine_sets_of(world, pool)), default=0) + 1)
+    machine_set.annotations[DESIRED_REPLICAS_ANNOTATION] = str(pool.replicas)
     world.add(machine_set)
     return machine_set
 
 
-def machines_of(world: State, machine_set: SetRecord) -> list[MachineRecord]:
+def machines_of(world: ClusterState, machine_set: MachineSetRecord) -> list[MachineRecord]:
     """Return the MachineSet's Machines, oldest first, including deleting ones."""
     return [machine for machine in world.machines() if machine.owner is machine_set]
 
@@ -110,21 +114,21 @@ def _count_ready(machines: list[MachineRecord]) -> int:
     return sum(machine.ready() for machine in machines)
 
 
-def size_of(world: State, machine_set: SetRecord) -> Size:
+def size_of(world: ClusterState, machine_set: MachineSetRecord) -> ReplicaCounts:
     machines = machines_of(world, machine_set)
-    return Size(machine_set.replicas, len(machines), _count_available(machines))
+    return ReplicaCounts(machine_set.replicas, len(machines), _count_available(machines))
 
 
-def _rolling_update(world: State, pool: Pool, current: SetRecord) -> None:
+def _rolling_update(world: ClusterState, pool: PoolRecord, current: MachineSetRecord) -> None:
     """Scale the current MachineSet, then the old ones, oldest first, stopping at the first rejected write."""
-    sets = [current, *(machine_set for machine_set in sets_of(world, pool) if machine_set is not current)]
+    sets = [current, *(machine_set for machine_set in machine_sets_of(world, pool) if machine_set is not current)]
     sizes = [size_of(world, machine_set) for machine_set in sets]
     if _is_backing_off(world, pool, sizes):
         return
 
     targets = planned_replicas(pool, new=sizes[0], old=sizes[1:])
     for machine_set, replicas in zip(sets, targets, strict=True):
-        is_annotated = machine_set.annotations.get(DESIRED_REPLICAS) == str(pool.replicas)
+        is_annotated = machine_set.annotations.get(DESIRED_REPLICAS_ANNOTATION) == str(pool.replicas)
         if replicas == machine_set.replicas and is_annotated:
             continue
         ready = _count_ready(machines_of(world, machine_set))
@@ -135,39 +139,39 @@ def _rolling_update(world: State, pool: Pool, current: SetRecord) -> None:
     pool.failures = 0
 
 
-def _is_backing_off(world: State, pool: Pool, sizes: list[Size]) -> bool:
+def _is_backing_off(world: ClusterState, pool: PoolRecord, sizes: list[ReplicaCounts]) -> bool:
     """Return whether the controller is backing off after a rejected write.
 
     The back-off ends at the retry time or when a watched object changes.
     """
     watched = pool.generation, dict(pool.annotations), sizes
-    if pool.failures and world.engine.seconds < pool.retry_at and watched == pool.watched:
+    if pool.failures and world.engine.seconds < pool.retry_at and watched == pool.watched_state:
         return True
-    pool.watched = watched
+    pool.watched_state = watched
     return False
 
 
-def _set_replicas(world: State, machine_set: SetRecord, replicas: int) -> None:
-    machine_set.annotations[DESIRED_REPLICAS] = str(machine_set.deployment.replicas)
+def _set_replicas(world: ClusterState, machine_set: MachineSetRecord, replicas: int) -> None:
+    machine_set.annotations[DESIRED_REPLICAS_ANNOTATION] = str(machine_set.deployment.replicas)
     if replicas != machine_set.replicas:
         machine_set.generation += 1
     machine_set.replicas = replicas
-    machine_set.observed = machine_set.generation
+    machine_set.observed_generation = machine_set.generation
     world.touch(machine_set)
-    world.poke(machine_set.deployment)
+    world.schedule_reconcile(machine_set.deployment)
 
 
-def _reconcile_machines(world: State, machine_set: SetRecord) -> None:
+def _reconcile_machines(world: ClusterState, machine_set: MachineSetRecord) -> None:
     """Delete the MachineSet's surplus Machines, or create the missing ones if its preflight checks pass."""
     machines = machines_of(world, machine_set)
     surplus = max(len(machines) - machine_set.replicas, 0)
     for machine in deletion_order(machines)[:surplus]:
-        delete(world, machine)
+        delete_machine(world, machine)
 
     missing = machine_set.replicas - len(machines)
     failure = _preflight_failure(world, machine_set) if missing > 0 else None
     if failure:
-        world.engine.after(PREFLIGHT_RETRY, lambda: world.poke(machine_set.deployment))
+        world.engine.after(PREFLIGHT_RETRY_SECONDS, lambda: world.schedule_reconcile(machine_set.deployment))
     else:
         for _ in range(missing):
             provision(world, create_machine(world, machine_set.deployment, machine_set.template, machine_set))
@@ -194,12 +198,12 @@ def deletion_order(machines: list[MachineRecord]) -> list[MachineRecord]:
     return sorted(machines, key=lambda machine: (rank(machine), machine.name))
 
 
-def joins_during_an_upgrade(pool: Pool) -> bool:
+def may_join_during_upgrade(pool: PoolRecord) -> bool:
     """Return whether the MachineDeployment's annotation, which its MachineSets inherit, skips ControlPlaneIsStable."""
     return STABLE_CONTROL_PLANE in pool.annotations.get(SKIP_CHECKS, "").split(",")
 
 
-def _preflight_failure(world: State, machine_set: SetRecord) -> str | None:
+def _preflight_failure(world: ClusterState, machine_set: MachineSetRecord) -> str | None:
     """Return the message of the failing MachineSet preflight check, or None if Machines may be created.
 
     The checks fail while the control plane is upgrading or is on a lower minor version. kubeadm needs the same one.
@@ -207,7 +211,7 @@ def _preflight_failure(world: State, machine_set: SetRecord) -> str | None:
     control_plane = world.control_plane
     control_plane_version = control_plane.template.version
     upgrading = control_plane.status.get("version", control_plane_version) != control_plane_version
-    if upgrading and not joins_during_an_upgrade(machine_set.deployment):
+    if upgrading and not may_join_during_upgrade(machine_set.deployment):
         return (
             f"{control_plane.kind} {world.namespace}/{control_plane.name} is upgrading "
             '("ControlPlaneIsStable" preflight check failed)'
@@ -234,24 +238,24 @@ def _minor(version: str) -> int:
     return int(version.split(".")[1])
 
 
-def _write_status(world: State, pool: Pool) -> None:
+def _write_status(world: ClusterState, pool: PoolRecord) -> None:
     """Update the MachineDeployment's replica counters and its observedGeneration."""
     machines = []
     updated = 0
-    for machine_set in sets_of(world, pool):
+    for machine_set in machine_sets_of(world, pool):
         members = machines_of(world, machine_set)
         machines += members
         if machine_set.template == pool.template:
             updated += len(members)
 
-    observed_before = pool.observed
+    observed_before = pool.observed_generation
     if not pool.failures:  # a failed reconcile leaves observedGeneration behind
-        pool.observed = pool.generation
-    counts = counters(machines) | {"updated": updated}
-    _update_status(world, pool, counts, force=pool.observed != observed_before)
+        pool.observed_generation = pool.generation
+    counts = replica_counters(machines) | {"updated": updated}
+    _update_status(world, pool, counts, force=pool.observed_generation != observed_before)
 
 
-def counters(machines: list[MachineRecord]) -> dict[str, object]:
+def replica_counters(machines: list[MachineRecord]) -> dict[str, object]:
     """Return the replica counts of a pool or a MachineSet that has these machines."""
     up_to_date = sum(machine.reports("UpToDate") for machine in machines)
     return {
@@ -262,7 +266,9 @@ def counters(machines: list[MachineRecord]) -> dict[str, object]:
     }
 
 
-def _update_status(world: State, record: Pool | SetRecord, counts: dict[str, object], *, force: bool = False) -> None:
+def _update_status(
+    world: ClusterState, record: PoolRecord | MachineSetRecord, counts: dict[str, object], *, force: bool = False
+) -> None:
     """Merge `counts` into the status. Publish a new resourceVersion if that changes it, or if `force` is true."""
     status = record.status | counts
     if force or status != record.status:

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 
 Action = Callable[[], object]
 
-COALESCE = 0.2
+COALESCE_SECONDS = 0.2
 """Seconds a burst of changes is collected before a wait returns, as the real client does."""
 
 
@@ -43,7 +43,7 @@ class Engine:
         while True:
             if interrupted() and not stopping:  # called after every event, because it also records measurements
                 stopping = True
-                deadline = min(deadline, round(self.seconds + COALESCE, 3))
+                deadline = min(deadline, round(self.seconds + COALESCE_SECONDS, 3))
             if not self._queue or self._queue[0][0] > deadline:
                 break
             self.seconds, _, action = heapq.heappop(self._queue)

@@ -33,13 +33,13 @@ class EtcdMember:
 
 
 @dataclass(frozen=True, slots=True)
-class Loss:
+class QuorumLoss:
     """The state of etcd when it first lost quorum. Members are identified by Machine UID."""
 
     at: datetime
     voters: frozenset[str]
     up: frozenset[str]
-    taken: frozenset[str]
+    taken_down: frozenset[str]
     """The Machine UIDs of the etcd voters that were healthy until an API client rebooted or deleted them.
 
     This includes voters that have since been removed from etcd.
@@ -55,7 +55,7 @@ class Etcd:
         """The leader's member ID, or 0 if there is no leader."""
         self.alarms: list[str] = []
         """Active alarms, such as `NOSPACE of member 1a2b`."""
-        self.loss: Loss | None = None
+        self.loss: QuorumLoss | None = None
         """The state at the first loss of quorum, or None if quorum was never lost."""
         self.audited = True
         """Whether the simulated provider removes the etcd members of deleted machines. If False, they remain."""
@@ -73,11 +73,11 @@ class Etcd:
 
     @property
     def has_quorum(self) -> bool:
-        return sum(member.up for member in self.voters) >= quorum(len(self.voters))
+        return sum(member.up for member in self.voters) >= quorum_size(len(self.voters))
 
     # Membership
 
-    def found(self, machine: MachineRecord) -> None:
+    def add_founder(self, machine: MachineRecord) -> None:
         """Add the machine as a founding voter, without the checks that `join` makes."""
         self._add(machine).learner = False
 
@@ -120,7 +120,7 @@ class Etcd:
         member = self.member_of(machine)
         return member is None or self._remove(member)
 
-    def audit(self, names: Collection[str]) -> None:
+    def remove_unknown_members(self, names: Collection[str]) -> None:
         """Force-remove every started etcd member whose name is not in `names`.
 
         This imitates the Talos control-plane provider (CACPPT), which audits the member list in the same way.
@@ -137,7 +137,7 @@ class Etcd:
             return False
         if member.up and not member.learner:
             remaining = [voter for voter in self.voters if voter is not member]
-            if sum(voter.up for voter in remaining) < quorum(len(remaining)):
+            if sum(voter.up for voter in remaining) < quorum_size(len(remaining)):
                 return False
         self.members.remove(member)
         return True
@@ -151,33 +151,35 @@ class Etcd:
             self.leader = 0
             if self.loss is None and voters:
                 up = _uids([member for member in voters if member.up])
-                self.loss = Loss(at=self._now(), voters=_uids(voters), up=up, taken=frozenset(self._taken_down))
+                self.loss = QuorumLoss(
+                    at=self._now(), voters=_uids(voters), up=up, taken_down=frozenset(self._taken_down)
+                )
         elif not any(member.up and member.id == self.leader for member in voters):
             self.leader = next(member.id for member in voters if member.up)
 
-    def take(self, machine: MachineRecord) -> None:
-        """Record that an API client reboots or deletes a healthy voter, so that `lost_by` can blame the client."""
+    def record_takedown(self, machine: MachineRecord) -> None:
+        """Record that an API client reboots or deletes a healthy voter, so that `was_quorum_lost_by` can blame the client."""
         member = self.member_of(machine)
         if member is not None and member.up and not member.learner:
             self._taken_down.add(machine.uid)
 
-    def give_back(self, machine: MachineRecord) -> None:
+    def record_return(self, machine: MachineRecord) -> None:
         """Record that the machine is back from its reboot."""
         self._taken_down.discard(machine.uid)
 
-    def lost_by(self, uids: Collection[str]) -> bool:
+    def was_quorum_lost_by(self, uids: Collection[str]) -> bool:
         """Return whether etcd lost its quorum only because requested reboots or deletes took healthy members down.
 
         If `uids` is not empty, consider only the reboots and deletes of those Machines.
         """
         if self.loss is None:
             return False
-        taken = self.loss.taken & frozenset(uids) if uids else self.loss.taken
+        taken = self.loss.taken_down & frozenset(uids) if uids else self.loss.taken_down
         # Would etcd have kept its quorum if those members were still running voters?
-        return len(self.loss.up | taken) >= quorum(len(self.loss.voters | taken))
+        return len(self.loss.up | taken) >= quorum_size(len(self.loss.voters | taken))
 
 
-def quorum(voters: int) -> int:
+def quorum_size(voters: int) -> int:
     return voters // 2 + 1
 
 

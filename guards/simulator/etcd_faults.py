@@ -7,14 +7,14 @@ schedules a reconcile of the control plane.
 from dataclasses import replace
 
 from guards.simulator.etcd import EtcdMember
-from guards.simulator.faults import named
+from guards.simulator.faults import get_machine
 from guards.simulator.world import World
 
 
 def stop_etcd(world: World, name: str) -> None:
     """Stop the machine's etcd until the machine is rebooted."""
-    named(world, name).etcd_stopped = True
-    world.poke(world.control_plane)
+    get_machine(world, name).etcd_stopped = True
+    world.schedule_reconcile(world.control_plane)
 
 
 def leave_etcd(world: World, name: str) -> None:
@@ -23,24 +23,24 @@ def leave_etcd(world: World, name: str) -> None:
     This happens in reality if the Talos control-plane provider removes the member and then fails to delete the Machine
     (CACPPT #237).
     """
-    left = world.etcd.leave(named(world, name))
+    left = world.etcd.leave(get_machine(world, name))
     assert left, f"{name} cannot leave etcd now: {world.etcd.members}"
-    world.poke(world.control_plane)
+    world.schedule_reconcile(world.control_plane)
 
 
-def demote(world: World, name: str) -> None:
+def demote_to_learner(world: World, name: str) -> None:
     """Make the machine's etcd member a learner until the machine is rebooted."""
     member_of(world, name).learner = True
-    world.poke(world.control_plane)
+    world.schedule_reconcile(world.control_plane)
 
 
-def outlive(world: World, name: str, address: str = "10.90.250.1") -> None:
+def add_stale_member(world: World, name: str, address: str = "10.90.250.1") -> None:
     """Add a leftover etcd voter from a deleted machine that had the same hostname as the machine `name`."""
     deleted_machine = replace(
-        named(world, name), uid=world.uid("gone", name), address=address, server="", booted_at=None
+        get_machine(world, name), uid=world.uid("gone", name), address=address, server="", booted_at=None
     )
-    world.etcd.found(deleted_machine)
-    world.poke(world.control_plane)
+    world.etcd.add_founder(deleted_machine)
+    world.schedule_reconcile(world.control_plane)
 
 
 def raise_alarm(world: World, name: str, alarm: str = "NOSPACE") -> None:
@@ -48,17 +48,17 @@ def raise_alarm(world: World, name: str, alarm: str = "NOSPACE") -> None:
     world.etcd.alarms.append(f"{alarm} of member {member_of(world, name).id:x}")
 
 
-def leaderless(world: World, name: str, *, value: bool = True) -> None:
+def report_no_leader(world: World, name: str, *, value: bool = True) -> None:
     """Make the etcd member report that it has no leader."""
-    named(world, name).apid.leaderless = value
+    get_machine(world, name).apid.leaderless = value
 
 
-def differ(world: World, name: str, unlisted: str) -> None:
+def omit_from_member_list(world: World, name: str, unlisted: str) -> None:
     """Omit the member `unlisted` from this machine's etcd member list. An empty string clears the fault."""
-    named(world, name).apid.unlisted = unlisted
+    get_machine(world, name).apid.omitted_member = unlisted
 
 
 def member_of(world: World, name: str) -> EtcdMember:
-    member = world.etcd.member_of(named(world, name))
+    member = world.etcd.member_of(get_machine(world, name))
     assert member is not None, f"{name} has no etcd member"
     return member

@@ -1,6 +1,6 @@
 """The definition of a named fault: a failure injected during a pool's rollout to trigger a rule.
 
-`rehearse` starts a simulated rollout, and calls the fault's `inject` with a `Stage`. That object names
+`rehearse` starts a simulated rollout, and calls the fault's `inject` with a `FaultContext`. That object names
 the machines that a fault can affect, so that the fault works for any pool. In a pool `w` of three machines:
 
     leaving      w-1, the first to be replaced
@@ -13,21 +13,21 @@ from dataclasses import dataclass, field
 
 from guards.exits import Exit
 from guards.simulator import etcd_faults
-from guards.simulator.records import Pool
+from guards.simulator.records import PoolRecord
 from guards.simulator.simulation import Simulation
 from guards.simulator.timing import NEVER
 from guards.simulator.world import World
 
 MINUTE = 60.0
-HUNG = "a new machine hangs"
+HANG_SUMMARY = "a new machine hangs"
 
 
 @dataclass(frozen=True, slots=True)
-class Stage:
+class FaultContext:
     """The simulation and pool into which a fault is injected. Machines are replaced oldest first."""
 
     world: Simulation
-    pool: Pool
+    pool: PoolRecord
     stuck_after: float = 30 * MINUTE
     """The run's `stuckAfter` parameter, in seconds."""
 
@@ -39,7 +39,7 @@ class Stage:
     @property
     def newcomer(self) -> str:
         """The name of the first replacement machine."""
-        return newcomer(self.pool.name, self.pool.replicas)
+        return first_successor_name(self.pool.name, self.pool.replicas)
 
     @property
     def neighbour(self) -> str:
@@ -51,13 +51,13 @@ class Stage:
             raise ValueError(f"{self.pool.name} has one machine, and this fault needs two")
         return f"{self.pool.name}-{self.pool.replicas}"
 
-    def meanwhile(self, minutes: float, action: Callable[[], object]) -> None:
+    def after_new_node(self, minutes: float, action: Callable[[], object]) -> None:
         """Schedule `action` for `minutes` after the first replacement machine registers its Node."""
-        has_node = with_node(self.world, self.newcomer)
+        has_node = node_registered_condition(self.world, self.newcomer)
         self.world.once(has_node, lambda: self.world.engine.after(minutes * MINUTE, action))
 
 
-def newcomer(pool: str, replicas: int) -> str:
+def first_successor_name(pool: str, replicas: int) -> str:
     """Return the name of the pool's first replacement machine. The initial ones are numbered 1 to `replicas`."""
     return f"{pool}-{replicas + 1}"
 
@@ -70,7 +70,7 @@ class Fault:
     summary: str
     expected: Exit
     """The exit code of a run with this fault on the example cluster."""
-    inject: Callable[[Stage], object]
+    inject: Callable[[FaultContext], object]
     """The function that injects the fault, called after the rollout starts and before the first poll."""
     rule: str = ""
     """The ID of the rule that the fault triggers, as shown in the log."""
@@ -80,7 +80,7 @@ class Fault:
     """Run parameters that the fault requires. `{newcomer}` stands for the first replacement machine's name."""
     remediates: bool = False
     """True if the run may reboot and delete machines."""
-    hung: bool = False
+    follows_hang: bool = False
     """True if the scenario first makes a new machine hang, and then injects this fault as well."""
     replicas: int = 0
     """The pool size that is needed to simulate this fault, or 0 if any size works."""
@@ -101,10 +101,10 @@ class Fault:
     @property
     def description(self) -> str:
         """Return the label, preceded by the hanging machine if there is one."""
-        return f"{HUNG}; {self.label}" if self.hung else self.label
+        return f"{HANG_SUMMARY}; {self.label}" if self.follows_hang else self.label
 
 
-def with_node(world: World, name: str) -> Callable[[], bool]:
+def node_registered_condition(world: World, name: str) -> Callable[[], bool]:
     """Return a predicate that is true once the named machine has a Node."""
 
     def has_node() -> bool:
@@ -114,7 +114,7 @@ def with_node(world: World, name: str) -> Callable[[], bool]:
     return has_node
 
 
-def in_etcd(world: World, name: str) -> Callable[[], bool]:
+def joined_etcd_condition(world: World, name: str) -> Callable[[], bool]:
     """Return a predicate that is true once the named machine is an etcd voter or learner."""
 
     def is_member() -> bool:
@@ -124,13 +124,13 @@ def in_etcd(world: World, name: str) -> Callable[[], bool]:
     return is_member
 
 
-def hang_at_birth(world: World, name: str, *, heals: bool) -> None:
+def hang_on_first_boot(world: World, name: str, *, heals: bool) -> None:
     """Make the named machine hang after it registers its Node: it keeps booting and never becomes Ready.
 
     If `heals` is true, a reboot fixes the machine. Otherwise only a new Machine does. The machine also leaves etcd,
     because an unready Node alone would not make the real provider stall the rollout.
     """
     world.plan(name, settle=NEVER, ready=NEVER)
-    world.once(in_etcd(world, name), lambda: etcd_faults.leave_etcd(world, name))
+    world.once(joined_etcd_condition(world, name), lambda: etcd_faults.leave_etcd(world, name))
     if not heals:
         world.broken.add(name)

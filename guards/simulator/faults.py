@@ -5,71 +5,71 @@ Each function changes the simulated cluster at once. Unless stated otherwise, `n
 
 from typing import TYPE_CHECKING
 
-from guards.core.evidence import NoAnswer
+from guards.core.evidence import NoAnswerReason
 from guards.simulator import deletion, lifecycle
 from guards.simulator.conditions import PRE_TERMINATE_HOOK
 from guards.simulator.records import Condition, MachineRecord, Node, RebootFault
-from guards.simulator.state import PAUSED
-from guards.simulator.stored import Stored
+from guards.simulator.state import PAUSED_ANNOTATION
+from guards.simulator.stored import StoredObject
 from guards.simulator.timing import NEVER
 from guards.simulator.world import World
 
 if TYPE_CHECKING:
     from guards.simulator.simulation import Simulation
 
-PROBE_GRACE = 50.0
+PROBE_GRACE_SECONDS = 50.0
 """Seconds without contact until RemoteConnectionProbe turns False (--remote-connection-grace-period)."""
 
 
 def power_loss(world: World, name: str) -> None:
     """Cut the machine's power. It is down at once, and its Node turns Unknown after the grace period."""
-    machine, _ = with_its_node(world, name)
-    machine.away = False  # a reboot that is in progress never completes
-    lifecycle.lose_node(world, machine)
+    machine, _ = get_machine_and_node(world, name)
+    machine.is_rebooting = False  # a reboot that is in progress never completes
+    lifecycle.stop_heartbeat(world, machine)
 
 
 def not_ready(world: World, name: str, message: str = "container runtime is down") -> None:
     """Make the machine's kubelet report NotReady, which Cluster API sees immediately."""
-    machine, node = with_its_node(world, name)
+    machine, node = get_machine_and_node(world, name)
     node.status = "False"
     node.message = message
-    lifecycle.observe(world, machine)
+    lifecycle.update_machine_status(world, machine)
 
 
-def with_its_node(world: World, name: str) -> tuple[MachineRecord, Node]:
-    machine = named(world, name)
+def get_machine_and_node(world: World, name: str) -> tuple[MachineRecord, Node]:
+    machine = get_machine(world, name)
     assert machine.node is not None, f"Machine {name} has no Node yet"
     return machine, machine.node
 
 
-def silence(world: World, name: str, why: NoAnswer | None) -> None:
+def fail_talos_api(world: World, name: str, why: NoAnswerReason | None) -> None:
     """Make the machine's Talos API fail for the given reason. None clears the fault."""
-    named(world, name).apid.silence = why
+    get_machine(world, name).apid.silence = why
 
 
-def rename(world: World, name: str, hostname: str) -> None:
+def misreport_hostname(world: World, name: str, hostname: str) -> None:
     """Make the machine's Talos API report a different hostname."""
-    named(world, name).apid.hostname = hostname
+    get_machine(world, name).apid.hostname = hostname
 
 
-def stage(world: World, name: str, stage: str) -> None:
+def set_talos_stage(world: World, name: str, stage: str) -> None:
     """Make Talos report this stage for the machine, such as `installing`. An empty string clears it."""
-    named(world, name).apid.stage = stage
+    get_machine(world, name).apid.stage = stage
 
 
-def reboot_fault(world: World, name: str, fault: RebootFault | None) -> None:
+def set_reboot_fault(world: World, name: str, fault: RebootFault | None) -> None:
     """Make reboot requests to this machine fail in the given way. None clears the fault."""
-    named(world, name).apid.reboot = fault
+    get_machine(world, name).apid.reboot = fault
 
 
-def named(world: World, name: str) -> MachineRecord:
+def get_machine(world: World, name: str) -> MachineRecord:
     """Return the Machine with this name, which must exist."""
     machine = world.machine(name)
     assert machine is not None, f"there is no Machine {name}"
     return machine
 
 
-def cut_workload(world: World) -> None:
+def cut_workload_api(world: World) -> None:
     """Disconnect Cluster API from the workload cluster's API.
 
     The Cluster's RemoteConnectionProbe condition turns False after a delay, and the Machines' conditions go stale
@@ -81,26 +81,26 @@ def cut_workload(world: World) -> None:
     def fail_probe() -> None:
         if cluster.contact_lost_at == lost_at:
             text = f"Remote connection probe failed, probe last succeeded at {lost_at:%Y-%m-%dT%H:%M:%SZ}"
-            cluster.probe = Condition("False", "ProbeFailed", text, world.wall())
+            cluster.probe = Condition("False", "ProbeFailed", text, world.wall_clock())
             world.touch(cluster)
 
-    world.engine.after(PROBE_GRACE, fail_probe)
-    world.engine.after(lifecycle.CONDITIONS_GRACE.total_seconds() + 1, world.look_again)
+    world.engine.after(PROBE_GRACE_SECONDS, fail_probe)
+    world.engine.after(lifecycle.CONDITIONS_GRACE.total_seconds() + 1, world.refresh_all)
 
 
-def restore_workload(world: World) -> None:
+def restore_workload_api(world: World) -> None:
     """Restore Cluster API's connection to the workload API."""
     cluster = world.cluster
     cluster.contact_lost_at = None
     if cluster.probe.status != "True":
-        cluster.probe = Condition("True", "ProbeSucceeded", "", world.wall())
+        cluster.probe = Condition("True", "ProbeSucceeded", "", world.wall_clock())
         world.touch(cluster)
-    world.look_again()
+    world.refresh_all()
 
 
 def delete(world: World, name: str) -> None:
     """Delete a Machine, as an operator would."""
-    deletion.delete(world, named(world, name))
+    deletion.delete_machine(world, get_machine(world, name))
 
 
 def stuck_deletion(world: World, name: str) -> None:
@@ -113,17 +113,17 @@ def stuck_deletion(world: World, name: str) -> None:
 
 def remove_finalizer(world: World, name: str) -> None:
     """Remove the finalizer of the named Machine's infrastructure object, which ends a stuck deletion."""
-    deletion.remove_finalizer(world, named(world, name))
+    deletion.remove_finalizer(world, get_machine(world, name))
 
 
-def hook(world: World, name: str) -> None:
+def add_stuck_hook(world: World, name: str) -> None:
     """Add a pre-terminate hook to the Machine that is never removed."""
     annotate(world, name, f"{PRE_TERMINATE_HOOK}/storage")
 
 
 def annotate(world: World, name: str, key: str, value: str = "") -> None:
     """Set an annotation on a Machine."""
-    machine = named(world, name)
+    machine = get_machine(world, name)
     machine.annotations[key] = value
     world.touch(machine)
 
@@ -136,17 +136,17 @@ def annotate_cluster(world: World, key: str, value: str) -> None:
 
 def break_infrastructure(world: World, name: str) -> None:
     """Make the provider report the machine's infrastructure as no longer ready."""
-    machine = named(world, name)
+    machine = get_machine(world, name)
     machine.infrastructure_fault = "the server is not in the inventory"
-    lifecycle.observe(world, machine)
+    lifecycle.update_machine_status(world, machine)
 
 
-def stray_control_plane(world: World) -> None:
+def add_orphan_machine(world: World) -> None:
     """Add a healthy orphaned Machine that has the control-plane label but no etcd member."""
     pool = world.control_plane
     stray = lifecycle.create_machine(world, pool, pool.template, pool)
     stray.owner = None
-    lifecycle.settle(world, stray)
+    lifecycle.put_into_service(world, stray)
     world.etcd.leave(stray)
 
 
@@ -157,12 +157,12 @@ def pause(world: World, kind: str, name: str) -> None:
     if record is world.cluster:
         world.cluster.paused = True
         record.generation += 1
-        record.observed = record.generation
+        record.observed_generation = record.generation
     else:
-        record.annotations[PAUSED] = "true"
+        record.annotations[PAUSED_ANNOTATION] = "true"
     world.touch(record)
     for machine in filter(world.is_paused, world.machines()):
-        lifecycle.observe(world, machine)
+        lifecycle.update_machine_status(world, machine)
 
 
 def resume(world: World, kind: str, name: str) -> None:
@@ -171,25 +171,25 @@ def resume(world: World, kind: str, name: str) -> None:
     assert record is not None, f"there is no {kind} {name}"
     if record is world.cluster:
         world.cluster.paused = False
-    record.annotations.pop(PAUSED, None)
+    record.annotations.pop(PAUSED_ANNOTATION, None)
     world.touch(record)
-    world.look_again()
+    world.refresh_all()
 
 
 def edit_lease(world: World, name: str, **spec: object) -> None:
     """Overwrite fields of a Lease's spec, as another client would."""
-    lease = named_lease(world, name)
+    lease = get_lease(world, name)
     lease.body = lease.body | {"spec": lease.body.get("spec", {}) | spec}
     world.touch(lease)
 
 
-def named_lease(world: World, name: str) -> Stored:
+def get_lease(world: World, name: str) -> StoredObject:
     lease = world.find("Lease", name)
-    assert isinstance(lease, Stored), f"there is no Lease {name}"
+    assert isinstance(lease, StoredObject), f"there is no Lease {name}"
     return lease
 
 
-def cut_management(simulation: "Simulation", seconds: float) -> None:
+def cut_management_api(simulation: "Simulation", seconds: float) -> None:
     """Make the management API unreachable for `seconds`, while the controllers keep running."""
     simulation.reachable = False
 

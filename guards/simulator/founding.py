@@ -5,34 +5,34 @@ from dataclasses import replace
 
 from guards.simulator import lifecycle
 from guards.simulator.deployments import create_set
-from guards.simulator.records import ClusterRecord, Condition, Pool, Record, Template
-from guards.simulator.state import KUBEADM, State
+from guards.simulator.records import ClusterRecord, Condition, ObjectRecord, PoolRecord, Template
+from guards.simulator.state import KUBEADM, ClusterState
 
-INITIAL = Template(version="v1.35.0", config="1", infrastructure="metal-1")
-SPACING = 600
+INITIAL_TEMPLATE = Template(version="v1.35.0", config="1", infrastructure="metal-1")
+CREATION_INTERVAL_SECONDS = 600
 """Seconds between the creation of two initial machines."""
 
 
-def create_cluster(world: State, name: str, control_plane: str) -> ClusterRecord:
+def create_cluster(world: ClusterState, name: str, control_plane: str) -> ClusterRecord:
     """Add a Cluster whose workload API is reachable. `control_plane` is the name of its control plane."""
     kind = "KubeadmControlPlane" if world.provider == KUBEADM else "TalosControlPlane"
     cluster = ClusterRecord(
         kind="Cluster",
         name=name,
         uid=world.uid("Cluster", name),
-        created=world.wall(),
+        created=world.wall_clock(),
         control_plane=control_plane,
         control_plane_kind=kind,
-        probe=Condition("True", "ProbeSucceeded", "", world.wall()),
+        probe=Condition("True", "ProbeSucceeded", "", world.wall_clock()),
     )
     cluster.labels["cluster.x-k8s.io/cluster-name"] = name
     world.add(cluster)
     return cluster
 
 
-def create_control_plane(world: State, replicas: int, version: str) -> Pool:
+def create_control_plane(world: ClusterState, replicas: int, version: str) -> PoolRecord:
     """Add the control plane that the Cluster references, with Ready machines."""
-    template = replace(INITIAL, version=version)
+    template = replace(INITIAL_TEMPLATE, version=version)
     pool = _create_pool(
         world,
         kind=world.cluster.control_plane_kind,
@@ -44,22 +44,22 @@ def create_control_plane(world: State, replicas: int, version: str) -> Pool:
     return pool
 
 
-def create_workers(world: State, workers: Mapping[str, int], version: str) -> None:
+def create_workers(world: ClusterState, workers: Mapping[str, int], version: str) -> None:
     """Create the initial MachineDeployments from a mapping of name to replicas."""
     for deployment, replicas in workers.items():
-        template = replace(INITIAL, version=version, config=f"{deployment}-1")
+        template = replace(INITIAL_TEMPLATE, version=version, config=f"{deployment}-1")
         pool = _create_pool(world, kind="MachineDeployment", name=deployment, replicas=replicas, template=template)
         _create_machines(world, pool, owner=create_set(world, pool, replicas))
 
 
-def _create_pool(world: State, kind: str, name: str, replicas: int, template: Template) -> Pool:
+def _create_pool(world: ClusterState, kind: str, name: str, replicas: int, template: Template) -> PoolRecord:
     """Add a pool and its templates, without any machines."""
     labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name}
-    pool = Pool(
+    pool = PoolRecord(
         kind=kind,
         name=name,
         uid=world.uid(kind, name),
-        created=world.wall(),
+        created=world.wall_clock(),
         labels=labels,
         owner=world.cluster,
         replicas=replicas,
@@ -71,9 +71,9 @@ def _create_pool(world: State, kind: str, name: str, replicas: int, template: Te
     return pool
 
 
-def _create_machines(world: State, pool: Pool, owner: Record) -> None:
+def _create_machines(world: ClusterState, pool: PoolRecord, owner: ObjectRecord) -> None:
     """Fill the pool with Ready machines. Their ages differ, because controllers replace the oldest first."""
     for _ in range(pool.replicas):
-        world.engine.seconds += SPACING
+        world.engine.seconds += CREATION_INTERVAL_SECONDS
         machine = lifecycle.create_machine(world, pool, pool.template, owner)
-        lifecycle.settle(world, machine)
+        lifecycle.put_into_service(world, machine)

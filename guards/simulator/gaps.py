@@ -2,14 +2,14 @@
 
 from guards.simulator.wire import Object
 
-CONDITIONS = "conditions"
+ALL_CONDITIONS = "conditions"
 """The name that leaves out all v1beta2 conditions. To leave out a single condition, use its type as the name."""
 
 
-def cut(api_object: Object, missing: frozenset[str], capi: str) -> Object:
+def omit_status_parts(api_object: Object, missing: frozenset[str], capi: str) -> Object:
     """Return the API object without the `missing` parts of its status.
 
-    Each name in `missing` is a status field, a condition type, or `CONDITIONS`.
+    Each name in `missing` is a status field, a condition type, or `ALL_CONDITIONS`.
     `capi` is the object's API version.
     """
     status = dict(api_object.get("status", {}))
@@ -17,7 +17,7 @@ def cut(api_object: Object, missing: frozenset[str], capi: str) -> Object:
         status = _without_conditions(status, missing)
     else:
         status["v1beta2"] = _without_conditions(status.get("v1beta2", {}), missing)
-    for field in missing - {CONDITIONS}:
+    for field in missing - {ALL_CONDITIONS}:
         status.pop(field, None)
     return api_object | {"status": status}
 
@@ -26,6 +26,6 @@ def _without_conditions(status: Object, missing: frozenset[str]) -> Object:
     """Return a copy of the status without the missing conditions. An empty list of conditions is omitted."""
     remaining = [condition for condition in status.get("conditions", []) if condition["type"] not in missing]
     status = status | {"conditions": remaining}
-    if CONDITIONS in missing or not remaining:
+    if ALL_CONDITIONS in missing or not remaining:
         del status["conditions"]
     return status

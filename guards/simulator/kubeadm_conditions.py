@@ -5,28 +5,28 @@ of a docstring is the Go function that is simulated.
 """
 
 from guards.simulator.conditions import (
-    ETCD_MEMBER,
-    ETCD_POD,
+    ETCD_MEMBER_HEALTHY,
+    ETCD_POD_HEALTHY,
     KUBEADM_GATES,
-    NODE_LABELS,
-    STATIC_PODS,
-    Verdict,
-    awaited_node,
+    NODE_LABELS_SET,
+    STATIC_POD_CONDITIONS,
+    ConditionValue,
+    apply_transitions,
     component_lines,
-    connection_down,
-    transition,
-    up_to_date,
+    connection_down_conditions,
+    describe_awaited_node,
+    up_to_date_condition,
 )
-from guards.simulator.lifecycle import has_lost_contact, observe
-from guards.simulator.records import MachineRecord, Pool
-from guards.simulator.state import State
+from guards.simulator.lifecycle import has_lost_contact, update_machine_status
+from guards.simulator.records import MachineRecord, PoolRecord
+from guards.simulator.state import ClusterState
 
 ETCD_HEALTHY = "EtcdClusterHealthy"
 COMPONENTS_HEALTHY = "ControlPlaneComponentsHealthy"
-DELETING = Verdict("False", "Deleting", "Machine is deleting")
+DELETING = ConditionValue("False", "Deleting", "Machine is deleting")
 
 
-def inspect_machines(world: State, pool: Pool, machines: list[MachineRecord]) -> None:
+def inspect_machines(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord]) -> None:
     """Write the conditions of the Machines, and summarize them (reconcileControlPlaneAndMachinesConditions).
 
     Without a connection to the workload cluster, the health conditions keep their values for a grace period.
@@ -34,22 +34,24 @@ def inspect_machines(world: State, pool: Pool, machines: list[MachineRecord]) ->
     for machine in machines:
         if machine.conditions:  # the Machine controller writes the first status
             _write_machine_conditions(
-                world, machine, {"UpToDate": up_to_date(machine)} | _health_conditions(world, machine)
+                world, machine, {"UpToDate": up_to_date_condition(machine)} | _health_conditions(world, machine)
             )
 
     if world.workload_reachable:
         summaries = {
-            ETCD_HEALTHY: _summarize(machines, (ETCD_MEMBER,), errors=_members_without_machine(world, machines)),
-            COMPONENTS_HEALTHY: _summarize(machines, STATIC_PODS, errors=[]),
+            ETCD_HEALTHY: _summarize(
+                machines, (ETCD_MEMBER_HEALTHY,), errors=_members_without_machine(world, machines)
+            ),
+            COMPONENTS_HEALTHY: _summarize(machines, STATIC_POD_CONDITIONS, errors=[]),
         }
     else:
         summaries = _connection_down_conditions(world, (ETCD_HEALTHY, COMPONENTS_HEALTHY))
     set_conditions(world, pool, summaries)
 
 
-def set_conditions(world: State, pool: Pool, values: dict[str, Verdict]) -> None:
+def set_conditions(world: ClusterState, pool: PoolRecord, values: dict[str, ConditionValue]) -> None:
     """Write these conditions of the KubeadmControlPlane for its current generation, and keep the others."""
-    conditions = pool.conditions | transition(pool.conditions, values, world.wall())
+    conditions = pool.conditions | apply_transitions(pool.conditions, values, world.wall_clock())
     generations = pool.condition_generations | dict.fromkeys(values, pool.generation)
     if (conditions, generations) != (pool.conditions, pool.condition_generations):
         pool.conditions = conditions
@@ -57,45 +59,45 @@ def set_conditions(world: State, pool: Pool, values: dict[str, Verdict]) -> None
         world.touch(pool)
 
 
-def _write_machine_conditions(world: State, machine: MachineRecord, values: dict[str, Verdict]) -> None:
+def _write_machine_conditions(world: ClusterState, machine: MachineRecord, values: dict[str, ConditionValue]) -> None:
     """Write conditions of a Machine. Its Ready condition follows later, because another controller computes it."""
-    conditions = machine.conditions | transition(machine.conditions, values, world.wall())
+    conditions = machine.conditions | apply_transitions(machine.conditions, values, world.wall_clock())
     if conditions != machine.conditions:
         machine.conditions = conditions
         world.touch(machine)
-        world.poke(machine.pool)
-        world.engine.after(machine.plan.notice, lambda: observe(world, machine))
+        world.schedule_reconcile(machine.pool)
+        world.engine.after(machine.plan.notice, lambda: update_machine_status(world, machine))
 
 
-def _connection_down_conditions(world: State, types: tuple[str, ...]) -> dict[str, Verdict]:
+def _connection_down_conditions(world: ClusterState, types: tuple[str, ...]) -> dict[str, ConditionValue]:
     """Return ConnectionDown for each of these condition types once the grace period is over, and nothing before."""
     lost_at = world.cluster.contact_lost_at
     if lost_at is None or not has_lost_contact(world):
         return {}
-    condition, _ = connection_down(lost_at)
+    condition, _ = connection_down_conditions(lost_at)
     return dict.fromkeys(types, condition)
 
 
-def _health_conditions(world: State, machine: MachineRecord) -> dict[str, Verdict]:
+def _health_conditions(world: ClusterState, machine: MachineRecord) -> dict[str, ConditionValue]:
     if not world.workload_reachable:
         return _connection_down_conditions(world, KUBEADM_GATES)
-    return _static_pod_conditions(machine) | {ETCD_MEMBER: _etcd_member_condition(world, machine)}
+    return _static_pod_conditions(machine) | {ETCD_MEMBER_HEALTHY: _etcd_member_condition(world, machine)}
 
 
-def _static_pod_conditions(machine: MachineRecord) -> dict[str, Verdict]:
+def _static_pod_conditions(machine: MachineRecord) -> dict[str, ConditionValue]:
     """Return the conditions of the static pods and of the Node's labels (UpdateStaticPodConditions).
 
     A Node that is NotReady does not affect them. They are Unknown only if the kubelet is silent.
     """
     node = machine.node
-    all_types = (NODE_LABELS, *STATIC_PODS)
-    labels_set = {NODE_LABELS: Verdict("True", "Set")}
+    all_types = (NODE_LABELS_SET, *STATIC_POD_CONDITIONS)
+    labels_set = {NODE_LABELS_SET: ConditionValue("True", "Set")}
     if machine.deleted:
         has_node = node is not None and machine.node_seen and not node.removed
         return dict.fromkeys(all_types, DELETING) | (labels_set if has_node else {})
 
     if node is None or not machine.node_seen:
-        return dict.fromkeys(all_types, _inspection_failed(awaited_node(machine)))
+        return dict.fromkeys(all_types, _inspection_failed(describe_awaited_node(machine)))
     if node.removed:
         return dict.fromkeys(all_types, _inspection_failed(f"Node {node.name} does not exist"))
     if node.status == "Unknown":
@@ -104,47 +106,47 @@ def _static_pod_conditions(machine: MachineRecord) -> dict[str, Verdict]:
         return {}  # nothing updates the status of the pods until Kubernetes notices the silence
 
     if not machine.booted:
-        starting = Verdict("False", "Provisioning", "Waiting for startup or readiness probes")
-        return labels_set | dict.fromkeys(STATIC_PODS, starting)
-    failed = {ETCD_POD: Verdict("False", "Failed", "CrashLoopBackOff")} if machine.etcd_stopped else {}
-    return labels_set | dict.fromkeys(STATIC_PODS, Verdict("True", "Running")) | failed
+        starting = ConditionValue("False", "Provisioning", "Waiting for startup or readiness probes")
+        return labels_set | dict.fromkeys(STATIC_POD_CONDITIONS, starting)
+    failed = {ETCD_POD_HEALTHY: ConditionValue("False", "Failed", "CrashLoopBackOff")} if machine.etcd_stopped else {}
+    return labels_set | dict.fromkeys(STATIC_POD_CONDITIONS, ConditionValue("True", "Running")) | failed
 
 
-def _etcd_member_condition(world: State, machine: MachineRecord) -> Verdict:
+def _etcd_member_condition(world: ClusterState, machine: MachineRecord) -> ConditionValue:
     """Return EtcdMemberHealthy (updateManagedEtcdConditions, compareMachinesAndMembers).
 
     The controller asks one member for the list of all. So a voter counts as healthy even if it is down.
     """
     member = world.etcd.member_of(machine)
     if machine.node_seen and member is None and world.etcd.has_quorum:
-        return Verdict("False", "NotHealthy", f"Etcd doesn't have an etcd member for Node {machine.node_seen}")
+        return ConditionValue("False", "NotHealthy", f"Etcd doesn't have an etcd member for Node {machine.node_seen}")
     if machine.deleted:
         return DELETING
     if not machine.node_seen:
-        return _inspection_failed(awaited_node(machine))
+        return _inspection_failed(describe_awaited_node(machine))
     if member is None or not world.etcd.has_quorum:
         return _inspection_failed("Failed to get etcd members: context deadline exceeded")
     if member.learner:
-        return Verdict("False", "NotHealthy", "Waiting for learner etcd member to be promoted")
+        return ConditionValue("False", "NotHealthy", "Waiting for learner etcd member to be promoted")
 
     alarms = [alarm.split()[0] for alarm in world.etcd.alarms if alarm.endswith(f" {member.id:x}")]
     if alarms:
-        return Verdict("False", "NotHealthy", f"Etcd reports alarms: {', '.join(alarms)}")
-    return Verdict("True", "Healthy")
+        return ConditionValue("False", "NotHealthy", f"Etcd reports alarms: {', '.join(alarms)}")
+    return ConditionValue("True", "Healthy")
 
 
-def _inspection_failed(message: str) -> Verdict:
-    return Verdict("Unknown", "InspectionFailed", message)
+def _inspection_failed(message: str) -> ConditionValue:
+    return ConditionValue("Unknown", "InspectionFailed", message)
 
 
-def _members_without_machine(world: State, machines: list[MachineRecord]) -> list[str]:
+def _members_without_machine(world: ClusterState, machines: list[MachineRecord]) -> list[str]:
     """Return an error line for each etcd member whose name is not the Node name of any Machine."""
     nodes = {machine.node_seen for machine in machines}
     names = [member.name for member in world.etcd.members if member.name not in nodes]
     return [f"* Etcd member {name} does not have a corresponding Machine" for name in names]
 
 
-def _summarize(machines: list[MachineRecord], types: tuple[str, ...], errors: list[str]) -> Verdict:
+def _summarize(machines: list[MachineRecord], types: tuple[str, ...], errors: list[str]) -> ConditionValue:
     """Summarize conditions of the Machines for the KubeadmControlPlane (aggregateConditionsFromMachinesToKCP)."""
     statuses = {"False"} if errors else set()
     names_by_message: dict[str, list[str]] = {}
@@ -165,7 +167,7 @@ def _summarize(machines: list[MachineRecord], types: tuple[str, ...], errors: li
         noun = "Machines" if len(names) > 1 else "Machine"
         lines.append(f"* {noun} {', '.join(names)}:\n{message}")
     if "False" in statuses:
-        return Verdict("False", "NotHealthy", "\n".join(lines + errors))
+        return ConditionValue("False", "NotHealthy", "\n".join(lines + errors))
     if statuses:
-        return Verdict("Unknown", "HealthUnknown", "\n".join(lines))
-    return Verdict("True", "Healthy")
+        return ConditionValue("Unknown", "HealthUnknown", "\n".join(lines))
+    return ConditionValue("True", "Healthy")

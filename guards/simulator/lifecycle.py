@@ -1,57 +1,57 @@
 """The simulated Machine lifecycle up to deletion: creation, provisioning, boot, join, Ready and reboot.
 
 Each stage schedules the next, with the duration from the machine's plan.
-`observe` writes the status, as the Machine controller does.
+`update_machine_status` writes the status, as the Machine controller does.
 """
 
 from collections.abc import Callable
 from datetime import timedelta
 
 from guards.simulator.conditions import (
-    MIN_READY,
-    Verdict,
-    connection_down,
-    last_node_verdicts,
+    WAITING_FOR_MIN_READY,
+    ConditionValue,
+    apply_transitions,
+    connection_down_conditions,
+    last_node_conditions,
     machine_conditions,
-    node_verdicts,
-    transition,
+    node_conditions,
 )
-from guards.simulator.records import MachineRecord, Node, Pool, Record, Template
-from guards.simulator.state import State
+from guards.simulator.records import MachineRecord, Node, ObjectRecord, PoolRecord, Template
+from guards.simulator.state import ClusterState
 from guards.simulator.timing import NEVER
 
 CONDITIONS_GRACE = timedelta(minutes=5)
 """How long Cluster API keeps the last node conditions without contact (--remote-conditions-grace-period)."""
 
-NODE_GRACE = 50.0
+NODE_GRACE_SECONDS = 50.0
 """Seconds without a heartbeat until Kubernetes marks a Node Unknown (--node-monitor-grace-period)."""
 
-RETRY = 10.0
+RETRY_SECONDS = 10.0
 """Seconds until a controller or a starting etcd member retries a failed operation."""
 
 
-def create_machine(world: State, pool: Pool, template: Template, owner: Record) -> MachineRecord:
+def create_machine(world: ClusterState, pool: PoolRecord, template: Template, owner: ObjectRecord) -> MachineRecord:
     """Create a Machine with its bootstrap configuration and infrastructure machine. No server is assigned yet."""
     name = world.next_name(pool)
     labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name} | _role_labels(pool, owner)
     # Cluster API gives all three objects one name. The Talos control-plane provider does not.
     shares_name = pool.kind != "TalosControlPlane"
-    config = world.record(pool.bootstrap, name if shares_name else f"{name}-config", labels)
-    infrastructure = world.record("MetalMachine", name if shares_name else f"{name}-metal", labels)
+    config = world.new_record(pool.bootstrap, name if shares_name else f"{name}-config", labels)
+    infrastructure = world.new_record("MetalMachine", name if shares_name else f"{name}-metal", labels)
 
     machine = MachineRecord(
         kind="Machine",
         name=name,
         uid=world.uid("Machine", name),
-        created=world.wall(),
+        created=world.wall_clock(),
         labels=labels,
         owner=owner,
         pool=pool,
         template=template,
-        plan=world.plans.get(name) or world.usual_plan(name),
+        plan=world.plans.get(name) or world.default_plan(name),
         config=config,
         infrastructure=infrastructure,
-        observed=0,
+        observed_generation=0,
         hostname=name,
     )
     config.owner = infrastructure.owner = machine
@@ -60,152 +60,152 @@ def create_machine(world: State, pool: Pool, template: Template, owner: Record) 
     return machine
 
 
-def _role_labels(pool: Pool, owner: Record) -> dict[str, str]:
+def _role_labels(pool: PoolRecord, owner: ObjectRecord) -> dict[str, str]:
     if pool.scope == "control-plane":
         return {"cluster.x-k8s.io/control-plane": ""}
     return {"cluster.x-k8s.io/deployment-name": pool.name, "cluster.x-k8s.io/set-name": owner.name}
 
 
-def provision(world: State, machine: MachineRecord) -> None:
+def provision(world: ClusterState, machine: MachineRecord) -> None:
     """Start provisioning a new Machine as soon as its pool has a free server."""
     _schedule(world, machine, machine.plan.notice, _start_bootstrap)
     world.servers.claim(machine)
 
 
-def power_on(world: State, machine: MachineRecord) -> None:
+def power_on(world: ClusterState, machine: MachineRecord) -> None:
     """Install and boot a machine that has been assigned a server."""
     plan = machine.plan
     _schedule(world, machine, plan.notice + plan.bootstrap + plan.provision, _start_kernel)
 
 
 def _schedule(
-    world: State, machine: MachineRecord, seconds: float, step: Callable[[State, MachineRecord], None]
+    world: ClusterState, machine: MachineRecord, seconds: float, step: Callable[[ClusterState, MachineRecord], None]
 ) -> None:
     """Schedule the next startup step, which is skipped if the machine is deleted or rebooted first."""
-    boots = machine.boots
+    boots = machine.reboot_count
 
     def run_step() -> None:
-        if not machine.deleted and machine.boots == boots:
+        if not machine.deleted and machine.reboot_count == boots:
             step(world, machine)
 
     world.engine.after(seconds, run_step)
 
 
-def _start_bootstrap(world: State, machine: MachineRecord) -> None:
-    observe(world, machine)
+def _start_bootstrap(world: ClusterState, machine: MachineRecord) -> None:
+    update_machine_status(world, machine)
     _schedule(world, machine, machine.plan.bootstrap, _finish_bootstrap)
 
 
-def _finish_bootstrap(world: State, machine: MachineRecord) -> None:
+def _finish_bootstrap(world: ClusterState, machine: MachineRecord) -> None:
     machine.bootstrap_ready = True
     world.touch(machine.config)
-    observe(world, machine)
+    update_machine_status(world, machine)
 
 
-def _start_kernel(world: State, machine: MachineRecord) -> None:
+def _start_kernel(world: ClusterState, machine: MachineRecord) -> None:
     machine.infrastructure_ready = True
     machine.booted_at = world.now()
     world.touch(machine.infrastructure)
-    observe(world, machine)
+    update_machine_status(world, machine)
     _schedule(world, machine, machine.plan.boot, _register_node)
 
 
-def _register_node(world: State, machine: MachineRecord) -> None:
+def _register_node(world: ClusterState, machine: MachineRecord) -> None:
     machine.node = Node(name=machine.hostname, boot_id=_boot_id(world, machine))
-    observe(world, machine)
+    update_machine_status(world, machine)
     if machine.pool.scope == "control-plane":
         world.etcd.join(machine)
     _schedule(world, machine, machine.plan.settle, _finish_boot)
     _schedule(world, machine, machine.plan.ready, _become_ready)
 
 
-def _boot_id(world: State, machine: MachineRecord) -> str:
-    return world.uid("boot", f"{machine.name}/{machine.boots}" if machine.boots else machine.name)
+def _boot_id(world: ClusterState, machine: MachineRecord) -> str:
+    return world.uid("boot", f"{machine.name}/{machine.reboot_count}" if machine.reboot_count else machine.name)
 
 
-def _finish_boot(world: State, machine: MachineRecord) -> None:
+def _finish_boot(world: ClusterState, machine: MachineRecord) -> None:
     """End the Talos boot sequence. A control-plane machine retries until its etcd member is promoted to a voter."""
     if machine.pool.scope == "control-plane" and not world.etcd.promote(machine):
-        _schedule(world, machine, RETRY, _finish_boot)
+        _schedule(world, machine, RETRY_SECONDS, _finish_boot)
         return
     machine.booted = True
-    world.poke(machine.pool)
+    world.schedule_reconcile(machine.pool)
 
 
-def _become_ready(world: State, machine: MachineRecord) -> None:
+def _become_ready(world: ClusterState, machine: MachineRecord) -> None:
     if machine.node is not None and not machine.node.off and machine.plan.ready != NEVER:
         machine.node.status = "True"
         machine.node.message = ""
-    observe(world, machine)
+    update_machine_status(world, machine)
 
 
-def settle(world: State, machine: MachineRecord) -> None:
+def put_into_service(world: ClusterState, machine: MachineRecord) -> None:
     """Put a new Machine into service immediately, as is done for the cluster's initial machines."""
-    machine.server = machine.address = world.servers.new()
+    machine.server = machine.address = world.servers.allocate_address()
     machine.bootstrap_ready = machine.infrastructure_ready = machine.booted = True
     machine.booted_at = world.now()
     machine.node = Node(name=machine.hostname, boot_id=_boot_id(world, machine), status="True", message="")
     if machine.pool.scope == "control-plane":
-        world.etcd.found(machine)
-    observe(world, machine)
+        world.etcd.add_founder(machine)
+    update_machine_status(world, machine)
 
 
-def reboot(world: State, machine: MachineRecord) -> None:
+def reboot(world: ClusterState, machine: MachineRecord) -> None:
     """Reboot the machine: it is offline for a while, then boots again. This fixes it unless it is in `world.broken`."""
-    machine.boots += 1
-    machine.away = True
+    machine.reboot_count += 1
+    machine.is_rebooting = True
     machine.booted = False
     world.reboots.setdefault(machine.uid, []).append(world.now())
-    lose_node(world, machine)
+    stop_heartbeat(world, machine)
     _schedule(world, machine, machine.plan.reboot, _return_from_reboot)
 
 
-def lose_node(world: State, machine: MachineRecord) -> None:
+def stop_heartbeat(world: ClusterState, machine: MachineRecord) -> None:
     """Stop the Node's heartbeat. It is down at once, and turns Unknown after the grace period."""
-    world.poke(machine.pool)
+    world.schedule_reconcile(machine.pool)
     if machine.node is not None:
         machine.node.off = True
-        world.engine.after(NODE_GRACE, lambda: _mark_node_unknown(world, machine))
+        world.engine.after(NODE_GRACE_SECONDS, lambda: _mark_node_unknown(world, machine))
 
 
-def _mark_node_unknown(world: State, machine: MachineRecord) -> None:
+def _mark_node_unknown(world: ClusterState, machine: MachineRecord) -> None:
     if machine.node is not None and machine.node.off:
         machine.node.status = "Unknown"
         machine.node.message = "Kubelet stopped posting node status."
-        observe(world, machine)
+        update_machine_status(world, machine)
 
 
-def _return_from_reboot(world: State, machine: MachineRecord) -> None:
+def _return_from_reboot(world: ClusterState, machine: MachineRecord) -> None:
     """Start the kernel again, and schedule the rest of the boot. A machine that stays broken does not become Ready."""
-    if not machine.away:
+    if not machine.is_rebooting:
         return  # the machine lost power during the reboot
 
-    machine.away = False
+    machine.is_rebooting = False
     machine.etcd_stopped = False
     machine.booted_at = world.now()
-    world.etcd.give_back(machine)
+    world.etcd.record_return(machine)
 
     healed = machine.name not in world.broken
     if healed:
-        machine.plan = machine.plan.healed(world.usual_plan(machine.name))
+        machine.plan = machine.plan.without_boot_hangs(world.default_plan(machine.name))
     if machine.node is None:
         _schedule(world, machine, machine.plan.boot, _register_node)
         return
 
     machine.node = Node(name=machine.hostname, boot_id=_boot_id(world, machine), removed=machine.node.removed)
     world.touch(machine)  # at least the boot ID has changed
-    observe(world, machine)
+    update_machine_status(world, machine)
     _schedule(world, machine, machine.plan.settle, _finish_boot)
     if healed:
         _schedule(world, machine, machine.plan.ready, _become_ready)
 
 
-def observe(world: State, machine: MachineRecord) -> None:
+def update_machine_status(world: ClusterState, machine: MachineRecord) -> None:
     """Update the Machine's status as the Machine controller does. If it is paused, write only the Paused condition."""
     if not world.exists(machine):
         return
     if world.is_paused(machine):
-        paused = transition(machine.conditions, {"Paused": Verdict("True", "Paused")}, world.wall())
+        paused = apply_transitions(machine.conditions, {"Paused": ConditionValue("True", "Paused")}, world.wall_clock())
         if machine.conditions and machine.conditions.get("Paused") != paused["Paused"]:
             machine.conditions = machine.conditions | paused
             world.touch(machine)
@@ -213,24 +213,28 @@ def observe(world: State, machine: MachineRecord) -> None:
     if world.engine.seconds < machine.lag_until:
         return  # a test delays the controller, and has scheduled another update for when the delay ends
 
-    values = machine_conditions(machine, world.wall(), _observed_node_conditions(world, machine))
-    conditions = transition(machine.conditions, values, world.wall())
+    values = machine_conditions(machine, world.wall_clock(), _observed_node_conditions(world, machine))
+    conditions = apply_transitions(machine.conditions, values, world.wall_clock())
     node_name = machine.node.name if machine.node and world.workload_reachable else machine.node_seen
-    if (conditions, node_name, machine.generation) == (machine.conditions, machine.node_seen, machine.observed):
+    if (conditions, node_name, machine.generation) == (
+        machine.conditions,
+        machine.node_seen,
+        machine.observed_generation,
+    ):
         return
 
     if node_name and not machine.node_seen:
-        machine.node_seen_at = world.wall()
+        machine.node_seen_at = world.wall_clock()
     machine.conditions = conditions
     machine.node_seen = node_name
-    machine.observed = machine.generation
-    if conditions["Available"].reason == MIN_READY:
-        world.engine.after(machine.pool.min_ready + 1, lambda: observe(world, machine))
+    machine.observed_generation = machine.generation
+    if conditions["Available"].reason == WAITING_FOR_MIN_READY:
+        world.engine.after(machine.pool.min_ready + 1, lambda: update_machine_status(world, machine))
     world.touch(machine)
-    world.poke(machine.pool)
+    world.schedule_reconcile(machine.pool)
 
 
-def _observed_node_conditions(world: State, machine: MachineRecord) -> tuple[Verdict, Verdict]:
+def _observed_node_conditions(world: ClusterState, machine: MachineRecord) -> tuple[ConditionValue, ConditionValue]:
     """Return the simulated Machine's NodeReady and NodeHealthy conditions.
 
     If the workload cluster is unreachable, both keep their last values for a grace period and then report
@@ -238,14 +242,14 @@ def _observed_node_conditions(world: State, machine: MachineRecord) -> tuple[Ver
     """
     lost_at = world.cluster.contact_lost_at
     if lost_at is None:
-        return node_verdicts(machine)
-    last = last_node_verdicts(machine)
+        return node_conditions(machine)
+    last = last_node_conditions(machine)
     if last is not None and not has_lost_contact(world):
         return last
-    return connection_down(lost_at)
+    return connection_down_conditions(lost_at)
 
 
-def has_lost_contact(world: State) -> bool:
+def has_lost_contact(world: ClusterState) -> bool:
     """Return whether the workload cluster has been unreachable for so long that Cluster API reports ConnectionDown."""
     lost_at = world.cluster.contact_lost_at
     return lost_at is not None and world.now() - lost_at > CONDITIONS_GRACE

@@ -8,8 +8,8 @@ from guards.kube.errors import Invalid
 from guards.kube.ports import Object
 from guards.shared.naming import permit_name
 from guards.simulator import stored
-from guards.simulator.state import State
-from guards.simulator.stored import Stored
+from guards.simulator.state import ClusterState
+from guards.simulator.stored import StoredObject
 
 STATUS_FIELDS = {
     "run", "message", "permits", "overrides", "overrideHistory", "probe", "currentSets", "replacements", "roster",
@@ -18,14 +18,14 @@ STATUS_FIELDS = {
 """The fields that the CRD declares in the RolloutPermit's status."""
 
 
-def install(world: State) -> None:
+def install_gate(world: ClusterState) -> None:
     """Create the simulated RolloutPermit, without a status, and enable the admission policy's binding."""
     name = permit_name(world.cluster.name)
-    record = Stored(
+    record = StoredObject(
         kind=ROLLOUT_PERMIT.name,
         name=name,
         uid=world.uid(ROLLOUT_PERMIT.name, f"{name}/{world.version}"),
-        created=world.wall(),
+        created=world.wall_clock(),
         labels=dict(world.cluster.labels),
         namespace=world.namespace,
         body={},
@@ -35,7 +35,7 @@ def install(world: State) -> None:
     world.admission.bound = True
 
 
-def update_status(world: State, record: Stored, body: Object, *, dry_run: bool) -> Stored:
+def update_status(world: ClusterState, record: StoredObject, body: Object, *, dry_run: bool) -> StoredObject:
     """Apply a status update to the simulated RolloutPermit, after checking its version, the schema and admission."""
     stored.check_update(ROLLOUT_PERMIT, ROLLOUT_PERMIT.versions[0], record, body)
     status = body.get("status") or {}
@@ -48,7 +48,7 @@ def update_status(world: State, record: Stored, body: Object, *, dry_run: bool) 
     return record
 
 
-def _validate(record: Stored, status: Object) -> None:
+def _validate(record: StoredObject, status: Object) -> None:
     """Raise Invalid for an unknown or a missing field, as the CRD's schema does."""
     if unknown := status.keys() - STATUS_FIELDS:
         raise Invalid(f'{record.kind} {record.name}: unknown field "status.{min(unknown)}"')
@@ -58,7 +58,7 @@ def _validate(record: Stored, status: Object) -> None:
         _require_fields(record, override, target_kind=target.partition("/")[0], required={"by", "reason"})
 
 
-def _require_fields(record: Stored, entry: Object, target_kind: str, required: set[str]) -> None:
+def _require_fields(record: StoredObject, entry: Object, target_kind: str, required: set[str]) -> None:
     """Raise Invalid if a permit or override lacks a required field. An entry for a MachineSet needs two more."""
     if target_kind == "MachineSet":
         required = required | {"generation", "floor"}
@@ -66,7 +66,7 @@ def _require_fields(record: Stored, entry: Object, target_kind: str, required: s
         raise Invalid(f"{record.kind} {record.name}: {entry}: {min(missing)}: Required value")
 
 
-def write_status(world: State, record: Stored, status: Object) -> None:
+def write_status(world: ClusterState, record: StoredObject, status: Object) -> None:
     """Store the status without validation. A write that changes nothing keeps the resourceVersion."""
     if status != record.body.get("status"):
         record.body = {"status": deepcopy(status)}

@@ -11,20 +11,22 @@ from functools import partial
 
 from guards.exits import Exit
 from guards.simulator import etcd_faults, faults
-from guards.simulator.fault import Fault, Stage
-from guards.simulator.remediation_faults import SecondFault, hang_and, on_neighbour
+from guards.simulator.fault import Fault, FaultContext
+from guards.simulator.remediation_faults import SecondFault, hang_followed_by, on_neighbour
 from guards.simulator.timing import NEVER
 
 
-def _omit_own_member(context: Stage) -> Callable[[], None]:
-    return partial(etcd_faults.differ, context.world, context.neighbour, unlisted=context.neighbour)
+def _omit_own_member(context: FaultContext) -> Callable[[], None]:
+    return partial(etcd_faults.omit_from_member_list, context.world, context.neighbour, unlisted=context.neighbour)
 
 
-def _omit_another_member(context: Stage) -> Callable[[], None]:
-    return partial(etcd_faults.differ, context.world, context.neighbour, unlisted=f"{context.pool.name}-2")
+def _omit_another_member(context: FaultContext) -> Callable[[], None]:
+    return partial(
+        etcd_faults.omit_from_member_list, context.world, context.neighbour, unlisted=f"{context.pool.name}-2"
+    )
 
 
-def _hang_as_second_voter(context: Stage) -> None:
+def _hang_as_second_voter(context: FaultContext) -> None:
     """Make the replacement machine hang after it has become one of two etcd voters.
 
     The other voter has no quorum without it.
@@ -32,7 +34,7 @@ def _hang_as_second_voter(context: Stage) -> None:
     world = context.world
     name = context.newcomer
     world.plan(name, settle=NEVER, ready=NEVER)
-    context.meanwhile(1, lambda: world.etcd.promote(faults.named(world, name)))
+    context.after_new_node(1, lambda: world.etcd.promote(faults.get_machine(world, name)))
 
 
 def _quorum_fault(name: str, rule: str, summary: str, second_fault: SecondFault) -> Fault:
@@ -41,11 +43,11 @@ def _quorum_fault(name: str, rule: str, summary: str, second_fault: SecondFault)
         name=name,
         summary=summary,
         expected=Exit.TIMED_OUT,
-        inject=hang_and(second_fault),
+        inject=hang_followed_by(second_fault),
         rule=rule,
         scope="control-plane",
         remediates=True,
-        hung=True,
+        follows_hang=True,
     )
 
 
@@ -60,7 +62,7 @@ QUORUM_FAULTS = (
         name="learner",
         rule="Q-learner",
         summary="another machine's etcd is still a learner",
-        second_fault=on_neighbour(etcd_faults.demote),
+        second_fault=on_neighbour(etcd_faults.demote_to_learner),
     ),
     _quorum_fault(
         name="no-member",
@@ -72,7 +74,7 @@ QUORUM_FAULTS = (
         name="no-leader",
         rule="Q-leader",
         summary="another machine's etcd has no leader",
-        second_fault=on_neighbour(etcd_faults.leaderless),
+        second_fault=on_neighbour(etcd_faults.report_no_leader),
     ),
     _quorum_fault(
         name="etcd-alarm",
@@ -90,7 +92,7 @@ QUORUM_FAULTS = (
         name="stale-member",
         rule="Q-unmatched",
         summary="a deleted machine is still an etcd member",
-        second_fault=on_neighbour(etcd_faults.outlive),
+        second_fault=on_neighbour(etcd_faults.add_stale_member),
     ),
     Fault(
         name="one-of-two",
@@ -101,7 +103,7 @@ QUORUM_FAULTS = (
         scope="control-plane",
         parameters={"allowTwoControlPlanes": "true"},
         remediates=True,
-        hung=True,
+        follows_hang=True,
         replicas=2,
     ),
 )

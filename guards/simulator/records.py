@@ -5,12 +5,12 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import StrEnum
 
-from guards.core.evidence import NoAnswer
+from guards.core.evidence import NoAnswerReason
 from guards.simulator.timing import Plan
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
-class Record:
+class ObjectRecord:
     """One simulated API object."""
 
     kind: str
@@ -19,12 +19,12 @@ class Record:
     created: datetime
     labels: dict[str, str] = field(default_factory=dict)
     annotations: dict[str, str] = field(default_factory=dict)
-    owner: "Record | None" = None
+    owner: "ObjectRecord | None" = None
     generation: int = 1
-    observed: int = 1
+    observed_generation: int = 1
     version: int = 0
     """The object's resourceVersion."""
-    missing: frozenset[str] = frozenset()
+    omitted_status: frozenset[str] = frozenset()
     """Parts of the status that API responses omit, to simulate incomplete objects."""
     deleted: datetime | None = None
     """The object's deletionTimestamp."""
@@ -60,7 +60,7 @@ class Condition:
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
-class ClusterRecord(Record):
+class ClusterRecord(ObjectRecord):
     """A Cluster, with the name and kind of its control plane."""
 
     control_plane: str
@@ -75,7 +75,7 @@ class ClusterRecord(Record):
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
-class Pool(Record):
+class PoolRecord(ObjectRecord):
     """A TalosControlPlane, a KubeadmControlPlane or a MachineDeployment."""
 
     replicas: int
@@ -95,7 +95,7 @@ class Pool(Record):
     """minReadySeconds; MachineDeployments only."""
     in_place: bool = False
     """True if a runtime extension applies every change in place, except a new infrastructure template."""
-    changed: datetime | None = None
+    spec_changed_at: datetime | None = None
     """When a commit last changed the spec."""
 
     # The state of the pool's controller
@@ -105,7 +105,7 @@ class Pool(Record):
     """The simulated second of the controller's next retry."""
     not_before: float = -math.inf
     """The simulated second until which the controller's rate limit defers a reconcile. KubeadmControlPlanes only."""
-    watched: object = None
+    watched_state: object = None
     """A snapshot of the objects that the pool's controller watches, taken at its last reconcile.
 
     If they change, the controller reconciles without waiting for its back-off.
@@ -121,10 +121,10 @@ class Pool(Record):
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
-class SetRecord(Record):
+class MachineSetRecord(ObjectRecord):
     """A MachineSet."""
 
-    deployment: Pool
+    deployment: PoolRecord
     template: Template
     replicas: int
 
@@ -166,10 +166,10 @@ class RebootFault(StrEnum):
 
 
 @dataclass(slots=True)
-class Apid:
+class TalosApiFaults:
     """Faults injected into one machine's Talos API responses. The defaults mean no fault."""
 
-    silence: NoAnswer | None = None
+    silence: NoAnswerReason | None = None
     """Why the API does not answer, or None if it does."""
     hostname: str = ""
     clock: timedelta = timedelta(0)
@@ -179,21 +179,21 @@ class Apid:
     leaderless: bool = False
     """True if the machine's etcd member reports no leader."""
     etcd_errors: tuple[str, ...] = ()
-    unlisted: str = ""
+    omitted_member: str = ""
     """The name of a Machine to leave out when this machine lists the etcd members. Empty to list them all."""
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
-class MachineRecord(Record):
+class MachineRecord(ObjectRecord):
     """A Machine, with both the true state of its host and what Cluster API has seen of it."""
 
-    pool: Pool
+    pool: PoolRecord
     template: Template
     plan: Plan
     """How long each step of this machine's lifecycle takes."""
-    config: Record
+    config: ObjectRecord
     """The Machine's bootstrap configuration object."""
-    infrastructure: Record
+    infrastructure: ObjectRecord
 
     # The host
     server: str = ""
@@ -211,16 +211,16 @@ class MachineRecord(Record):
     """Virtual IPs that appear before the machine's own IP in status.addresses, but are answered by other machines."""
     booted_at: datetime | None = None
     """Time of the last kernel start. None before Talos is installed and after shutdown."""
-    boots: int = 0
+    reboot_count: int = 0
     """Number of times that this machine has rebooted."""
     lag_until: float = -math.inf
     """The simulated second until which the Machine controller does not update this machine."""
-    away: bool = False
+    is_rebooting: bool = False
     """True while the machine is offline for a reboot."""
     etcd_stopped: bool = False
     delete_fails: bool = False
     """True if the control-plane provider fails to delete this Machine after removing its etcd member."""
-    apid: Apid = field(default_factory=Apid)
+    apid: TalosApiFaults = field(default_factory=TalosApiFaults)
 
     # Provisioning
     bootstrap_ready: bool = False
@@ -240,10 +240,10 @@ class MachineRecord(Record):
     """Reason of the Machine's Deleting condition. Empty until the Machine controller notices the deletion."""
     drain_started: datetime | None = None
     hooks_started: datetime | None = None
-    updating: str = ""
+    updating_reason: str = ""
     """The reason of the Machine's Updating condition. Empty unless that condition is True."""
     update_fails: bool = False
-    kubelet: str = ""
+    old_kubelet_version: str = ""
     """The old Kubernetes version that the kubelet still runs during an in-place update."""
     conditions: dict[str, Condition] = field(default_factory=dict)
 
@@ -255,7 +255,7 @@ class MachineRecord(Record):
     @property
     def powered(self) -> bool:
         """True if Talos is running on the machine, whether or not its Node is Ready."""
-        return self.booted_at is not None and not self.away and (self.node is None or not self.node.off)
+        return self.booted_at is not None and not self.is_rebooting and (self.node is None or not self.node.off)
 
     @property
     def up_to_date(self) -> bool:

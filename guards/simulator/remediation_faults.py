@@ -9,37 +9,37 @@ summaries continue the sentence "a new machine hangs", so their "it" is the newc
 from collections.abc import Callable
 from functools import partial
 
-from guards.core.evidence import NoAnswer
+from guards.core.evidence import NoAnswerReason
 from guards.exits import Exit
 from guards.shared.naming import HOLD_ANNOTATION, SKIP_REMEDIATION, UPDATE_IN_PROGRESS, lease_name
 from guards.simulator import faults
-from guards.simulator.fault import Fault, Stage, hang_at_birth
+from guards.simulator.fault import Fault, FaultContext, hang_on_first_boot
 from guards.simulator.records import RebootFault
 
 BUDGET_OF_TWO = {"maxConcurrentUnavailable": "2"}
 """Run parameters that let the run continue with two machines down."""
 
-SecondFault = Callable[[Stage], Callable[[], object]]
+SecondFault = Callable[[FaultContext], Callable[[], object]]
 """A function that prepares a second fault, to be injected while a new machine hangs.
 
 It picks the machine to affect, and returns another function that injects the fault when called.
 """
 
 
-def hang_until_reboot(context: Stage) -> None:
-    hang_at_birth(context.world, context.newcomer, heals=True)
+def hang_until_reboot(context: FaultContext) -> None:
+    hang_on_first_boot(context.world, context.newcomer, heals=True)
 
 
-def hang_for_good(context: Stage) -> None:
-    hang_at_birth(context.world, context.newcomer, heals=False)
+def hang_permanently(context: FaultContext) -> None:
+    hang_on_first_boot(context.world, context.newcomer, heals=False)
 
 
-def hang_and(second_fault: SecondFault) -> Callable[[Stage], None]:
+def hang_followed_by(second_fault: SecondFault) -> Callable[[FaultContext], None]:
     """Return a fault in which the new machine hangs, and a second fault follows a minute after its Node appears."""
 
-    def inject(context: Stage) -> None:
+    def inject(context: FaultContext) -> None:
         hang_until_reboot(context)
-        context.meanwhile(1, second_fault(context))
+        context.after_new_node(1, second_fault(context))
 
     return inject
 
@@ -54,28 +54,28 @@ def on_neighbour(fault: Callable[..., None], *arguments: object) -> SecondFault:
     return lambda context: partial(fault, context.world, context.neighbour, *arguments)
 
 
-def _delete_neighbour_with_hook(context: Stage) -> Callable[[], None]:
+def _delete_neighbour_with_hook(context: FaultContext) -> Callable[[], None]:
     world = context.world
     name = context.neighbour
 
     def delete() -> None:
-        faults.hook(world, name)
+        faults.add_stuck_hook(world, name)
         faults.delete(world, name)
 
     return delete
 
 
-def _add_orphan(context: Stage) -> Callable[[], None]:
-    return partial(faults.stray_control_plane, context.world)
+def _add_orphan(context: FaultContext) -> Callable[[], None]:
+    return partial(faults.add_orphan_machine, context.world)
 
 
-def _hang_before_the_run(context: Stage) -> None:
+def _hang_before_the_run(context: FaultContext) -> None:
     """Hang the replacement machine, and let more than `stuckAfter` pass before the run starts."""
     hang_until_reboot(context)
     context.world.advance(context.stuck_after + 45 * 60)
 
 
-def _hang_during_an_outage(context: Stage) -> None:
+def _hang_during_an_outage(context: FaultContext) -> None:
     """Simulate a new machine that hangs, and an outage of the management cluster's API at the same time.
 
     The API comes back 30 s after the machine has been down for `stuckAfter`, the time after which it counts as stuck.
@@ -83,55 +83,55 @@ def _hang_during_an_outage(context: Stage) -> None:
     hang_until_reboot(context)
     outage_seconds = min(context.stuck_after, 8 * 60)
     minutes_until_outage = (context.stuck_after - outage_seconds) / 60
-    start_outage = partial(faults.cut_management, context.world, outage_seconds + 30)
-    context.meanwhile(minutes_until_outage, start_outage)
+    start_outage = partial(faults.cut_management_api, context.world, outage_seconds + 30)
+    context.after_new_node(minutes_until_outage, start_outage)
 
 
-def _hang_and_lose_the_server(context: Stage) -> None:
-    hang_for_good(context)
-    context.meanwhile(1, partial(faults.break_infrastructure, context.world, context.newcomer))
+def _hang_and_lose_the_server(context: FaultContext) -> None:
+    hang_permanently(context)
+    context.after_new_node(1, partial(faults.break_infrastructure, context.world, context.newcomer))
 
 
-def _pause_newcomer(context: Stage) -> Callable[[], None]:
+def _pause_newcomer(context: FaultContext) -> Callable[[], None]:
     return partial(faults.pause, context.world, "Machine", context.newcomer)
 
 
-def _hold_cluster(context: Stage) -> Callable[[], None]:
+def _hold_cluster(context: FaultContext) -> Callable[[], None]:
     return partial(faults.annotate_cluster, context.world, HOLD_ANNOTATION, "the disks are being swapped")
 
 
-def _restore_backup(context: Stage) -> Callable[[], None]:
+def _restore_backup(context: FaultContext) -> Callable[[], None]:
     return lambda: setattr(context.world, "restored", "a resourceVersion went back from 5000 to 1200")
 
 
-def _take_lease(context: Stage) -> Callable[[], None]:
+def _take_lease(context: FaultContext) -> Callable[[], None]:
     lease = lease_name(context.world.cluster.name)
     return partial(faults.edit_lease, context.world, lease, holderIdentity="argo/argo/another-run/1")
 
 
 # If a rule blocks the remediation, the run usually times out.
-_remediation_fault = partial(Fault, expected=Exit.TIMED_OUT, remediates=True, hung=True)
+_remediation_fault = partial(Fault, expected=Exit.TIMED_OUT, remediates=True, follows_hang=True)
 
 REMEDIATION_FAULTS = (
     _remediation_fault(
         "held-by-hook",
         "a hook blocks the deletion of an old machine; this is never remediated",
-        inject=lambda context: faults.hook(context.world, context.leaving),
-        hung=False,
+        inject=lambda context: faults.add_stuck_hook(context.world, context.leaving),
+        follows_hang=False,
     ),
     _remediation_fault("reboot-heals", "a reboot fixes it", rule="act", inject=hang_until_reboot, expected=Exit.DONE),
     _remediation_fault(
         "delete-after-reboot",
         "a reboot does not help, so it is deleted",
         rule="act",
-        inject=hang_for_good,
+        inject=hang_permanently,
         expected=Exit.DONE,
     ),
     _remediation_fault(
         "budget-spent",
         "a reboot does not help and uses up maxRemediations",
         rule="R-budget",
-        inject=hang_for_good,
+        inject=hang_permanently,
         expected=Exit.REFUSED,
         parameters={"maxRemediations": "1"},
     ),
@@ -139,7 +139,7 @@ REMEDIATION_FAULTS = (
         "reboots-only",
         "a reboot does not help and deletes are disabled",
         rule="R-ladder",
-        inject=hang_for_good,
+        inject=hang_permanently,
         expected=Exit.REFUSED,
         parameters={"remediate": "reboot"},
     ),
@@ -147,50 +147,50 @@ REMEDIATION_FAULTS = (
         "neighbour-down",
         "another machine is down too",
         rule="R-others",
-        inject=hang_and(on_neighbour(faults.not_ready)),
+        inject=hang_followed_by(on_neighbour(faults.not_ready)),
         parameters=BUDGET_OF_TWO,
     ),
     _remediation_fault(
         "neighbour-updating",
         "another machine is being updated in place",
         rule="R-updating",
-        inject=hang_and(on_neighbour(faults.annotate, UPDATE_IN_PROGRESS)),
+        inject=hang_followed_by(on_neighbour(faults.annotate, UPDATE_IN_PROGRESS)),
         parameters=BUDGET_OF_TWO,
     ),
     _remediation_fault(
         "neighbour-deleting",
         "a hook blocks the deletion of another machine",
         rule="R-deleting",
-        inject=hang_and(_delete_neighbour_with_hook),
+        inject=hang_followed_by(_delete_neighbour_with_hook),
         parameters=BUDGET_OF_TWO,
     ),
     _remediation_fault(
         "restored",
         "the management cluster is restored from a backup",
         rule="R-restored",
-        inject=hang_and(_restore_backup),
+        inject=hang_followed_by(_restore_backup),
     ),
     _remediation_fault(
         "reboot-refused",
         "Talos refuses to reboot it",
         rule="R-refused",
-        inject=hang_and(on_newcomer(faults.reboot_fault, RebootFault.REFUSED)),
+        inject=hang_followed_by(on_newcomer(faults.set_reboot_fault, RebootFault.REFUSED)),
         expected=Exit.REFUSED,
     ),
     _remediation_fault(
-        "orphan", "an orphaned control-plane machine appears", rule="R-foreign", inject=hang_and(_add_orphan)
+        "orphan", "an orphaned control-plane machine appears", rule="R-foreign", inject=hang_followed_by(_add_orphan)
     ),
     _remediation_fault(
         "hands-off",
         "it is annotated with skip-remediation",
         rule="R-hands-off",
-        inject=hang_and(on_newcomer(faults.annotate, SKIP_REMEDIATION)),
+        inject=hang_followed_by(on_newcomer(faults.annotate, SKIP_REMEDIATION)),
     ),
     _remediation_fault(
-        "machine-paused", "an operator has paused it", rule="R-paused", inject=hang_and(_pause_newcomer)
+        "machine-paused", "an operator has paused it", rule="R-paused", inject=hang_followed_by(_pause_newcomer)
     ),
     _remediation_fault(
-        "cluster-held", "the Cluster has the hold annotation", rule="R-hold", inject=hang_and(_hold_cluster)
+        "cluster-held", "the Cluster has the hold annotation", rule="R-hold", inject=hang_followed_by(_hold_cluster)
     ),
     _remediation_fault(
         "down-before",
@@ -217,25 +217,25 @@ REMEDIATION_FAULTS = (
         "neighbour-silent",
         "another machine does not answer the Talos API",
         rule="R-silence",
-        inject=hang_and(on_neighbour(faults.silence, NoAnswer.UNREACHABLE)),
+        inject=hang_followed_by(on_neighbour(faults.fail_talos_api, NoAnswerReason.UNREACHABLE)),
     ),
     _remediation_fault(
         "wrong-machine",
         "another machine answers at its address",
         rule="R-identity",
-        inject=hang_and(on_newcomer(faults.rename, "somebody-else")),
+        inject=hang_followed_by(on_newcomer(faults.misreport_hostname, "somebody-else")),
     ),
     _remediation_fault(
         "maintenance",
         "its disk is wiped, it waits for a configuration",
         rule="R-maintenance",
-        inject=hang_and(on_newcomer(faults.silence, NoAnswer.UNKNOWN_AUTHORITY)),
+        inject=hang_followed_by(on_newcomer(faults.fail_talos_api, NoAnswerReason.UNKNOWN_AUTHORITY)),
     ),
     _remediation_fault(
         "installing",
         "Talos is still installing",
         rule="R-stage",
-        inject=hang_and(on_newcomer(faults.stage, "installing")),
+        inject=hang_followed_by(on_newcomer(faults.set_talos_stage, "installing")),
     ),
     _remediation_fault(
         "no-infrastructure",
@@ -244,6 +244,6 @@ REMEDIATION_FAULTS = (
         inject=_hang_and_lose_the_server,
     ),
     _remediation_fault(
-        "lease-taken", "another run takes the Cluster's Lease", rule="R-withheld", inject=hang_and(_take_lease)
+        "lease-taken", "another run takes the Cluster's Lease", rule="R-withheld", inject=hang_followed_by(_take_lease)
     ),
 )

@@ -1,29 +1,29 @@
 """Conversion of simulator records to API objects, by kind."""
 
 from guards.simulator import wire_kubeadm, wire_machines, wire_pools
-from guards.simulator.records import ClusterRecord, MachineRecord, Pool, Record, SetRecord
-from guards.simulator.wire import Object, envelope
+from guards.simulator.records import ClusterRecord, MachineRecord, MachineSetRecord, ObjectRecord, PoolRecord
+from guards.simulator.wire import Object, build_object
 
 
-def render(record: Record, capi: str, namespace: str) -> Object:
+def render(record: ObjectRecord, capi: str, namespace: str) -> Object:
     """Return the record as an API object of Cluster API version `capi` (v1beta2 or v1beta1)."""
     match record:
         case MachineRecord():
-            return wire_machines.machine(record, capi, namespace)
-        case SetRecord():
-            return wire_pools.machine_set(record, capi, namespace)
+            return wire_machines.render_machine(record, capi, namespace)
+        case MachineSetRecord():
+            return wire_pools.render_machine_set(record, capi, namespace)
         case ClusterRecord():
-            return wire_pools.cluster(record, capi, namespace)
-        case Pool(kind="TalosControlPlane"):
-            return wire_pools.control_plane(record, capi, namespace)
-        case Pool(kind="KubeadmControlPlane"):
-            return wire_kubeadm.control_plane(record, capi, namespace)
-        case Pool():
-            return wire_pools.deployment(record, capi, namespace)
-        case Record(kind="TalosConfig"):
-            return wire_machines.talos_config(record, capi, namespace)
-        case Record(kind="KubeadmConfig"):
-            return wire_kubeadm.config(record, capi, namespace)
-        case Record(kind="MetalMachine"):
-            return wire_machines.infrastructure_machine(record, capi, namespace)
-    return envelope(record, capi, namespace, {"template": {"spec": {}}}, {})
+            return wire_pools.render_cluster(record, capi, namespace)
+        case PoolRecord(kind="TalosControlPlane"):
+            return wire_pools.render_control_plane(record, capi, namespace)
+        case PoolRecord(kind="KubeadmControlPlane"):
+            return wire_kubeadm.render_control_plane(record, capi, namespace)
+        case PoolRecord():
+            return wire_pools.render_deployment(record, capi, namespace)
+        case ObjectRecord(kind="TalosConfig"):
+            return wire_machines.render_talos_config(record, capi, namespace)
+        case ObjectRecord(kind="KubeadmConfig"):
+            return wire_kubeadm.render_config(record, capi, namespace)
+        case ObjectRecord(kind="MetalMachine"):
+            return wire_machines.render_infrastructure_machine(record, capi, namespace)
+    return build_object(record, capi, namespace, {"template": {"spec": {}}}, {})

@@ -2,17 +2,26 @@
 
 from functools import partial
 
-from guards.kube.access import CONTROL_PLANE, EVENT, INFRASTRUCTURE, READ, Kind, Rule, cluster_rules, rules_for
+from guards.kube.access import (
+    CONTROL_PLANE_GROUP,
+    EVENT,
+    INFRA_GROUP,
+    READ_VERBS,
+    Kind,
+    RbacRule,
+    cluster_rules,
+    rules_for,
+)
 from guards.shared.naming import attention_lease_name, lease_name, permit_name
 from guards.simulator.state import COMMUNITY, KUBEADM
 from guards.simulator.world import World
 
-INFRASTRUCTURE_MACHINES = ((INFRASTRUCTURE, "metalmachines"),)
+INFRASTRUCTURE_MACHINES = ((INFRA_GROUP, "metalmachines"),)
 """The API group and the resource name of the simulated infrastructure machines."""
-KUBEADM_CONTROL_PLANE = Kind("KubeadmControlPlane", CONTROL_PLANE, "kubeadmcontrolplanes", ("v1beta2", "v1beta1"))
+KUBEADM_CONTROL_PLANE = Kind("KubeadmControlPlane", CONTROL_PLANE_GROUP, "kubeadmcontrolplanes", ("v1beta2", "v1beta1"))
 
 
-def cluster_namespace_rules(world: World, provider: str, *, remediator: bool) -> tuple[Rule, ...]:
+def cluster_namespace_rules(world: World, provider: str, *, remediator: bool) -> tuple[RbacRule, ...]:
     """Return the rules of the Role in the Cluster's namespace.
 
     `provider` is the `controlPlaneProvider` for which the Role was exported. If `remediator` is true, the run uses the
@@ -28,5 +37,5 @@ def cluster_namespace_rules(world: World, provider: str, *, remediator: bool) ->
     if provider == KUBEADM:
         return build_rules(providers=(KUBEADM_CONTROL_PLANE,))
     if provider == COMMUNITY:
-        return build_rules() + rules_for((EVENT,), READ)  # this provider reports a held deletion in an Event
+        return build_rules() + rules_for((EVENT,), READ_VERBS)  # this provider reports a held deletion in an Event
     return build_rules()

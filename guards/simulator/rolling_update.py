@@ -6,10 +6,10 @@ Source: cluster-api v1.14, core/reconcilers/machinedeployment/machinedeployment_
 import math
 from typing import NamedTuple
 
-from guards.simulator.records import Pool
+from guards.simulator.records import PoolRecord
 
 
-class Size(NamedTuple):
+class ReplicaCounts(NamedTuple):
     """A MachineSet's spec.replicas, status.replicas and status.availableReplicas."""
 
     spec: int
@@ -17,9 +17,9 @@ class Size(NamedTuple):
     available: int
 
 
-def planned_replicas(pool: Pool, new: Size, old: list[Size]) -> list[int]:
+def planned_replicas(pool: PoolRecord, new: ReplicaCounts, old: list[ReplicaCounts]) -> list[int]:
     """Return the next spec.replicas of each MachineSet: the new one first, then the old ones, oldest first."""
-    surge, unavailable = fenceposts(pool)
+    surge, unavailable = resolve_rollout_limits(pool)
     sizes = [new, *old]
 
     # A deleting machine still takes up room.
@@ -39,7 +39,7 @@ def planned_replicas(pool: Pool, new: Size, old: list[Size]) -> list[int]:
     return planned
 
 
-def _break_deadlock(sizes: list[Size], planned: list[int]) -> None:
+def _break_deadlock(sizes: list[ReplicaCounts], planned: list[int]) -> None:
     """Lower `planned` by one replica if the rollout is stuck on an unavailable machine of an old MachineSet.
 
     This applies only if no MachineSet is scaling and all new machines are available. It ignores maxUnavailable.
@@ -50,7 +50,7 @@ def _break_deadlock(sizes: list[Size], planned: list[int]) -> None:
         planned[degraded[0]] -= 1
 
 
-def _scale_down(old: list[Size], allowance: int, spare: int) -> list[int]:
+def _scale_down(old: list[ReplicaCounts], allowance: int, spare: int) -> list[int]:
     """Scale down the old MachineSets, unavailable replicas first, and return their new replica counts.
 
     At most `allowance` replicas are removed, and at most `spare` of them may be available machines. Each deletion is
@@ -71,7 +71,7 @@ def _scale_down(old: list[Size], allowance: int, spare: int) -> list[int]:
     return planned
 
 
-def fenceposts(pool: Pool) -> tuple[int, int]:
+def resolve_rollout_limits(pool: PoolRecord) -> tuple[int, int]:
     """Return maxSurge (rounded up) and maxUnavailable (rounded down) in machines.
 
     If both are 0, maxUnavailable becomes 1.

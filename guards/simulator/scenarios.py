@@ -6,8 +6,8 @@ from functools import partial
 
 from guards.exits import Exit
 from guards.simulator import community_faults, faults, roll_faults
-from guards.simulator.community_faults import WITH_COMMUNITY
-from guards.simulator.fault import Stage
+from guards.simulator.community_faults import COMMUNITY_PARAMETERS
+from guards.simulator.fault import FaultContext
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIDEROLABS
 from guards.simulator.volume import Volume
@@ -48,7 +48,7 @@ class Scenario:
         return simulation
 
 
-def commit(world: World) -> None:
+def upgrade_all_pools(world: World) -> None:
     """Change the Kubernetes version of the control plane and the workers at once, as a single Git commit would."""
     world.change(CONTROL_PLANE, version=NEW_VERSION)
     world.change(WORKERS, version=NEW_VERSION)
@@ -66,7 +66,7 @@ def _upgrade_pools_in_turn(world: World) -> None:
 
     def control_plane_is_done() -> bool:
         is_up_to_date = all(machine.up_to_date for machine in world.machines(world.control_plane))
-        return is_up_to_date and world.down_now("control-plane") == 0
+        return is_up_to_date and world.count_down("control-plane") == 0
 
     world.once(control_plane_is_done, partial(world.change, WORKERS, version=NEW_VERSION))
 
@@ -75,28 +75,32 @@ def _change_nothing(world: World) -> None:
     pass
 
 
-def _upgrade_workers(inject: Callable[[Stage], None]) -> Callable[[Simulation], None]:
+def _upgrade_workers(inject: Callable[[FaultContext], None]) -> Callable[[Simulation], None]:
     """Return a setup function that starts an upgrade of the workers, and injects a fault into it."""
 
     def prepare(world: Simulation) -> None:
         world.change(WORKERS, version=NEW_VERSION)
-        inject(Stage(world, world.pool(WORKERS)))
+        inject(FaultContext(world, world.pool(WORKERS)))
 
     return prepare
 
 
 def _community_scenario(
-    name: str, summary: str, expected: Exit, inject: Callable[[Stage], None] | None = None
+    name: str, summary: str, expected: Exit, inject: Callable[[FaultContext], None] | None = None
 ) -> Scenario:
     """Build a scenario for the community Talos provider, in which the control plane's `imageFactory` changes."""
 
     def prepare(world: Simulation) -> None:
         world.change(CONTROL_PLANE, extension="siderolabs/nvme-cli")
         if inject:
-            inject(Stage(world, world.control_plane))
+            inject(FaultContext(world, world.control_plane))
 
     return Scenario(
-        name=name, summary=f"talos-community: {summary}", expected=expected, prepare=prepare, parameters=WITH_COMMUNITY
+        name=name,
+        summary=f"talos-community: {summary}",
+        expected=expected,
+        prepare=prepare,
+        parameters=COMMUNITY_PARAMETERS,
     )
 
 
@@ -107,16 +111,16 @@ def _commit_with_surge(world: World) -> None:
 def _upgrade_with_late_nodes(seconds: float, world: Simulation) -> None:
     """Upgrade the control plane, whose new Nodes become Ready `seconds` after they register."""
     world.change(CONTROL_PLANE, version=NEW_VERSION)
-    roll_faults.ready_after(seconds, Stage(world, world.control_plane))
+    roll_faults.delay_readiness(seconds, FaultContext(world, world.control_plane))
 
 
 def _upgrade_with_slow_nodes(world: Simulation) -> None:
-    commit(world)
+    upgrade_all_pools(world)
     for pool in world.pools():
-        roll_faults.ready_after(12 * MINUTE, Stage(world, pool))
+        roll_faults.delay_readiness(12 * MINUTE, FaultContext(world, pool))
 
 
-def _add_volume(context: Stage) -> None:
+def _add_volume(context: FaultContext) -> None:
     context.world.volume = Volume(context.world, context.pool, rebuild_seconds=30 * MINUTE)
 
 
@@ -141,12 +145,12 @@ def _commit_and_scale(world: World) -> None:
     world.at(10 * MINUTE, partial(world.change, WORKERS, replicas=2))
 
 
-ALL = (
+SCENARIO_LIST = (
     Scenario(
         name="healthy",
         summary="3 control-plane machines and 3 workers roll one by one",
         expected=Exit.DONE,
-        prepare=commit,
+        prepare=upgrade_all_pools,
     ),
     Scenario(
         name="one-by-one",
@@ -158,7 +162,7 @@ ALL = (
         name="thirteen",
         summary="3 control-plane machines and 10 workers roll one by one",
         expected=Exit.DONE,
-        prepare=commit,
+        prepare=upgrade_all_pools,
         workers=10,
     ),
     Scenario(name="converged", summary="nothing to do", expected=Exit.DONE, prepare=_change_nothing),
@@ -190,19 +194,19 @@ ALL = (
         name="second-failure",
         summary="another worker dies while one is being replaced",
         expected=Exit.REFUSED,
-        prepare=_upgrade_workers(roll_faults.second_failure),
+        prepare=_upgrade_workers(roll_faults.power_off_neighbour),
     ),
     Scenario(
         name="stuck",
         summary="a new worker never boots: no progress for workersTimeout",
         expected=Exit.TIMED_OUT,
-        prepare=_upgrade_workers(roll_faults.never_boots),
+        prepare=_upgrade_workers(roll_faults.prevent_boot),
     ),
     Scenario(
         name="stuck-drain",
         summary="an old worker never drains: no progress for workersTimeout",
         expected=Exit.TIMED_OUT,
-        prepare=_upgrade_workers(roll_faults.never_drains),
+        prepare=_upgrade_workers(roll_faults.prevent_drain),
     ),
     Scenario(
         name="refusal",
@@ -226,13 +230,13 @@ ALL = (
         name="blind",
         summary="the workload API is unreachable for 7 min: G4 waits",
         expected=Exit.DONE,
-        prepare=_upgrade_workers(roll_faults.workload_outage),
+        prepare=_upgrade_workers(roll_faults.schedule_workload_outage),
     ),
     Scenario(
         name="outage",
         summary="the management API is unreachable for 4 min",
         expected=Exit.DONE,
-        prepare=_upgrade_workers(roll_faults.outage),
+        prepare=_upgrade_workers(roll_faults.schedule_management_outage),
     ),
     Scenario(
         name="second-commit",
@@ -251,21 +255,21 @@ ALL = (
         name="quorum-hold",
         summary="a member stops during a drain",
         expected=Exit.TIMED_OUT,
-        inject=community_faults.quorum_hold,
+        inject=community_faults.stop_etcd_during_drain,
     ),
     _community_scenario(
         name="unserved-hook",
         summary="the provider stops in a drain",
         expected=Exit.TIMED_OUT,
-        inject=community_faults.unserved_hook,
+        inject=community_faults.stop_provider_during_drain,
     ),
     _community_scenario(
         name="all-in-place",
         summary="3 updates at once in watch mode",
         expected=Exit.REFUSED,
-        inject=community_faults.in_place,
+        inject=community_faults.enable_in_place_updates,
     ),
 )
 
-SCENARIOS = {scenario.name: scenario for scenario in ALL}
+SCENARIOS = {scenario.name: scenario for scenario in SCENARIO_LIST}
 """All scenarios by name, in display order."""

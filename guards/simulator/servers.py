@@ -28,15 +28,15 @@ class Servers:
             address = machine.server
             machine.server = ""
             if self.named:
-                address = self.new()
+                address = self.allocate_address()
                 self._hostname_by_address[address] = machine.hostname
             self._mark_free(machine.pool.name, address)
 
     def add(self, pool: str) -> None:
         """Add a free server to the pool, as needed for a scale-up."""
-        self._mark_free(pool, self.new())
+        self._mark_free(pool, self.allocate_address())
 
-    def new(self) -> str:
+    def allocate_address(self) -> str:
         """Allocate and return the address of a new server."""
         block, number = divmod(self._count, 250)
         self._count += 1

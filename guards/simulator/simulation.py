@@ -5,16 +5,16 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Any, TypeVar
 
-from guards.kube.access import RUN_RULES, Kind, Rule, pluralized
+from guards.kube.access import RUN_RULES, Kind, RbacRule, pluralize_kind
 from guards.kube.errors import Conflict, Forbidden, NotFound, NotServed, Unreachable
 from guards.kube.ports import Object
 from guards.shared.values import Boot
 from guards.simulator import deletion, gaps, permits, stored, wire_community
-from guards.simulator.records import MachineRecord, Record
+from guards.simulator.records import MachineRecord, ObjectRecord
 from guards.simulator.render import render
 from guards.simulator.roles import cluster_namespace_rules
 from guards.simulator.state import COMMUNITY, KUBEADM
-from guards.simulator.stored import Stored, render_stored
+from guards.simulator.stored import StoredObject, render_stored
 from guards.simulator.volume import Volume
 from guards.simulator.wire import api_version
 from guards.simulator.world import World
@@ -22,7 +22,7 @@ from guards.simulator.world import World
 T = TypeVar("T")
 
 RUN_NAMESPACE = "argo"
-OTHER_VERSIONS = {
+UNMANAGED_KIND_VERSIONS = {
     "Workflow": ("argoproj.io", "v1alpha1"),
     "Lease": ("coordination.k8s.io", "v1"),
     "Event": ("events.k8s.io", "v1"),
@@ -110,7 +110,7 @@ class Simulation(World):
         """Replace the siderolabs Talos providers with the community ones, without regenerating the admission policy."""
         self.provider = COMMUNITY
         self.at_v1beta1 = set(TALOS_KINDS)
-        self.poke(self.control_plane)
+        self.schedule_reconcile(self.control_plane)
 
     # ManagementCluster
 
@@ -123,7 +123,7 @@ class Simulation(World):
         served_group, version = api_version(name, self.api).split("/")
         if name not in self._provider_kinds or group != served_group:
             raise NotServed(f"{name}: {group} is served without this kind")
-        return Kind(name, group, pluralized(name), (version,))
+        return Kind(name, group, pluralize_kind(name), (version,))
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
         version = self._admit_request("get", kind, namespace, name)
@@ -151,14 +151,14 @@ class Simulation(World):
         version = self._admit_request("update", kind, namespace, name or "")
         name = stored.check_name(kind, name)
         record = self._get_record(kind, namespace, name)
-        assert isinstance(record, Stored), f"guards.kube.access lets nobody update a {kind}"
+        assert isinstance(record, StoredObject), f"guards.kube.access lets nobody update a {kind}"
         return self._render(stored.update(self, kind, version, record, body))
 
     def update_status(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
         name = body.get("metadata", {}).get("name")
         self._admit_request("update", replace(kind, plural=f"{kind.plural}/status"), namespace, name or "")
         record = self._get_record(kind, namespace, stored.check_name(kind, name))
-        assert isinstance(record, Stored), f"guards.kube.access lets nobody update the status of a {kind}"
+        assert isinstance(record, StoredObject), f"guards.kube.access lets nobody update the status of a {kind}"
         return self._render(permits.update_status(self, record, body, dry_run=dry_run))
 
     def delete(self, kind: Kind, namespace: str, name: str, uid: str, resource_version: str) -> None:
@@ -173,8 +173,8 @@ class Simulation(World):
                 raise Conflict(f"{kind} {name}: {mismatch}")
 
         self.deletes_by_api.append(uid)
-        self.etcd.take(record)
-        deletion.delete(self, record)
+        self.etcd.record_takedown(record)
+        deletion.delete_machine(self, record)
 
     def watch(self, kinds: Iterable[Kind], namespace: str, labels: str) -> None:
         for kind in kinds:
@@ -197,8 +197,10 @@ class Simulation(World):
         If one exists with this name but another UID, replace it with a new object.
         """
         record = self.find("Workflow", name)
-        if not isinstance(record, Stored) or record.uid != uid:
-            record = Stored(kind="Workflow", name=name, uid=uid, created=self.wall(), namespace=RUN_NAMESPACE, body={})
+        if not isinstance(record, StoredObject) or record.uid != uid:
+            record = StoredObject(
+                kind="Workflow", name=name, uid=uid, created=self.wall_clock(), namespace=RUN_NAMESPACE, body={}
+            )
         status = {"phase": phase, "nodes": dict(nodes or {})}
         stored.store(self, record, {"metadata": {}, "spec": {}, "status": status})
 
@@ -221,9 +223,9 @@ class Simulation(World):
             )
         return version
 
-    def _get_record(self, kind: Kind, namespace: str, name: str) -> Record:
+    def _get_record(self, kind: Kind, namespace: str, name: str) -> ObjectRecord:
         record = self.find(kind.name, name)
-        record_namespace = record.namespace if isinstance(record, Stored) else self.namespace
+        record_namespace = record.namespace if isinstance(record, StoredObject) else self.namespace
         if record is None or record_namespace != namespace:
             raise NotFound(f'{kind.resource} "{name}" not found in the namespace "{namespace}"')
         return record
@@ -244,7 +246,7 @@ class Simulation(World):
         if kind.name in CAPI_KINDS | self._provider_kinds:
             group, version = api_version(kind.name, self.api).split("/")
         else:
-            group, version = OTHER_VERSIONS.get(kind.name, ("", ""))
+            group, version = UNMANAGED_KIND_VERSIONS.get(kind.name, ("", ""))
         if kind.name == "RolloutPermit" and not self.enforce:
             version = ""  # its CRD is installed only in enforce mode
         if kind.name in self.at_v1beta1:
@@ -261,34 +263,34 @@ class Simulation(World):
             return False
         return any(rule.allows(verb, group, resource, name) for rule in self._rules(namespace))
 
-    def _rules(self, namespace: str) -> tuple[Rule, ...]:
+    def _rules(self, namespace: str) -> tuple[RbacRule, ...]:
         """Return the rules of the Roles that `export` writes for this namespace."""
-        rules: tuple[Rule, ...] = ()
+        rules: tuple[RbacRule, ...] = ()
         if namespace == self.namespace:
             rules += cluster_namespace_rules(self, self.exported_for, remediator=self.remediator)
         if namespace == RUN_NAMESPACE:
             rules += RUN_RULES
         return rules
 
-    def _render_at_version(self, record: Record, version: str) -> Object:
+    def _render_at_version(self, record: ObjectRecord, version: str) -> Object:
         """Render the record, and convert it if it is a Talos kind that was requested at v1beta1."""
         item = self._render(record)
         if record.kind in TALOS_KINDS and version == wire_community.VERSION:
-            return wire_community.at_v1beta1(record, item, self.namespace)
+            return wire_community.convert_to_v1beta1(record, item, self.namespace)
         return item
 
-    def _render(self, record: Record) -> Object:
+    def _render(self, record: ObjectRecord) -> Object:
         """Convert the simulator's record to a Kubernetes API object.
 
         The conversion is cached for each resourceVersion. The caller gets shallow copies of metadata, spec and status.
         """
-        if isinstance(record, Stored):
-            return render_stored(record, "/".join(filter(None, OTHER_VERSIONS[record.kind])))
+        if isinstance(record, StoredObject):
+            return render_stored(record, "/".join(filter(None, UNMANAGED_KIND_VERSIONS[record.kind])))
         cached_version, rendered = self._render_cache.get(record.uid, (0, {}))
         if cached_version != record.version:
             rendered = render(record, self.api, self.namespace)
-            if record.missing:
-                rendered = gaps.cut(rendered, record.missing, self.api)
+            if record.omitted_status:
+                rendered = gaps.omit_status_parts(rendered, record.omitted_status, self.api)
             self._render_cache[record.uid] = record.version, rendered
         return {key: dict(value) if isinstance(value, dict) else value for key, value in rendered.items()}
 

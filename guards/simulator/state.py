@@ -10,23 +10,23 @@ from random import Random
 from guards.simulator.admission import Admission
 from guards.simulator.engine import Engine
 from guards.simulator.etcd import Etcd
-from guards.simulator.records import ClusterRecord, MachineRecord, Pool, Record
+from guards.simulator.records import ClusterRecord, MachineRecord, ObjectRecord, PoolRecord
 from guards.simulator.servers import Servers
-from guards.simulator.timing import Plan, Timings, plan_for
+from guards.simulator.timing import Plan, Timings, sample_plan
 
-PAUSED = "cluster.x-k8s.io/paused"
+PAUSED_ANNOTATION = "cluster.x-k8s.io/paused"
 SIDEROLABS = "talos"
 COMMUNITY = "talos-community"
 KUBEADM = "kubeadm"
-PROVIDERS = (SIDEROLABS, COMMUNITY, KUBEADM)
+SIMULATED_PROVIDERS = (SIDEROLABS, COMMUNITY, KUBEADM)
 """The simulated control-plane providers, by their names in the config file."""
 
 
-class State(ABC):
+class ClusterState(ABC):
     """The state of one simulated Cluster. A subclass connects the controllers that react to changes."""
 
     cluster: ClusterRecord
-    control_plane: Pool
+    control_plane: PoolRecord
 
     def __init__(
         self, seed: int, timings: Timings, paces: Mapping[str, Timings], namespace: str, start: datetime
@@ -44,7 +44,7 @@ class State(ABC):
         """The kinds of objects that have changed since `Simulation.wait` last reported changes."""
 
         self.etcd = Etcd(self.uid, self.now)
-        self.admission = Admission(lambda: self.engine.seconds, self.wall)
+        self.admission = Admission(lambda: self.engine.seconds, self.wall_clock)
         self.provider = SIDEROLABS
         self.provider_down = False
         """True while the simulated sidero-community control-plane provider is stopped and does not reconcile."""
@@ -61,7 +61,7 @@ class State(ABC):
         self.version = 1000
         """The highest resourceVersion of any object."""
         self.servers = Servers(self.power_on)
-        self._records: dict[str, dict[str, Record]] = {}
+        self._records: dict[str, dict[str, ObjectRecord]] = {}
         self._random = Random(f"{seed}/controllers")  # noqa: S311 - a rehearsal, not a secret
         self._last_machine_numbers: dict[str, int] = {}
         self._pending_reconciles: set[str] = set()
@@ -71,16 +71,16 @@ class State(ABC):
         """Start a machine that has been assigned a server."""
 
     @abstractmethod
-    def reconcile(self, pool: Pool) -> None:
+    def reconcile(self, pool: PoolRecord) -> None:
         """Run the pool's controller once."""
 
-    def poke(self, pool: Pool) -> None:
+    def schedule_reconcile(self, pool: PoolRecord) -> None:
         """Schedule a reconcile of the pool, because an object that its controller watches has changed."""
         if pool.name not in self._pending_reconciles:
             self._pending_reconciles.add(pool.name)
             self.engine.after(self._random.uniform(*self.timings.latency), lambda: self._reconcile(pool))
 
-    def requeue(self, pool: Pool, seconds: float) -> None:
+    def requeue(self, pool: PoolRecord, seconds: float) -> None:
         """Retry a failed reconcile after `seconds`. This replaces a pending retry."""
         due = pool.retry_at = round(self.engine.seconds + seconds, 3)
 
@@ -90,7 +90,7 @@ class State(ABC):
 
         self.engine.after(seconds, retry)
 
-    def _reconcile(self, pool: Pool) -> None:
+    def _reconcile(self, pool: PoolRecord) -> None:
         self._pending_reconciles.discard(pool.name)
         self.reconcile(pool)
 
@@ -98,8 +98,8 @@ class State(ABC):
     def workload_reachable(self) -> bool:
         return self.cluster.contact_lost_at is None
 
-    def is_paused(self, record: Record) -> bool:
-        return self.cluster.paused or PAUSED in record.annotations
+    def is_paused(self, record: ObjectRecord) -> bool:
+        return self.cluster.paused or PAUSED_ANNOTATION in record.annotations
 
     # Records
 
@@ -107,7 +107,7 @@ class State(ABC):
         """Return the true simulated time in UTC, which clock jumps do not affect."""
         return self.engine.now()
 
-    def wall(self) -> datetime:
+    def wall_clock(self) -> datetime:
         """Return the management cluster's wall-clock time, which is used for all object timestamps."""
         return self.engine.now() + self.ahead
 
@@ -116,11 +116,13 @@ class State(ABC):
         digest = hashlib.sha256(f"{self.seed}/{kind}/{name}".encode()).digest()
         return str(uuid.UUID(bytes=digest[:16]))
 
-    def record(self, kind: str, name: str, labels: dict[str, str]) -> Record:
+    def new_record(self, kind: str, name: str, labels: dict[str, str]) -> ObjectRecord:
         """Return a new object with a deterministic UID. It is not stored until it is passed to `add`."""
-        return Record(kind=kind, name=name, uid=self.uid(kind, name), created=self.wall(), labels=dict(labels))
+        return ObjectRecord(
+            kind=kind, name=name, uid=self.uid(kind, name), created=self.wall_clock(), labels=dict(labels)
+        )
 
-    def next_name(self, pool: Pool) -> str:
+    def next_name(self, pool: PoolRecord) -> str:
         """Return the pool's next machine name, such as homelab-workers-4.
 
         Real names end in five random characters, but numbers make a timeline easier to read.
@@ -128,48 +130,48 @@ class State(ABC):
         self._last_machine_numbers[pool.name] = self._last_machine_numbers.get(pool.name, 0) + 1
         return f"{pool.name}-{self._last_machine_numbers[pool.name]}"
 
-    def usual_plan(self, machine: str) -> Plan:
+    def default_plan(self, machine: str) -> Plan:
         """Return how long each lifecycle step of a simulated machine takes by default. The machine need not exist yet.
 
         If its pool has its own timings, those are used.
         """
         pool_name = machine.rpartition("-")[0]
-        return plan_for(self._timings_by_pool.get(pool_name, self.timings), self.seed, machine)
+        return sample_plan(self._timings_by_pool.get(pool_name, self.timings), self.seed, machine)
 
-    def add(self, record: Record) -> None:
+    def add(self, record: ObjectRecord) -> None:
         self._records.setdefault(record.kind, {})[record.name] = record
         self.touch(record)
 
-    def add_templates(self, pool: Pool) -> None:
+    def add_templates(self, pool: PoolRecord) -> None:
         """Create the templates that the pool refers to, unless they exist."""
         names_by_kind = {"MetalMachineTemplate": pool.template.infrastructure}
         if pool.scope == "workers":
             names_by_kind[f"{pool.bootstrap}Template"] = pool.template.config
         for kind, name in names_by_kind.items():
             if self.find(kind, name) is None:
-                self.add(self.record(kind, name, {}))
+                self.add(self.new_record(kind, name, {}))
 
-    def touch(self, record: Record) -> None:
+    def touch(self, record: ObjectRecord) -> None:
         """Mark the object as changed: assign a new resourceVersion and queue a watch event for its kind."""
         self.version += 1
         record.version = self.version
         self.changed.add(record.kind)
 
-    def remove(self, record: Record) -> None:
+    def remove(self, record: ObjectRecord) -> None:
         if self._records[record.kind].pop(record.name, None) is not None:
             self.changed.add(record.kind)
 
-    def exists(self, record: Record) -> bool:
+    def exists(self, record: ObjectRecord) -> bool:
         return self._records.get(record.kind, {}).get(record.name) is record
 
-    def all(self, kind: str) -> list[Record]:
+    def all(self, kind: str) -> list[ObjectRecord]:
         """Every record of a kind, in the order of their creation."""
         return list(self._records.get(kind, {}).values())
 
-    def find(self, kind: str, name: str) -> Record | None:
+    def find(self, kind: str, name: str) -> ObjectRecord | None:
         return self._records.get(kind, {}).get(name)
 
-    def machines(self, pool: Pool | None = None) -> list[MachineRecord]:
+    def machines(self, pool: PoolRecord | None = None) -> list[MachineRecord]:
         """The Machines, deleting ones included, in the order of their creation."""
         machines = [record for record in self.all("Machine") if isinstance(record, MachineRecord)]
         if pool is None:
@@ -180,9 +182,9 @@ class State(ABC):
         record = self.find("Machine", name)
         return record if isinstance(record, MachineRecord) else None
 
-    def pools(self) -> list[Pool]:
+    def pools(self) -> list[PoolRecord]:
         records = [*self.all(self.cluster.control_plane_kind), *self.all("MachineDeployment")]
-        return [pool for pool in records if isinstance(pool, Pool)]
+        return [pool for pool in records if isinstance(pool, PoolRecord)]
 
-    def pool(self, name: str) -> Pool:
+    def pool(self, name: str) -> PoolRecord:
         return next(pool for pool in self.pools() if pool.name == name)

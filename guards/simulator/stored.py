@@ -9,9 +9,9 @@ from typing import Any
 from guards.kube.access import Kind
 from guards.kube.errors import Conflict, Invalid
 from guards.kube.ports import Object
-from guards.simulator.records import Record
-from guards.simulator.state import State
-from guards.simulator.wire import instant
+from guards.simulator.records import ObjectRecord
+from guards.simulator.state import ClusterState
+from guards.simulator.wire import format_timestamp
 
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
 _MICRO_TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}(Z|[+-]\d\d:\d\d)")
@@ -31,14 +31,14 @@ _LEASE_FIELDS: dict[str, Callable[[Any], object]] = {
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
-class Stored(Record):
+class StoredObject(ObjectRecord):
     """A client-written object. `body` excludes the metadata; labels and annotations are fields of the record."""
 
     namespace: str
     body: Object
 
 
-def admit(kind: Kind, version: str, namespace: str, body: Object) -> Object:
+def validate_object(kind: Kind, version: str, namespace: str, body: Object) -> Object:
     """Validate an object as the API server does and return its metadata. Raise Invalid with the reason otherwise."""
     metadata = body.get("metadata")
     if not isinstance(metadata, dict):
@@ -86,19 +86,19 @@ def _check_lease(subject: str, body: Object) -> None:
             raise Invalid(f"{subject}: spec.{field}: invalid value {value!r}")
 
 
-def content(body: Object) -> Object:
+def copy_content(body: Object) -> Object:
     """Return a deep copy of the body without apiVersion, kind and metadata."""
     return deepcopy({key: value for key, value in body.items() if key not in ("apiVersion", "kind", "metadata")})
 
 
-def render_stored(record: Stored, api_version: str) -> Object:
+def render_stored(record: StoredObject, api_version: str) -> Object:
     """Return the record as an API object that shares no mutable data with it."""
     metadata: Object = {
         "name": record.name,
         "namespace": record.namespace,
         "uid": record.uid,
         "resourceVersion": str(record.version),
-        "creationTimestamp": instant(record.created),
+        "creationTimestamp": format_timestamp(record.created),
     }
     for field, texts in (("labels", record.labels), ("annotations", record.annotations)):
         if texts:
@@ -106,40 +106,40 @@ def render_stored(record: Stored, api_version: str) -> Object:
     return {"apiVersion": api_version, "kind": record.kind, "metadata": metadata} | deepcopy(record.body)
 
 
-def create(world: State, kind: Kind, version: str, namespace: str, body: Object) -> Stored:
+def create(world: ClusterState, kind: Kind, version: str, namespace: str, body: Object) -> StoredObject:
     """Store a new object and fill in its server-set fields. Raise Conflict if the name is taken."""
-    metadata = admit(kind, version, namespace, body)
+    metadata = validate_object(kind, version, namespace, body)
     if "resourceVersion" in metadata:
         raise Invalid(f"{kind}: resourceVersion should not be set on objects to be created")
     name = check_name(kind, metadata.get("name") or _generate_name(world, metadata))
     if world.find(kind.name, name) is not None:
         raise Conflict(f'{kind.plural} "{name}" already exists')
 
-    record = Stored(
+    record = StoredObject(
         kind=kind.name,
         name=name,
         uid=world.uid(kind.name, f"{name}/{world.version}"),
-        created=world.wall(),
+        created=world.wall_clock(),
         namespace=namespace,
         body={},
     )
     return store(world, record, body)
 
 
-def _generate_name(world: State, metadata: Object) -> object:
+def _generate_name(world: ClusterState, metadata: Object) -> object:
     prefix = metadata.get("generateName")
     return f"{prefix}{world.version:05x}" if prefix else None
 
 
-def update(world: State, kind: Kind, version: str, record: Stored, body: Object) -> Stored:
+def update(world: ClusterState, kind: Kind, version: str, record: StoredObject, body: Object) -> StoredObject:
     """Replace the object. Raise Conflict if it has changed since the client read it."""
     check_update(kind, version, record, body)
     return store(world, record, body)
 
 
-def check_update(kind: Kind, version: str, record: Stored, body: Object) -> None:
+def check_update(kind: Kind, version: str, record: StoredObject, body: Object) -> None:
     """Raise Invalid for a malformed update, and Conflict for a stale one."""
-    metadata = admit(kind, version, record.namespace, body)
+    metadata = validate_object(kind, version, record.namespace, body)
     sent_version = metadata.get("resourceVersion")
     if not isinstance(sent_version, str) or not sent_version:
         raise Invalid(
@@ -153,10 +153,10 @@ def check_update(kind: Kind, version: str, record: Stored, body: Object) -> None
         raise Conflict(f"{kind} {record.name}: the object has been modified ({sent_version} is not {record.version})")
 
 
-def store(world: State, record: Stored, body: Object) -> Stored:
+def store(world: ClusterState, record: StoredObject, body: Object) -> StoredObject:
     """Store the body, labels and annotations. A write that changes nothing keeps the resourceVersion."""
     metadata = body["metadata"]
-    new_fields = content(body), dict(metadata.get("labels", {})), dict(metadata.get("annotations", {}))
+    new_fields = copy_content(body), dict(metadata.get("labels", {})), dict(metadata.get("annotations", {}))
     if not world.exists(record) or new_fields != (record.body, record.labels, record.annotations):
         record.body, record.labels, record.annotations = new_fields
         world.add(record)

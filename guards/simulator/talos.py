@@ -3,28 +3,37 @@
 from collections.abc import Iterable
 from datetime import timedelta
 
-from guards.core.evidence import Answer, Credential, EtcdView, Member, NoAnswer, Round, Target, Unanswered
+from guards.core.evidence import (
+    Credential,
+    EtcdView,
+    FailedQuery,
+    Member,
+    NoAnswerReason,
+    TalosAnswer,
+    TalosAnswers,
+    TalosTarget,
+)
 from guards.parameters import RebootMode
 from guards.simulator import lifecycle
 from guards.simulator.etcd import EtcdMember
 from guards.simulator.records import MachineRecord, RebootFault
-from guards.simulator.wire_machines import TALOS
+from guards.simulator.wire_machines import TALOS_VERSION
 from guards.simulator.world import World
-from guards.talos.ports import BadCredential, NotConnected, Refused, TalosError, Unproven
+from guards.talos.ports import BadCredential, NotConnected, OutcomeUnknown, RequestRejected, TalosError
 
-REBOOTABLE = ("booting", "running")
+REBOOTABLE_STAGES = ("booting", "running")
 """Talos stages that a reboot can interrupt.
 
 In other stages the sequence lock is held, so the request succeeds without effect.
 """
 
 _ERROR_TEXTS = {
-    NoAnswer.UNREACHABLE: "connection refused",
-    NoAnswer.UNKNOWN_AUTHORITY: "its certificate is signed by unknown authority",
-    NoAnswer.FOREIGN: "a plain-text server",
-    NoAnswer.DENIED: "PermissionDenied",
-    NoAnswer.BROKEN: "the answer is not a MachineStatus",
-    NoAnswer.NOT_ASKED: "not asked",
+    NoAnswerReason.UNREACHABLE: "connection refused",
+    NoAnswerReason.UNKNOWN_AUTHORITY: "its certificate is signed by unknown authority",
+    NoAnswerReason.FOREIGN: "a plain-text server",
+    NoAnswerReason.DENIED: "PermissionDenied",
+    NoAnswerReason.BROKEN: "the answer is not a MachineStatus",
+    NoAnswerReason.NOT_ASKED: "not asked",
 }
 
 
@@ -50,25 +59,25 @@ class SimulatedTalos:
             )
         return Credential(self.roles, self.not_after)
 
-    def ask(self, targets: Iterable[Target]) -> Round:
+    def ask(self, targets: Iterable[TalosTarget]) -> TalosAnswers:
         """Return each target's Talos status and, for a control-plane machine, its view of etcd."""
-        answers: dict[str, Answer | Unanswered] = {}
+        answers: dict[str, TalosAnswer | FailedQuery] = {}
         etcd_views = {}
         for target in targets:
             address, responder = self._first_responder(target)
-            if isinstance(responder, Unanswered):
+            if isinstance(responder, FailedQuery):
                 answers[target.uid] = responder
             else:
                 answers[target.uid] = self._build_answer(address, responder)
             if target.control_plane:
                 etcd_views[target.uid] = self._etcd_view(address, responder)
-        return Round(begun_at=self._world.now(), machines=answers, etcd=etcd_views)
+        return TalosAnswers(begun_at=self._world.now(), machines=answers, etcd=etcd_views)
 
-    def connect(self, machine: Answer) -> "SimulatedChannel":
+    def connect(self, machine: TalosAnswer) -> "SimulatedChannel":
         """Open a channel to a machine that has answered. Raise NotConnected if it has rebooted or changed since."""
         address = machine.address
         responder = self._responder_at(address)
-        if isinstance(responder, Unanswered):
+        if isinstance(responder, FailedQuery):
             raise NotConnected(responder.text)
         answer = self._build_answer(address, responder)
         if (answer.hostname, answer.boot_time) != (machine.hostname, machine.boot_time):
@@ -78,52 +87,54 @@ class SimulatedTalos:
     def reboot(self, address: str, machine: MachineRecord) -> None:
         """Reboot the simulated machine, unless an injected fault or its current Talos stage prevents it."""
         if not machine.powered:
-            raise Unproven(f"{address}: Reboot: connection reset")
+            raise OutcomeUnknown(f"{address}: Reboot: connection reset")
         match machine.apid.reboot:
             case RebootFault.REFUSED:
-                raise Refused(f"{address}: Reboot: PermissionDenied")
+                raise RequestRejected(f"{address}: Reboot: PermissionDenied")
             case RebootFault.LOST_BEFORE:
-                raise Unproven(f"{address}: no answer to Reboot: connection reset")
+                raise OutcomeUnknown(f"{address}: no answer to Reboot: connection reset")
             case RebootFault.IGNORED:
                 return
-        if _talos_stage(machine) not in REBOOTABLE:
+        if _talos_stage(machine) not in REBOOTABLE_STAGES:
             return
 
-        self._world.etcd.take(machine)
+        self._world.etcd.record_takedown(machine)
         lifecycle.reboot(self._world, machine)
         if machine.apid.reboot is RebootFault.LOST_AFTER:
-            raise Unproven(f"{address}: no answer to Reboot: connection reset")
+            raise OutcomeUnknown(f"{address}: no answer to Reboot: connection reset")
 
     # One machine
 
-    def _first_responder(self, target: Target) -> tuple[str, MachineRecord | Unanswered]:
+    def _first_responder(self, target: TalosTarget) -> tuple[str, MachineRecord | FailedQuery]:
         """Return the target's first responding address and its machine, or else the last address and its failure."""
         address = ""
-        failure = _no_answer("", NoAnswer.NOT_ASKED, "there is no address to ask")
+        failure = _no_answer("", NoAnswerReason.NOT_ASKED, "there is no address to ask")
         for address in target.addresses:
             responder = self._responder_at(address)
-            if not isinstance(responder, Unanswered):
+            if not isinstance(responder, FailedQuery):
                 return address, responder
             failure = responder
         return address, failure
 
-    def _responder_at(self, address: str) -> MachineRecord | Unanswered:
+    def _responder_at(self, address: str) -> MachineRecord | FailedQuery:
         """Return the machine that responds at this address, or the reason why none does."""
         try:
             self.credential()
         except TalosError as error:
-            return _no_answer(address, NoAnswer.NOT_ASKED, str(error))
+            return _no_answer(address, NoAnswerReason.NOT_ASKED, str(error))
 
         machine = self._machine_at(address)
         if machine is None:
-            return _no_answer(address, NoAnswer.UNREACHABLE)
+            return _no_answer(address, NoAnswerReason.UNREACHABLE)
         has_lost_power = machine.booted_at is not None and not machine.powered
-        if machine.away or has_lost_power:
-            return _no_answer(address, NoAnswer.UNREACHABLE)
+        if machine.is_rebooting or has_lost_power:
+            return _no_answer(address, NoAnswerReason.UNREACHABLE)
         if machine.apid.silence is not None:
             return _no_answer(address, machine.apid.silence)
         if machine.booted_at is None:  # being wiped or installed, so it is not part of this cluster
-            return _no_answer(address, NoAnswer.UNREACHABLE if machine.deleted else NoAnswer.UNKNOWN_AUTHORITY)
+            return _no_answer(
+                address, NoAnswerReason.UNREACHABLE if machine.deleted else NoAnswerReason.UNKNOWN_AUTHORITY
+            )
         return machine
 
     def _machine_at(self, address: str) -> MachineRecord | None:
@@ -134,34 +145,34 @@ class SimulatedTalos:
                 return machine
         return None
 
-    def _build_answer(self, address: str, machine: MachineRecord) -> Answer:
+    def _build_answer(self, address: str, machine: MachineRecord) -> TalosAnswer:
         assert machine.booted_at is not None
-        return Answer(
+        return TalosAnswer(
             address=address,
             hostname=machine.apid.hostname or machine.hostname,
-            version=TALOS,
+            version=TALOS_VERSION,
             boot_time=int((machine.booted_at + machine.apid.clock).timestamp()),
             up_for=self._world.now() - machine.booted_at,
             stage=_talos_stage(machine),
             ready=machine.booted and machine.node is not None and machine.node.status == "True",
         )
 
-    def _etcd_view(self, address: str, machine: MachineRecord | Unanswered) -> EtcdView | Unanswered:
+    def _etcd_view(self, address: str, machine: MachineRecord | FailedQuery) -> EtcdView | FailedQuery:
         """Return the etcd cluster as this machine's member reports it, or why the member does not answer."""
-        if isinstance(machine, Unanswered):
+        if isinstance(machine, FailedQuery):
             return machine
         etcd = self._world.etcd
         etcd.poll()
         member = etcd.member_of(machine)
         if member is None or not member.up:
-            return _no_answer(address, NoAnswer.UNREACHABLE, "its etcd does not answer")
+            return _no_answer(address, NoAnswerReason.UNREACHABLE, "its etcd does not answer")
         return EtcdView(
             member_id=member.id,
             leader=0 if machine.apid.leaderless else etcd.leader,
             learner=member.learner,
             errors=machine.apid.etcd_errors,
             alarms=tuple(etcd.alarms),
-            members=_member_list(etcd.members, machine.apid.unlisted),
+            members=_member_list(etcd.members, machine.apid.omitted_member),
         )
 
 
@@ -194,6 +205,6 @@ def _talos_stage(machine: MachineRecord) -> str:
     return machine.apid.stage or ("running" if machine.booted else "booting")
 
 
-def _no_answer(address: str, why: NoAnswer, detail: str = "") -> Unanswered:
+def _no_answer(address: str, why: NoAnswerReason, detail: str = "") -> FailedQuery:
     message = f"{address}: {detail or _ERROR_TEXTS[why]}, expected an answer of its Talos API"
-    return Unanswered(why, message.removeprefix(": "))  # the address may be empty
+    return FailedQuery(why, message.removeprefix(": "))  # the address may be empty

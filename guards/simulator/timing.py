@@ -7,37 +7,37 @@ from random import Random
 NEVER = math.inf
 """An infinite duration, for a machine lifecycle step that never completes."""
 
-Range = tuple[float, float]
+SecondsRange = tuple[float, float]
 
 
 @dataclass(frozen=True, slots=True)
 class Timings:
     """Shortest and longest duration of each step of a machine's life, in seconds."""
 
-    notice: Range
+    notice: SecondsRange
     """Time from a change of the Machine object to the Machine controller's first update of it."""
-    bootstrap: Range
+    bootstrap: SecondsRange
     """Time from when the Machine controller first updates a new Machine until the Machine's bootstrap data is ready."""
-    provision: Range
+    provision: SecondsRange
     """Time from the assignment of a free server until the infrastructure is ready (power on, install)."""
-    boot: Range
+    boot: SecondsRange
     """Time from ready infrastructure to the Node's registration."""
-    settle: Range
+    settle: SecondsRange
     """Time from the Node's registration to the end of the Talos boot sequence, which includes joining etcd."""
-    ready: Range
+    ready: SecondsRange
     """Time from the Node's registration until it is Ready (image pulls, CNI)."""
-    drain: Range
+    drain: SecondsRange
     """Time from the Machine controller noticing a deletion until the Node is drained.
 
     Skipped if the Node object is gone.
     """
-    shutdown: Range
+    shutdown: SecondsRange
     """Time from a drained Node to a wiped, free server."""
-    finalize: Range
+    finalize: SecondsRange
     """Time from the server's release to the removal of the Machine object."""
-    reboot: Range
+    reboot: SecondsRange
     """Time from the reboot of a running machine to the next start of its kernel."""
-    latency: Range
+    latency: SecondsRange
     """Time from a change of a watched object to the controller's next reconcile."""
 
     def scaled(self, starting: float | None, deleting: float | None) -> "Timings":
@@ -46,10 +46,10 @@ class Timings:
         The stages after the Node has registered can be shortened but are never lengthened. A longer start is meant to
         simulate hardware that is slow to provision and boot.
         """
-        start_factor = self._factor(STARTING, starting)
-        factors = dict.fromkeys(STARTING, start_factor)
+        start_factor = self._factor(STARTUP_STEPS, starting)
+        factors = dict.fromkeys(STARTUP_STEPS, start_factor)
         factors |= dict.fromkeys(("ready", "settle"), min(start_factor, 1))
-        factors |= dict.fromkeys(DELETING, self._factor(DELETING, deleting))
+        factors |= dict.fromkeys(DELETION_STEPS, self._factor(DELETION_STEPS, deleting))
 
         ranges = {}
         for step, factor in factors.items():
@@ -65,8 +65,8 @@ class Timings:
         return seconds / sum(averages)
 
 
-STARTING = ("bootstrap", "provision", "boot", "ready")
-DELETING = ("drain", "shutdown", "finalize")
+STARTUP_STEPS = ("bootstrap", "provision", "boot", "ready")
+DELETION_STEPS = ("drain", "shutdown", "finalize")
 
 
 METAL = Timings(
@@ -122,7 +122,7 @@ class Plan:
     finalize: float
     reboot: float
 
-    def healed(self, fresh: "Plan") -> "Plan":
+    def without_boot_hangs(self, fresh: "Plan") -> "Plan":
         """Return a copy of these durations in which the machine no longer hangs during boot.
 
         Each boot step with an infinite duration (NEVER) takes its duration from `fresh`.
@@ -131,7 +131,7 @@ class Plan:
         return replace(self, **{step: getattr(fresh, step) for step in steps if getattr(self, step) == NEVER})
 
 
-def plan_for(timings: Timings, seed: int, machine: str) -> Plan:
+def sample_plan(timings: Timings, seed: int, machine: str) -> Plan:
     """Return one machine's durations, which depend only on the timings, the seed and its name."""
     random = Random(f"{seed}/{machine}")  # noqa: S311 - a rehearsal, not a secret; a str seed ignores PYTHONHASHSEED
     durations = {}

@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from guards.simulator.records import MachineRecord, Pool
+from guards.simulator.records import MachineRecord, PoolRecord
 from guards.simulator.world import World
 
 
@@ -14,14 +14,14 @@ class Volume:
     `fewest` the lowest number so far.
     """
 
-    def __init__(self, world: World, pool: Pool, rebuild_seconds: float) -> None:
+    def __init__(self, world: World, pool: PoolRecord, rebuild_seconds: float) -> None:
         self._world = world
         self._pool = pool
         self._rebuild_seconds = rebuild_seconds
         self._copy_holders = world.machines(pool)
         self._known_machines = {machine.name for machine in self._copy_holders}
         self.wanted = self.fewest = len(self._copy_holders)
-        world.each_event.append(self._track_copies)
+        world.event_callbacks.append(self._track_copies)
 
     @property
     def degradation(self) -> str:

@@ -6,11 +6,11 @@ The parameter `capi` is the version at which Cluster API's own kinds are served:
 from datetime import datetime
 from typing import Any
 
-from guards.simulator.records import Condition, Pool, Record
+from guards.simulator.records import Condition, ObjectRecord, PoolRecord
 
 Object = dict[str, Any]
 
-CAPI = "cluster.x-k8s.io"
+CAPI_GROUP = "cluster.x-k8s.io"
 CONTROL_PLANE_GROUP = "controlplane.cluster.x-k8s.io"
 CONTROL_PLANE_VERSION = "v1alpha3"
 BOOTSTRAP_GROUP = "bootstrap.cluster.x-k8s.io"
@@ -25,7 +25,7 @@ FINALIZERS = {
 }
 
 
-def instant(value: datetime) -> str:
+def format_timestamp(value: datetime) -> str:
     """Format a UTC time as the API server does, in whole seconds."""
     return value.strftime("%Y-%m-%dT%H:%M:%SZ")
 
@@ -42,10 +42,10 @@ def api_version(kind: str, capi: str) -> str:
         return f"{BOOTSTRAP_GROUP}/{BOOTSTRAP_VERSION}"
     if kind in ("MetalMachine", "MetalMachineTemplate"):
         return f"{INFRASTRUCTURE_GROUP}/{INFRASTRUCTURE_VERSION}"
-    return f"{CAPI}/{capi}"
+    return f"{CAPI_GROUP}/{capi}"
 
 
-def envelope(record: Record, capi: str, namespace: str, spec: Object, status: Object) -> Object:
+def build_object(record: ObjectRecord, capi: str, namespace: str, spec: Object, status: Object) -> Object:
     """Build an API object from the record's type and metadata, `spec` and, if it is not empty, `status`."""
     item: Object = {
         "apiVersion": api_version(record.kind, capi),
@@ -58,14 +58,14 @@ def envelope(record: Record, capi: str, namespace: str, spec: Object, status: Ob
     return item
 
 
-def _metadata(record: Record, capi: str, namespace: str) -> Object:
+def _metadata(record: ObjectRecord, capi: str, namespace: str) -> Object:
     metadata: Object = {
         "name": record.name,
         "namespace": namespace,
         "uid": record.uid,
         "resourceVersion": str(record.version),
         "generation": record.generation,
-        "creationTimestamp": instant(record.created),
+        "creationTimestamp": format_timestamp(record.created),
     }
     if record.labels:
         metadata["labels"] = dict(record.labels)
@@ -73,17 +73,19 @@ def _metadata(record: Record, capi: str, namespace: str) -> Object:
         metadata["annotations"] = dict(record.annotations)
     if record.owner is not None:
         metadata["ownerReferences"] = [_owner_reference(record.owner, capi)]
-    if isinstance(record, Pool) and record.changed:
-        metadata["managedFields"] = [{"manager": "git", "time": instant(record.changed), "fieldsV1": {"f:spec": {}}}]
+    if isinstance(record, PoolRecord) and record.spec_changed_at:
+        metadata["managedFields"] = [
+            {"manager": "git", "time": format_timestamp(record.spec_changed_at), "fieldsV1": {"f:spec": {}}}
+        ]
     if record.kind in FINALIZERS:
         metadata["finalizers"] = [FINALIZERS[record.kind]]
     if record.deleted is not None:
-        metadata["deletionTimestamp"] = instant(record.deleted)
+        metadata["deletionTimestamp"] = format_timestamp(record.deleted)
         metadata["deletionGracePeriodSeconds"] = 0
     return metadata
 
 
-def _owner_reference(owner: Record, capi: str) -> Object:
+def _owner_reference(owner: ObjectRecord, capi: str) -> Object:
     return {
         "apiVersion": api_version(owner.kind, capi),
         "kind": owner.kind,
@@ -94,7 +96,7 @@ def _owner_reference(owner: Record, capi: str) -> Object:
     }
 
 
-def conditions(by_type: dict[str, Condition], generation: int) -> list[Object]:
+def render_conditions(by_type: dict[str, Condition], generation: int) -> list[Object]:
     """Render the conditions as a list of metav1.Condition objects, sorted by type."""
     return [
         {
@@ -103,15 +105,15 @@ def conditions(by_type: dict[str, Condition], generation: int) -> list[Object]:
             "observedGeneration": generation,
             "reason": condition.reason,
             "message": condition.message,
-            "lastTransitionTime": instant(condition.since),
+            "lastTransitionTime": format_timestamp(condition.since),
         }
         for type_, condition in sorted(by_type.items())
     ]
 
 
-def old_condition(type_: str, status: str, since: datetime, reason: str = "", message: str = "") -> Object:
+def v1beta1_condition(type_: str, status: str, since: datetime, reason: str = "", message: str = "") -> Object:
     """Build a Cluster API v1beta1 condition, which has a severity and reason only if it is not True."""
-    condition: Object = {"type": type_, "status": status, "lastTransitionTime": instant(since)}
+    condition: Object = {"type": type_, "status": status, "lastTransitionTime": format_timestamp(since)}
     if status != "True":
         condition |= {"severity": "Info", "reason": reason}
     if message:
@@ -119,7 +121,7 @@ def old_condition(type_: str, status: str, since: datetime, reason: str = "", me
     return condition
 
 
-def reference(kind: str, name: str, capi: str, namespace: str) -> Object:
+def object_reference(kind: str, name: str, capi: str, namespace: str) -> Object:
     """Build an object reference: with apiGroup at v1beta2, or as a versioned ObjectReference at v1beta1."""
     version = api_version(kind, capi)
     if capi == "v1beta2":

@@ -2,22 +2,22 @@
 
 from copy import deepcopy
 
-from guards.simulator.records import Condition, MachineRecord, Pool, Record, Template
-from guards.simulator.wire import Object, conditions, reference
+from guards.simulator.records import Condition, MachineRecord, ObjectRecord, PoolRecord, Template
+from guards.simulator.wire import Object, object_reference, render_conditions
 
 VERSION = "v1beta1"
 _UNCHANGED_STATUS_FIELDS = ("replicas", "readyReplicas", "version", "bootstrapped", "observedGeneration")
 
 
-def at_v1beta1(record: Record, older: Object, namespace: str) -> Object:
+def convert_to_v1beta1(record: ObjectRecord, older: Object, namespace: str) -> Object:
     """Convert a TalosControlPlane or TalosConfig from v1alpha3 to v1beta1. `older` is the v1alpha3 object."""
     group = older["apiVersion"].partition("/")[0]
     converted: Object = deepcopy(older) | {"apiVersion": f"{group}/{VERSION}"}
 
-    if isinstance(record, Pool):
+    if isinstance(record, PoolRecord):
         spec = converted["spec"]
         template = spec.pop("infrastructureTemplate")
-        infrastructure = reference(template["kind"], template["name"], "v1beta2", namespace)
+        infrastructure = object_reference(template["kind"], template["name"], "v1beta2", namespace)
         spec["machineTemplate"] = {"spec": {"infrastructureRef": infrastructure}}
         spec["controlPlaneConfig"]["controlplane"] |= _image_factory(record.template)
         if "status" in converted:
@@ -32,7 +32,7 @@ def _image_factory(template: Template) -> Object:
     return {"imageFactory": {"extensions": [template.extension]}} if template.extension else {}
 
 
-def _control_plane_status(record: Pool, old_status: Object) -> Object:
+def _control_plane_status(record: PoolRecord, old_status: Object) -> Object:
     """Convert a TalosControlPlane's v1alpha3 status to v1beta1, which uses metav1.Condition and adds Resized."""
     by_type = {}
     for condition in old_status["conditions"]:
@@ -43,11 +43,11 @@ def _control_plane_status(record: Pool, old_status: Object) -> Object:
 
     status = {key: old_status[key] for key in _UNCHANGED_STATUS_FIELDS}
     status["initialization"] = {"controlPlaneInitialized": True}
-    status["conditions"] = conditions(by_type, record.observed)
+    status["conditions"] = render_conditions(by_type, record.observed_generation)
     return status
 
 
-def _resized_condition(record: Pool) -> Condition:
+def _resized_condition(record: PoolRecord) -> Condition:
     """Return the Resized condition, which is False while the provider's last reconcile left a scaling message."""
     message = str(record.status.get("resized", ""))
     if not message:

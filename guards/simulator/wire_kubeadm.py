@@ -3,16 +3,16 @@
 The parameter `capi` selects the version. At v1beta1, the newer status fields are nested under `status.v1beta2`.
 """
 
-from guards.simulator.records import MachineRecord, Pool, Record
-from guards.simulator.wire import Object, conditions, envelope, reference
+from guards.simulator.records import MachineRecord, ObjectRecord, PoolRecord
+from guards.simulator.wire import Object, build_object, object_reference, render_conditions
 
 
-def control_plane(record: Pool, capi: str, namespace: str) -> Object:
+def render_control_plane(record: PoolRecord, capi: str, namespace: str) -> Object:
     strategy: Object = {"type": record.strategy}
     if record.max_surge is not None:
         strategy["rollingUpdate"] = {"maxSurge": record.max_surge}
     machine_spec = {
-        "infrastructureRef": reference("MetalMachineTemplate", record.template.infrastructure, capi, namespace)
+        "infrastructureRef": object_reference("MetalMachineTemplate", record.template.infrastructure, capi, namespace)
     }
 
     spec: Object = {
@@ -24,10 +24,10 @@ def control_plane(record: Pool, capi: str, namespace: str) -> Object:
         spec |= {"rollout": {"strategy": strategy}, "machineTemplate": {"spec": machine_spec}}
     else:
         spec |= {"rolloutStrategy": strategy, "machineTemplate": machine_spec}
-    return envelope(record, capi, namespace, spec, _status(record, capi))
+    return build_object(record, capi, namespace, spec, _status(record, capi))
 
 
-def _status(record: Pool, capi: str) -> Object:
+def _status(record: PoolRecord, capi: str) -> Object:
     """Return the KubeadmControlPlane's status. Each condition keeps the generation for which it was written."""
     counters = record.status
     v1beta2: Object = {
@@ -36,13 +36,13 @@ def _status(record: Pool, capi: str) -> Object:
         "upToDateReplicas": counters["upToDate"],
         "conditions": [
             condition | {"observedGeneration": record.condition_generations[condition["type"]]}
-            for condition in conditions(record.conditions, record.observed)
+            for condition in render_conditions(record.conditions, record.observed_generation)
         ],
     }
     status: Object = {
         "replicas": counters["replicas"],
         "version": counters["version"],
-        "observedGeneration": record.observed,
+        "observedGeneration": record.observed_generation,
     }
     if capi == "v1beta2":
         return status | v1beta2 | {"initialization": {"controlPlaneInitialized": True}}
@@ -56,11 +56,11 @@ def _status(record: Pool, capi: str) -> Object:
     return status | v1beta1 | {"v1beta2": v1beta2}
 
 
-def config(record: Record, capi: str, namespace: str) -> Object:
+def render_config(record: ObjectRecord, capi: str, namespace: str) -> Object:
     owner = record.owner
     assert isinstance(owner, MachineRecord)
     status = {"dataSecretName": f"{owner.name}-bootstrap-data"} if owner.bootstrap_ready else {}
-    return envelope(record, capi, namespace, _config_spec(owner.template.config), status)
+    return build_object(record, capi, namespace, _config_spec(owner.template.config), status)
 
 
 def _config_spec(revision: str) -> Object:

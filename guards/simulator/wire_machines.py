@@ -4,28 +4,28 @@ The parameter `capi` is the version at which Cluster API's own kinds are served:
 """
 
 from guards.simulator.conditions import provider_id, readiness_gates
-from guards.simulator.records import MachineRecord, Pool, Record, Template
+from guards.simulator.records import MachineRecord, ObjectRecord, PoolRecord, Template
 from guards.simulator.wire import (
     INFRASTRUCTURE_GROUP,
     Object,
-    conditions,
-    envelope,
-    instant,
-    old_condition,
-    reference,
+    build_object,
+    format_timestamp,
+    object_reference,
+    render_conditions,
+    v1beta1_condition,
 )
 
-TALOS = "v1.12.0"
+TALOS_VERSION = "v1.12.0"
 """The Talos version of every simulated Talos machine."""
-CANARY = "SIMULATED-ADMIN-CREDENTIAL"
+FAKE_ADMIN_CREDENTIAL = "SIMULATED-ADMIN-CREDENTIAL"
 """Placeholder for the admin talosconfig that the Talos bootstrap provider writes into a TalosConfig's status.
 
 Code that reads the object must never print or store it.
 """
 
 
-def machine(record: MachineRecord, capi: str, namespace: str) -> Object:
-    return envelope(record, capi, namespace, _machine_spec(record, capi, namespace), _machine_status(record, capi))
+def render_machine(record: MachineRecord, capi: str, namespace: str) -> Object:
+    return build_object(record, capi, namespace, _machine_spec(record, capi, namespace), _machine_status(record, capi))
 
 
 def template_spec(template: Template, bootstrap: str, cluster: str, capi: str, namespace: str) -> Object:
@@ -33,20 +33,20 @@ def template_spec(template: Template, bootstrap: str, cluster: str, capi: str, n
     return {
         "clusterName": cluster,
         "version": template.version,
-        "bootstrap": {"configRef": reference(f"{bootstrap}Template", template.config, capi, namespace)},
-        "infrastructureRef": reference("MetalMachineTemplate", template.infrastructure, capi, namespace),
+        "bootstrap": {"configRef": object_reference(f"{bootstrap}Template", template.config, capi, namespace)},
+        "infrastructureRef": object_reference("MetalMachineTemplate", template.infrastructure, capi, namespace),
     }
 
 
 def _machine_spec(record: MachineRecord, capi: str, namespace: str) -> Object:
-    bootstrap: Object = {"configRef": reference(record.config.kind, record.config.name, capi, namespace)}
+    bootstrap: Object = {"configRef": object_reference(record.config.kind, record.config.name, capi, namespace)}
     if record.bootstrap_ready:
         bootstrap["dataSecretName"] = f"{record.name}-bootstrap-data"
     spec: Object = {
         "clusterName": record.labels["cluster.x-k8s.io/cluster-name"],
         "version": record.template.version,
         "bootstrap": bootstrap,
-        "infrastructureRef": reference("MetalMachine", record.infrastructure.name, capi, namespace),
+        "infrastructureRef": object_reference("MetalMachine", record.infrastructure.name, capi, namespace),
     }
     if record.node_seen:
         spec["providerID"] = provider_id(record)
@@ -59,10 +59,10 @@ def _machine_status(record: MachineRecord, capi: str) -> Object:
     """Return the Machine's status, which is empty until the Machine controller has first written conditions."""
     if not record.conditions:
         return {}
-    new_conditions = conditions(record.conditions, record.observed)
-    status: Object = {"observedGeneration": record.observed, "phase": _phase(record)}
+    new_conditions = render_conditions(record.conditions, record.observed_generation)
+    status: Object = {"observedGeneration": record.observed_generation, "phase": _phase(record)}
     if status["phase"] == "Running" and record.node_seen_at:
-        status["lastUpdated"] = instant(record.node_seen_at)
+        status["lastUpdated"] = format_timestamp(record.node_seen_at)
 
     if capi == "v1beta2":
         status["initialization"] = {
@@ -83,7 +83,7 @@ def _phase(record: MachineRecord) -> str:
     if record.deleted is not None:
         return "Deleting"
     if record.node_seen:
-        return "Updating" if record.updating else "Running"
+        return "Updating" if record.updating_reason else "Running"
     if record.infrastructure_ready:
         return "Provisioned"
     return "Provisioning" if record.bootstrap_ready else "Pending"
@@ -99,13 +99,15 @@ def _v1beta1_conditions(record: MachineRecord) -> list[Object]:
     infrastructure = record.conditions["InfrastructureReady"]
     node = record.conditions["NodeHealthy"]
     is_ready = record.bootstrap_ready and record.infrastructure_ready
-    ready = old_condition(
+    ready = v1beta1_condition(
         "Ready", "True" if is_ready else "False", max(bootstrap.since, infrastructure.since), "Waiting"
     )
     return [
-        old_condition("BootstrapReady", bootstrap.status, bootstrap.since, "WaitingForDataSecret"),
-        old_condition("InfrastructureReady", infrastructure.status, infrastructure.since, "WaitingForInfrastructure"),
-        old_condition("NodeHealthy", node.status, node.since, "NodeProvisioning", node.message),
+        v1beta1_condition("BootstrapReady", bootstrap.status, bootstrap.since, "WaitingForDataSecret"),
+        v1beta1_condition(
+            "InfrastructureReady", infrastructure.status, infrastructure.since, "WaitingForInfrastructure"
+        ),
+        v1beta1_condition("NodeHealthy", node.status, node.since, "NodeProvisioning", node.message),
         ready,
     ]
 
@@ -127,10 +129,10 @@ def _node_status(record: MachineRecord, capi: str) -> Object:
             "containerRuntimeVersion": "containerd://2.1.4",
             "kernelVersion": "6.12.43-talos" if is_talos else "6.12.43",
             "kubeProxyVersion": "",
-            "kubeletVersion": record.kubelet or record.template.version,
+            "kubeletVersion": record.old_kubelet_version or record.template.version,
             "machineID": record.uid.replace("-", ""),
             "operatingSystem": "linux",
-            "osImage": f"Talos ({TALOS})" if is_talos else "Debian GNU/Linux 13 (trixie)",
+            "osImage": f"Talos ({TALOS_VERSION})" if is_talos else "Debian GNU/Linux 13 (trixie)",
             "systemUUID": record.infrastructure.uid,
         },
     }
@@ -148,14 +150,14 @@ def _addresses(record: MachineRecord) -> Object:
 
 def _deletion_status(record: MachineRecord) -> Object:
     stages = {"nodeDrainStartTime": record.drain_started, "waitForPreTerminateHookStartTime": record.hooks_started}
-    started = {name: instant(at) for name, at in stages.items() if at}
+    started = {name: format_timestamp(at) for name, at in stages.items() if at}
     return {"deletion": started} if started else {}
 
 
-def infrastructure_machine(record: Record, capi: str, namespace: str) -> Object:
+def render_infrastructure_machine(record: ObjectRecord, capi: str, namespace: str) -> Object:
     owner = record.owner
     assert isinstance(owner, MachineRecord)
-    body = envelope(record, capi, namespace, {"serverClassRef": {"kind": "ServerClass", "name": "any"}}, {})
+    body = build_object(record, capi, namespace, {"serverClassRef": {"kind": "ServerClass", "name": "any"}}, {})
     body["metadata"]["annotations"] = {
         "cluster.x-k8s.io/cloned-from-name": owner.template.infrastructure,
         "cluster.x-k8s.io/cloned-from-groupkind": f"MetalMachineTemplate.{INFRASTRUCTURE_GROUP}",
@@ -166,16 +168,16 @@ def infrastructure_machine(record: Record, capi: str, namespace: str) -> Object:
     return body
 
 
-def talos_config(record: Record, capi: str, namespace: str) -> Object:
+def render_talos_config(record: ObjectRecord, capi: str, namespace: str) -> Object:
     owner = record.owner
     assert isinstance(owner, MachineRecord)
     status: Object = {"ready": False}
     if owner.bootstrap_ready:
-        status = {"ready": True, "dataSecretName": f"{owner.name}-bootstrap-data", "talosConfig": CANARY}
-    return envelope(record, capi, namespace, talos_spec(owner.pool, owner.template.config), status)
+        status = {"ready": True, "dataSecretName": f"{owner.name}-bootstrap-data", "talosConfig": FAKE_ADMIN_CREDENTIAL}
+    return build_object(record, capi, namespace, talos_spec(owner.pool, owner.template.config), status)
 
 
-def talos_spec(pool: Pool, revision: str) -> Object:
+def talos_spec(pool: PoolRecord, revision: str) -> Object:
     """Return a TalosConfig spec that differs, within a pool, exactly when `revision` does."""
     return {
         "generateType": "controlplane" if pool.scope == "control-plane" else "worker",

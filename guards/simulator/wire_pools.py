@@ -5,37 +5,44 @@ The parameter `capi` is the version at which Cluster API's own kinds are served:
 
 import math
 
-from guards.simulator.records import ClusterRecord, Condition, Pool, SetRecord
-from guards.simulator.wire import Object, api_version, conditions, envelope, old_condition, reference
+from guards.simulator.records import ClusterRecord, Condition, MachineSetRecord, PoolRecord
+from guards.simulator.wire import (
+    Object,
+    api_version,
+    build_object,
+    object_reference,
+    render_conditions,
+    v1beta1_condition,
+)
 from guards.simulator.wire_machines import talos_spec, template_spec
 
 
-def cluster(record: ClusterRecord, capi: str, namespace: str) -> Object:
+def render_cluster(record: ClusterRecord, capi: str, namespace: str) -> Object:
     by_type = {
         "ControlPlaneInitialized": Condition("True", "Initialized", "", record.created),
         "InfrastructureReady": Condition("True", "Ready", "", record.created),
         "RemoteConnectionProbe": record.probe,
     }
-    new_conditions = conditions(by_type, record.generation)
+    new_conditions = render_conditions(by_type, record.generation)
     spec: Object = {
-        "infrastructureRef": reference("MetalCluster", record.name, capi, namespace),
-        "controlPlaneRef": reference(record.control_plane_kind, record.control_plane, capi, namespace),
+        "infrastructureRef": object_reference("MetalCluster", record.name, capi, namespace),
+        "controlPlaneRef": object_reference(record.control_plane_kind, record.control_plane, capi, namespace),
     }
     if record.paused:
         spec["paused"] = True
 
-    status: Object = {"observedGeneration": record.observed, "phase": "Provisioned"}
+    status: Object = {"observedGeneration": record.observed_generation, "phase": "Provisioned"}
     if capi == "v1beta2":
         status["initialization"] = {"infrastructureProvisioned": True, "controlPlaneInitialized": True}
         status |= {"conditions": new_conditions, "controlPlane": dict(record.control_plane_status)}
     else:
         status |= {"infrastructureReady": True, "controlPlaneReady": True}
-        status["conditions"] = [old_condition("ControlPlaneInitialized", "True", record.created)]
+        status["conditions"] = [v1beta1_condition("ControlPlaneInitialized", "True", record.created)]
         status["v1beta2"] = {"conditions": new_conditions, "controlPlane": dict(record.control_plane_status)}
-    return envelope(record, capi, namespace, spec, status)
+    return build_object(record, capi, namespace, spec, status)
 
 
-def control_plane(record: Pool, capi: str, namespace: str) -> Object:
+def render_control_plane(record: PoolRecord, capi: str, namespace: str) -> Object:
     strategy: Object = {"type": record.strategy}
     if record.max_surge is not None:
         strategy["rollingUpdate"] = {"maxSurge": record.max_surge}
@@ -51,10 +58,10 @@ def control_plane(record: Pool, capi: str, namespace: str) -> Object:
         "controlPlaneConfig": {"controlplane": talos_spec(record, record.template.config)},
         "rolloutStrategy": strategy,
     }
-    return envelope(record, capi, namespace, spec, _control_plane_status(record))
+    return build_object(record, capi, namespace, spec, _control_plane_status(record))
 
 
-def _control_plane_status(record: Pool) -> Object:
+def _control_plane_status(record: PoolRecord) -> Object:
     """Return the TalosControlPlane's v1alpha3 status, which is empty before the first reconcile."""
     recorded = record.status
     since = record.created
@@ -62,13 +69,13 @@ def _control_plane_status(record: Pool) -> Object:
         return {}
 
     old_conditions = [
-        old_condition("Available", "True", since),
-        old_condition("EtcdClusterHealthyCondition", str(recorded["etcd"]), since, "EtcdClusterUnhealthy"),
-        old_condition("MachinesCreated", "True", since),
+        v1beta1_condition("Available", "True", since),
+        v1beta1_condition("EtcdClusterHealthyCondition", str(recorded["etcd"]), since, "EtcdClusterUnhealthy"),
+        v1beta1_condition("MachinesCreated", "True", since),
     ]
     if "rolling" in recorded:
         old_conditions.append(
-            old_condition("MachinesSpecUpToDate", str(not recorded["rolling"]), since, "RollingUpdateInProgress")
+            v1beta1_condition("MachinesSpecUpToDate", str(not recorded["rolling"]), since, "RollingUpdateInProgress")
         )
     return {
         "replicas": recorded["replicas"],
@@ -78,12 +85,12 @@ def _control_plane_status(record: Pool) -> Object:
         "initialized": True,
         "ready": recorded["ready"] != 0,
         "bootstrapped": True,
-        "observedGeneration": record.observed,
+        "observedGeneration": record.observed_generation,
         "conditions": old_conditions,
     }
 
 
-def deployment(record: Pool, capi: str, namespace: str) -> Object:
+def render_deployment(record: PoolRecord, capi: str, namespace: str) -> Object:
     """Render a MachineDeployment. The two API versions keep the strategy and the drain timeout in different fields."""
     limits = {"maxSurge": record.max_surge, "maxUnavailable": record.max_unavailable}
     strategy: Object = {"type": record.strategy}
@@ -107,19 +114,21 @@ def deployment(record: Pool, capi: str, namespace: str) -> Object:
             machine_spec["nodeDrainTimeout"] = f"{timeout_seconds}s"
     if record.paused:
         spec["paused"] = True
-    return envelope(record, capi, namespace, spec, _replica_status(record, capi))
+    return build_object(record, capi, namespace, spec, _replica_status(record, capi))
 
 
-def machine_set(record: SetRecord, capi: str, namespace: str) -> Object:
+def render_machine_set(record: MachineSetRecord, capi: str, namespace: str) -> Object:
     spec = _shared_spec(record.deployment.name, record.replicas, record, capi, namespace)
-    return envelope(record, capi, namespace, spec, _replica_status(record, capi))
+    return build_object(record, capi, namespace, spec, _replica_status(record, capi))
 
 
-def _shared_spec(deployment_name: str, replicas: int, record: Pool | SetRecord, capi: str, namespace: str) -> Object:
+def _shared_spec(
+    deployment_name: str, replicas: int, record: PoolRecord | MachineSetRecord, capi: str, namespace: str
+) -> Object:
     """Return the part of the spec that a MachineDeployment shares with its MachineSets."""
     cluster_name = record.labels["cluster.x-k8s.io/cluster-name"]
     labels = {"cluster.x-k8s.io/cluster-name": cluster_name, "cluster.x-k8s.io/deployment-name": deployment_name}
-    pool = record if isinstance(record, Pool) else record.deployment
+    pool = record if isinstance(record, PoolRecord) else record.deployment
     spec: Object = {
         "clusterName": cluster_name,
         "replicas": replicas,
@@ -142,7 +151,7 @@ def _shared_spec(deployment_name: str, replicas: int, record: Pool | SetRecord, 
     return spec
 
 
-def _replica_status(record: Pool | SetRecord, capi: str) -> Object:
+def _replica_status(record: PoolRecord | MachineSetRecord, capi: str) -> Object:
     """Return the status of a MachineDeployment or MachineSet. Each API version nests the other one's fields."""
     recorded = record.status
     if not recorded:
@@ -163,9 +172,9 @@ def _replica_status(record: Pool | SetRecord, capi: str) -> Object:
     if cause := recorded.get("blocked"):
         message = f"Scaling up from {replicas} to {record.replicas} replicas is blocked because:\n* {cause}"
         by_type["ScalingUp"] = Condition("True", "ScalingUp", message, record.created)
-    new_conditions = conditions(by_type, record.observed)
+    new_conditions = render_conditions(by_type, record.observed_generation)
 
-    status: Object = {"replicas": replicas, "observedGeneration": record.observed}
+    status: Object = {"replicas": replicas, "observedGeneration": record.observed_generation}
     if capi == "v1beta2":
         return status | v1beta2 | {"conditions": new_conditions, "deprecated": {"v1beta1": v1beta1}}
     return status | v1beta1 | {"v1beta2": v1beta2 | {"conditions": new_conditions}}

@@ -6,7 +6,7 @@ from typing import TypeVar
 from guards.kube.access import Kind
 from guards.kube.ports import Object
 from guards.simulator.records import Node
-from guards.simulator.state import State
+from guards.simulator.state import ClusterState
 
 T = TypeVar("T")
 
@@ -16,10 +16,10 @@ _LABELS = {"app": DAEMON_SET}
 _POD_SPEC: Object = {"containers": [{"name": "driver", "image": "node-driver"}]}
 
 
-class Workloads:
+class SimulatedWorkloads:
     """The workload cluster's API, as far as a run needs it to compare a new Node's pods with its predecessor's."""
 
-    def __init__(self, world: State) -> None:
+    def __init__(self, world: ClusterState) -> None:
         self._world = world
         self.crashes_on_new_nodes = False
         """Whether the DaemonSet's pod never becomes Ready on a machine that has replaced another."""

@@ -10,24 +10,30 @@ from guards.simulator import lifecycle, permits
 from guards.simulator.admission import ETCD_HOOK, KUBEADM_HOOK
 from guards.simulator.community import reconcile_community
 from guards.simulator.control_plane import add_hooks, reconcile_control_plane
-from guards.simulator.deployments import reconcile_deployment, sets_of
+from guards.simulator.deployments import machine_sets_of, reconcile_deployment
 from guards.simulator.engine import Action
-from guards.simulator.founding import INITIAL, SPACING, create_cluster, create_control_plane, create_workers
+from guards.simulator.founding import (
+    CREATION_INTERVAL_SECONDS,
+    INITIAL_TEMPLATE,
+    create_cluster,
+    create_control_plane,
+    create_workers,
+)
 from guards.simulator.kubeadm import reconcile_kubeadm
-from guards.simulator.records import MachineRecord, Pool
-from guards.simulator.state import COMMUNITY, KUBEADM, SIDEROLABS, State
+from guards.simulator.records import MachineRecord, PoolRecord
+from guards.simulator.state import COMMUNITY, KUBEADM, SIDEROLABS, ClusterState
 from guards.simulator.timing import METAL, Timings
 
-START = datetime(2026, 1, 5, tzinfo=UTC)
+START_TIME = datetime(2026, 1, 5, tzinfo=UTC)
 """The simulation's start time. It is midnight, so the time of day in a timeline equals the elapsed time."""
-HISTORY = 86_400.0
+MIN_AGE_SECONDS = 86_400.0
 """Minimum age of the simulated cluster, in seconds, when the simulation starts."""
-CONTROLLERS = {SIDEROLABS: reconcile_control_plane, COMMUNITY: reconcile_community, KUBEADM: reconcile_kubeadm}
-HOOKS = {COMMUNITY: ETCD_HOOK, KUBEADM: KUBEADM_HOOK}
+RECONCILERS = {SIDEROLABS: reconcile_control_plane, COMMUNITY: reconcile_community, KUBEADM: reconcile_kubeadm}
+PRE_TERMINATE_HOOKS = {COMMUNITY: ETCD_HOOK, KUBEADM: KUBEADM_HOOK}
 """The pre-terminate hooks of the providers that delete a Machine before they remove its etcd member."""
 
 
-class World(State):
+class World(ClusterState):
     """A simulated Cluster with a control plane, MachineDeployments and no spare server.
 
     All machines start Ready and up to date.
@@ -41,11 +47,11 @@ class World(State):
         workers: Mapping[str, int] | None = None,
         timings: Timings = METAL,
         paces: Mapping[str, Timings] | None = None,
-        version: str = INITIAL.version,
+        version: str = INITIAL_TEMPLATE.version,
         cluster: str = "homelab",
         control_plane: str = "",
         namespace: str = "default",
-        start: datetime = START,
+        start: datetime = START_TIME,
         enforce: bool = False,
         provider: str = SIDEROLABS,
     ) -> None:
@@ -60,9 +66,9 @@ class World(State):
         workers = {f"{cluster}-workers": 3} if workers is None else workers
 
         # The cluster is created in the past, and the simulation then advances to second 0.
-        creation_seconds = SPACING * (control_planes + sum(workers.values()))
-        self.engine.seconds = -max(HISTORY, creation_seconds + HISTORY / 2)
-        self.each_event: list[Action] = []
+        creation_seconds = CREATION_INTERVAL_SECONDS * (control_planes + sum(workers.values()))
+        self.engine.seconds = -max(MIN_AGE_SECONDS, creation_seconds + MIN_AGE_SECONDS / 2)
+        self.event_callbacks: list[Action] = []
         """Callbacks that run after every simulated event.
 
         Tests and the `rehearse` command use them to measure the cluster's true state.
@@ -75,14 +81,14 @@ class World(State):
         self.control_plane = create_control_plane(self, control_planes, version)
         create_workers(self, workers, version)
 
-        if provider in HOOKS:
-            add_hooks(self, self.machines(self.control_plane), HOOKS[provider])
+        if provider in PRE_TERMINATE_HOOKS:
+            add_hooks(self, self.machines(self.control_plane), PRE_TERMINATE_HOOKS[provider])
             self.admission.gates_delete = True
-            self.admission.hook = HOOKS[provider]
+            self.admission.pre_terminate_hook = PRE_TERMINATE_HOOKS[provider]
         if provider == KUBEADM:
             self.reconcile(self.control_plane)  # the events so far are older than the last machine
         if enforce:
-            permits.install(self)
+            permits.install_gate(self)
 
         self.advance(-self.engine.seconds)
         self.changed.clear()
@@ -104,7 +110,7 @@ class World(State):
             self._triggers.remove((condition, action))
             action()
         self.etcd.poll()
-        for action in self.each_event:
+        for action in self.event_callbacks:
             action()
 
     def at(self, seconds: float, action: Action) -> None:
@@ -118,18 +124,18 @@ class World(State):
     def power_on(self, machine: MachineRecord) -> None:
         lifecycle.power_on(self, machine)
 
-    def reconcile(self, pool: Pool) -> None:
+    def reconcile(self, pool: PoolRecord) -> None:
         if pool.scope == "control-plane":
-            CONTROLLERS[self.provider](self, pool)
+            RECONCILERS[self.provider](self, pool)
         else:
             reconcile_deployment(self, pool)
 
-    def look_again(self) -> None:
+    def refresh_all(self) -> None:
         """Recompute the status of every simulated Machine, and schedule a reconcile of every pool."""
         for machine in self.machines():
-            lifecycle.observe(self, machine)
+            lifecycle.update_machine_status(self, machine)
         for pool in self.pools():
-            self.poke(pool)
+            self.schedule_reconcile(pool)
 
     # Controls for tests and scenarios
 
@@ -146,22 +152,22 @@ class World(State):
             setattr(pool, key, value)
         self.add_templates(pool)
         if spec.keys() & {"deletion_order", "min_ready"}:  # propagated in place
-            for machine_set in sets_of(self, pool):
+            for machine_set in machine_sets_of(self, pool):
                 self.touch(machine_set)
 
         pool.generation += 1
-        pool.changed = self.wall()
+        pool.spec_changed_at = self.wall_clock()
         self.touch(pool)
-        self.poke(pool)
+        self.schedule_reconcile(pool)
         _, longest_notice = self.timings.notice
-        self.engine.after(longest_notice, self.look_again)
+        self.engine.after(longest_notice, self.refresh_all)
 
     def nudge(self, name: str) -> None:
         """Change an annotation on the pool, so that its controller reconciles without waiting for its back-off."""
         pool = self.pool(name)
         pool.annotations[NUDGE_ANNOTATION] = str(self.version)
         self.touch(pool)
-        self.poke(pool)
+        self.schedule_reconcile(pool)
 
     def plan(self, name: str, **durations: float) -> None:
         """Set the seconds that steps of an existing or future machine take, as in `plan("w-3", drain=300)`.
@@ -169,7 +175,7 @@ class World(State):
         A duration of NEVER makes the machine hang at that step.
         """
         machine = self.machine(name)
-        plan = machine.plan if machine else self.plans.get(name) or self.usual_plan(name)
+        plan = machine.plan if machine else self.plans.get(name) or self.default_plan(name)
         self.plans[name] = replace(plan, **durations)
         if machine is not None:
             machine.plan = self.plans[name]
@@ -185,9 +191,9 @@ class World(State):
     def etcd_lost_by(self, *uids: str) -> bool:
         """Return whether etcd lost quorum because a client rebooted or deleted one of these Machines, or any."""
         self.etcd.poll()
-        return self.etcd.lost_by(uids)
+        return self.etcd.was_quorum_lost_by(uids)
 
-    def down_now(self, scope: str) -> int:
+    def count_down(self, scope: str) -> int:
         """Return how many replicas of the control plane or of the workers are down, whatever the API reports."""
         replicas = sum(pool.replicas for pool in self.pools() if pool.scope == scope)
         return replicas - sum(machine.serving for machine in self.machines() if machine.pool.scope == scope)

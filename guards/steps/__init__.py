@@ -6,11 +6,11 @@ from dataclasses import replace
 from guards.core.verdict import Decision, Finding, Result
 from guards.exits import Exit
 from guards.kube.errors import KubeError
-from guards.kube.lease.lock import Unreadable
+from guards.kube.lease.lock import UnreadableLease
 from guards.parameters import SCOPES, Parameters
 from guards.runner.revocation import grants_permits, try_revoke
-from guards.shared.stages import CONCLUDE
-from guards.shared.suspension import WAIT
+from guards.shared.stages import CONCLUDE_STEP
+from guards.shared.suspension import WAIT_STEP
 from guards.steps.ending import run_conclude, run_report
 from guards.steps.environment import Environment
 from guards.steps.preflight import GATE_TRIES, POLL_AGAIN, run_preflight
@@ -37,8 +37,8 @@ STEPS: dict[str, Callable[[Environment, Parameters], Result]] = {
     "preflight": run_preflight,
     "control-plane": run_control_plane,
     "workers": run_workers,
-    WAIT: run_wait,
-    CONCLUDE: run_conclude,
+    WAIT_STEP: run_wait,
+    CONCLUDE_STEP: run_conclude,
     "report": run_report,
 }
 
@@ -46,7 +46,7 @@ STEPS: dict[str, Callable[[Environment, Parameters], Result]] = {
 _LABEL_BY_EXIT = {Exit.FORBIDDEN: "not permitted", Exit.CONTRACT: "incompatible", Exit.REFUSED: Decision.REFUSED.value}
 
 
-def _error_result(error: KubeError | Unreadable) -> Result:
+def _error_result(error: KubeError | UnreadableLease) -> Result:
     """Convert an API error, or an unreadable Lease, to the step's result."""
     if isinstance(error, KubeError):
         cause = Finding(rule="", text=error.cause, remedies=error.remedies)
@@ -73,8 +73,8 @@ def run_step(verb: str, environment: Environment, parameters: Parameters) -> Res
     except Exception as error:
         if verb in SCOPES and grants_permits(parameters):
             try_revoke(environment.cluster, environment.clock, parameters)
-        if not isinstance(error, KubeError | Unreadable):
+        if not isinstance(error, KubeError | UnreadableLease):
             raise
         result = replace(_error_result(error), decision=Decision.REFUSED if verb == "preflight" else None)
-    environment.journal.end(result.seen_at or environment.clock.now(), result)
+    environment.journal.finish(result.seen_at or environment.clock.now(), result)
     return replace(result, sentence=result.text)

@@ -4,32 +4,38 @@
 the Workflow's status and revoke the permits, because an earlier step may have been killed before it could.
 """
 
-from guards.core.gate.commands import repeated
-from guards.core.lease_state import LeaseState, figures
-from guards.core.undone import CONTINUE, FINISH, undone_steps, unused_preparations, with_undone
+from guards.core.gate.commands import format_rerun_flags
+from guards.core.lease_state import LeaseState, collect_run_metrics
+from guards.core.undone import (
+    CONTINUE_ROLLOUT_TEXT,
+    FINISH_MACHINE_TEXT,
+    describe_undone_steps,
+    describe_unused_preparations,
+    with_undone_steps,
+)
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo import timelines
 from guards.kube.argo.nodes import nodes_by_id
-from guards.kube.argo.rounds import hook_runs, pools_shown
-from guards.kube.argo.workflow import result_of_run
-from guards.kube.capi.events import announce_end
+from guards.kube.argo.rounds import pools_with_rounds, read_hook_runs
+from guards.kube.argo.workflow import wait_for_run_result
+from guards.kube.capi.events import emit_end_event
 from guards.kube.errors import KubeError
-from guards.kube.fields import text
-from guards.kube.lease.lock import LeaseLock, Unreadable
+from guards.kube.fields import get_str
+from guards.kube.lease.lock import LeaseLock, UnreadableLease
 from guards.kube.permits import read_gate
 from guards.kube.ports import Object
 from guards.parameters import Parameters
 from guards.runner.last_departures import record_last_departures
-from guards.runner.notifier import tell_end
+from guards.runner.notifier import send_final_notification
 from guards.runner.requests import record_announcement, record_ending
 from guards.runner.revocation import revoke_all
 from guards.runner.session import release
 from guards.shared.cli_hints import cli_hint
-from guards.shared.hooks import CALL, Phase, encode_call, hooks_of
-from guards.shared.remedies import inspection, new_run, safe
-from guards.shared.storage import step_values
+from guards.shared.hooks import CALL_PARAMETER, Phase, encode_call, select_hook_names
+from guards.shared.remedies import inspection_remedy, new_run_remedy, safe_remedy
+from guards.shared.storage import storage_step_inputs
 from guards.steps.environment import Environment
 
 
@@ -40,14 +46,14 @@ def run_conclude(environment: Environment, parameters: Parameters) -> Result:
     """
     cluster = environment.cluster
     clock = environment.clock
-    result = result_of_run(cluster, clock, parameters)
+    result = wait_for_run_result(cluster, clock, parameters)
     problem = revoke_all(cluster, clock, parameters, result) if parameters.enforce else ""
     workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
 
     nodes = nodes_by_id(workflow)
-    hooks_have_run = any(hook.phase is Phase.AFTER_ROLLOUT for hook in hook_runs(nodes, parameters.workflow_name))
-    pools = pools_shown(nodes)
-    hook_names = hooks_of(parameters.hooks, Phase.AFTER_ROLLOUT, pools) if pools and not hooks_have_run else ()
+    hooks_have_run = any(hook.phase is Phase.AFTER_ROLLOUT for hook in read_hook_runs(nodes, parameters.workflow_name))
+    pools = pools_with_rounds(nodes)
+    hook_names = select_hook_names(parameters.hooks, Phase.AFTER_ROLLOUT, pools) if pools and not hooks_have_run else ()
 
     hook_inputs = {
         "cluster": parameters.cluster_name,
@@ -55,15 +61,15 @@ def run_conclude(environment: Environment, parameters: Parameters) -> Result:
         "run": parameters.workflow_name,
         "outcome": _outcome_for_hooks(result, workflow),
     }
-    call = encode_call(dict.fromkeys(hook_names, hook_inputs), step_values(parameters.storage, {}))
-    environment.journal.outputs({CALL: call})
+    call = encode_call(dict.fromkeys(hook_names, hook_inputs), storage_step_inputs(parameters.storage, {}))
+    environment.journal.write_outputs({CALL_PARAMETER: call})
     return Result(Exit.DONE, f"{Phase.AFTER_ROLLOUT} hooks: {', '.join(hook_names) or 'none'}").noting(problem)
 
 
 def _outcome_for_hooks(result: Result, workflow: Object) -> str:
     if result.decision is Decision.SUPERSEDED:
         return "superseded"
-    if result.is_stop or text(workflow, "spec", "shutdown"):
+    if result.is_stop or get_str(workflow, "spec", "shutdown"):
         return "stopped"
     return "failed" if result.exit else "succeeded"
 
@@ -76,7 +82,7 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
     """
     cluster = environment.cluster
     clock = environment.clock
-    result = result_of_run(cluster, clock, parameters)
+    result = wait_for_run_result(cluster, clock, parameters)
 
     problems = []
     if parameters.enforce:
@@ -87,16 +93,16 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
             problems.append(record_last_departures(cluster, clock, parameters))
     if result.exit is not Exit.USAGE:
         _copy_earlier_logs(environment, parameters)
-        announce_end(cluster, clock, parameters, result)
+        emit_end_event(cluster, clock, parameters, result)
     problems.append(release(cluster, clock, parameters, result))
 
     lease_state = _read_lease_state(environment, parameters)
-    environment.journal.count(figures(lease_state or LeaseState(), parameters.workflow_uid))
+    environment.journal.write_counters(collect_run_metrics(lease_state or LeaseState(), parameters.workflow_uid))
     if result.exit is not Exit.USAGE and lease_state is not None:
         problems.append(record_ending(cluster, clock, parameters, result, lease_state.outcome))
 
     if environment.receiver is not None:
-        delivery_problem = tell_end(clock, environment.receiver, parameters, result, lease_state)
+        delivery_problem = send_final_notification(clock, environment.receiver, parameters, result, lease_state)
         problems.append(delivery_problem)
         # Recording the delivery delays the backstop's reminder. After a lost pod or a crash, this notification has
         # no command to offer, so the operator needs that reminder at once.
@@ -118,25 +124,32 @@ def _with_unfinished_work(environment: Environment, parameters: Parameters, stop
     try:
         replacements = read_gate(environment.cluster, namespace, cluster).records.replacements
     except KubeError as error:
-        explain = inspection("see what is undone", cli_hint("explain", cluster, namespace, namespace_flag))
-        return with_undone(stop, [f"its open replacements could not be read: {error}"], [explain])
+        explain = inspection_remedy("see what is undone", cli_hint("explain", cluster, namespace, namespace_flag))
+        return with_undone_steps(stop, [f"its open replacements could not be read: {error}"], [explain])
 
     run_state = (_read_lease_state(environment, parameters) or LeaseState()).progress
-    undone = undone_steps(parameters, replacements, list(run_state.freed_hosts.values()) if run_state else [])
+    undone = describe_undone_steps(parameters, replacements, list(run_state.freed_hosts.values()) if run_state else [])
     undone += [f"{record.name} had a permit, and may have left" for record in replacements if not record.departed_at]
-    undone += unused_preparations(run_state.preparations if run_state else {})
+    undone += describe_unused_preparations(run_state.preparations if run_state else {})
 
-    remedies = [new_run(cli_hint("submit", cluster, namespace, repeated(parameters), namespace_flag), text=CONTINUE)]
+    remedies = [
+        new_run_remedy(
+            cli_hint("submit", cluster, namespace, format_rerun_flags(parameters), namespace_flag),
+            text=CONTINUE_ROLLOUT_TEXT,
+        )
+    ]
     if replacements:
-        remedies.insert(0, safe(FINISH, cli_hint("stop", cluster, namespace, "--after-machine", namespace_flag)))
-    return with_undone(stop, undone, remedies)
+        remedies.insert(
+            0, safe_remedy(FINISH_MACHINE_TEXT, cli_hint("stop", cluster, namespace, "--after-machine", namespace_flag))
+        )
+    return with_undone_steps(stop, undone, remedies)
 
 
 def _read_lease_state(environment: Environment, parameters: Parameters) -> LeaseState | None:
     """Return the state stored in the Lease, or None if it cannot be read."""
     try:
         return LeaseLock(environment.cluster, environment.clock, parameters).peek()[0]
-    except (KubeError, Unreadable):
+    except (KubeError, UnreadableLease):
         return None
 
 
@@ -147,6 +160,6 @@ def _copy_earlier_logs(environment: Environment, parameters: Parameters) -> None
     """
     try:
         workflow = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-        environment.journal.recall(timelines.lines(workflow, parameters.workflow_uid))
+        environment.journal.replace_timeline(timelines.format_attempt_logs(workflow, parameters.workflow_uid))
     except KubeError as error:
-        environment.journal.line(environment.clock.now(), f"cannot read the steps' timelines: {error}")
+        environment.journal.log_line(environment.clock.now(), f"cannot read the steps' timelines: {error}")

@@ -4,11 +4,11 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from guards.core.heartbeats import Heartbeats
-from guards.core.readings import Reading
+from guards.core.readings import CheckReading
 from guards.core.workloads import WorkloadSource
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
-from guards.probes.context import Tools
+from guards.probes.context import ProbeTools
 from guards.runner.notifier import Receiver
 from guards.shared.check_specs import Check
 from guards.talos.ports import TalosMachines
@@ -29,9 +29,9 @@ class Environment:
     """The Talos API client. None disables remediation."""
     receiver: Receiver | None = None
     """The notification receiver. None disables notifications."""
-    readings: Callable[[], Mapping[Check, Reading]] = dict
+    readings: Callable[[], Mapping[Check, CheckReading]] = dict
     """A non-blocking function that returns the latest health check results. A check without a result never passes."""
-    tools: Tools = field(default_factory=Tools)
+    tools: ProbeTools = field(default_factory=ProbeTools)
     """The functions with which precondition probes read Secrets and find talosctl.
 
     A probe does not pass if a Secret or talosctl that it needs is unavailable.

@@ -8,32 +8,32 @@ from dataclasses import replace
 from datetime import timedelta
 from functools import partial
 
-from guards.core.explain.certificates import expiry_note
-from guards.core.explain.no_effect import unknown_pools, unused_waivers
-from guards.core.gate.conditions.heartbeats import heartbeats_to_succeed
+from guards.core.explain.certificates import describe_due_expiry
+from guards.core.explain.no_effect import unknown_pool_findings, unused_waiver_findings
+from guards.core.gate.conditions.heartbeats import final_heartbeat_waits
 from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
-from guards.core.rollout.decide import cannot_judge
-from guards.core.rollout.preflight import preflight, without_gate
-from guards.core.rollout.rules.preflight_waits import refused_too_soon
+from guards.core.rollout.advance import build_poll
+from guards.core.rollout.decide import lost_visibility_failure
+from guards.core.rollout.preflight import preflight, refuse_without_gate
+from guards.core.rollout.rules.preflight_waits import wait_before_refusing
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Finding, Result
-from guards.drill.calls import trial_call
+from guards.drill.calls import build_trial_call
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.errors import NotFound
-from guards.kube.fields import text
+from guards.kube.fields import get_str
 from guards.kube.lease.holder import FINISHED
 from guards.parameters import Parameters, Scope
-from guards.runner.gatekeeper import why_not_live
-from guards.runner.requests import admit
-from guards.shared.hooks import CALL
-from guards.shared.naming import triggered_workflow
-from guards.shared.semaphore import ENFORCED
+from guards.runner.gatekeeper import why_gate_is_inactive
+from guards.runner.requests import admit_run
+from guards.shared.hooks import CALL_PARAMETER
+from guards.shared.naming import triggered_workflow_name
+from guards.shared.semaphore import ENFORCED_OUTPUT
 from guards.steps.environment import Environment
-from guards.steps.startup import first_poll, has_lease, introduce, new_poller, peek_lease, workflow_state
+from guards.steps.startup import first_poll, has_lease, log_step_header, new_poller, peek_lease, read_workflow_state
 
 POLL_AGAIN = timedelta(seconds=10)
 """The interval between polls while preflight waits."""
@@ -47,14 +47,14 @@ After the RolloutPermit CRD is installed, the API server can take 30 s before th
 def run_preflight(environment: Environment, parameters: Parameters) -> Result:
     """Decide whether the run may begin. Poll again for as long as the answer may still change by itself."""
     mode = "enforce mode" if parameters.enforce else "watch mode"
-    introduce(environment, parameters, f"{mode}, preflight check")
-    environment.journal.count({ENFORCED: int(parameters.enforce)})
+    log_step_header(environment, parameters, f"{mode}, preflight check")
+    environment.journal.write_counters({ENFORCED_OUTPUT: int(parameters.enforce)})
 
     poller = new_poller(environment, parameters)
     snapshot = first_poll(environment, parameters, poller)
     uses_lease = has_lease(environment, parameters, poller, ["get"])
-    workflow = workflow_state(environment, parameters, poller)
-    poll = advance(RunState(started_at=snapshot.taken_at, workflow=workflow), snapshot, parameters)
+    workflow = read_workflow_state(environment, parameters, poller)
+    poll = build_poll(RunState(started_at=snapshot.taken_at, workflow=workflow), snapshot, parameters)
     needs_admission = uses_lease and bool(parameters.workflow_uid)
 
     while True:
@@ -62,42 +62,42 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
         # If another run holds the Lease, this run cannot start, and must not overwrite that run's recorded request.
         if needs_admission and not holder:
             needs_admission = False
-            if declined := poller.reachable(partial(admit, environment.cluster, poll, lease_state.outcome)):
+            if declined := poller.call_with_retries(partial(admit_run, environment.cluster, poll, lease_state.outcome)):
                 return declined
 
-        newer_run = poller.reachable(partial(_describe_newer_run, environment, parameters, poll.snapshot))
+        newer_run = poller.call_with_retries(partial(_describe_newer_run, environment, parameters, poll.snapshot))
         result = preflight(poll, lease_state, newer_run, holder)
         awaited = _reason_to_poll_again(poll, lease_state, result)
         if not awaited:
             return _finish(environment, poll, result)
 
-        if cause := cannot_judge(poll):
+        if cause := lost_visibility_failure(poll):
             return replace(Result.failed(Exit.TIMED_OUT, cause), decision=Decision.REFUSED)
-        environment.journal.say(poll.now, str(awaited))
+        environment.journal.log_new_lines(poll.now, str(awaited))
         poller.wait(POLL_AGAIN)
-        poll = advance(poll.run_state, poller.poll(), parameters)
+        poll = build_poll(poll.run_state, poller.poll(), parameters)
 
 
 def _reason_to_poll_again(poll: Poll, lease_state: LeaseState, result: Result) -> Finding | None:
     """Return what preflight must wait for before `result` is final, or None if it is final now."""
     if result.decision is Decision.CONVERGED:
-        waits = heartbeats_to_succeed(poll)
+        waits = final_heartbeat_waits(poll)
         return Finding(rule="", text=waits[0].reason) if waits else None
     if result.exit is Exit.REFUSED:
-        return refused_too_soon(poll, lease_state)
+        return wait_before_refusing(poll, lease_state)
     return None
 
 
 def _finish(environment: Environment, poll: Poll, result: Result) -> Result:
     """Write the step's output, and return its final result."""
     if result.decision is not Decision.ROLL:  # no later step will give these warnings
-        for finding in (*unknown_pools(poll), *unused_waivers(poll)):
-            environment.journal.say(poll.now, str(finding))
-        result = result.noting(expiry_note(poll))
+        for finding in (*unknown_pool_findings(poll), *unused_waiver_findings(poll)):
+            environment.journal.log_new_lines(poll.now, str(finding))
+        result = result.noting(describe_due_expiry(poll))
 
-    call = trial_call(poll.snapshot, poll.parameters, drill=False) if poll.parameters.enforce else ""
+    call = build_trial_call(poll.snapshot, poll.parameters, drill=False) if poll.parameters.enforce else ""
     # Write the output even if there is no hook to try. Argo would otherwise use its default, which fails the trials.
-    environment.journal.outputs({CALL: call})
+    environment.journal.write_outputs({CALL_PARAMETER: call})
     return _with_live_gate(environment, poll, result)
 
 
@@ -109,8 +109,8 @@ def _with_live_gate(environment: Environment, poll: Poll, result: Result) -> Res
     """
     if not poll.parameters.enforce or result.decision not in (Decision.ROLL, Decision.REFUSED):
         return result
-    problem = why_not_live(environment.cluster, environment.clock, poll.parameters, tries=GATE_TRIES)
-    return without_gate(poll, problem) if problem else result
+    problem = why_gate_is_inactive(environment.cluster, environment.clock, poll.parameters, tries=GATE_TRIES)
+    return refuse_without_gate(poll, problem) if problem else result
 
 
 def _describe_newer_run(environment: Environment, parameters: Parameters, snapshot: Snapshot) -> str | None:
@@ -122,11 +122,11 @@ def _describe_newer_run(environment: Environment, parameters: Parameters, snapsh
     if int(parameters.tcp_generation) >= control_plane.generation:
         return None
 
-    name = triggered_workflow(control_plane.name, control_plane.uid, control_plane.generation)
+    name = triggered_workflow_name(control_plane.name, control_plane.uid, control_plane.generation)
     try:
         newer = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, name)
     except NotFound:
         return None
-    if text(newer, "status", "phase") in FINISHED:  # it may have been stopped, so this run proceeds
+    if get_str(newer, "status", "phase") in FINISHED:  # it may have been stopped, so this run proceeds
         return None
     return f"{name} ({control_plane} is at generation {control_plane.generation})"

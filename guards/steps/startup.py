@@ -4,26 +4,26 @@ from collections.abc import Iterable
 from contextlib import suppress
 from functools import partial
 
-from guards.core.lease_state import LeaseState, has_ended
+from guards.core.lease_state import LeaseState, has_run_ended
 from guards.core.model import Snapshot
 from guards.core.run_state import WorkflowState
 from guards.core.verdict import Result
-from guards.kube.access import CLUSTER, READ, WORKFLOW, Kind
+from guards.kube.access import CLUSTER, READ_VERBS, WORKFLOW, Kind
 from guards.kube.api.permissions import (
-    is_unlisted,
-    missing_on_lease,
-    missing_on_permit,
+    is_cluster_unlisted,
+    missing_lease_permissions,
     missing_permissions,
+    missing_permit_permissions,
     used_kinds,
 )
 from guards.kube.argo import suspensions
-from guards.kube.argo.nodes import nodes_by_id, queue_nodes, retried
-from guards.kube.argo.rounds import display_of
+from guards.kube.argo.nodes import nodes_by_id, queue_nodes, was_retried
+from guards.kube.argo.rounds import read_rounds_state
 from guards.kube.argo.run_status import stops_after_machine
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, NotFound
-from guards.kube.fields import text
+from guards.kube.fields import get_str
 from guards.kube.lease.lock import LeaseLock
 from guards.kube.ports import ManagementCluster
 from guards.parameters import Parameters
@@ -31,7 +31,7 @@ from guards.probes.prober import Prober
 from guards.runner.poller import Poller
 from guards.runner.revocation import grants_permits, try_revoke
 from guards.shared.preconditions import parse_probes
-from guards.shared.remedies import safe
+from guards.shared.remedies import safe_remedy
 from guards.steps.environment import Environment
 
 UNLISTED = (
@@ -40,10 +40,12 @@ UNLISTED = (
 )
 
 
-def introduce(environment: Environment, parameters: Parameters, purpose: str) -> None:
+def log_step_header(environment: Environment, parameters: Parameters, purpose: str) -> None:
     cluster = f"Cluster {parameters.cluster_namespace}/{parameters.cluster_name}"
     budget = f"budget {parameters.max_concurrent_unavailable} per {parameters.budget_scope}"
-    environment.journal.say(environment.clock.now(), f"{cluster}, scope {parameters.scope}, {budget}: {purpose}")
+    environment.journal.log_new_lines(
+        environment.clock.now(), f"{cluster}, scope {parameters.scope}, {budget}: {purpose}"
+    )
 
 
 def new_poller(environment: Environment, parameters: Parameters) -> Poller:
@@ -69,9 +71,11 @@ def first_poll(environment: Environment, parameters: Parameters, poller: Poller)
     polling. If one is missing, it is reported as a problem of the affected pool.
     """
     if parameters.workflow_namespace:
-        poller.reachable(lambda: require_permissions(environment, [WORKFLOW], parameters.workflow_namespace, ["get"]))
-    poller.reachable(lambda: _raise_if_missing(_missing_reads(environment.cluster, parameters)))
-    poller.reachable(lambda: _raise_if_missing(missing_on_permit(environment.cluster, parameters)))
+        poller.call_with_retries(
+            lambda: require_permissions(environment, [WORKFLOW], parameters.workflow_namespace, ["get"])
+        )
+    poller.call_with_retries(lambda: _raise_if_missing(_missing_reads(environment.cluster, parameters)))
+    poller.call_with_retries(lambda: _raise_if_missing(missing_permit_permissions(environment.cluster, parameters)))
     return poller.poll()
 
 
@@ -81,12 +85,12 @@ def _missing_reads(cluster: ManagementCluster, parameters: Parameters) -> list[s
     Permissions on the configured control-plane provider's kinds are not required if the Cluster has another kind of
     control plane.
     """
-    adapter = registry.of_provider(parameters.control_plane_provider)
+    adapter = registry.adapter_for_provider(parameters.control_plane_provider)
     namespace = parameters.cluster_namespace
     missing = missing_permissions(cluster, used_kinds(parameters, adapter.kinds if adapter else ()), namespace)
     if missing and adapter:
         with suppress(Forbidden, NotFound):
-            actual_kind = text(
+            actual_kind = get_str(
                 cluster.get(CLUSTER, namespace, parameters.cluster_name), "spec", "controlPlaneRef", "kind"
             )
             if actual_kind != adapter.kind.name:
@@ -100,10 +104,10 @@ def has_lease(environment: Environment, parameters: Parameters, poller: Poller, 
     Raise Forbidden if the Cluster is listed but RBAC denies one of `verbs` on its Lease. The caller must first check
     that the Cluster exists.
     """
-    missing = poller.reachable(lambda: missing_on_lease(environment.cluster, parameters, verbs))
-    unlisted = bool(missing) and poller.reachable(lambda: is_unlisted(environment.cluster, parameters))
+    missing = poller.call_with_retries(lambda: missing_lease_permissions(environment.cluster, parameters, verbs))
+    unlisted = bool(missing) and poller.call_with_retries(lambda: is_cluster_unlisted(environment.cluster, parameters))
     if unlisted:
-        environment.journal.line(environment.clock.now(), UNLISTED.format(parameters.cluster_name))
+        environment.journal.log_line(environment.clock.now(), UNLISTED.format(parameters.cluster_name))
         return False
     _raise_if_missing(missing)
     return True
@@ -111,22 +115,22 @@ def has_lease(environment: Environment, parameters: Parameters, poller: Poller, 
 
 def peek_lease(environment: Environment, parameters: Parameters, poller: Poller) -> tuple[LeaseState, str | None]:
     """Return the state stored in the Lease, and any other run that holds it, without acquiring the Lease."""
-    return poller.reachable(LeaseLock(environment.cluster, environment.clock, parameters).peek)
+    return poller.call_with_retries(LeaseLock(environment.cluster, environment.clock, parameters).peek)
 
 
 def require_permissions(
-    environment: Environment, kinds: Iterable[Kind], namespace: str, verbs: Iterable[str] = READ
+    environment: Environment, kinds: Iterable[Kind], namespace: str, verbs: Iterable[str] = READ_VERBS
 ) -> None:
     _raise_if_missing(missing_permissions(environment.cluster, kinds, namespace, verbs))
 
 
 def _raise_if_missing(missing: list[str]) -> None:
     if missing:
-        apply_roles = safe("apply the Roles", "kubectl apply -k overlay/management/capi-rollout")
+        apply_roles = safe_remedy("apply the Roles", "kubectl apply -k overlay/management/capi-rollout")
         raise Forbidden("; ".join(missing)).advising(apply_roles)
 
 
-def workflow_state(environment: Environment, parameters: Parameters, poller: Poller) -> WorkflowState:
+def read_workflow_state(environment: Environment, parameters: Parameters, poller: Poller) -> WorkflowState:
     """Read this run's Argo Workflow, and return the approvals that operators have given and the state of its steps.
 
     An approval is recorded only as a resumed Suspend node in the Workflow's status. A pod cannot forge one, because
@@ -137,14 +141,14 @@ def workflow_state(environment: Environment, parameters: Parameters, poller: Pol
 
     namespace = parameters.workflow_namespace
     name = parameters.workflow_name
-    workflow = poller.reachable(lambda: environment.cluster.get(WORKFLOW, namespace, name))
+    workflow = poller.call_with_retries(lambda: environment.cluster.get(WORKFLOW, namespace, name))
     nodes = nodes_by_id(workflow)
     return WorkflowState(
-        approved=suspensions.approved(workflow),
+        approved=suspensions.read_given_approvals(workflow),
         can_suspend=suspensions.can_suspend(workflow),
         is_stopping=stops_after_machine(workflow),
         has_slot=bool(queue_nodes(nodes.values())),
-        display=display_of(workflow, nodes),
+        display=read_rounds_state(workflow, nodes),
     )
 
 
@@ -153,8 +157,8 @@ def stored_result(
 ) -> Result | None:
     """Return the result that an earlier pod of this step stored in the Lease before it died, or None."""
     last = lease_state.outcome
-    if last is None or last.exit is None or not has_ended(lease_state, parameters.workflow_uid):
+    if last is None or last.exit is None or not has_run_ended(lease_state, parameters.workflow_uid):
         return None
     workflow = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-    is_automatic_retry = retried(workflow, step)  # false after a manual `argo retry`, which starts afresh
+    is_automatic_retry = was_retried(workflow, step)  # false after a manual `argo retry`, which starts afresh
     return last.result if is_automatic_retry else None

@@ -8,35 +8,35 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from guards.core.lease_state import LeaseState, is_under_way
+from guards.core.lease_state import LeaseState, is_run_under_way
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.core.requests.admission import overtaken
-from guards.core.rollout.preflight import step_may_begin
+from guards.core.requests.admission import refuse_outdated_backstop_run
+from guards.core.rollout.preflight import check_step_start
 from guards.core.run_state import RunState
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import MACHINE
-from guards.kube.lease.requests import read_record
+from guards.kube.lease.requests import read_request_record
 from guards.parameters import Parameters, Remediate, Scope
 from guards.runner.loop import supervise
 from guards.runner.notifier import Notifier
 from guards.runner.poller import Poller
 from guards.runner.revocation import grants_permits
 from guards.runner.session import LeaseSession, NoLease
-from guards.runner.standby import WaitSession, own_workflow, stand_by, waiting_scope
+from guards.runner.standby import WaitSession, fetch_own_workflow, run_wait_loop, waiting_scope
 from guards.shared.durations import format_duration
-from guards.shared.suspension import WAIT
+from guards.shared.suspension import WAIT_STEP
 from guards.steps.environment import Environment
 from guards.steps.startup import (
     first_poll,
     has_lease,
-    introduce,
+    log_step_header,
     new_poller,
     peek_lease,
+    read_workflow_state,
     require_permissions,
     stored_result,
-    workflow_state,
 )
 from guards.talos.ports import BadCredential, NoCredential
 
@@ -61,21 +61,23 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
     if not grants_permits(parameters):
         return Result(Exit.USAGE, "wait runs only in a Workflow in enforce mode")
 
-    introduce(environment, parameters, "watches while the run waits, grants no permit")
+    log_step_header(environment, parameters, "watches while the run waits, grants no permit")
     poller = new_poller(environment, parameters)
-    workflow = own_workflow(poller)
+    workflow = fetch_own_workflow(poller)
     first_snapshot = first_poll(environment, parameters, poller)
     lease_state, _ = peek_lease(environment, parameters, poller)
-    if earlier_result := poller.reachable(lambda: stored_result(environment, parameters, WAIT, lease_state)):
+    if earlier_result := poller.call_with_retries(
+        lambda: stored_result(environment, parameters, WAIT_STEP, lease_state)
+    ):
         return earlier_result
 
-    under_way = is_under_way(lease_state, parameters.workflow_uid)
+    under_way = is_run_under_way(lease_state, parameters.workflow_uid)
     scope = Scope(lease_state.progress_step) if under_way else waiting_scope(workflow)
     session = WaitSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
     session.inherit(lease_state)
     if under_way:
-        poller.reachable(session.take_up)
-    return stand_by(poller, first_snapshot, session, _new_notifier(environment, session))
+        poller.call_with_retries(session.reacquire)
+    return run_wait_loop(poller, first_snapshot, session, _new_notifier(environment, session))
 
 
 @dataclass(frozen=True)
@@ -94,7 +96,7 @@ def _run_scope(environment: Environment, parameters: Parameters, scope: Scope) -
     why_disabled = _why_no_remediation(environment, parameters)
     # A bad credential is only announced here, because its Secret can be fixed while the step runs.
     mode = _describe_mode(parameters, why_disabled or _credential_problem(environment, parameters))
-    introduce(environment, parameters, f"{mode}, waits for {scope}")
+    log_step_header(environment, parameters, f"{mode}, waits for {scope}")
 
     poller = new_poller(environment, parameters)
     start = _start_or_early_result(environment, parameters, scope, poller)
@@ -105,7 +107,7 @@ def _run_scope(environment: Environment, parameters: Parameters, scope: Scope) -
 
     session = _open_session(environment, parameters, scope, poller, start)
     remediator = None if why_disabled else _new_remediator(environment, poller, session, start)
-    session.workflow = workflow_state(environment, parameters, poller)
+    session.workflow = read_workflow_state(environment, parameters, poller)
     return supervise(poller, start.snapshot, session, remediator, _new_notifier(environment, session))
 
 
@@ -122,9 +124,9 @@ def _start_or_early_result(
         )
 
     lease_state = peek_lease(environment, parameters, poller)[0] if uses_lease else LeaseState()
-    if earlier_result := poller.reachable(lambda: stored_result(environment, parameters, scope, lease_state)):
+    if earlier_result := poller.call_with_retries(lambda: stored_result(environment, parameters, scope, lease_state)):
         return earlier_result
-    if not is_under_way(lease_state, parameters.workflow_uid):  # a run that has started skips these checks
+    if not is_run_under_way(lease_state, parameters.workflow_uid):  # a run that has started skips these checks
         refused = _late_refusal(environment, poller, first_snapshot, lease_state, has_record=uses_lease and in_workflow)
         if refused:
             return refused
@@ -140,10 +142,12 @@ def _late_refusal(
     is a request record in the Lease to check as well.
     """
     poll = Poll(first_snapshot, RunState(started_at=first_snapshot.taken_at), poller.observer.parameters)
-    refused = step_may_begin(poll, lease_state)
+    refused = check_step_start(poll, lease_state)
     if refused or not has_record:
         return refused
-    return overtaken(poll, poller.reachable(lambda: read_record(environment.cluster, poll.parameters)))
+    return refuse_outdated_backstop_run(
+        poll, poller.call_with_retries(lambda: read_request_record(environment.cluster, poll.parameters))
+    )
 
 
 def _open_session(
@@ -153,9 +157,9 @@ def _open_session(
     session = LeaseSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
     session.inherit(start.lease_state)
     if not start.has_lease:
-        session.fence.lost = "the Cluster has no Lease"  # the session then never tries to acquire one
-    if is_under_way(start.lease_state, parameters.workflow_uid):
-        poller.reachable(session.take_up)
+        session.lock.lost_reason = "the Cluster has no Lease"  # the session then never tries to acquire one
+    if is_run_under_way(start.lease_state, parameters.workflow_uid):
+        poller.call_with_retries(session.reacquire)
     return session
 
 
@@ -176,14 +180,16 @@ def _new_remediator(
     from guards.runner.remediator import Remediator
 
     if start.snapshot.no_remediation:
-        environment.journal.line(environment.clock.now(), start.snapshot.no_remediation)
+        environment.journal.log_line(environment.clock.now(), start.snapshot.no_remediation)
         return None
     if not start.has_lease:
         return None
     assert environment.talos is not None
     parameters = session.parameters
     if parameters.remediate is Remediate.REBOOT_DELETE:
-        poller.reachable(lambda: require_permissions(environment, [MACHINE], parameters.cluster_namespace, ["delete"]))
+        poller.call_with_retries(
+            lambda: require_permissions(environment, [MACHINE], parameters.cluster_namespace, ["delete"])
+        )
     return Remediator(
         cluster=environment.cluster,
         clock=environment.clock,

@@ -9,13 +9,13 @@ from dataclasses import dataclass
 from itertools import product
 from pathlib import Path
 
-from guards.checks.credentials import Secrets, from_kubeconfig
-from guards.checks.outcome import Unusable
+from guards.checks.credentials import SecretReader, endpoint_from_kubeconfig
+from guards.checks.outcome import UnusableCredential
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import talosconfig_key
-from guards.shared.workload_access import Grant
+from guards.shared.workload_access import AccessRule
 from guards.storage.steps import Refused
 
 
@@ -25,7 +25,7 @@ class Accounts:
 
     values: Mapping[str, str]
     """The values that the run passes to a hook. `cluster` and `namespace` select the kubeconfig."""
-    secrets: Secrets
+    secrets: SecretReader
     folder: Path
     """Where the certificates are written."""
     sleep: Callable[[float], None]
@@ -39,13 +39,13 @@ class Accounts:
         try:
             kubeconfig = self.secrets(secret, self._kubeconfig_key)
             if not kubeconfig:
-                raise Unusable(f"{source} is missing")
-            endpoint = from_kubeconfig(kubeconfig, source, folder)
-        except Unusable as error:
-            raise self.refusal(str(error)) from error
+                raise UnusableCredential(f"{source} is missing")
+            endpoint = endpoint_from_kubeconfig(kubeconfig, source, folder)
+        except UnusableCredential as error:
+            raise self.make_refusal(str(error)) from error
         return Client(Connection(self._kubeconfig_key, "", lambda: endpoint), sleep=self.sleep)
 
-    def require(self, client: Client, secret: str, grants: Iterable[Grant]) -> None:
+    def require(self, client: Client, secret: str, grants: Iterable[AccessRule]) -> None:
         """Raise Refused unless the client's account has all of these permissions, apart from advisory ones."""
         for grant in grants:
             if grant.advisory:
@@ -54,9 +54,9 @@ class Accounts:
             for resource, verb, name in product(grant.resources, grant.verbs, names):
                 if not client.allowed(verb, grant.group, resource, grant.namespace, name):
                     scope = grant.namespace or "the cluster"
-                    raise self.refusal(f"{self._describe_source(secret)} may not {verb} {resource} in {scope}")
+                    raise self.make_refusal(f"{self._describe_source(secret)} may not {verb} {resource} in {scope}")
 
-    def refusal(self, cause: str) -> Refused:
+    def make_refusal(self, cause: str) -> Refused:
         """Return an error that ends the step without retries, and tells the user to connect the cluster again."""
         connect = cli_hint("connect", self.values["cluster"], self.values["namespace"])
         return Refused(cause, final=True, command=connect)

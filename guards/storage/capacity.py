@@ -8,7 +8,7 @@ after a machine also counts the disks, or their equivalent, and compares that wi
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from guards.shared.naming import MARK
+from guards.shared.naming import KEY_PREFIX
 from guards.shared.remedies import Remedy, Risk
 from guards.shared.storage import Entry
 
@@ -31,17 +31,17 @@ class Capacity:
     """What the system itself says about a shortage."""
 
 
-def annotation_of(entry: Entry) -> str:
+def capacity_annotation(entry: Entry) -> str:
     """Return the annotation `MACHINE:COUNT` of a successor's Node, by which an operator accepts fewer disks."""
-    return f"{MARK}{entry.name}-capacity"
+    return f"{KEY_PREFIX}{entry.name}-capacity"
 
 
-def shortage(
+def find_capacity_shortage(
     entry: Entry, values: Mapping[str, str], capacities: Iterable[Capacity], annotations: Mapping[str, str]
 ) -> tuple[str, tuple[Remedy, ...]] | None:
     """Return the cause and the remedies if capacity is missing. `annotations` are those of the successor's Node."""
     machine = values["machine"]
-    key = annotation_of(entry)
+    key = capacity_annotation(entry)
     accepted = _accepted_count(annotations.get(key, ""), machine)
 
     for capacity in capacities:

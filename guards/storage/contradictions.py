@@ -7,13 +7,13 @@ The providers, remediation or a MachineHealthCheck can make that untrue. The rul
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from guards.shared.remedies import Remedy, safe
+from guards.shared.remedies import Remedy, safe_remedy
 from guards.shared.storage import Disks, Entry
 from guards.storage.profile import profile_of
 
 
 @dataclass(frozen=True, slots=True)
-class Erasure:
+class DiskErasure:
     """What an infrastructure provider does to the data disks of a host that it releases."""
 
     disks: Disks
@@ -23,10 +23,10 @@ class Erasure:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Circumstances:
+class RemovalCircumstances:
     """How a machine with data can be removed."""
 
-    erasure: Erasure | None = None
+    erasure: DiskErasure | None = None
     """None for a provider of which nothing is known."""
     is_drained: bool = True
     remediation_deletes: bool = False
@@ -43,24 +43,29 @@ class Contradiction:
     """The name by which it is waived."""
     text: str
     remedies: tuple[Remedy, ...] = ()
-    holds: bool = False
+    holds_machine: bool = False
     """Whether it holds the machine. Otherwise it is a warning."""
 
 
-BY_SIDERO = Erasure(Disks.WIPED, "Sidero erases every disk of a host")
+SIDERO_ERASURE = DiskErasure(Disks.WIPED, "Sidero erases every disk of a host")
 
 
-def contradictions(entry: Entry, circumstances: Circumstances) -> Iterator[Contradiction]:
+def find_contradictions(entry: Entry, circumstances: RemovalCircumstances) -> Iterator[Contradiction]:
     """Yield each way in which the removal of one machine with data would contradict the entry."""
     erasure = circumstances.erasure
     if erasure and erasure.disks is not entry.disks:
         text = f"the {entry.kind} entry has disks: {entry.disks}, but {erasure.text}"
-        correct_entry = safe(f"set disks: {erasure.disks} in the {entry.kind} entry, and run `capi-rollout install`")
+        correct_entry = safe_remedy(
+            f"set disks: {erasure.disks} in the {entry.kind} entry, and run `capi-rollout install`"
+        )
         # A wrong `kept` holds the machine, because it turns off rules that protect the data. `wiped` only warns: even
         # if nothing erases the old disks, it is correct when the successor gets another host.
         holds = entry.disks is Disks.KEPT
         yield Contradiction(
-            name=f"{entry.kind}/{entry.disks}", text=text, remedies=(correct_entry, *erasure.remedies), holds=holds
+            name=f"{entry.kind}/{entry.disks}",
+            text=text,
+            remedies=(correct_entry, *erasure.remedies),
+            holds_machine=holds,
         )
 
     if not circumstances.is_drained and (effect := profile_of(entry).without_drain):
@@ -69,9 +74,9 @@ def contradictions(entry: Entry, circumstances: Circumstances) -> Iterator[Contr
 
     if circumstances.remediation_deletes:
         text = "remediation may delete a Machine before its copies are recorded, and the storage step then fails"
-        yield Contradiction("remediation", text, (safe("set parameters: {remediate: reboot}"),))
+        yield Contradiction("remediation", text, (safe_remedy("set parameters: {remediate: reboot}"),))
 
     for name in circumstances.health_checks:
         text = f"MachineHealthCheck {name} may delete a machine without a permit, even if it has the last copy"
-        fix = safe(f"leave the machines with data out of the selector of MachineHealthCheck {name}")
+        fix = safe_remedy(f"leave the machines with data out of the selector of MachineHealthCheck {name}")
         yield Contradiction(f"health-check/{name}", text, (fix,))

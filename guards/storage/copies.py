@@ -80,7 +80,7 @@ class Wipe:
 
     node: str
     """The name of its Node, which has usually been deleted."""
-    leaving: frozenset[str]
+    leaving_nodes: frozenset[str]
     """The Nodes of all hosts that are to be wiped."""
     departed_at: datetime
     """When the removal of the host's machine began."""

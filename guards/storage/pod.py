@@ -3,8 +3,8 @@
 A storage step is a built-in hook. Its pod is started with one of three verbs:
 
 - A phase, such as `beforeMachine`, does that phase's work (`sequence`).
-- TRIAL followed by a phase only tries the step, with the read-only account (`trial`).
-- ACCESS only verifies the accounts, so that a missing permission is found before the machine goes.
+- TRIAL_ARGUMENT followed by a phase only tries the step, with the read-only account (`trial`).
+- ACCESS_ARGUMENT only verifies the accounts, so that a missing permission is found before the machine goes.
 """
 
 import base64
@@ -18,28 +18,28 @@ from tempfile import TemporaryDirectory
 
 from pydantic import TypeAdapter
 
-from guards.checks.credentials import mounted
-from guards.checks.outcome import Unusable
+from guards.checks.credentials import mounted_secret_reader
+from guards.checks.outcome import UnusableCredential
 from guards.checks.session import require_read_only
 from guards.exits import Exit
 from guards.kube.api.client import Client
-from guards.kube.api.clock import ServerClock, steady
-from guards.output.journal import OUTPUTS, TERMINATION_LOG
+from guards.kube.api.clock import ServerClock, monotonic_seconds
+from guards.output.journal import OUTPUTS_FOLDER, TERMINATION_LOG
 from guards.shared.check_specs import SECRETS_FOLDER
-from guards.shared.hooks import ENTRY, SKIP, VALUES, Phase
-from guards.shared.refusal import OUTPUT, Refusal, encode_refusal
+from guards.shared.hooks import HOOK_INPUTS, SKIP_COMMAND_INPUT, STORAGE_ENTRY_INPUT, Phase
+from guards.shared.refusal import REFUSAL_OUTPUT, Refusal, encode_refusal
 from guards.shared.remedies import in_workload_cluster
-from guards.shared.storage import ACCESS, TRIAL, Entry, parse_storage
+from guards.shared.storage import ACCESS_ARGUMENT, TRIAL_ARGUMENT, Entry, parse_storage
 from guards.shared.text import printable
-from guards.shared.workload_access import KUBECONFIGS, storage_secret
+from guards.shared.workload_access import KUBECONFIGS_SECRET, storage_secret_name
 from guards.storage.accounts import Accounts
-from guards.storage.profile import patience, profile_of
+from guards.storage.profile import profile_of, retry_timeout_seconds
 from guards.storage.retry import retry
 from guards.storage.sequence import Sequence
 from guards.storage.steps import Call, Refused, system_of
-from guards.storage.trial import tried
+from guards.storage.trial import run_storage_trial
 
-LONGEST_MESSAGE = 1_200
+MAX_MESSAGE_LENGTH = 1_200
 """The length at which a refusal is cut for the run's message, which also needs room for its commands."""
 
 
@@ -52,29 +52,29 @@ class Pod:
     """The files and the clock of a step's pod."""
 
     secrets: Path = Path(SECRETS_FOLDER)
-    outputs: Path = OUTPUTS
+    outputs: Path = OUTPUTS_FOLDER
     termination_log: Path = TERMINATION_LOG
     sleep: Callable[[float], None] = _sleep
-    monotonic: Callable[[], float] = steady
+    monotonic: Callable[[], float] = monotonic_seconds
 
     def main(self, verb: str, encoded: str) -> Exit:
-        """Run a phase, its `TRIAL` or `ACCESS` with a hook's encoded values, and return the exit code."""
+        """Run a phase, its `TRIAL_ARGUMENT` or `ACCESS_ARGUMENT` with a hook's encoded values, and return the exit code."""
         try:
             passed_values = TypeAdapter(dict[str, str]).validate_json(base64.b64decode(encoded))
-            values = dict.fromkeys(VALUES, "") | passed_values
-            (entry,) = parse_storage(values.get(ENTRY, ""))
-            phase = Phase.BEFORE_MACHINE if verb == ACCESS else Phase(verb.removeprefix(f"{TRIAL} "))
+            values = dict.fromkeys(HOOK_INPUTS, "") | passed_values
+            (entry,) = parse_storage(values.get(STORAGE_ENTRY_INPUT, ""))
+            phase = Phase.BEFORE_MACHINE if verb == ACCESS_ARGUMENT else Phase(verb.removeprefix(f"{TRIAL_ARGUMENT} "))
         except ValueError:
             self._report_failure(f"{verb}: the run passed no storage entry; next: capi-rollout export, then sync")
             return Exit.CONTRACT
 
         try:
-            if verb.startswith(TRIAL):
+            if verb.startswith(TRIAL_ARGUMENT):
                 result = self._run_trial(entry, phase, values)
             else:
-                result = self._run_phase(entry, phase, values, only_access=verb == ACCESS)
+                result = self._run_phase(entry, phase, values, only_access=verb == ACCESS_ARGUMENT)
         except Refused as refusal:
-            self._report_refusal(refusal, values, is_trial=verb.startswith(TRIAL))
+            self._report_refusal(refusal, values, is_trial=verb.startswith(TRIAL_ARGUMENT))
             return Exit.REFUSED
         except Exception as error:
             self._report_failure(f"internal error: {error!r}")
@@ -86,22 +86,26 @@ class Pod:
 
     def _run_trial(self, entry: Entry, phase: Phase, values: Mapping[str, str]) -> str:
         with TemporaryDirectory() as folder:
-            accounts = Accounts(values=values, secrets=mounted(self.secrets), folder=Path(folder), sleep=self.sleep)
-            return tried(entry, phase, accounts, _log)
+            accounts = Accounts(
+                values=values, secrets=mounted_secret_reader(self.secrets), folder=Path(folder), sleep=self.sleep
+            )
+            return run_storage_trial(entry, phase, accounts, _log)
 
     def _run_phase(self, entry: Entry, phase: Phase, values: Mapping[str, str], *, only_access: bool) -> str:
         """Verify the permissions, run the phase and return the hook's result. With `only_access`, only verify."""
         profile = profile_of(entry)
-        changer_secret = storage_secret(entry.kind)
+        changer_secret = storage_secret_name(entry.kind)
         if phase not in profile.steps:
             raise Refused(f"{entry.name} has no {phase} step in this image; next: capi-rollout export, then sync")
 
-        deadline = self.monotonic() + patience(entry, phase)
+        deadline = self.monotonic() + retry_timeout_seconds(entry, phase)
         may_change = profile.steps[phase].changes
 
         with ExitStack() as stack:
             folder = Path(stack.enter_context(TemporaryDirectory()))
-            accounts = Accounts(values=values, secrets=mounted(self.secrets), folder=folder, sleep=self.sleep)
+            accounts = Accounts(
+                values=values, secrets=mounted_secret_reader(self.secrets), folder=folder, sleep=self.sleep
+            )
 
             @cache
             def client(secret: str) -> Client:
@@ -121,14 +125,19 @@ class Pod:
                     accounts.require(client(changer_secret), changer_secret, profile.changes)
 
                 try:
-                    require_read_only(call.reader, f"the kubeconfig in Secret {KUBECONFIGS}")
-                except Unusable as error:
-                    raise accounts.refusal(str(error)) from error
+                    require_read_only(call.reader, f"the kubeconfig in Secret {KUBECONFIGS_SECRET}")
+                except UnusableCredential as error:
+                    raise accounts.make_refusal(str(error)) from error
                 if is_before_removal and not only_access:
-                    accounts.require(call.reader, KUBECONFIGS, profile.reads)
+                    accounts.require(call.reader, KUBECONFIGS_SECRET, profile.reads)
 
             call = Call(
-                entry=entry, values=values, reader=client(KUBECONFIGS), changer=changer, sleep=self.sleep, say=_log
+                entry=entry,
+                values=values,
+                reader=client(KUBECONFIGS_SECRET),
+                changer=changer,
+                sleep=self.sleep,
+                say=_log,
             )
             retry(call, self.monotonic, verify_permissions, deadline)
             if only_access:
@@ -146,9 +155,9 @@ class Pod:
 
         if refusal.remedies:
             remedies = tuple(in_workload_cluster(remedy) for remedy in refusal.remedies)
-            self._write_output(encode_refusal(Refusal(refusal.cause, remedies)), OUTPUT)
-        if values.get(SKIP):
-            _log(f"once that is done, skip the afterMachine hooks of {values['machine']}: {values[SKIP]}")
+            self._write_output(encode_refusal(Refusal(refusal.cause, remedies)), REFUSAL_OUTPUT)
+        if values.get(SKIP_COMMAND_INPUT):
+            _log(f"once that is done, skip the afterMachine hooks of {values['machine']}: {values[SKIP_COMMAND_INPUT]}")
 
     def _write_output(self, result: str, name: str = "result") -> None:
         if result:
@@ -158,7 +167,7 @@ class Pod:
     def _report_failure(self, text: str) -> None:
         _log(text)
         with suppress(OSError):  # the exit code still reports the failure
-            self.termination_log.write_text(printable(text, LONGEST_MESSAGE))
+            self.termination_log.write_text(printable(text, MAX_MESSAGE_LENGTH))
 
 
 def _log(text: str) -> None:

@@ -11,12 +11,12 @@ from importlib import import_module
 from guards.shared.check_specs import Check
 from guards.shared.hooks import Phase
 from guards.shared.storage import Entry
-from guards.shared.workload_access import Grant
+from guards.shared.workload_access import AccessRule
 
-STEP_READS = (Grant(group="", resources=("nodes",), verbs=("get",)),)
+STEP_READ_GRANTS = (AccessRule(group="", resources=("nodes",), verbs=("get",)),)
 """What the read-only account needs for any system that has steps."""
-TIME_TO_END = 180
-"""The seconds by which a hook's timeout exceeds `patience`, for starting the pod and undoing a preparation."""
+HOOK_MARGIN_SECONDS = 180
+"""The seconds by which a hook's timeout exceeds `retry_timeout_seconds`, for starting the pod and undoing a preparation."""
 _RETRY_SECONDS = 300
 _AFTER_MACHINE_RETRY_SECONDS = 600
 
@@ -39,9 +39,9 @@ class Profile:
     steps: Mapping[Phase, Step] = field(default_factory=dict)
     waivers: tuple[str, ...] = ()
     """Waivers for the PodDisruptionBudgets that the system's operator lifts by itself."""
-    reads: tuple[Grant, ...] = ()
+    reads: tuple[AccessRule, ...] = ()
     """What the read-only account needs, besides the objects of `checks`."""
-    changes: tuple[Grant, ...] = ()
+    changes: tuple[AccessRule, ...] = ()
     """What the account of the steps that change something needs."""
     tested: str = ""
     """How far the system was tested, if not completely. Shown wherever it is offered."""
@@ -55,7 +55,7 @@ class Profile:
         return any(step.changes for step in self.steps.values())
 
 
-def patience(entry: Entry, phase: Phase) -> int:
+def retry_timeout_seconds(entry: Entry, phase: Phase) -> int:
     """Return for how many seconds a step retries after a refusal."""
     if phase is Phase.AFTER_MACHINE:
         return entry.grace_seconds + _AFTER_MACHINE_RETRY_SECONDS

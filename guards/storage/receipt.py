@@ -13,9 +13,9 @@ from dataclasses import asdict, dataclass
 
 from pydantic import TypeAdapter
 
-from guards.shared.hooks import LONGEST_RESULT, OTHERS
+from guards.shared.hooks import MAX_HOOK_RESULT_BYTES, OTHER_RECORDS_INPUT
 from guards.shared.storage import Entry
-from guards.storage.steps import Record, Refused
+from guards.storage.steps import Refused, StorageRecord
 
 VERSION = 1
 _COMPRESSED_PREFIX = "zlib:"
@@ -34,7 +34,7 @@ class Receipt:
     """Empty if the Node object did not exist."""
     boot_id: str
     """The Node's boot ID before the removal, which later helps to tell the old machine from its successor."""
-    record: Record
+    record: StorageRecord
     retried: bool = False
     """Whether the machine was a successor that did not work. The next successor inherits nothing from it."""
 
@@ -45,18 +45,18 @@ class Receipt:
             del fields["retried"]
 
         text = json.dumps(fields, separators=(",", ":"))
-        if len(text) > LONGEST_RESULT:
+        if len(text) > MAX_HOOK_RESULT_BYTES:
             text = _COMPRESSED_PREFIX + base64.b64encode(zlib.compress(text.encode(), 9)).decode()
-        if len(text) > LONGEST_RESULT:
+        if len(text) > MAX_HOOK_RESULT_BYTES:
             raise Refused(
-                f"the record of Node {self.node} has {len(text)} bytes, but a run stores only {LONGEST_RESULT}; "
+                f"the record of Node {self.node} has {len(text)} bytes, but a run stores only {MAX_HOOK_RESULT_BYTES}; "
                 "see docs/storage.md#many-databases-on-one-node",
                 final=True,
             )
         return text
 
 
-def owner(entry: Entry, values: Mapping[str, str]) -> tuple[str, str, str, str]:
+def receipt_owner(entry: Entry, values: Mapping[str, str]) -> tuple[str, str, str, str]:
     """Return the entry, cluster, Machine and Node that a step runs for."""
     return entry.name, f"{values['namespace']}/{values['cluster']}", values["machine"], values["node"]
 
@@ -74,7 +74,7 @@ def read_receipt(entry: Entry, values: Mapping[str, str]) -> Receipt:
 
     if receipt.version != VERSION:
         raise Refused(f"{subject} has version {receipt.version}, but this release reads {VERSION}", final=True)
-    if (receipt.entry, receipt.cluster, receipt.machine, receipt.node) != owner(entry, values):
+    if (receipt.entry, receipt.cluster, receipt.machine, receipt.node) != receipt_owner(entry, values):
         actual_owner = f"{receipt.entry} on {receipt.machine} (Node {receipt.node}) of {receipt.cluster}"
         raise Refused(f"{subject} is another one, of {actual_owner}", final=True)
     return receipt
@@ -87,19 +87,19 @@ def _parse_receipt(text: str) -> Receipt:
     return TypeAdapter(Receipt).validate_json(text, strict=True)
 
 
-def other_receipts(entry: Entry, values: Mapping[str, str]) -> list[Receipt]:
+def read_other_receipts(entry: Entry, values: Mapping[str, str]) -> list[Receipt]:
     """Return the receipts of the replacement's other machines that had data.
 
     A replacement has several machines if a successor did not work, and was replaced in turn.
     """
     receipts = []
-    for text in json.loads(values.get(OTHERS) or "[]"):
+    for text in json.loads(values.get(OTHER_RECORDS_INPUT) or "[]"):
         try:
             receipt = _parse_receipt(text)
         except (ValueError, zlib.error):
             continue  # the step of that machine reports it
 
-        entry_name, cluster, _, _ = owner(entry, values)
+        entry_name, cluster, _, _ = receipt_owner(entry, values)
         if (receipt.version, receipt.entry, receipt.cluster) != (VERSION, entry_name, cluster):
             continue
         if receipt.record:

@@ -9,9 +9,9 @@ from guards.storage.steps import Call, Refused
 
 T = TypeVar("T")
 
-PAUSE = 5.0
+RETRY_PAUSE_SECONDS = 5.0
 """The seconds between two attempts."""
-DENIALS = 3
+MAX_DENIALS = 3
 """The number of consecutive 401 or 403 responses that end the step. A starting API server can send a few."""
 
 
@@ -28,14 +28,14 @@ def retry(call: Call, monotonic: Callable[[], float], attempt: Callable[[], T], 
         except Forbidden as error:
             denials += 1
             connect = cli_hint("connect", call.values["cluster"], call.values["namespace"])
-            refusal = Refused(f"{error}; next: {connect}", final=denials >= DENIALS)
+            refusal = Refused(f"{error}; next: {connect}", final=denials >= MAX_DENIALS)
         except KubeError as error:
             denials = 0
             refusal = Refused(str(error))
 
-        if refusal.final or monotonic() + PAUSE > deadline:
+        if refusal.final or monotonic() + RETRY_PAUSE_SECONDS > deadline:
             raise refusal
         if str(refusal) != last_logged:
             last_logged = str(refusal)
             call.say(f"waiting: {refusal}")
-        call.sleep(PAUSE)
+        call.sleep(RETRY_PAUSE_SECONDS)

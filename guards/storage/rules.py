@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from guards.shared.hooks import GONE_AT
+from guards.shared.hooks import GONE_AT_INPUT
 from guards.shared.storage import Disks, Entry
 from guards.storage.receipt import Receipt
 
@@ -20,14 +20,14 @@ class NodeState:
 
     uid: str
     boot_id: str
-    reports: bool
+    is_reporting: bool
     """Whether its kubelet reports, even if only that the Node is not Ready. Only a silent Node becomes Unknown."""
     ready_since: datetime | None
     """None if the Node is not Ready."""
 
 
 @dataclass(frozen=True, slots=True)
-class Nodes:
+class ReplacementNodes:
     """The Nodes that now have the old machine's Node name and the successor's Node name.
 
     Both are the same Node if the successor has reused the name. Each is None if no Node has that name.
@@ -39,7 +39,7 @@ class Nodes:
     """When the step first saw `new` in this state. A later timestamp on it comes from a clock that is ahead."""
 
 
-def may_return(entry: Entry, values: Mapping[str, str]) -> bool:
+def expects_disks_back(entry: Entry, values: Mapping[str, str]) -> bool:
     """Return whether the machine's disks are expected back, so that nothing is ever discarded.
 
     That is so with `disks: kept`, and after an in-place update, in which the machine is its own successor.
@@ -47,17 +47,19 @@ def may_return(entry: Entry, values: Mapping[str, str]) -> bool:
     return entry.disks is not Disks.WIPED or values["successor"] == values["machine"]
 
 
-def objection(entry: Entry, values: Mapping[str, str], receipt: Receipt, nodes: Nodes, now: datetime) -> str:
+def find_discard_objection(
+    entry: Entry, values: Mapping[str, str], receipt: Receipt, nodes: ReplacementNodes, now: datetime
+) -> str:
     """Return why the recorded copies must not be discarded now. Empty if their system may decide.
 
     `now` is the time of the workload cluster's API server.
     """
-    if not values.get(GONE_AT):
+    if not values.get(GONE_AT_INPUT):
         return f"Machine {receipt.machine} is not known to be gone"
     if _may_still_run(receipt, nodes.old, is_successor=values["successor_node"] == receipt.node):
         return f"Machine {receipt.machine} is gone, but its Node {receipt.node} still runs; shut its host down"
 
-    grace_starts = datetime.fromisoformat(values[GONE_AT])
+    grace_starts = datetime.fromisoformat(values[GONE_AT_INPUT])
     if values["successor"]:
         if nodes.new is None or nodes.new.ready_since is None:
             return f"the Node of the successor {values['successor']} is not Ready"
@@ -75,7 +77,7 @@ def _may_still_run(receipt: Receipt, node: NodeState | None, *, is_successor: bo
 
     `is_successor` says that the successor's Node has the same name as the old one.
     """
-    if node is None or not node.reports:
+    if node is None or not node.is_reporting:
         return False
 
     is_new_object = node.uid != receipt.node_uid

@@ -15,21 +15,29 @@ from functools import partial
 from typing import TypeVar
 
 from guards.kube.errors import KubeError
-from guards.kube.fields import created, instant, items, required, string_map, text
+from guards.kube.fields import creation_time, get_list, get_metadata_map, get_str, get_time, require_str
 from guards.shared.hooks import Phase
-from guards.storage.capacity import shortage
+from guards.storage.capacity import find_capacity_shortage
 from guards.storage.conditions import ready_condition
 from guards.storage.profile import Profile
-from guards.storage.receipt import VERSION, Receipt, other_receipts, owner, read_receipt
+from guards.storage.receipt import VERSION, Receipt, read_other_receipts, read_receipt, receipt_owner
 from guards.storage.retry import retry
-from guards.storage.rules import Nodes, NodeState, may_return, objection
-from guards.storage.steps import FRESH, Action, Call, Record, Refused, System, node_named
+from guards.storage.rules import NodeState, ReplacementNodes, expects_disks_back, find_discard_objection
+from guards.storage.steps import (
+    MAX_EVIDENCE_AGE_SECONDS,
+    Action,
+    Call,
+    Refused,
+    StorageRecord,
+    StorageSystem,
+    find_node,
+)
 
 T = TypeVar("T")
 
-LAST_RELEASE = 30.0
+FINAL_RELEASE_SECONDS = 30.0
 """For how many seconds a step that has failed tries to undo what was prepared."""
-PROMPT_AFTER = 240.0
+PROMPT_DELAY_SECONDS = 240.0
 """For how many seconds a system may use a successor's disks by itself, before the step prompts it."""
 
 
@@ -39,7 +47,7 @@ class Sequence:
 
     phase: Phase
     call: Call
-    system: System
+    system: StorageSystem
     profile: Profile
     monotonic: Callable[[], float]
 
@@ -61,7 +69,7 @@ class Sequence:
             return result
 
         try:
-            step = self._for_machine(receipt, other_receipts(self.call.entry, self.call.values))
+            step = self._for_machine(receipt, read_other_receipts(self.call.entry, self.call.values))
             self._retry(lambda: step._apply_actions(self.system.prepare, receipt.record), deadline)
         except Refused as refusal:
             raise self._release_after_refusal(refusal, receipt.record) from None
@@ -69,12 +77,14 @@ class Sequence:
 
     def _make_receipt(self) -> Receipt:
         name = self.call.values["node"]
-        node = self._read_node(name) or NodeState("", "", reports=False, ready_since=None)
+        node = self._read_node(name) or NodeState("", "", is_reporting=False, ready_since=None)
         record = self.system.record(self.call) if name else {}
         self.call.say(f"recorded on Node {name or '(none)'}: {record or 'nothing'}")
 
-        retried = bool(other_receipts(self.call.entry, self.call.values))
-        return Receipt(VERSION, *owner(self.call.entry, self.call.values), node.uid, node.boot_id, record, retried)
+        retried = bool(read_other_receipts(self.call.entry, self.call.values))
+        return Receipt(
+            VERSION, *receipt_owner(self.call.entry, self.call.values), node.uid, node.boot_id, record, retried
+        )
 
     def _run_after_machine(self, deadline: float) -> None:
         """Discard or await the recorded copies, wait for the successor's capacity, and undo the preparation."""
@@ -89,7 +99,7 @@ class Sequence:
             return
 
         try:
-            if may_return(entry, values):
+            if expects_disks_back(entry, values):
                 self._retry(partial(self.system.await_return, self.call, receipt.record), deadline)
             else:
                 self._discard_all(receipt, deadline)
@@ -98,13 +108,13 @@ class Sequence:
         except Refused as refusal:
             raise self._release_after_refusal(refusal, receipt.record) from None
 
-        self._release(receipt.record, max(deadline, self.monotonic() + LAST_RELEASE))
+        self._release(receipt.record, max(deadline, self.monotonic() + FINAL_RELEASE_SECONDS))
 
     def _for_machine(self, receipt: Receipt, receipts: Iterable[Receipt]) -> "Sequence":
         """Return the step for one of a replacement's machines, with the records of the others."""
         values = {**self.call.values, "machine": receipt.machine, "node": receipt.node}
         other_records = tuple(other.record for other in receipts if other is not receipt)
-        call = replace(self.call, values=values, others=other_records, retried=receipt.retried)
+        call = replace(self.call, values=values, other_records=other_records, retried=receipt.retried)
         return replace(self, call=call)
 
     def _discard_all(self, receipt: Receipt, deadline: float) -> None:
@@ -112,7 +122,7 @@ class Sequence:
         receipts = [receipt]
         # An earlier successor that did not work can have left objects behind, such as Ceph OSDs, which would keep the
         # current successor from getting its disks.
-        for other in other_receipts(self.call.entry, self.call.values):
+        for other in read_other_receipts(self.call.entry, self.call.values):
             if other.machine != self.call.values["successor"]:
                 receipts.append(other)
 
@@ -126,12 +136,12 @@ class Sequence:
         `first_seen` collects, across attempts, when each state of the new Node was first read.
         """
 
-        def remaining_actions(call: Call, record: Record) -> list[Action]:
+        def remaining_actions(call: Call, record: StorageRecord) -> list[Action]:
             old_node = self._read_node(receipt.node)
             new_node = self._read_node(call.values["successor_node"])
             now = call.reader.now()
-            nodes = Nodes(old_node, new_node, first_seen.setdefault(new_node, now))
-            if reason := objection(call.entry, call.values, receipt, nodes, now):
+            nodes = ReplacementNodes(old_node, new_node, first_seen.setdefault(new_node, now))
+            if reason := find_discard_objection(call.entry, call.values, receipt, nodes, now):
                 raise Refused(reason)
             return self.system.discard(call, record)
 
@@ -139,11 +149,11 @@ class Sequence:
         if applied:  # the next attempt reads the system again, to see whether the actions worked and more are left
             raise Refused(f"not yet confirmed: {applied[-1].text}")
 
-    def _await_capacity(self, record: Record, deadline: float) -> None:
+    def _await_capacity(self, record: StorageRecord, deadline: float) -> None:
         """Wait until the capacity is back. If that takes long, make the system look at the new disks once more."""
         require = partial(self._require_capacity, record)
         try:
-            self._retry(require, min(deadline, self.monotonic() + PROMPT_AFTER))
+            self._retry(require, min(deadline, self.monotonic() + PROMPT_DELAY_SECONDS))
         except Refused as refusal:
             if refusal.final:
                 raise
@@ -153,24 +163,24 @@ class Sequence:
                 self.call.say(f"not done: {error}")
             self._retry(require, deadline)
 
-    def _require_capacity(self, record: Record) -> None:
+    def _require_capacity(self, record: StorageRecord) -> None:
         call = self.call
         capacities = self.system.capacity(call, record)
-        successor_node = node_named(call, call.values["successor_node"]) or {}
-        annotations = string_map(successor_node, "annotations")
-        if missing := shortage(call.entry, call.values, capacities, annotations):
+        successor_node = find_node(call, call.values["successor_node"]) or {}
+        annotations = get_metadata_map(successor_node, "annotations")
+        if missing := find_capacity_shortage(call.entry, call.values, capacities, annotations):
             cause, remedies = missing
             raise Refused(cause, remedies=remedies)
 
-    def _release(self, record: Record | None, deadline: float) -> None:
+    def _release(self, record: StorageRecord | None, deadline: float) -> None:
         """Undo the preparation for this record, or for all machines if `record` is None."""
         if self.profile.steps[self.phase].changes:
             self._retry(lambda: self._apply_actions(self.system.release, record), deadline)
 
-    def _release_after_refusal(self, refusal: Refused, record: Record | None) -> Refused:
+    def _release_after_refusal(self, refusal: Refused, record: StorageRecord | None) -> Refused:
         """Undo what was prepared, and return the refusal with any failure to do so."""
         try:
-            self._release(record, self.monotonic() + LAST_RELEASE)
+            self._release(record, self.monotonic() + FINAL_RELEASE_SECONDS)
         except Refused as failure:
             # The failure's advice stays in the text, because it is no alternative to the refusal's remedies.
             cause = f"{refusal.cause}; undoing the preparation failed too: {failure}"
@@ -182,8 +192,10 @@ class Sequence:
         started_at = self.monotonic()
         actions = decide(self.call, record)
         for action in actions:
-            if self.monotonic() - started_at > FRESH:
-                raise Refused(f"the evidence is older than {FRESH:.0f}s, so this was not done: {action.text}")
+            if self.monotonic() - started_at > MAX_EVIDENCE_AGE_SECONDS:
+                raise Refused(
+                    f"the evidence is older than {MAX_EVIDENCE_AGE_SECONDS:.0f}s, so this was not done: {action.text}"
+                )
             self.call.say(action.text)
             action.apply()
         return actions
@@ -192,17 +204,17 @@ class Sequence:
         return retry(self.call, self.monotonic, attempt, deadline)
 
     def _read_node(self, name: str) -> NodeState | None:
-        node = node_named(self.call, name)
+        node = find_node(self.call, name)
         if node is None:
             return None
 
-        ready = ready_condition(items(node, "status", "conditions"))
-        status = text(ready, "status")
+        ready = ready_condition(get_list(node, "status", "conditions"))
+        status = get_str(ready, "status")
         # The kubelet's clock sets the transition, and may be behind.
-        since = max(created(node), instant(ready, "lastTransitionTime") or created(node))
+        since = max(creation_time(node), get_time(ready, "lastTransitionTime") or creation_time(node))
         return NodeState(
-            uid=required(node, "metadata", "uid"),
-            boot_id=text(node, "status", "nodeInfo", "bootID"),
-            reports=status in ("True", "False"),
+            uid=require_str(node, "metadata", "uid"),
+            boot_id=get_str(node, "status", "nodeInfo", "bootID"),
+            is_reporting=status in ("True", "False"),
             ready_since=since if status == "True" else None,
         )

@@ -22,7 +22,7 @@ from guards.kube.api.client import Client
 from guards.shared.storage import Entry
 from guards.storage.copies import Copies, LastCopy, Wipe
 from guards.storage.profile import Profile
-from guards.storage.steps import System
+from guards.storage.steps import StorageSystem
 
 PROFILES: list[Callable[[Entry], Profile]] = [
     guards.storage.cloudnativepg.profile.profile,
@@ -42,7 +42,7 @@ LOSSES: list[Callable[[Wipe, Entry, Client], Iterable[LastCopy]]] = [
     guards.storage.longhorn.freed.lost_by,
     guards.storage.rook.freed.lost_by,
 ]
-SYSTEMS: list[System] = [
+SYSTEMS: list[StorageSystem] = [
     guards.storage.cloudnativepg.steps,
     guards.storage.linstor.steps,
     guards.storage.longhorn.steps,

@@ -1,7 +1,7 @@
 """The interface between the storage step and each system's part of it.
 
 A storage step is a built-in hook that runs before or after a machine. `sequence` owns the order and the retries, and
-each system implements `System`. Its functions read the system's current state, the *evidence*, and return changes as
+each system implements `StorageSystem`. Its functions read the system's current state, the *evidence*, and return changes as
 `Action` objects instead of making them. The step can thus log each change, and drop it if the evidence is too old.
 """
 
@@ -15,12 +15,12 @@ from guards.kube.api.client import Client
 from guards.kube.errors import NotFound
 from guards.kube.ports import Object
 from guards.shared import sentences
-from guards.shared.remedies import Remedy, safe
+from guards.shared.remedies import Remedy, safe_remedy
 from guards.shared.storage import Entry
 from guards.storage.capacity import Capacity
 from guards.storage.volumes import NODE
 
-FRESH = 30
+MAX_EVIDENCE_AGE_SECONDS = 30
 """For how many seconds evidence may be acted on, counted from when reading it began. Pauses count too."""
 
 
@@ -35,7 +35,7 @@ class Refused(Exception):
         self.final = final
         self.command = command
         self.remedies = tuple(remedies)
-        super().__init__(sentences.advised(text, [safe("", command)] if command else self.remedies))
+        super().__init__(sentences.format_with_remedies(text, [safe_remedy("", command)] if command else self.remedies))
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +52,7 @@ class Call:
     sleep: Callable[[float], None]
     say: Callable[[str], None]
     """Writes a line to the step's log."""
-    others: tuple["Record", ...] = ()
+    other_records: tuple["StorageRecord", ...] = ()
     """In a retry, the records of the replacement's other machines. Those are gone, so their copies count as lost."""
     retried: bool = False
     """Whether the record is that of a successor that did not work. The next successor inherits nothing from it."""
@@ -66,48 +66,48 @@ class Action:
     apply: Callable[[], None]
 
 
-Record = dict[str, Any]
+StorageRecord = dict[str, Any]
 """What `record` found on a machine, as JSON. Empty if the system keeps nothing there."""
 
 
-class System(Protocol):
+class StorageSystem(Protocol):
     """The functions of a system's `steps` module. Those that return actions only read, and may raise Refused."""
 
-    def record(self, call: Call) -> Record:
+    def record(self, call: Call) -> StorageRecord:
         """Before the machine goes: return the identities of what the system keeps on its Node."""
 
-    def describe(self, record: Record) -> str:
+    def describe(self, record: StorageRecord) -> str:
         """Name what `discard` would destroy, for a drill."""
 
-    def prepare(self, call: Call, record: Record) -> list[Action]:
+    def prepare(self, call: Call, record: StorageRecord) -> list[Action]:
         """Before the machine goes: return what must be set. Nothing here destroys data."""
 
-    def discard(self, call: Call, record: Record) -> list[Action]:
+    def discard(self, call: Call, record: StorageRecord) -> list[Action]:
         """With wiped disks: return what is left to do for the recorded copies, on evidence read by this call.
 
         It is called once the Machine is gone and the grace period has passed, and never after an in-place update. The
         step applies the actions at once and calls it again, until it returns none.
         """
 
-    def await_return(self, call: Call, record: Record) -> None:
+    def await_return(self, call: Call, record: StorageRecord) -> None:
         """With kept disks, or after an in-place update: raise Refused until the recorded copies are back."""
 
-    def capacity(self, call: Call, record: Record) -> list[Capacity]:
+    def capacity(self, call: Call, record: StorageRecord) -> list[Capacity]:
         """Once the copies are discarded or back, unless the machine was scaled away: count what has taken its place."""
 
-    def prompt(self, call: Call, record: Record) -> list[Action]:
+    def prompt(self, call: Call, record: StorageRecord) -> list[Action]:
         """Once, if capacity stays missing: return what makes the system look at the successor's disks again."""
 
-    def release(self, call: Call, record: Record | None) -> list[Action]:
+    def release(self, call: Call, record: StorageRecord | None) -> list[Action]:
         """Return what undoes `prepare`: after the machine, whatever the result, and at the end of a run (None)."""
 
 
-def system_of(entry: Entry) -> System:
+def system_of(entry: Entry) -> StorageSystem:
     """Load the `steps` module of the entry's storage system."""
-    return cast(System, import_module(f"guards.storage.{entry.kind}.steps"))
+    return cast(StorageSystem, import_module(f"guards.storage.{entry.kind}.steps"))
 
 
-def node_named(call: Call, name: str) -> Object | None:
+def find_node(call: Call, name: str) -> Object | None:
     """Return a Node of the workload cluster. None if there is none of that name, or the name is empty."""
     if not name:
         return None

@@ -8,37 +8,37 @@ from collections.abc import Callable, Iterator
 from contextlib import closing
 from dataclasses import replace
 
-from guards.checks.outcome import Unusable
+from guards.checks.outcome import UnusableCredential
 from guards.checks.session import require_read_only
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, KubeError
 from guards.shared.hooks import Phase
 from guards.shared.storage import Disks, Entry
-from guards.shared.trials import NODES
-from guards.shared.workload_access import KUBECONFIGS
+from guards.shared.trials import NODES_INPUT
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.accounts import Accounts
 from guards.storage.profile import profile_of
-from guards.storage.steps import Call, Refused, System, system_of
+from guards.storage.steps import Call, Refused, StorageSystem, system_of
 
-MOST_NODES = 30
+MAX_DRILL_NODES = 30
 """The number of Nodes that a drill reads. Each takes several requests."""
 
 
-def tried(entry: Entry, phase: Phase, accounts: Accounts, log: Callable[[str], None]) -> str:
+def run_storage_trial(entry: Entry, phase: Phase, accounts: Accounts, log: Callable[[str], None]) -> str:
     """Run the trial, and return what the step would destroy on the Nodes that a drill names. Raises Refused.
 
     A run names no Nodes, and its trial sends no request. Otherwise an unreachable workload cluster would fail the run,
     which should wait for it instead.
     """
     system = system_of(entry)
-    nodes = accounts.values.get(NODES, "")
-    with closing(accounts.client(KUBECONFIGS)) as reader:
+    nodes = accounts.values.get(NODES_INPUT, "")
+    with closing(accounts.client(KUBECONFIGS_SECRET)) as reader:
         if not nodes:
             return ""
 
         try:
-            require_read_only(reader, f"the kubeconfig in Secret {KUBECONFIGS}")
-            accounts.require(reader, KUBECONFIGS, profile_of(entry).reads)
+            require_read_only(reader, f"the kubeconfig in Secret {KUBECONFIGS_SECRET}")
+            accounts.require(reader, KUBECONFIGS_SECRET, profile_of(entry).reads)
             if phase is not Phase.AFTER_MACHINE:  # no other phase destroys anything
                 return ""
             call = Call(
@@ -49,20 +49,20 @@ def tried(entry: Entry, phase: Phase, accounts: Accounts, log: Callable[[str], N
                 sleep=accounts.sleep,
                 say=log,
             )
-            return "\n".join(at_stake(call, system, nodes.split(",")))
-        except (Forbidden, Unusable) as error:
-            raise accounts.refusal(str(error)) from error
+            return "\n".join(describe_data_at_stake(call, system, nodes.split(",")))
+        except (Forbidden, UnusableCredential) as error:
+            raise accounts.make_refusal(str(error)) from error
         except KubeError as error:
             raise Refused(str(error)) from error
 
 
-def at_stake(call: Call, system: System, nodes: list[str]) -> Iterator[str]:
+def describe_data_at_stake(call: Call, system: StorageSystem, nodes: list[str]) -> Iterator[str]:
     """Yield a line for each Node on which the system keeps something."""
     destroys = call.entry.disks is Disks.WIPED and profile_of(call.entry).changes_anything
     verb = "destroy" if destroys else "destroy nothing, and wait for"
 
     records = {}
-    for node in nodes[:MOST_NODES]:
+    for node in nodes[:MAX_DRILL_NODES]:
         records[node] = system.record(replace(call, values={**call.values, "node": node}))
 
     for node, record in records.items():
@@ -70,8 +70,8 @@ def at_stake(call: Call, system: System, nodes: list[str]) -> Iterator[str]:
             yield f"after {node} it would {verb} {system.describe(record)}"
     if not any(records.values()):
         yield f"{call.entry.kind} keeps nothing on the {len(records)} Nodes that were read"
-    if len(nodes) > MOST_NODES:
-        yield f"{len(nodes) - MOST_NODES} more Nodes were not read"
+    if len(nodes) > MAX_DRILL_NODES:
+        yield f"{len(nodes) - MAX_DRILL_NODES} more Nodes were not read"
 
 
 def _refuse_changes() -> Client:

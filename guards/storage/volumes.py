@@ -12,7 +12,18 @@ from typing import TypeVar
 
 from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
-from guards.kube.fields import annotation, at, is_deleting, items, mapping, owner, required, string_map, text, texts
+from guards.kube.fields import (
+    get_annotation,
+    get_dict,
+    get_field,
+    get_list,
+    get_metadata_map,
+    get_owner,
+    get_str,
+    get_str_list,
+    is_deleting,
+    require_str,
+)
 from guards.kube.ports import Object
 from guards.shared.labels import meets_expression
 from guards.storage.external import EXTERNAL_DRIVERS
@@ -23,7 +34,7 @@ VOLUME = Kind("PersistentVolume", "", "persistentvolumes", ("v1",))
 
 T = TypeVar("T")
 
-MOST_NAMESPACES = 100
+MAX_NAMESPACE_REQUESTS = 100
 """For more namespaces than this, one list of all pods is quicker than a request for each."""
 _NOT_A_SOURCE = ("capacity", "claimRef", "nodeAffinity")
 """Any other mapping in the spec of a PersistentVolume is its source."""
@@ -43,7 +54,7 @@ class Node:
 
 
 @dataclass(frozen=True, slots=True)
-class Term:
+class AffinityTerm:
     """A term of a node affinity. An empty one selects no Node."""
 
     labels: tuple[Requirement, ...]
@@ -56,7 +67,7 @@ class Term:
 
 
 @dataclass(frozen=True, slots=True)
-class Source:
+class VolumeSource:
     """What serves a volume."""
 
     driver: str = "unknown"
@@ -87,10 +98,10 @@ class Volume:
     bound: bool
     is_path: bool
     """Whether it is a `local` or `hostPath` volume, and so is on a Node whatever its affinity says."""
-    terms: tuple[Term, ...]
+    terms: tuple[AffinityTerm, ...]
     """The terms of its required node affinity."""
     storage_class: str = ""
-    source: Source = Source()
+    source: VolumeSource = VolumeSource()
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +112,7 @@ class LocalVolume:
     volume: Volume
 
 
-def local_volumes(reader: Client, nodes: Collection[Node] | None = None) -> list[LocalVolume]:
+def read_local_volumes(reader: Client, nodes: Collection[Node] | None = None) -> list[LocalVolume]:
     """Return the bound node-local volumes of a cluster, by claim. Raises KubeError.
 
     The account needs `guards.shared.workload_access.LOCAL_VOLUMES`. Generic ephemeral volumes, which end with their
@@ -113,7 +124,7 @@ def local_volumes(reader: Client, nodes: Collection[Node] | None = None) -> list
         return []
 
     nodes = reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node) if nodes is None else nodes
-    ephemeral = ephemeral_claims(reader)
+    ephemeral = read_ephemeral_claims(reader)
     volumes = [volume for volume in volumes if volume.claim_uid not in ephemeral]
     volume_nodes = nodes_by_volume(reader, volumes, nodes)
 
@@ -123,7 +134,7 @@ def local_volumes(reader: Client, nodes: Collection[Node] | None = None) -> list
     return sorted(local, key=lambda placement: (placement.volume.claim, placement.node))
 
 
-def ephemeral_claims(reader: Client) -> set[str]:
+def read_ephemeral_claims(reader: Client) -> set[str]:
     """Return the UIDs of the claims that end with their pod."""
     return set(reader.list(CLAIM, CLUSTER_WIDE, ANY_LABELS, _uid_if_ephemeral)) - {""}
 
@@ -146,19 +157,19 @@ def nodes_by_volume(reader: Client, volumes: Collection[Volume], nodes: Collecti
     loose = [volume for volume in volumes if volume.is_path and not volume_nodes[volume.name]]
     nodes_by_claim: dict[str, set[str]] = {}
     namespaces = {volume.claim.partition("/")[0] for volume in loose}
-    for mounts in pods_in(reader, namespaces, _parse_mounts):
+    for mounts in list_pods_in(reader, namespaces, _parse_mounts):
         for claim, node_name in mounts:
             nodes_by_claim.setdefault(claim, set()).add(node_name)
     return volume_nodes | {volume.name: nodes_by_claim.get(volume.claim, set()) for volume in loose}
 
 
-def pods_in(reader: Client, namespaces: Set[str], read: Callable[[Object], T]) -> list[T]:
+def list_pods_in(reader: Client, namespaces: Set[str], read: Callable[[Object], T]) -> list[T]:
     """Return the pods of these namespaces, each parsed by `read`."""
 
     def read_if_wanted(pod: Object) -> T | None:
-        return read(pod) if required(pod, "metadata", "namespace") in namespaces else None
+        return read(pod) if require_str(pod, "metadata", "namespace") in namespaces else None
 
-    if len(namespaces) > MOST_NAMESPACES:
+    if len(namespaces) > MAX_NAMESPACE_REQUESTS:
         return [pod for pod in reader.list(POD, CLUSTER_WIDE, ANY_LABELS, read_if_wanted) if pod is not None]
     pods = []
     for namespace in sorted(namespaces):
@@ -167,7 +178,7 @@ def pods_in(reader: Client, namespaces: Set[str], read: Callable[[Object], T]) -
 
 
 def _find_pinned_nodes(
-    terms: tuple[Term, ...], nodes: Collection[Node], by_label: Mapping[tuple[str, str], list[Node]]
+    terms: tuple[AffinityTerm, ...], nodes: Collection[Node], by_label: Mapping[tuple[str, str], list[Node]]
 ) -> set[str]:
     """Return the name of the only Node that an affinity selects. Empty if it selects several.
 
@@ -183,7 +194,7 @@ def _find_pinned_nodes(
     return selected or _literal_node_names(terms)
 
 
-def _literal_node_names(terms: tuple[Term, ...]) -> set[str]:
+def _literal_node_names(terms: tuple[AffinityTerm, ...]) -> set[str]:
     """Return the value of each `In` requirement that has only one value, which may be the name of a deleted Node."""
     names = set()
     for term in terms:
@@ -194,7 +205,7 @@ def _literal_node_names(terms: tuple[Term, ...]) -> set[str]:
 
 
 def _candidate_nodes(
-    term: Term, nodes: Collection[Node], by_label: Mapping[tuple[str, str], list[Node]]
+    term: AffinityTerm, nodes: Collection[Node], by_label: Mapping[tuple[str, str], list[Node]]
 ) -> Iterable[Node]:
     """Return the Nodes that meet the term's narrowest `In`, so that not every volume is compared with every Node."""
     narrowest: Iterable[Node] = nodes
@@ -223,59 +234,61 @@ def _is_met(requirement: Requirement, actual: Mapping[str, str]) -> bool:
 
 def is_ready(item: Object) -> bool:
     """Return whether a Node or pod has the condition Ready, and is not being deleted."""
-    conditions = [(text(row, "type"), text(row, "status")) for row in items(item, "status", "conditions")]
+    conditions = [(get_str(row, "type"), get_str(row, "status")) for row in get_list(item, "status", "conditions")]
     return ("Ready", "True") in conditions and not is_deleting(item)
 
 
 def read_node(item: Object) -> Node:
-    addresses = tuple(text(row, "address") for row in items(item, "status", "addresses"))
+    addresses = tuple(get_str(row, "address") for row in get_list(item, "status", "addresses"))
     return Node(
-        name=required(item, "metadata", "name"),
-        labels=string_map(item, "labels"),
+        name=require_str(item, "metadata", "name"),
+        labels=get_metadata_map(item, "labels"),
         ready=is_ready(item),
         addresses=addresses,
     )
 
 
 def read_volume(item: Object) -> Volume:
-    claim = text(item, "spec", "claimRef", "name")
-    is_path = any(at(item, "spec", source) is not None for source in ("local", "hostPath"))
-    terms = items(item, "spec", "nodeAffinity", "required", "nodeSelectorTerms")
+    claim = get_str(item, "spec", "claimRef", "name")
+    is_path = any(get_field(item, "spec", source) is not None for source in ("local", "hostPath"))
+    terms = get_list(item, "spec", "nodeAffinity", "required", "nodeSelectorTerms")
     return Volume(
-        name=required(item, "metadata", "name"),
-        uid=required(item, "metadata", "uid"),
-        version=text(item, "metadata", "resourceVersion"),
+        name=require_str(item, "metadata", "name"),
+        uid=require_str(item, "metadata", "uid"),
+        version=get_str(item, "metadata", "resourceVersion"),
         deleting=is_deleting(item),
-        claim=claim and f"{text(item, 'spec', 'claimRef', 'namespace')}/{claim}",
-        claim_uid=text(item, "spec", "claimRef", "uid"),
-        bound=bool(claim) and text(item, "status", "phase") not in ("Available", "Released", "Failed"),
+        claim=claim and f"{get_str(item, 'spec', 'claimRef', 'namespace')}/{claim}",
+        claim_uid=get_str(item, "spec", "claimRef", "uid"),
+        bound=bool(claim) and get_str(item, "status", "phase") not in ("Available", "Released", "Failed"),
         is_path=is_path,
-        terms=tuple(map(read_term, terms)),
-        storage_class=text(item, "spec", "storageClassName"),
+        terms=tuple(map(parse_affinity_term, terms)),
+        storage_class=get_str(item, "spec", "storageClassName"),
         source=_parse_source(item),
     )
 
 
-def read_term(term: Object) -> Term:
-    return Term(_parse_requirements(term, "matchExpressions"), _parse_requirements(term, "matchFields"))
+def parse_affinity_term(term: Object) -> AffinityTerm:
+    return AffinityTerm(_parse_requirements(term, "matchExpressions"), _parse_requirements(term, "matchFields"))
 
 
 def _parse_requirements(term: Object, key: str) -> tuple[Requirement, ...]:
-    return tuple((text(row, "key"), text(row, "operator"), texts(row, "values")) for row in items(term, key))
+    return tuple(
+        (get_str(row, "key"), get_str(row, "operator"), get_str_list(row, "values")) for row in get_list(term, key)
+    )
 
 
-def _parse_source(volume: Object) -> Source:
-    for field, source in mapping(volume, "spec").items():
+def _parse_source(volume: Object) -> VolumeSource:
+    for field, source in get_dict(volume, "spec").items():
         if isinstance(source, dict) and field not in _NOT_A_SOURCE:
-            return Source(
-                driver=text(source, "driver") or field,
-                server=text(source, "server") or text(source, "volumeAttributes", "server"),
-                is_exported_by_a_pod=annotation(volume, "EXPORT_block") is not None,
-                cluster_id=text(source, "volumeAttributes", "clusterID"),
-                secret_namespace=text(source, "nodeStageSecretRef", "namespace"),
-                has_one_replica=_has_one_replica(mapping(source, "volumeAttributes")),
+            return VolumeSource(
+                driver=get_str(source, "driver") or field,
+                server=get_str(source, "server") or get_str(source, "volumeAttributes", "server"),
+                is_exported_by_a_pod=get_annotation(volume, "EXPORT_block") is not None,
+                cluster_id=get_str(source, "volumeAttributes", "clusterID"),
+                secret_namespace=get_str(source, "nodeStageSecretRef", "namespace"),
+                has_one_replica=_has_one_replica(get_dict(source, "volumeAttributes")),
             )
-    return Source()
+    return VolumeSource()
 
 
 def _has_one_replica(attributes: Object) -> bool:
@@ -286,11 +299,11 @@ def _has_one_replica(attributes: Object) -> bool:
 
 
 def _uid_if_ephemeral(claim: Object) -> str:
-    return required(claim, "metadata", "uid") if owner(claim).kind == "Pod" else ""
+    return require_str(claim, "metadata", "uid") if get_owner(claim).kind == "Pod" else ""
 
 
 def _parse_mounts(pod: Object) -> list[tuple[str, str]]:
     """Return each claim of a scheduled pod, with the pod's Node."""
-    namespace, node = required(pod, "metadata", "namespace"), text(pod, "spec", "nodeName")
-    claims = (text(volume, "persistentVolumeClaim", "claimName") for volume in items(pod, "spec", "volumes"))
+    namespace, node = require_str(pod, "metadata", "namespace"), get_str(pod, "spec", "nodeName")
+    claims = (get_str(volume, "persistentVolumeClaim", "claimName") for volume in get_list(pod, "spec", "volumes"))
     return [(f"{namespace}/{claim}", node) for claim in claims if claim and node]

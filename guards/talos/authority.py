@@ -6,18 +6,18 @@ certificate, and its result is used for nothing else.
 
 import ssl
 
-from guards.core.evidence import NoAnswer, Unanswered
-from guards.talos.certificate import from_der
+from guards.core.evidence import FailedQuery, NoAnswerReason
+from guards.talos.certificate import parse_der
 from guards.talos.connection import Connection
-from guards.talos.no_answer import asks_for_a_certificate, unanswered
+from guards.talos.no_answer import build_unanswered, requires_client_certificate
 
-MAINTENANCE = "maintenance-service.talos.dev"
+MAINTENANCE_COMMON_NAME = "maintenance-service.talos.dev"
 """Common name in a Talos machine's certificate in maintenance mode (constants.MaintenanceServiceCommonName)."""
-TALOS = "talos"
+TALOS_ORGANIZATION = "talos"
 """The Organization in every Talos cluster's CA certificate (secrets.NewTalosCA)."""
 
 
-async def inspect_certificate(connection: Connection, failure: Unanswered) -> Unanswered:
+async def inspect_certificate(connection: Connection, failure: FailedQuery) -> FailedQuery:
     """Repeat the TLS handshake without verification, and return a more exact failure.
 
     `failure` is the original unknown-CA failure. It is returned unchanged if the handshake is inconclusive.
@@ -28,13 +28,13 @@ async def inspect_certificate(connection: Connection, failure: Unanswered) -> Un
             wants_client_cert: bool | None = False
         except Exception as error:
             # Any error other than "certificate required" leaves it unknown whether the server wants one.
-            wants_client_cert = asks_for_a_certificate(error) or None
+            wants_client_cert = requires_client_certificate(error) or None
         diagnosis = _classify(probe.certificate, wants_client_cert)
 
     if diagnosis is None:
         return failure
     category, detail = diagnosis
-    return unanswered(connection, category, detail)
+    return build_unanswered(connection, category, detail)
 
 
 def _unverified_context() -> ssl.SSLContext:
@@ -46,7 +46,7 @@ def _unverified_context() -> ssl.SSLContext:
     return context
 
 
-def _classify(certificate: bytes | None, wants_client_cert: bool | None) -> tuple[NoAnswer, str] | None:
+def _classify(certificate: bytes | None, wants_client_cert: bool | None) -> tuple[NoAnswerReason, str] | None:
     """Return whether the server is in maintenance mode or outside this cluster, and why. None if that is unclear.
 
     `wants_client_cert` is whether the server requested a client certificate, or None if that is unknown.
@@ -54,18 +54,18 @@ def _classify(certificate: bytes | None, wants_client_cert: bool | None) -> tupl
     if certificate is None:
         return None
     try:
-        parsed = from_der(certificate)
+        parsed = parse_der(certificate)
     except ValueError:
         return None
 
-    issued_by_talos = ("O", TALOS) in parsed.issuer
-    has_maintenance_name = ("CN", MAINTENANCE) in parsed.subject
+    issued_by_talos = ("O", TALOS_ORGANIZATION) in parsed.issuer
+    has_maintenance_name = ("CN", MAINTENANCE_COMMON_NAME) in parsed.subject
     if has_maintenance_name or (issued_by_talos and wants_client_cert is False):
-        return NoAnswer.UNKNOWN_AUTHORITY, "maintenance mode: it has a certificate of its own and asks for none"
+        return NoAnswerReason.UNKNOWN_AUTHORITY, "maintenance mode: it has a certificate of its own and asks for none"
     if issued_by_talos and wants_client_cert:
-        return NoAnswer.FOREIGN, "a machine of another cluster, or our talosconfig is another cluster's"
+        return NoAnswerReason.FOREIGN, "a machine of another cluster, or our talosconfig is another cluster's"
     if issued_by_talos:
         return None
 
     issuer = ",".join(f"{kind}={value}" for kind, value in parsed.issuer)
-    return NoAnswer.FOREIGN, f"another TLS server, its certificate was issued by {issuer!r}"
+    return NoAnswerReason.FOREIGN, f"another TLS server, its certificate was issued by {issuer!r}"

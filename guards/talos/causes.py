@@ -64,7 +64,7 @@ _CAUSES = {
     "image is not valid": "an image reference is invalid",
 }
 """Maps a regular expression for a talosctl error to a message that contains no secrets. The first match is used."""
-WITHHELD = "a setting is invalid"
+GENERIC_CAUSE = "a setting is invalid"
 """The message for an error that matches none of the known causes."""
 _LINE_NUMBER = re.compile(r"unmarshal errors:\n\s*line (\d{1,7}):")
 _QUOTED = re.compile(r"""(?<!\w)("(?:[^"\\]|\\.)*"?|`[^`]*`?|'[^']*'?)""")
@@ -80,7 +80,7 @@ _SHORT_WORD_CHARS = 3
 """Words up to this length are masked only on an exact match, because they occur inside many longer words."""
 
 
-def cause(message: str, knows_all_keys: Callable[[str], bool], patches: Sequence[str] = ()) -> str:
+def describe_rejection(message: str, knows_all_keys: Callable[[str], bool], patches: Sequence[str] = ()) -> str:
     """Return why talosctl rejected a configuration, without quoting any value from its error `message`.
 
     `knows_all_keys` returns whether talosctl recognizes every key of a given document. `patches` are the patches
@@ -93,7 +93,7 @@ def cause(message: str, knows_all_keys: Callable[[str], bool], patches: Sequence
 
     explanation = next((text for pattern, text in _CAUSES.items() if re.search(pattern, message)), "")
     if not explanation:
-        explanation = WITHHELD
+        explanation = GENERIC_CAUSE
         if patches:
             explanation += _masked_error(message, patches)
     if line := _LINE_NUMBER.search(message):

@@ -7,7 +7,7 @@ from datetime import datetime
 
 from cryptography import x509
 
-Name = tuple[tuple[str, str], ...]
+DistinguishedName = tuple[tuple[str, str], ...]
 """An X.509 distinguished name as (attribute type, value) pairs, such as ("O", "os:operator")."""
 
 
@@ -15,29 +15,29 @@ Name = tuple[tuple[str, str], ...]
 class Certificate:
     """The names and the validity period of an X.509 certificate."""
 
-    issuer: Name
-    subject: Name
-    begin: datetime
-    end: datetime
+    issuer: DistinguishedName
+    subject: DistinguishedName
+    not_before: datetime
+    not_after: datetime
 
 
-def from_pem(text: bytes) -> Certificate:
+def parse_pem(text: bytes) -> Certificate:
     """Parse the first certificate in PEM text. Raise ValueError if it is missing or malformed."""
     return _parse(x509.load_pem_x509_certificate, text)
 
 
-def from_der(certificate: bytes) -> Certificate:
+def parse_der(certificate: bytes) -> Certificate:
     """Parse a DER certificate. Raise ValueError if it is malformed."""
     return _parse(x509.load_der_x509_certificate, certificate)
 
 
-def last_end(bundle: bytes) -> datetime:
+def latest_expiry(bundle: bytes) -> datetime:
     """Return the latest expiry among the certificates in PEM text. Raise ValueError if there is none."""
     header = b"-----BEGIN CERTIFICATE-----"
-    return max(from_pem(header + body).end for body in bundle.split(header)[1:])
+    return max(parse_pem(header + body).not_after for body in bundle.split(header)[1:])
 
 
-def values(name: Name, kind: str) -> list[str]:
+def attribute_values(name: DistinguishedName, kind: str) -> list[str]:
     """Return the values of one attribute type in a distinguished name, such as all organizations for "O"."""
     return [value for attribute_type, value in name if attribute_type == kind]
 
@@ -51,13 +51,13 @@ def _parse(load: Callable[[bytes], x509.Certificate], data: bytes) -> Certificat
         return Certificate(
             issuer=_to_pairs(parsed.issuer),
             subject=_to_pairs(parsed.subject),
-            begin=parsed.not_valid_before_utc,
-            end=parsed.not_valid_after_utc,
+            not_before=parsed.not_valid_before_utc,
+            not_after=parsed.not_valid_after_utc,
         )
     except (x509.InvalidVersion, KeyError, TypeError) as error:
         # cryptography raises KeyError or TypeError if an attribute of a name has the wrong ASN.1 type.
         raise ValueError(f"malformed certificate: {error}") from error
 
 
-def _to_pairs(name: x509.Name) -> Name:
+def _to_pairs(name: x509.Name) -> DistinguishedName:
     return tuple((attribute.rfc4514_attribute_name, str(attribute.value)) for attribute in name)

@@ -13,30 +13,30 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any, TypeVar
 
-from guards.core.evidence import Answer, Credential, NoAnswer, Round, Target, Unanswered
+from guards.core.evidence import Credential, FailedQuery, NoAnswerReason, TalosAnswer, TalosAnswers, TalosTarget
 from guards.parameters import RebootMode
-from guards.talos.connection import Connection, Limits, within
+from guards.talos.connection import Connection, Limits, with_timeout
 from guards.talos.methods import REBOOT
-from guards.talos.no_answer import refused, silent
-from guards.talos.ports import BadCredential, NoCredential, NotConnected, Refused, Unproven
-from guards.talos.questions import hostname_and_boot_time
-from guards.talos.rounds import ask_all
+from guards.talos.no_answer import classify_failure, is_explicit_rejection
+from guards.talos.ports import BadCredential, NoCredential, NotConnected, OutcomeUnknown, RequestRejected
+from guards.talos.questions import query_hostname_and_boot_time
+from guards.talos.rounds import query_all_machines
 from guards.talos.talos_pb2 import RebootRequest
-from guards.talos.talosconfig import Login, load
-from guards.talos.versions import minor
+from guards.talos.talosconfig import Login, load_talosconfig
+from guards.talos.versions import parse_minor_version
 
 T = TypeVar("T")
-Verify = Callable[[Connection], Coroutine[Any, Any, None]]
+IdentityCheck = Callable[[Connection], Coroutine[Any, Any, None]]
 """A function that raises NotConnected unless the expected machine answers on the connection."""
 
-PORT = 50000
+APID_PORT = 50000
 """The port of apid on every Talos machine."""
-MODES = {
+REBOOT_MODES = {
     RebootMode.DEFAULT: RebootRequest.DEFAULT,
     RebootMode.POWERCYCLE: RebootRequest.POWERCYCLE,
     RebootMode.FORCE: RebootRequest.FORCE,
 }
-FORCE_SINCE = (1, 12)
+FIRST_VERSION_WITH_FORCE = (1, 12)
 """The first Talos version that supports the reboot mode FORCE.
 
 Older versions treat it as a default reboot, which uses kexec.
@@ -55,7 +55,7 @@ class TalosClient:
         talosconfig: Path,
         now: Callable[[], datetime],
         limits: Limits | None = None,
-        port: int = PORT,
+        port: int = APID_PORT,
         stop: threading.Event | None = None,
     ) -> None:
         self._file = talosconfig
@@ -67,7 +67,7 @@ class TalosClient:
     def credential(self) -> Credential:
         return self._login().credential
 
-    def ask(self, targets: Iterable[Target]) -> Round:
+    def ask(self, targets: Iterable[TalosTarget]) -> TalosAnswers:
         """Query all targets in parallel. Without a valid credential, each target is reported as not asked."""
         begun_at = self._now()
         targets = tuple(targets)
@@ -75,26 +75,26 @@ class TalosClient:
         try:
             login = self._login()
         except (NoCredential, BadCredential) as error:
-            not_asked = Unanswered(NoAnswer.NOT_ASKED, str(error))
+            not_asked = FailedQuery(NoAnswerReason.NOT_ASKED, str(error))
             unanswered = {target.uid: not_asked for target in targets}
-            return Round(begun_at, unanswered, dict.fromkeys(control_plane_uids, not_asked))
+            return TalosAnswers(begun_at, unanswered, dict.fromkeys(control_plane_uids, not_asked))
 
-        responses = run(ask_all(targets, login.tls, self._port, self._limits))
+        responses = run_coroutine(query_all_machines(targets, login.tls, self._port, self._limits))
         machines = {uid: response.machine for uid, response in responses.items()}
         etcd = {uid: responses[uid].etcd for uid in control_plane_uids}
-        return Round(begun_at, machines, etcd)
+        return TalosAnswers(begun_at, machines, etcd)
 
-    def connect(self, machine: Answer) -> "OpenChannel":
+    def connect(self, machine: TalosAnswer) -> "OpenChannel":
         """Open a connection for a reboot. Raise NotConnected unless the hostname and boot time still match."""
 
         async def require_same_boot(connection: Connection) -> None:
-            identity = await hostname_and_boot_time(connection)
+            identity = await query_hostname_and_boot_time(connection)
             if identity != (machine.hostname, machine.boot_time):
                 raise NotConnected(_identity_mismatch(machine, *identity))
 
         return self._channel(machine.address, machine.version, require_same_boot)
 
-    def _channel(self, address: str, version: str, verify: Verify) -> "OpenChannel":
+    def _channel(self, address: str, version: str, verify: IdentityCheck) -> "OpenChannel":
         try:
             login = self._login()
         except (NoCredential, BadCredential) as error:
@@ -106,7 +106,7 @@ class TalosClient:
 
     def _login(self) -> Login:
         """Load the credential. It is reread each time, because the kubelet renews the file."""
-        return load(self._file, self._now())
+        return load_talosconfig(self._file, self._now())
 
 
 class OpenChannel:
@@ -116,7 +116,7 @@ class OpenChannel:
     """
 
     def __init__(
-        self, version: str, new_connection: Callable[[], Connection], verify: Verify, stop: threading.Event
+        self, version: str, new_connection: Callable[[], Connection], verify: IdentityCheck, stop: threading.Event
     ) -> None:
         self._stop = stop
         self._version = version
@@ -128,9 +128,9 @@ class OpenChannel:
             raise
 
     def reboot(self, mode: RebootMode) -> None:
-        """Send one reboot request, unless the step is shutting down. Raises `Refused` or `Unproven`."""
+        """Send one reboot request, unless the step is shutting down. Raises `RequestRejected` or `OutcomeUnknown`."""
         if self._stop.is_set():
-            raise Unproven("not rebooted: this step is shutting down")
+            raise OutcomeUnknown("not rebooted: this step is shutting down")
         self._runner.run(self._reboot(_supported_mode(mode, self._version)))
 
     def close(self) -> None:
@@ -139,47 +139,47 @@ class OpenChannel:
 
     async def _reboot(self, mode: RebootMode) -> None:
         try:
-            await REBOOT(self._connection, RebootRequest(mode=MODES[mode]))
+            await REBOOT(self._connection, RebootRequest(mode=REBOOT_MODES[mode]))
         except Exception as error:
-            text = silent(error, self._connection).text
-            if refused(error):
-                raise Refused(f"not rebooted: {text}") from error
-            raise Unproven(f"whether it reboots is unknown: {text}") from error
+            text = classify_failure(error, self._connection).text
+            if is_explicit_rejection(error):
+                raise RequestRejected(f"not rebooted: {text}") from error
+            raise OutcomeUnknown(f"whether it reboots is unknown: {text}") from error
 
 
 def _supported_mode(mode: RebootMode, version: str) -> RebootMode:
     """Return the reboot mode to send. If Talos is too old for FORCE, a power cycle is the most thorough fallback."""
-    release = minor(version)
-    too_old = release is not None and release < FORCE_SINCE
+    release = parse_minor_version(version)
+    too_old = release is not None and release < FIRST_VERSION_WITH_FORCE
     return RebootMode.POWERCYCLE if mode is RebootMode.FORCE and too_old else mode
 
 
-async def _connect(new_connection: Callable[[], Connection], verify: Verify) -> Connection:
+async def _connect(new_connection: Callable[[], Connection], verify: IdentityCheck) -> Connection:
     """Connect to a machine in the running event loop. Raises NotConnected."""
     connection = new_connection()
     try:
-        await within(connection.limits.machine, _open_and_verify(connection, verify))
+        await with_timeout(connection.limits.machine, _open_and_verify(connection, verify))
     except BaseException as error:
         await connection.__aexit__(None, None, None)
         if not isinstance(error, Exception) or isinstance(error, NotConnected):
             raise
-        raise NotConnected(silent(error, connection).text) from error
+        raise NotConnected(classify_failure(error, connection).text) from error
     return connection
 
 
-async def _open_and_verify(connection: Connection, verify: Verify) -> None:
+async def _open_and_verify(connection: Connection, verify: IdentityCheck) -> None:
     await connection.open()
     await verify(connection)
 
 
-def _identity_mismatch(machine: Answer, hostname: str, boot_time: int) -> str:
+def _identity_mismatch(machine: TalosAnswer, hostname: str, boot_time: int) -> str:
     return (
         f"{machine.address}: {hostname}, booted at {boot_time}, answers here now, "
         f"expected {machine.hostname}, booted at {machine.boot_time}"
     )
 
 
-def run(coroutine: Coroutine[Any, Any, T]) -> T:
+def run_coroutine(coroutine: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine in a new event loop, and return its result."""
     with _runner() as runner:
         return runner.run(coroutine)

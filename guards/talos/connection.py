@@ -70,7 +70,7 @@ class Connection(Channel):
         self.address = address
         self.port = port
         self.limits = limits
-        self.doing = CONNECT
+        self.operation = CONNECT
         """The current connection phase or API call, for error messages."""
         self._http2 = _GreetingProtocol(Handler(), self._config, self._h2_config)
         self._opened = False
@@ -96,15 +96,15 @@ class Connection(Channel):
         if self._opened:
             raise NotSent("the connection was lost")
         self._opened = True
-        plain = await within(self.limits.connect, _connect_socket(self.address, self.port))
-        self.doing = HANDSHAKE
-        await within(self.limits.handshake, self._handshake(plain))
+        plain = await with_timeout(self.limits.connect, _connect_socket(self.address, self.port))
+        self.operation = HANDSHAKE
+        await with_timeout(self.limits.handshake, self._handshake(plain))
         return self._http2
 
     async def _handshake(self, plain: socket.socket) -> None:
         loop = asyncio.get_running_loop()
         await loop.create_connection(lambda: self._http2, sock=plain, ssl=self._ssl, server_hostname=self.address)
-        self.doing = GREETING
+        self.operation = GREETING
         await self._http2.greeted
 
     async def __aenter__(self) -> "Connection":
@@ -155,7 +155,7 @@ class _GreetingProtocol(H2Protocol):
 
     def _receive_greeting(self, data: bytes) -> None:
         self._greeting += data
-        if greets(self._greeting):
+        if has_complete_greeting(self._greeting):
             assert self._transport is not None
             super().connection_made(self._transport)  # sends our own greeting
             self._process(self._greeting)
@@ -182,7 +182,7 @@ class _GreetingProtocol(H2Protocol):
             self._transport.abort()
 
 
-def greets(data: bytes) -> bool:
+def has_complete_greeting(data: bytes) -> bool:
     """Return whether `data` starts with a complete HTTP/2 server greeting (a SETTINGS frame).
 
     Raise NotHttp2 if it starts with anything else.
@@ -199,7 +199,7 @@ def greets(data: bytes) -> bool:
     return len(data) >= _HEADER + length
 
 
-async def within(seconds: float, work: Coroutine[Any, Any, T]) -> T:
+async def with_timeout(seconds: float, work: Coroutine[Any, Any, T]) -> T:
     """Return the coroutine's result, or raise TimeoutError after `seconds` even if it ignores cancellation.
 
     asyncio.timeout is unsuitable: grpclib cancels its own task and swallows that, which breaks the cancellation count.

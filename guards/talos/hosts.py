@@ -9,15 +9,15 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from ssl import SSLContext
 
-from guards.core.evidence import NoAnswer, Unanswered, is_ip
+from guards.core.evidence import FailedQuery, NoAnswerReason, is_ip
 from guards.shared.values import Installation
-from guards.talos.client import OpenChannel, TalosClient, run
-from guards.talos.connection import Connection, within
-from guards.talos.no_answer import silent
+from guards.talos.client import OpenChannel, TalosClient, run_coroutine
+from guards.talos.connection import Connection, with_timeout
+from guards.talos.no_answer import classify_failure
 from guards.talos.ports import BadCredential, NoCredential, NotConnected
-from guards.talos.questions import installation
+from guards.talos.questions import query_installation
 
-IDENTIFY_WITHIN = 4.0
+IDENTIFY_TIMEOUT_SECONDS = 4.0
 """The seconds in which all hosts must answer.
 
 The hosts are queried during a poll, and a run grants a permit only if its poll is recent. So this must be short.
@@ -27,28 +27,28 @@ The hosts are queried during a poll, and a run grants a permit only if its poll 
 class HostClient(TalosClient):
     """A Talos client that identifies a host by its UUID and installation, which needs no Machine."""
 
-    def identify(self, addresses: Mapping[str, Sequence[str]]) -> dict[str, list[Installation | Unanswered]]:
+    def identify(self, addresses: Mapping[str, Sequence[str]]) -> dict[str, list[Installation | FailedQuery]]:
         """Return, for each host, the installation or the failure at each of its IP addresses."""
         try:
             login = self._login()
         except (NoCredential, BadCredential) as error:
-            return {host: [Unanswered(NoAnswer.NOT_ASKED, str(error))] for host in addresses}
-        return run(self._identify_all(addresses, login.tls))
+            return {host: [FailedQuery(NoAnswerReason.NOT_ASKED, str(error))] for host in addresses}
+        return run_coroutine(self._identify_all(addresses, login.tls))
 
     def connect_to(self, expected: Installation) -> OpenChannel:
         """Open a connection for a reboot. Raise NotConnected unless the expected installation and boot answer."""
 
         async def require_same_boot(connection: Connection) -> None:
-            answer = await installation(connection)
+            answer = await query_installation(connection)
             is_same_installation = (answer.uuid, answer.id) == (expected.uuid, expected.id)
-            if not is_same_installation or not answer.booted_with(expected.boot_time):
+            if not is_same_installation or not answer.is_same_boot(expected.boot_time):
                 raise NotConnected(f"{expected.address}: another host, installation or boot answers here now")
 
         return self._channel(expected.address, expected.version, require_same_boot)
 
     async def _identify_all(
         self, addresses: Mapping[str, Sequence[str]], tls: SSLContext
-    ) -> dict[str, list[Installation | Unanswered]]:
+    ) -> dict[str, list[Installation | FailedQuery]]:
         tasks = {}
         for host, candidates in addresses.items():
             ips = filter(is_ip, dict.fromkeys(candidates))
@@ -59,13 +59,13 @@ class HostClient(TalosClient):
             answers[host] = [await task for task in host_tasks]
         return answers
 
-    async def _identify(self, address: str, tls: SSLContext) -> Installation | Unanswered:
+    async def _identify(self, address: str, tls: SSLContext) -> Installation | FailedQuery:
         async def ask() -> Installation:
             await connection.open()
-            return await installation(connection)
+            return await query_installation(connection)
 
         async with Connection(address, self._port, tls, self._limits) as connection:
             try:
-                return await within(IDENTIFY_WITHIN, ask())
+                return await with_timeout(IDENTIFY_TIMEOUT_SECONDS, ask())
             except Exception as error:
-                return silent(error, connection)
+                return classify_failure(error, connection)

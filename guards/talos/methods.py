@@ -9,13 +9,13 @@ from grpclib.const import Cardinality
 
 from guards.talos import cosi_pb2 as cosi
 from guards.talos import talos_pb2 as talos
-from guards.talos.connection import Connection, within
+from guards.talos.connection import Connection, with_timeout
 
 RequestT = TypeVar("RequestT", bound=Message)
 ReplyT = TypeVar("ReplyT", bound=Message)
 
 
-class Nonsense(Exception):
+class InvalidResponse(Exception):
     """A response that can be parsed but violates the API contract. The message shows what was received."""
 
 
@@ -23,7 +23,7 @@ class Nonsense(Exception):
 class Method(Generic[RequestT, ReplyT]):
     """A unary gRPC call, sent once with a timeout.
 
-    Raises `Nonsense`, TimeoutError, or socket, TLS and grpclib errors.
+    Raises `InvalidResponse`, TimeoutError, or socket, TLS and grpclib errors.
     """
 
     path: str
@@ -31,15 +31,15 @@ class Method(Generic[RequestT, ReplyT]):
     reply: type[ReplyT]
 
     async def __call__(self, connection: Connection, request: RequestT) -> ReplyT:
-        connection.doing = self.path.rpartition("/")[2]
-        return await within(connection.limits.call, self._answer(connection, request))
+        connection.operation = self.path.rpartition("/")[2]
+        return await with_timeout(connection.limits.call, self._answer(connection, request))
 
     async def _answer(self, connection: Connection, request: RequestT) -> ReplyT:
         async with connection.request(self.path, Cardinality.UNARY_UNARY, self.request, self.reply) as stream:
             await stream.send_message(request)  # a unary call has one message, so this ends the request
             reply = await stream.recv_message()
         if reply is None:
-            raise Nonsense("OK without a message")
+            raise InvalidResponse("OK without a message")
         return reply
 
 
@@ -52,4 +52,4 @@ ETCD_ALARM_LIST = Method("/machine.MachineService/EtcdAlarmList", Empty, talos.E
 ETCD_MEMBER_LIST = Method(
     "/machine.MachineService/EtcdMemberList", talos.EtcdMemberListRequest, talos.EtcdMemberListResponse
 )
-GET = Method("/cosi.resource.State/Get", cosi.GetRequest, cosi.GetResponse)
+GET_RESOURCE = Method("/cosi.resource.State/Get", cosi.GetRequest, cosi.GetResponse)

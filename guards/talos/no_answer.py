@@ -1,4 +1,4 @@
-"""Classify socket, TLS, HTTP/2 and gRPC errors from a Talos machine as `Unanswered` results.
+"""Classify socket, TLS, HTTP/2 and gRPC errors from a Talos machine as `FailedQuery` results.
 
 The category decides what remediation may do. UNREACHABLE suggests a dead machine, and can lead to its deletion. A
 rejected certificate or an error in this pod is no sign of that, so each has a different category.
@@ -11,10 +11,10 @@ import ssl
 from grpclib.const import Status
 from grpclib.exceptions import GRPCError, StreamTerminatedError
 
-from guards.core.evidence import NoAnswer, Unanswered
+from guards.core.evidence import FailedQuery, NoAnswerReason
 from guards.shared.text import printable
 from guards.talos.connection import HANDSHAKE, Connection, NotHttp2, NotSent
-from guards.talos.methods import Nonsense
+from guards.talos.methods import InvalidResponse
 
 _DENIED_STATUSES = frozenset({Status.PERMISSION_DENIED, Status.UNAUTHENTICATED})
 _REJECTED_STATUSES = _DENIED_STATUSES | {Status.UNIMPLEMENTED, Status.FAILED_PRECONDITION}
@@ -45,40 +45,40 @@ _INCOMPATIBLE_SERVER_ALERTS = ("PROTOCOL_VERSION", "HANDSHAKE_FAILURE", "NO_APPL
 
 _MAX_DETAIL_CHARS = 300
 _EXPECTED = {
-    NoAnswer.UNREACHABLE: "an answer of the Talos API",
-    NoAnswer.UNKNOWN_AUTHORITY: "a certificate of this cluster's Talos authority",
-    NoAnswer.FOREIGN: "a machine of this cluster",
-    NoAnswer.DENIED: "to be accepted with our talosconfig",
-    NoAnswer.BROKEN: "a valid Talos API response",
-    NoAnswer.NOT_ASKED: "a machine that can be queried",
+    NoAnswerReason.UNREACHABLE: "an answer of the Talos API",
+    NoAnswerReason.UNKNOWN_AUTHORITY: "a certificate of this cluster's Talos authority",
+    NoAnswerReason.FOREIGN: "a machine of this cluster",
+    NoAnswerReason.DENIED: "to be accepted with our talosconfig",
+    NoAnswerReason.BROKEN: "a valid Talos API response",
+    NoAnswerReason.NOT_ASKED: "a machine that can be queried",
 }
 
 
-def silent(error: Exception, connection: Connection) -> Unanswered:
-    """Convert the exception from a failed Talos API call into an `Unanswered` result with a failure category.
+def classify_failure(error: Exception, connection: Connection) -> FailedQuery:
+    """Convert the exception from a failed Talos API call into an `FailedQuery` result with a failure category.
 
     Unexpected errors count as BROKEN, because UNREACHABLE can lead to a reboot or deletion of the machine.
     """
-    category, detail = _classify(_underlying_error(error, connection.lost), connection.doing)
-    return unanswered(connection, category, detail)
+    category, detail = _classify(_underlying_error(error, connection.lost), connection.operation)
+    return build_unanswered(connection, category, detail)
 
 
-def unanswered(connection: Connection, category: NoAnswer, detail: str) -> Unanswered:
+def build_unanswered(connection: Connection, category: NoAnswerReason, detail: str) -> FailedQuery:
     """Build the result for a failed Talos API call.
 
     Its message has the form `ADDRESS: OPERATION: WHAT HAPPENED, expected WHAT SHOULD HAVE HAPPENED`.
     """
     detail = printable(detail, _MAX_DETAIL_CHARS)
-    text = f"{connection.address}: {connection.doing}: {detail}, expected {_EXPECTED[category]}"
-    return Unanswered(category, text)
+    text = f"{connection.address}: {connection.operation}: {detail}, expected {_EXPECTED[category]}"
+    return FailedQuery(category, text)
 
 
-def refused(error: Exception) -> bool:
+def is_explicit_rejection(error: Exception) -> bool:
     """Return whether the machine explicitly rejected the request. A lost request does not count."""
     return isinstance(error, GRPCError) and error.status in _REJECTED_STATUSES
 
 
-def asks_for_a_certificate(error: Exception) -> bool:
+def requires_client_certificate(error: Exception) -> bool:
     """Return whether the server closed the connection because it got no client certificate."""
     if not isinstance(error, ssl.SSLError):
         return False
@@ -93,13 +93,13 @@ def _underlying_error(error: Exception, connection_error: BaseException | None) 
     return error
 
 
-def _classify(error: BaseException, operation: str) -> tuple[NoAnswer, str]:
+def _classify(error: BaseException, operation: str) -> tuple[NoAnswerReason, str]:
     """Return an error's category and description. `operation` is the connection phase or API call that failed."""
     match error:
         case ssl.SSLCertVerificationError():
             return _classify_certificate(error)
         case ssl.SSLEOFError() | ssl.SSLZeroReturnError():
-            return NoAnswer.UNREACHABLE, "the connection ended"
+            return NoAnswerReason.UNREACHABLE, "the connection ended"
         case ssl.SSLError():
             return _classify_handshake(_reason(error)) if operation == HANDSHAKE else _classify_alert(_reason(error))
         case GRPCError():
@@ -107,14 +107,14 @@ def _classify(error: BaseException, operation: str) -> tuple[NoAnswer, str]:
         case OSError() | TimeoutError():
             # asyncio replaces the system's error message with its own
             detail = os.strerror(error.errno) if error.errno else str(error) or type(error).__name__
-            category = NoAnswer.UNREACHABLE if _is_network_error(error) else NoAnswer.NOT_ASKED
+            category = NoAnswerReason.UNREACHABLE if _is_network_error(error) else NoAnswerReason.NOT_ASKED
             return category, detail
         case StreamTerminatedError():
-            return NoAnswer.UNREACHABLE, str(error)
-        case Nonsense() | NotHttp2():
-            return NoAnswer.BROKEN, str(error)
+            return NoAnswerReason.UNREACHABLE, str(error)
+        case InvalidResponse() | NotHttp2():
+            return NoAnswerReason.BROKEN, str(error)
         case _:
-            return NoAnswer.BROKEN, f"{type(error).__name__}: {error}"
+            return NoAnswerReason.BROKEN, f"{type(error).__name__}: {error}"
 
 
 def _is_network_error(error: OSError) -> bool:
@@ -126,39 +126,39 @@ def _is_network_error(error: OSError) -> bool:
     return isinstance(error, TimeoutError | ConnectionError) or error.errno in _HOST_DOWN_ERRNOS
 
 
-def _classify_certificate(error: ssl.SSLCertVerificationError) -> tuple[NoAnswer, str]:
+def _classify_certificate(error: ssl.SSLCertVerificationError) -> tuple[NoAnswerReason, str]:
     """Classify a server certificate that failed verification."""
     detail = f"its certificate: {error.verify_message}"
     if error.verify_code in _WRONG_NAME_CODES | _WRONG_TIME_CODES:
-        return NoAnswer.BROKEN, detail
-    return NoAnswer.UNKNOWN_AUTHORITY, f"{detail}: maintenance mode or another cluster's machine"
+        return NoAnswerReason.BROKEN, detail
+    return NoAnswerReason.UNKNOWN_AUTHORITY, f"{detail}: maintenance mode or another cluster's machine"
 
 
-def _classify_handshake(reason: str) -> tuple[NoAnswer, str]:
+def _classify_handshake(reason: str) -> tuple[NoAnswerReason, str]:
     """Classify a TLS error during the handshake, before the server is verified as a machine of this cluster."""
     if "ALERT" not in reason:
-        return NoAnswer.FOREIGN, f"a server that does not speak TLS ({reason})"
+        return NoAnswerReason.FOREIGN, f"a server that does not speak TLS ({reason})"
     if reason.endswith(_INCOMPATIBLE_SERVER_ALERTS):
-        return NoAnswer.FOREIGN, f"a TLS server, but not a Talos machine's ({reason})"
-    return NoAnswer.BROKEN, f"it ends the handshake ({reason})"
+        return NoAnswerReason.FOREIGN, f"a TLS server, but not a Talos machine's ({reason})"
+    return NoAnswerReason.BROKEN, f"it ends the handshake ({reason})"
 
 
-def _classify_alert(reason: str) -> tuple[NoAnswer, str]:
+def _classify_alert(reason: str) -> tuple[NoAnswerReason, str]:
     """Classify a TLS error that occurs after the handshake.
 
     The server is by then known to be a machine of this cluster.
     """
     for name, meaning in _CLIENT_CERTIFICATE_ALERTS.items():
         if "ALERT" in reason and reason.endswith(name):
-            return NoAnswer.DENIED, f"our client certificate is refused: {meaning} ({reason})"
-    return NoAnswer.BROKEN, f"no TLS as expected ({reason})"
+            return NoAnswerReason.DENIED, f"our client certificate is refused: {meaning} ({reason})"
+    return NoAnswerReason.BROKEN, f"no TLS as expected ({reason})"
 
 
 def _reason(error: ssl.SSLError) -> str:
     return error.reason or str(error)
 
 
-def _classify_status(status: Status) -> NoAnswer:
+def _classify_status(status: Status) -> NoAnswerReason:
     if status in _DENIED_STATUSES:
-        return NoAnswer.DENIED
-    return NoAnswer.UNREACHABLE if status in _UNAVAILABLE_STATUSES else NoAnswer.BROKEN
+        return NoAnswerReason.DENIED
+    return NoAnswerReason.UNREACHABLE if status in _UNAVAILABLE_STATUSES else NoAnswerReason.BROKEN

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol
 
-from guards.core.evidence import Answer, Credential, Round, Target, Unanswered
+from guards.core.evidence import Credential, FailedQuery, TalosAnswer, TalosAnswers, TalosTarget
 from guards.exits import Exit
 from guards.parameters import RebootMode
 from guards.shared.values import Installation
@@ -31,11 +31,11 @@ class NotConnected(TalosError):
     """The machine was unreachable, or is no longer the expected one. No reboot request was sent."""
 
 
-class Refused(TalosError):
+class RequestRejected(TalosError):
     """The machine explicitly rejected the request, so nothing was done."""
 
 
-class Unproven(TalosError):
+class OutcomeUnknown(TalosError):
     """The request got no definite response, so it is unknown whether it was carried out."""
 
 
@@ -45,7 +45,7 @@ class Channel(Protocol):
     def reboot(self, mode: RebootMode) -> None:
         """Send one reboot request and never retry it. A normal return does not prove that the machine has rebooted.
 
-        Raise `Refused` if the machine rejects the request, or `Unproven` without a definite response.
+        Raise `RequestRejected` if the machine rejects the request, or `OutcomeUnknown` without a definite response.
         """
         ...
 
@@ -59,14 +59,14 @@ class TalosMachines(Protocol):
         """Return the client certificate's roles and expiry. Raises NoCredential or BadCredential."""
         ...
 
-    def ask(self, targets: Iterable[Target]) -> Round:
+    def ask(self, targets: Iterable[TalosTarget]) -> TalosAnswers:
         """Query all targets in parallel, within a few seconds.
 
         An unresponsive machine is a result, not an exception.
         """
         ...
 
-    def connect(self, machine: Answer) -> Channel:
+    def connect(self, machine: TalosAnswer) -> Channel:
         """Connect to the machine that gave this answer.
 
         Raise NotConnected if it is unreachable, has rebooted since, or another machine now has its address.
@@ -77,7 +77,7 @@ class TalosMachines(Protocol):
 class TalosHosts(TalosMachines, Protocol):
     """The Talos API of hosts, which outlive their Machines."""
 
-    def identify(self, addresses: Mapping[str, Sequence[str]]) -> dict[str, list[Installation | Unanswered]]:
+    def identify(self, addresses: Mapping[str, Sequence[str]]) -> dict[str, list[Installation | FailedQuery]]:
         """Ask at every IP address of each host what runs there, in parallel and within a few seconds."""
         ...
 

@@ -9,7 +9,7 @@ from typing import TypeVar
 
 from google.protobuf.empty_pb2 import Empty
 
-from guards.core.evidence import Answer, EtcdView, Member
+from guards.core.evidence import EtcdView, Member, TalosAnswer
 from guards.shared.text import printable
 from guards.shared.values import Installation
 from guards.talos.connection import Connection
@@ -18,17 +18,17 @@ from guards.talos.methods import (
     ETCD_ALARM_LIST,
     ETCD_MEMBER_LIST,
     ETCD_STATUS,
-    GET,
+    GET_RESOURCE,
     HOSTNAME,
     SYSTEM_STAT,
     VERSION,
-    Nonsense,
+    InvalidResponse,
 )
 from guards.talos.talos_pb2 import CPUStat, EtcdMember, EtcdMemberAlarm, EtcdMemberListRequest
 
 T = TypeVar("T")
 
-LATEST_BOOT = 2**33
+MAX_BOOT_TIMESTAMP = 2**33
 """Upper bound for a plausible boot time, in Unix seconds (the year 2242)."""
 
 MACHINE_STATUS = GetRequest(namespace="runtime", type="MachineStatuses.runtime.talos.dev", id="machine")
@@ -38,16 +38,16 @@ SYSTEM_INFORMATION = GetRequest(
 IDENTITY = GetRequest(namespace="cluster", type="Identities.cluster.talos.dev", id="local")
 
 
-async def query_machine(connection: Connection) -> Answer:
+async def query_machine(connection: Connection) -> TalosAnswer:
     """Query the machine's hostname, version, boot time and status.
 
-    Raises `Nonsense`, or socket, TLS and grpclib errors.
+    Raises `InvalidResponse`, or socket, TLS and grpclib errors.
     """
     hostname = await _query_hostname(connection)
     version = await _query_version(connection)
     boot_time, uptime = await _query_boot_time_and_uptime(connection)
     stage, ready = await _query_status(connection)
-    return Answer(
+    return TalosAnswer(
         address=connection.address,
         hostname=hostname,
         version=version,
@@ -58,20 +58,20 @@ async def query_machine(connection: Connection) -> Answer:
     )
 
 
-async def hostname_and_boot_time(connection: Connection) -> tuple[str, int]:
+async def query_hostname_and_boot_time(connection: Connection) -> tuple[str, int]:
     """Return the machine's hostname and boot time, which together identify one boot of one machine.
 
-    Raises `Nonsense` for an invalid response, or socket, TLS and grpclib errors.
+    Raises `InvalidResponse` for an invalid response, or socket, TLS and grpclib errors.
     """
     hostname = await _query_hostname(connection)
     boot_time, _ = await _query_boot_time_and_uptime(connection)
     return hostname, boot_time
 
 
-async def installation(connection: Connection) -> Installation:
+async def query_installation(connection: Connection) -> Installation:
     """Query which host, installation and boot answer on this connection.
 
-    Raises `Nonsense` for an invalid response, or socket, TLS and grpclib errors.
+    Raises `InvalidResponse` for an invalid response, or socket, TLS and grpclib errors.
     """
     uuid = SystemInformationSpec.FromString(await _get_resource_spec(connection, SYSTEM_INFORMATION)).uuid
     node_id = IdentitySpec.FromString(await _get_resource_spec(connection, IDENTITY)).node_id
@@ -86,7 +86,7 @@ async def installation(connection: Connection) -> Installation:
 async def query_etcd(connection: Connection) -> EtcdView:
     """Query the status, alarms and member list of this machine's etcd member.
 
-    Raises `Nonsense` for an invalid response, or socket, TLS and grpclib errors.
+    Raises `InvalidResponse` for an invalid response, or socket, TLS and grpclib errors.
     """
     status_reply = await ETCD_STATUS(connection, Empty())
     status = _only_message(status_reply.messages).member_status
@@ -121,9 +121,9 @@ async def _query_version(connection: Connection) -> str:
 
 async def _get_resource_spec(connection: Connection, request: GetRequest) -> bytes:
     """Get a Talos resource, and return its spec as a serialized protobuf message."""
-    resource = (await GET(connection, request)).resource
+    resource = (await GET_RESOURCE(connection, request)).resource
     if resource.metadata.type != request.type or not resource.HasField("spec"):
-        raise Nonsense(f"resource of type {printable(resource.metadata.type, limit=60)!r}")
+        raise InvalidResponse(f"resource of type {printable(resource.metadata.type, limit=60)!r}")
     return resource.spec.proto_spec
 
 
@@ -135,8 +135,8 @@ async def _query_boot_time_and_uptime(connection: Connection) -> tuple[int, time
     """
     reply = await SYSTEM_STAT(connection, Empty())
     stat = _only_message(reply.messages)
-    if stat.boot_time >= LATEST_BOOT:
-        raise Nonsense(f"boot time {stat.boot_time}")
+    if stat.boot_time >= MAX_BOOT_TIMESTAMP:
+        raise InvalidResponse(f"boot time {stat.boot_time}")
     boot_time = _require_value("boot time", stat.boot_time)
 
     counters = [float(getattr(stat.cpu_total, field.name)) for field in CPUStat.DESCRIPTOR.fields]
@@ -158,11 +158,11 @@ async def _query_status(connection: Connection) -> tuple[str, bool]:
 
 
 def _parse_members(rows: Sequence[EtcdMember]) -> tuple[Member, ...]:
-    """Return etcd's members, sorted by ID. Raise `Nonsense` if there are none, or if an ID is missing or repeated."""
+    """Return etcd's members, sorted by ID. Raise `InvalidResponse` if there are none, or if an ID is missing or repeated."""
     ids = sorted(row.id for row in rows)
     has_duplicates = len(set(ids)) < len(ids)
     if not ids or 0 in ids or has_duplicates:
-        raise Nonsense(f"member ids {ids}")
+        raise InvalidResponse(f"member ids {ids}")
 
     ordered = sorted(rows, key=lambda row: row.id)
     return tuple(Member(row.id, printable(row.hostname, limit=253), row.is_learner, _peer_urls(row)) for row in ordered)
@@ -180,12 +180,12 @@ def _alarm_name(row: EtcdMemberAlarm) -> str:
 def _only_message(messages: Sequence[T]) -> T:
     """Return the single entry of a reply. Talos sends one entry per machine, and only one machine was asked."""
     if len(messages) != 1:
-        raise Nonsense(f"{len(messages)} messages instead of one")
+        raise InvalidResponse(f"{len(messages)} messages instead of one")
     return messages[0]
 
 
 def _require_value(name: str, value: T) -> T:
-    """Return `value`, or raise `Nonsense` if it is zero or empty, which means that the field was not sent."""
+    """Return `value`, or raise `InvalidResponse` if it is zero or empty, which means that the field was not sent."""
     if not value:
-        raise Nonsense(f"no {name}")
+        raise InvalidResponse(f"no {name}")
     return value

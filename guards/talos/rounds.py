@@ -9,21 +9,21 @@ from dataclasses import dataclass
 from ssl import SSLContext
 from typing import Any, NamedTuple, TypeVar
 
-from guards.core.evidence import Answer, EtcdView, NoAnswer, Target, Unanswered, is_ip, same_host
+from guards.core.evidence import EtcdView, FailedQuery, NoAnswerReason, TalosAnswer, TalosTarget, is_ip, is_same_host
 from guards.talos.authority import inspect_certificate
-from guards.talos.connection import Connection, Limits, within
-from guards.talos.no_answer import silent
+from guards.talos.connection import Connection, Limits, with_timeout
+from guards.talos.no_answer import classify_failure
 from guards.talos.questions import query_etcd, query_machine
 
 T = TypeVar("T")
 
 _PRECEDENCE = (
-    NoAnswer.DENIED,
-    NoAnswer.UNKNOWN_AUTHORITY,
-    NoAnswer.BROKEN,
-    NoAnswer.UNREACHABLE,
-    NoAnswer.NOT_ASKED,
-    NoAnswer.FOREIGN,
+    NoAnswerReason.DENIED,
+    NoAnswerReason.UNKNOWN_AUTHORITY,
+    NoAnswerReason.BROKEN,
+    NoAnswerReason.UNREACHABLE,
+    NoAnswerReason.NOT_ASKED,
+    NoAnswerReason.FOREIGN,
 )
 """The reasons why a Talos query can fail, in order of precedence.
 
@@ -35,11 +35,13 @@ over an address that has no route (IPv6) or belongs to an unrelated host, but lo
 class Responses(NamedTuple):
     """A machine's responses about itself and about its etcd member."""
 
-    machine: Answer | Unanswered
-    etcd: EtcdView | Unanswered
+    machine: TalosAnswer | FailedQuery
+    etcd: EtcdView | FailedQuery
 
 
-async def ask_all(targets: Sequence[Target], tls: SSLContext, port: int, limits: Limits) -> dict[str, Responses]:
+async def query_all_machines(
+    targets: Sequence[TalosTarget], tls: SSLContext, port: int, limits: Limits
+) -> dict[str, Responses]:
     """Query all the given machines in parallel over the Talos API, and return the results by Machine UID.
 
     Each result has a part about the machine and a part about etcd. The etcd part applies only to control-plane
@@ -53,7 +55,7 @@ async def ask_all(targets: Sequence[Target], tls: SSLContext, port: int, limits:
         await asyncio.wait(tasks.values(), timeout=limits.round)  # does not wait for tasks that time out
 
     message = f"no complete response within {limits.round:.3g} s, expected one from each machine"
-    timeout = Unanswered(NoAnswer.UNREACHABLE, message)
+    timeout = FailedQuery(NoAnswerReason.UNREACHABLE, message)
     timed_out = Responses(machine=timeout, etcd=timeout)
     return {uid: task.result() if task.done() else timed_out for uid, task in tasks.items()}
 
@@ -62,8 +64,8 @@ async def ask_all(targets: Sequence[Target], tls: SSLContext, port: int, limits:
 class _Query:
     """The Talos API queries to one target machine, at each of its addresses."""
 
-    target: Target
-    targets: Sequence[Target]
+    target: TalosTarget
+    targets: Sequence[TalosTarget]
     """All machines that are being queried, to recognize a response from one of the others."""
     tls: SSLContext
     port: int
@@ -80,11 +82,11 @@ class _Query:
         tasks = [asyncio.create_task(self._ask_at(address, deadline)) for address in addresses]
 
         from_other_machines: list[Responses] = []
-        failures: list[Unanswered] = []
+        failures: list[FailedQuery] = []
         try:
             for task in tasks:
                 responses = await task
-                if isinstance(responses.machine, Unanswered):
+                if isinstance(responses.machine, FailedQuery):
                     failures.append(responses.machine)
                 elif self._is_target(responses.machine):
                     return responses
@@ -106,72 +108,74 @@ class _Query:
         """Query the machine at one address, and then its etcd member if it is the expected control-plane machine."""
         async with Connection(address, self.port, self.tls, self.limits) as connection:
             machine = await _result_or_failure(connection, deadline, self._open_and_ask(connection))
-            if isinstance(machine, Unanswered):
+            if isinstance(machine, FailedQuery):
                 failure = await _diagnose(connection, deadline, machine)
                 return Responses(machine=failure, etcd=failure)
             if not self._is_target(machine):
                 return Responses(machine, etcd=_wrong_machine_failure(machine, self.target))
             if not self.target.control_plane:
-                no_etcd = Unanswered(NoAnswer.NOT_ASKED, f"{address}: a worker, expected no etcd member")
+                no_etcd = FailedQuery(NoAnswerReason.NOT_ASKED, f"{address}: a worker, expected no etcd member")
                 return Responses(machine, no_etcd)
 
             etcd = await _result_or_failure(connection, deadline, query_etcd(connection))
             return Responses(machine, etcd)
 
-    async def _open_and_ask(self, connection: Connection) -> Answer:
+    async def _open_and_ask(self, connection: Connection) -> TalosAnswer:
         await connection.open()
         return await query_machine(connection)
 
-    def _is_target(self, machine: Answer) -> bool:
+    def _is_target(self, machine: TalosAnswer) -> bool:
         """Return whether a Talos API response came from the machine that was queried, and not from another machine.
 
         The hostname in the response must match the queried machine's Node name. If that machine has no Node yet, any
         hostname is accepted except another machine's Node name.
         """
         if self.target.node:
-            return same_host(machine.hostname, self.target.node)
-        return not any(same_host(machine.hostname, other.node) for other in self.targets if other.node)
+            return is_same_host(machine.hostname, self.target.node)
+        return not any(is_same_host(machine.hostname, other.node) for other in self.targets if other.node)
 
 
-async def _result_or_failure(connection: Connection, deadline: float, query: Coroutine[Any, Any, T]) -> T | Unanswered:
-    """Return the coroutine's result, or an `Unanswered` if it fails or times out.
+async def _result_or_failure(connection: Connection, deadline: float, query: Coroutine[Any, Any, T]) -> T | FailedQuery:
+    """Return the coroutine's result, or an `FailedQuery` if it fails or times out.
 
     A machine's failure is never raised.
     """
     try:
-        return await within(deadline - _loop_time(), query)
+        return await with_timeout(deadline - _loop_time(), query)
     except Exception as error:
-        return silent(error, connection)
+        return classify_failure(error, connection)
 
 
-async def _diagnose(connection: Connection, deadline: float, failure: Unanswered) -> Unanswered:
+async def _diagnose(connection: Connection, deadline: float, failure: FailedQuery) -> FailedQuery:
     """Refine an unknown-CA failure by inspecting the server's certificate. Return any other failure unchanged."""
-    if failure.why is not NoAnswer.UNKNOWN_AUTHORITY:
+    if failure.why is not NoAnswerReason.UNKNOWN_AUTHORITY:
         return failure
     try:
-        return await within(deadline - _loop_time(), inspect_certificate(connection, failure))
+        return await with_timeout(deadline - _loop_time(), inspect_certificate(connection, failure))
     except Exception:  # inconclusive: keep the original failure
         return failure
 
 
-def _merge_failures(failures: Sequence[Unanswered]) -> Unanswered:
+def _merge_failures(failures: Sequence[FailedQuery]) -> FailedQuery:
     """Merge the failures at a machine's addresses into one.
 
     It keeps all their messages and the most informative reason, such as DENIED over UNREACHABLE.
     """
     ordered = sorted(failures, key=lambda failure: _PRECEDENCE.index(failure.why))
-    return Unanswered(ordered[0].why, "; ".join(failure.text for failure in ordered))
+    return FailedQuery(ordered[0].why, "; ".join(failure.text for failure in ordered))
 
 
 def _loop_time() -> float:
     return asyncio.get_running_loop().time()
 
 
-def _wrong_machine_failure(machine: Answer, target: Target) -> Unanswered:
+def _wrong_machine_failure(machine: TalosAnswer, target: TalosTarget) -> FailedQuery:
     expected = target.node or "a machine that is not another Node"
-    return Unanswered(NoAnswer.BROKEN, f"{machine.address}: {machine.hostname} answers here, expected {expected}")
+    return FailedQuery(
+        NoAnswerReason.BROKEN, f"{machine.address}: {machine.hostname} answers here, expected {expected}"
+    )
 
 
-def _no_address_failure(target: Target) -> Unanswered:
+def _no_address_failure(target: TalosTarget) -> FailedQuery:
     addresses = ", ".join(target.addresses) or "none"
-    return Unanswered(NoAnswer.NOT_ASKED, f"{target.name}: addresses {addresses}; expected an IP address")
+    return FailedQuery(NoAnswerReason.NOT_ASKED, f"{target.name}: addresses {addresses}; expected an IP address")

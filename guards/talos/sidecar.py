@@ -9,9 +9,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from guards.talos.talosctl import Unavailable, session
+from guards.talos.talosctl import TalosctlUnavailable, talosctl_session
 
-PATIENCE = 30.0
+DELIVERY_TIMEOUT_SECONDS = 30.0
 """Seconds to wait for the sidecar to pull its image and copy talosctl.
 
 After a timeout, the step looks for talosctl again the next time that it evaluates the preconditions.
@@ -21,17 +21,19 @@ After a timeout, the step looks for talosctl again the next time that it evaluat
 _POLL_INTERVAL_SECONDS = 0.5
 
 
-def delivered(program: Path, stop: threading.Event, timeout: float = PATIENCE) -> Callable[[], Path]:
+def make_talosctl_waiter(
+    program: Path, stop: threading.Event, timeout: float = DELIVERY_TIMEOUT_SECONDS
+) -> Callable[[], Path]:
     """Return a function that waits until the sidecar has copied talosctl to `program`.
 
-    That function raises `Unavailable` after `timeout` seconds.
+    That function raises `TalosctlUnavailable` after `timeout` seconds.
     """
     deadline = time.monotonic() + timeout
 
     def wait() -> Path:
         while not _is_executable(program):
             if time.monotonic() >= deadline or stop.wait(_POLL_INTERVAL_SECONDS):
-                raise Unavailable(
+                raise TalosctlUnavailable(
                     "the container talosctl has not delivered its program; see `kubectl describe pod` of this step, "
                     "and set preconditions.talosctl to an image that the nodes can pull"
                 )
@@ -45,7 +47,7 @@ def _is_executable(program: Path) -> bool:
 
     Linux does not execute a file while it is open for writing, so an unfinished copy is never used.
     """
-    with suppress(OSError, Unavailable), session(program) as talosctl:
+    with suppress(OSError, TalosctlUnavailable), talosctl_session(program) as talosctl:
         program.chmod(0o755)
         return bool(talosctl.version)
     return False

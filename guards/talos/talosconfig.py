@@ -17,7 +17,7 @@ import yaml
 
 from guards.core.evidence import Credential
 from guards.shared.text import printable
-from guards.talos.certificate import from_pem, values
+from guards.talos.certificate import attribute_values, parse_pem
 from guards.talos.ports import BadCredential, NoCredential
 
 
@@ -30,12 +30,12 @@ class Login:
     """Presents the client certificate, and accepts only what this cluster's CA issued for the dialed address."""
 
 
-def load(path: Path, now: datetime) -> Login:
+def load_talosconfig(path: Path, now: datetime) -> Login:
     """Read and validate a talosconfig file. Raises NoCredential or BadCredential."""
-    return judged(path, _read_file(path), now)
+    return validate_talosconfig(path, _read_file(path), now)
 
 
-def judged(path: Path, content: bytes, now: datetime) -> Login:
+def validate_talosconfig(path: Path, content: bytes, now: datetime) -> Login:
     """Validate the content of a talosconfig. `path` is used only in messages. Raises BadCredential."""
     context = _parse_current_context(path, content)
     ca = _decode_pem(path, context, "ca")
@@ -109,20 +109,22 @@ def _decode_pem(path: Path, context: Mapping[str, object], name: str) -> bytes:
 def _validate_certificate(path: Path, crt: bytes, now: datetime) -> Credential:
     """Validate the client certificate, and return its roles and expiry."""
     try:
-        certificate = from_pem(crt)
+        certificate = parse_pem(crt)
     except ValueError as error:
         raise _credential_error(path, "`crt` of its context is not a certificate", "a client certificate") from error
 
-    if not certificate.begin <= now < certificate.end:
-        problem = f"its client certificate is valid from {certificate.begin:%FT%TZ} to {certificate.end:%FT%TZ}"
+    if not certificate.not_before <= now < certificate.not_after:
+        problem = (
+            f"its client certificate is valid from {certificate.not_before:%FT%TZ} to {certificate.not_after:%FT%TZ}"
+        )
         raise _credential_error(path, problem, f"one that is valid now, {now:%FT%TZ}")
 
-    roles = values(certificate.subject, "O")
+    roles = attribute_values(certificate.subject, "O")
     if not roles:
         raise _credential_error(
             path, "its client certificate has no Organization, and so no role", "the role os:operator"
         )
-    return Credential(tuple(printable(role, 60) for role in roles), certificate.end)
+    return Credential(tuple(printable(role, 60) for role in roles), certificate.not_after)
 
 
 def _build_tls_context(path: Path, ca: bytes, crt: bytes, key: bytes) -> ssl.SSLContext:

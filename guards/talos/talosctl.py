@@ -13,16 +13,16 @@ from pathlib import Path
 
 from guards.shared.text import printable
 
-SWITCH = "CAPI_ROLLOUT_TALOSCTL"
+TALOSCTL_ENV_VAR = "CAPI_ROLLOUT_TALOSCTL"
 """Name of the environment variable that selects the talosctl executable. The value `off` disables talosctl."""
-TIMEOUT = 60
+TIMEOUT_SECONDS = 60
 _UNKNOWN_KEY_OR_KIND = re.compile(r"unknown keys found|not registered")
 _NO_DISK = re.compile(r"either install disk or diskSelector should be defined|install instructions are required.*")
 _HEADING = re.compile(r"\d+ errors? occurred:$")
 _FILE_ERROR = re.compile(r"(open|read|write) \S+\.yaml: ")
 
 
-class Unavailable(Exception):
+class TalosctlUnavailable(Exception):
     """talosctl is missing or failed to run, so the patches could not be validated.
 
     The message gives the reason and quotes no patch.
@@ -30,7 +30,7 @@ class Unavailable(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Base:
+class BaseConfig:
     """The unpatched Talos machine configuration to which patches are applied for validation."""
 
     machine_type: str
@@ -38,7 +38,7 @@ class Base:
     kubernetes_version: str = ""
     data: str = field(default="", repr=False)
     """The text of a complete Talos configuration to patch. If empty, a configuration is generated."""
-    installs: bool = True
+    bare_metal: bool = True
     """Whether to validate for bare metal. A missing install disk is not reported, because Sidero may add it."""
 
 
@@ -46,13 +46,13 @@ class Base:
 class Rejection:
     """Why talosctl rejects a patched configuration, and which patch is to blame."""
 
-    patch: int
+    patch_index: int
     """Index of the patch that makes the configuration invalid, or -1 if it is already invalid without patches."""
     message: str = field(default="", repr=False)
     """The full error output of talosctl. It can quote secrets."""
 
     @property
-    def may_be_newer(self) -> bool:
+    def may_need_newer_talos(self) -> bool:
         """True if talosctl reported an unknown key or kind, which a newer Talos version might accept."""
         return bool(_UNKNOWN_KEY_OR_KIND.search(self.message))
 
@@ -60,23 +60,23 @@ class Rejection:
 class Talosctl:
     """A wrapper that runs talosctl to validate patches.
 
-    Its methods raise `Unavailable` if talosctl fails for a reason other than a bad patch.
+    Its methods raise `TalosctlUnavailable` if talosctl fails for a reason other than a bad patch.
     """
 
     def __init__(self, program: str, folder: Path) -> None:
         self._program = program
         self._folder = folder
-        self._base_files: dict[Base, str] = {}
-        self._cached_errors: dict[tuple[Base, tuple[str, ...]], str] = {}
+        self._base_files: dict[BaseConfig, str] = {}
+        self._cached_errors: dict[tuple[BaseConfig, tuple[str, ...]], str] = {}
 
     @cached_property
     def version(self) -> str:
         match = re.search(r"v\d+\.\d+\S*", self._check_output("version", "--client", "--short"))
         if not match:
-            raise Unavailable(f"{self._program} printed no version")
+            raise TalosctlUnavailable(f"{self._program} printed no version")
         return match[0]
 
-    def rejection_of(self, base: Base, patches: Sequence[str]) -> Rejection | None:
+    def find_rejection(self, base: BaseConfig, patches: Sequence[str]) -> Rejection | None:
         """Return why Talos rejects this configuration with these patches, or None."""
         message = self._validation_error(base, patches)
         if not message:
@@ -84,7 +84,9 @@ class Talosctl:
 
         generated_config = replace(base, data="")
         if self._validation_error(generated_config, patches=()):
-            raise Unavailable(f"talosctl {self.version} rejects a configuration that it generated; use another version")
+            raise TalosctlUnavailable(
+                f"talosctl {self.version} rejects a configuration that it generated; use another version"
+            )
 
         # Drop patches from the end until the error changes. The last one dropped has caused it.
         culprit = len(patches) - 1
@@ -92,12 +94,12 @@ class Talosctl:
             culprit -= 1
         return Rejection(culprit, message)
 
-    def knows(self, document: str) -> bool:
+    def knows_all_keys(self, document: str) -> bool:
         """Return whether talosctl recognizes every key in a Talos config document. Invalid values are ignored."""
         self._write("keys.yaml", document)
         return "unknown keys found" not in self._run("validate", "--mode", "cloud", "--config", "keys.yaml").stderr
 
-    def _base_file(self, base: Base) -> str:
+    def _base_file(self, base: BaseConfig) -> str:
         """Return the name of the file with the unpatched configuration, which is created on first use."""
         if base not in self._base_files:
             name = f"base-{len(self._base_files)}.yaml"
@@ -108,7 +110,7 @@ class Talosctl:
             self._base_files[base] = name
         return self._base_files[base]
 
-    def _generate(self, base: Base, name: str) -> None:
+    def _generate(self, base: BaseConfig, name: str) -> None:
         """Generate a machine configuration with throwaway secrets, and write it to the file `name`."""
         if not (self._folder / "secrets.yaml").exists():
             # Use the secrets of v1.5, because newer ones include an RSA key that takes a second to generate.
@@ -122,14 +124,14 @@ class Talosctl:
             flags.append(f"--kubernetes-version={base.kubernetes_version.removeprefix('v')}")
         self._check_output("gen", "config", "validation", "https://127.0.0.1:6443", *flags)
 
-    def _validation_error(self, base: Base, patches: Sequence[str]) -> str:
+    def _validation_error(self, base: BaseConfig, patches: Sequence[str]) -> str:
         """Return talosctl's error for the patched configuration, or "" if it is valid. Results are cached."""
         key = base, tuple(patches)
         if key not in self._cached_errors:
             self._cached_errors[key] = self._patch_and_validate(base, patches)
         return self._cached_errors[key]
 
-    def _patch_and_validate(self, base: Base, patches: Sequence[str]) -> str:
+    def _patch_and_validate(self, base: BaseConfig, patches: Sequence[str]) -> str:
         """Apply the patches and validate the result. Return talosctl's error, or "" if the result is valid."""
         flags = []
         for number, text in enumerate(patches):
@@ -138,13 +140,13 @@ class Talosctl:
 
         process = self._run("machineconfig", "patch", self._base_file(base), *flags, "--output", "patched.yaml")
         if process.returncode == 0:
-            mode = "metal" if base.installs else "cloud"
+            mode = "metal" if base.bare_metal else "cloud"
             process = self._run("validate", "--mode", mode, "--config", "patched.yaml")
 
         has_crashed = process.returncode not in (0, 1)
         if has_crashed or _FILE_ERROR.match(process.stderr):
             # Leave talosctl's output out of the message, because it can quote a secret from a patch.
-            raise Unavailable(
+            raise TalosctlUnavailable(
                 f"talosctl ended with code {process.returncode} and no verdict; check its memory and temporary "
                 "folder, or use another version"
             )
@@ -154,13 +156,15 @@ class Talosctl:
         try:
             (self._folder / name).write_bytes(text.encode())
         except OSError as error:
-            raise Unavailable(f"the files for talosctl cannot be written ({error.strerror})") from error
+            raise TalosctlUnavailable(f"the files for talosctl cannot be written ({error.strerror})") from error
 
     def _check_output(self, *arguments: str) -> str:
         """Run a talosctl command that must succeed, and return its output."""
         process = self._run(*arguments)
         if process.returncode:
-            raise Unavailable(f"talosctl {' '.join(arguments[:2])} failed: {printable(_error_output(process), 200)}")
+            raise TalosctlUnavailable(
+                f"talosctl {' '.join(arguments[:2])} failed: {printable(_error_output(process), 200)}"
+            )
         return process.stdout
 
     def _run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
@@ -175,13 +179,13 @@ class Talosctl:
                 capture_output=True,
                 encoding="utf-8",
                 errors="replace",
-                timeout=TIMEOUT,
+                timeout=TIMEOUT_SECONDS,
                 check=False,
             )
         except subprocess.TimeoutExpired as error:
-            raise Unavailable(f"{self._program} did not finish within {TIMEOUT} seconds") from error
+            raise TalosctlUnavailable(f"{self._program} did not finish within {TIMEOUT_SECONDS} seconds") from error
         except OSError as error:
-            raise Unavailable(f"{self._program} cannot be run ({error.strerror})") from error
+            raise TalosctlUnavailable(f"{self._program} cannot be run ({error.strerror})") from error
 
 
 def _error_output(process: subprocess.CompletedProcess[str]) -> str:
@@ -196,23 +200,23 @@ def _without_disk_errors(message: str) -> str:
     return "\n".join(line for line in lines if not _NO_DISK.fullmatch(line.strip("\t* ")))
 
 
-def installed() -> Path:
-    """Return the path of the locally installed talosctl. Raise `Unavailable` if it is missing or disabled."""
-    name = os.environ.get(SWITCH) or "talosctl"
+def find_talosctl() -> Path:
+    """Return the path of the locally installed talosctl. Raise `TalosctlUnavailable` if it is missing or disabled."""
+    name = os.environ.get(TALOSCTL_ENV_VAR) or "talosctl"
     if name == "off":
-        raise Unavailable(f"{SWITCH} is off")
+        raise TalosctlUnavailable(f"{TALOSCTL_ENV_VAR} is off")
     program = shutil.which(name)
     if program is None:
-        raise Unavailable(f"{name} is not on PATH")
+        raise TalosctlUnavailable(f"{name} is not on PATH")
     return Path(program).absolute()
 
 
 @contextmanager
-def session(program: Path | None = None) -> Iterator[Talosctl]:
+def talosctl_session(program: Path | None = None) -> Iterator[Talosctl]:
     """Yield a Talosctl wrapper that works in a temporary folder, which is deleted afterwards.
 
-    `program` defaults to the locally installed talosctl. Raises `Unavailable` if there is none.
+    `program` defaults to the locally installed talosctl. Raises `TalosctlUnavailable` if there is none.
     """
-    program = program or installed()
+    program = program or find_talosctl()
     with tempfile.TemporaryDirectory(prefix="capi-rollout-") as folder:
         yield Talosctl(str(program), Path(folder))

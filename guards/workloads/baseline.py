@@ -9,19 +9,19 @@ from datetime import timedelta
 
 from guards.core.workloads import Baseline, Workload
 from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, Controller, controller_of
-from guards.workloads.needs import HOSTNAME, Needs, NodeOffer, label_key
+from guards.workloads.needs import HOSTNAME_LABEL, NodeCapabilities, NodeRequirements, label_key
 from guards.workloads.pods import Pod
-from guards.workloads.view import View, pods_of_controller, pods_of_controller_on, pods_of_owner
+from guards.workloads.view import WorkloadView, pods_of_controller, pods_of_controller_on, pods_of_owner
 
-MOST_WORKLOADS = 250
+MAX_WORKLOADS = 250
 """The most workloads in one baseline. It is stored in the Lease and the RolloutPermit, whose sizes are limited."""
-FEW_REPLICAS = 50
+MAX_REPLICAS_TO_LIST = 50
 """The largest workload whose pods are all listed. That many pods fit into one response."""
-JUST_STARTED = timedelta(seconds=10)
+MIN_READY_TIME = timedelta(seconds=10)
 """How long a pod must have been Ready to count as working. A newer pod may be about to crash."""
 
 
-def baseline_of(view: View, node_name: str) -> Baseline:
+def read_node_baseline(view: WorkloadView, node_name: str) -> Baseline:
     """Return the Node's baseline, with the DaemonSets first."""
     node = view.node(node_name)
     pods_by_owner: dict[tuple[str, str, str], list[Pod]] = {}
@@ -38,21 +38,21 @@ def baseline_of(view: View, node_name: str) -> Baseline:
     workloads = sorted(by_name.values(), key=lambda workload: (workload.kind != DAEMON_SET, str(workload)))
     return Baseline(
         node=node_name,
-        hostname=node.labels.get(HOSTNAME, ""),
+        hostname=node.labels.get(HOSTNAME_LABEL, ""),
         read_at=view.now.replace(microsecond=0),
-        workloads=tuple(workloads[:MOST_WORKLOADS]),
-        omitted=len(workloads[MOST_WORKLOADS:]),
+        workloads=tuple(workloads[:MAX_WORKLOADS]),
+        omitted=len(workloads[MAX_WORKLOADS:]),
     )
 
 
 def _is_reliably_ready(pod: Pod) -> bool:
     # A time far in the future shows only that the Node's clock is wrong.
-    return pod.works and (pod.ready_for is None or abs(pod.ready_for) >= JUST_STARTED)
+    return pod.works and (pod.ready_for is None or abs(pod.ready_for) >= MIN_READY_TIME)
 
 
-def _build_workload(view: View, node: NodeOffer, pods: list[Pod]) -> Workload | None:
+def _build_workload(view: WorkloadView, node: NodeCapabilities, pods: list[Pod]) -> Workload | None:
     """Return what is expected of the owner of these pods, or None if nothing is."""
-    needs = Needs()
+    needs = NodeRequirements()
     for pod in pods:
         needs |= pod.needs
 
@@ -76,7 +76,9 @@ def _build_workload(view: View, node: NodeOffer, pods: list[Pod]) -> Workload | 
     return replace(owner, ready=ready, broken=len(peers) - ready, selector=selector)
 
 
-def _build_controller_workload(view: View, node: NodeOffer, controller: Controller, needs: Needs) -> Workload:
+def _build_controller_workload(
+    view: WorkloadView, node: NodeCapabilities, controller: Controller, needs: NodeRequirements
+) -> Workload:
     """Return the baseline entry for a DaemonSet, Deployment or StatefulSet."""
     if controller.kind == DAEMON_SET:
         needs |= controller.needs  # in its pods, the name of the Node has replaced the template's node affinity
@@ -98,13 +100,13 @@ def _build_controller_workload(view: View, node: NodeOffer, controller: Controll
     return _with_needs(workload, needs, node)
 
 
-def _count_working_replicas(view: View, node: NodeOffer, controller: Controller) -> int:
+def _count_working_replicas(view: WorkloadView, node: NodeCapabilities, controller: Controller) -> int:
     """Count the controller's replicas that work now. The result is at least 1.
 
     The controller's status counts a pod as Ready between two crashes, so such pods are subtracted. For a large
     workload, only the pods on this Node are examined.
     """
-    if 1 < controller.replicas <= FEW_REPLICAS:
+    if 1 < controller.replicas <= MAX_REPLICAS_TO_LIST:
         pods = pods_of_controller(view, controller)
     else:
         pods = pods_of_controller_on(view, controller, node.name)
@@ -117,7 +119,7 @@ def _count_working_replicas(view: View, node: NodeOffer, controller: Controller)
     return max(ready, 1)  # the pod on this Node works, even if the status lags
 
 
-def _is_tied_to_node(node: NodeOffer, needs: Needs) -> bool:
+def _is_tied_to_node(node: NodeCapabilities, needs: NodeRequirements) -> bool:
     """Return whether these needs select the Node by a value that its successor is not expected to have."""
     for requirement in needs.labels:
         if "=" in requirement and node.has_label(requirement) and node.is_volatile(label_key(requirement)):
@@ -125,7 +127,7 @@ def _is_tied_to_node(node: NodeOffer, needs: Needs) -> bool:
     return False
 
 
-def _with_needs(workload: Workload, needs: Needs, node: NodeOffer) -> Workload:
+def _with_needs(workload: Workload, needs: NodeRequirements, node: NodeCapabilities) -> Workload:
     """Return the workload with the labels and resources that it needs and that the Node has.
 
     If a label's value changes with every replacement, as a serial number does, only its key is recorded.
@@ -133,7 +135,7 @@ def _with_needs(workload: Workload, needs: Needs, node: NodeOffer) -> Workload:
     labels = set()
     for requirement in needs.labels:
         key = label_key(requirement)
-        if key != HOSTNAME and node.has_label(requirement):
+        if key != HOSTNAME_LABEL and node.has_label(requirement):
             labels.add(key if node.is_volatile(key) else requirement)
     return replace(workload, labels=tuple(sorted(labels)), resources=tuple(sorted(needs.resources & node.resources)))
 

@@ -7,12 +7,12 @@ and its pod stays Pending. Such a claim is "stranded".
 from dataclasses import dataclass
 
 from guards.core.workloads import Baseline
-from guards.storage.unguarded.decision import BoundVolume, Policy, may_be_lost
-from guards.storage.unguarded.drivers import Cephs, Place, backend_of
-from guards.storage.volumes import Term
-from guards.workloads.needs import NodeOffer
+from guards.storage.unguarded.decision import BoundVolume, VolumePolicy, may_be_lost
+from guards.storage.unguarded.drivers import CephLocations, DataLocation, identify_backend
+from guards.storage.volumes import AffinityTerm
+from guards.workloads.needs import NodeCapabilities
 from guards.workloads.pods import Pod
-from guards.workloads.view import View
+from guards.workloads.view import WorkloadView
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,8 +28,8 @@ class StrandedClaim:
     """Whether the volume may still exist, because a Node has the old name, as after an in-place update."""
 
 
-def stranded_claims(
-    view: View, baseline: Baseline, successor: NodeOffer, pod: Pod, policy: Policy
+def find_stranded_claims(
+    view: WorkloadView, baseline: Baseline, successor: NodeCapabilities, pod: Pod, policy: VolumePolicy
 ) -> list[StrandedClaim]:
     """Return the Pending pod's claims whose volumes are pinned to the baseline's Node."""
     if not pod.awaits_volumes:
@@ -45,10 +45,10 @@ def stranded_claims(
             continue
         if not all(_selects_only_the_old_node(term, baseline) for term in volume.terms):
             continue
-        if not pod.node and successor.meets_any(volume.terms):
+        if not pod.node and successor.matches_any_term(volume.terms):
             continue  # the volume fits the successor, so the pod is unscheduled for another reason
-        backend = backend_of(volume.source, set(), Cephs())
-        if backend.place is Place.EXTERNAL:
+        backend = identify_backend(volume.source, set(), CephLocations())
+        if backend.place is DataLocation.EXTERNAL:
             continue  # the data is on external storage, in a zone that happens to have the Node's name
         bound = BoundVolume(volume, backend, frozenset({baseline.node}), is_located=True)
         stranded.append(
@@ -59,7 +59,7 @@ def stranded_claims(
     return stranded
 
 
-def _selects_only_the_old_node(term: Term, baseline: Baseline) -> bool:
+def _selects_only_the_old_node(term: AffinityTerm, baseline: Baseline) -> bool:
     """Return whether a term of a volume's node affinity requires the old Node's name or hostname."""
     for _, operator, values in (*term.labels, *term.fields):
         if operator == "In" and values in ((baseline.node,), (baseline.hostname,)):

@@ -10,15 +10,15 @@ from itertools import islice
 
 from guards.core.workloads import Baseline, Comparison, Regression, Workload
 from guards.shared.preconditions import is_waived
-from guards.storage.unguarded.decision import Policy
+from guards.storage.unguarded.decision import VolumePolicy
 from guards.workloads import messages
-from guards.workloads.claims import stranded_claims
+from guards.workloads.claims import find_stranded_claims
 from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, Controller
-from guards.workloads.needs import Needs, NodeOffer, label_key
+from guards.workloads.needs import NodeCapabilities, NodeRequirements, label_key
 from guards.workloads.pods import Pod
-from guards.workloads.view import View, pods_of_controller, pods_of_controller_on, pods_of_owner
+from guards.workloads.view import WorkloadView, pods_of_controller, pods_of_controller_on, pods_of_owner
 
-MOST_REGRESSIONS = 5
+MAX_REGRESSIONS = 5
 """The comparison ends after this many. Each costs further requests, and is stored in the Lease."""
 
 
@@ -26,19 +26,19 @@ MOST_REGRESSIONS = 5
 class _Context:
     """The inputs of one comparison."""
 
-    view: View
+    view: WorkloadView
     baseline: Baseline
-    successor: NodeOffer
-    policy: Policy
+    successor: NodeCapabilities
+    policy: VolumePolicy
 
     def waives(self, name: str) -> bool:
         return is_waived(self.policy.waivers, "workload", name)
 
 
-def regressions(view: View, comparison: Comparison, policy: Policy) -> tuple[Regression, ...]:
+def find_regressions(view: WorkloadView, comparison: Comparison, policy: VolumePolicy) -> tuple[Regression, ...]:
     """Return the first few regressions that are not waived, beginning with the DaemonSets."""
     context = _Context(view, baseline=comparison.baseline, successor=view.node(comparison.node), policy=policy)
-    return tuple(islice(_distinct_regressions(context), MOST_REGRESSIONS))
+    return tuple(islice(_distinct_regressions(context), MAX_REGRESSIONS))
 
 
 def _distinct_regressions(context: _Context) -> Iterator[Regression]:
@@ -130,7 +130,7 @@ def _check_replicas(context: _Context, workload: Workload, controller: Controlle
     if ready >= expected:
         return
 
-    problem = messages.too_few(ready, expected)
+    problem = messages.describe_ready_count(ready, expected)
     broken = [pod for pod in pods_of_controller(context.view, controller) if not pod.works]
     if broken:
         yield _report_broken_pod(context, controller, problem, broken)
@@ -142,7 +142,9 @@ def _check_other_owner(context: _Context, workload: Workload) -> Iterator[Regres
     """Yield the regressions of an owner that the run knows only by its pods, such as a Job or a custom resource."""
     if not workload.ready:
         # A Job may have finished, but its next run needs the same.
-        recorded = Needs(mandatory_labels=frozenset(workload.labels), resources=frozenset(workload.resources))
+        recorded = NodeRequirements(
+            mandatory_labels=frozenset(workload.labels), resources=frozenset(workload.resources)
+        )
         yield from _check_node_requirements(context, workload, [recorded])
         return
 
@@ -153,17 +155,17 @@ def _check_other_owner(context: _Context, workload: Workload) -> Iterator[Regres
 
     # The owner's desired replicas are unknown. If fewer pods are Ready but no more are broken, assume a scale-down.
     if ready < workload.ready and len(broken) > workload.broken:
-        yield _report_broken_pod(context, workload, messages.too_few(ready, workload.ready), broken)
+        yield _report_broken_pod(context, workload, messages.describe_ready_count(ready, workload.ready), broken)
 
 
 def _report_broken_pod(context: _Context, owner: Workload | Controller, problem: str, broken: list[Pod]) -> Regression:
     """Name the pod that the replacement has most likely broken: one on the successor, or else an unscheduled one."""
     pod = min(broken, key=lambda pod: (pod.node != context.successor.name, bool(pod.node), pod.name))
-    claims = stranded_claims(context.view, context.baseline, context.successor, pod, context.policy)
+    claims = find_stranded_claims(context.view, context.baseline, context.successor, pod, context.policy)
     return messages.broken_pod(owner, problem, pod, claims)
 
 
-def _current_needs(context: _Context, controller: Controller) -> Iterator[Needs]:
+def _current_needs(context: _Context, controller: Controller) -> Iterator[NodeRequirements]:
     """Yield the needs of the template, and those of the pods, to which a webhook can have added."""
     yield controller.needs
     # A DaemonSet can have too many pods to list, and its pod on the successor is checked anyway.
@@ -173,7 +175,7 @@ def _current_needs(context: _Context, controller: Controller) -> Iterator[Needs]
 
 
 def _check_node_requirements(
-    context: _Context, workload: Workload, current_needs: Iterable[Needs]
+    context: _Context, workload: Workload, current_needs: Iterable[NodeRequirements]
 ) -> Iterator[Regression]:
     """Yield what the workload had on the old Node, still needs, and does not find on the successor."""
     labels = [label for label in workload.labels if not context.successor.has_label(label)]

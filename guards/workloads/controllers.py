@@ -5,10 +5,20 @@ import json
 from dataclasses import dataclass
 from datetime import datetime
 
-from guards.kube.fields import instant, is_deleting, items, mapping, replicas, required, selector, text, whole
+from guards.kube.fields import (
+    get_dict,
+    get_int,
+    get_list,
+    get_replicas,
+    get_selector,
+    get_str,
+    get_time,
+    is_deleting,
+    require_str,
+)
 from guards.kube.ports import Object
 from guards.shared.labels import Selector
-from guards.workloads.needs import Needs, read_needs
+from guards.workloads.needs import NodeRequirements, read_node_requirements
 from guards.workloads.pods import Pod
 
 DAEMON_SET = "DaemonSet"
@@ -35,7 +45,7 @@ class Controller:
     selector: Selector
     template: str
     """A digest of the fields of the pod template that select its Nodes."""
-    needs: Needs
+    needs: NodeRequirements
     """What the pod template requires of a Node."""
     failure: str
     """Why it cannot create a pod, if its status has a reason."""
@@ -58,26 +68,26 @@ def controller_of(pod: Pod) -> tuple[str, str]:
 
 def read_controller(item: Object, kind: str) -> Controller:
     """Parse a DaemonSet, Deployment or StatefulSet from its API object."""
-    pod_spec = mapping(item, "spec", "template", "spec")
+    pod_spec = get_dict(item, "spec", "template", "spec")
     placement = [pod_spec.get(field) for field in _PLACEMENT_FIELDS]
     placement_digest = hashlib.sha256(json.dumps(placement, sort_keys=True).encode()).hexdigest()[:8]
 
-    status = mapping(item, "status")
-    is_observed = whole(status, "observedGeneration") == whole(item, "metadata", "generation")
-    has_all_pods = whole(status, "currentNumberScheduled") == whole(status, "desiredNumberScheduled")
-    conditions = items(status, "conditions")
-    failures = [condition for condition in conditions if text(condition, "type") == "ReplicaFailure"]
+    status = get_dict(item, "status")
+    is_observed = get_int(status, "observedGeneration") == get_int(item, "metadata", "generation")
+    has_all_pods = get_int(status, "currentNumberScheduled") == get_int(status, "desiredNumberScheduled")
+    conditions = get_list(status, "conditions")
+    failures = [condition for condition in conditions if get_str(condition, "type") == "ReplicaFailure"]
     return Controller(
         kind=kind,
-        namespace=required(item, "metadata", "namespace"),
-        name=required(item, "metadata", "name"),
-        created_at=instant(item, "metadata", "creationTimestamp"),
+        namespace=require_str(item, "metadata", "namespace"),
+        name=require_str(item, "metadata", "name"),
+        created_at=get_time(item, "metadata", "creationTimestamp"),
         is_deleting=is_deleting(item),
-        replicas=replicas(item, "spec", "replicas"),
-        ready=whole(status, "readyReplicas") or 0,
+        replicas=get_replicas(item, "spec", "replicas"),
+        ready=get_int(status, "readyReplicas") or 0,
         has_all_pods=is_observed and has_all_pods,
-        selector=selector(item, "spec", "selector"),
+        selector=get_selector(item, "spec", "selector"),
         template=placement_digest,
-        needs=read_needs(pod_spec),
-        failure=text(failures[0], "message") if failures else "",
+        needs=read_node_requirements(pod_spec),
+        failure=get_str(failures[0], "message") if failures else "",
     )

@@ -4,18 +4,18 @@ import shlex
 from collections.abc import Sequence
 
 from guards.core.workloads import Regression, Workload
-from guards.shared.remedies import Remedy, Risk, Step, in_workload_cluster, inspection, safe
+from guards.shared.remedies import Remedy, Risk, Step, in_workload_cluster, inspection_remedy, safe_remedy
 from guards.shared.text import printable
 from guards.workloads.claims import StrandedClaim
 from guards.workloads.controllers import Controller
-from guards.workloads.needs import NodeOffer, label_key
+from guards.workloads.needs import NodeCapabilities, label_key
 from guards.workloads.pods import Pod
 
 REASON_LIMIT = 300
 """The maximum length of a text that a message quotes from the cluster."""
 
 
-def too_few(ready: int, expected: int) -> str:
+def describe_ready_count(ready: int, expected: int) -> str:
     return f"has {ready} of {expected} pods Ready"
 
 
@@ -30,7 +30,7 @@ def broken_pod(owner: Workload | Controller, problem: str, pod: Pod, claims: Seq
     return Regression(f"{owner.namespace}/{owner.name}", text, node=pod.node, remedies=tuple(remedies))
 
 
-def missing_daemon(daemon_set: Controller, node: NodeOffer) -> Regression:
+def missing_daemon(daemon_set: Controller, node: NodeCapabilities) -> Regression:
     """Return the regression for a DaemonSet without a pod on the new Node. Taints are a likely cause."""
     text = f"{daemon_set} has no pod on Node {node.name}"
     if node.taints:
@@ -44,12 +44,12 @@ def missing_replica(controller: Controller, problem: str) -> Regression:
     return _controller_regression(controller, f"{controller} {problem}: {cause}")
 
 
-def lost_label(workload: Workload, node: NodeOffer, label: str) -> Regression:
+def lost_label(workload: Workload, node: NodeCapabilities, label: str) -> Regression:
     text = f"Node {node.name} lacks the label {printable(label, REASON_LIMIT)}, which {workload} required"
     return Regression(f"label/{label_key(label)}", text, remedies=(_describe_remedy("node", node.name),))
 
 
-def lost_resource(workload: Workload, node: NodeOffer, resource: str) -> Regression:
+def lost_resource(workload: Workload, node: NodeCapabilities, resource: str) -> Regression:
     text = f"Node {node.name} offers no {resource}, which {workload} used"
     return Regression(f"resource/{resource}", text, remedies=(_describe_remedy("node", node.name),))
 
@@ -66,7 +66,7 @@ def _claim_remedy(pod: Pod, claim: StrandedClaim) -> Remedy:
     """
     name = f"{pod.namespace}/{claim.name}"
     if not claim.may_be_deleted:
-        return safe(f"make the volume of claim {name} available again, or restore its data from a backup")
+        return safe_remedy(f"make the volume of claim {name} available again, or restore its data from a backup")
 
     # The command must not wait, because the claim's finalizer stays until the next step deletes the pod.
     delete_claim = _kubectl(pod.namespace, "delete", "pvc", claim.name, "--wait=false")
@@ -85,7 +85,7 @@ def _claim_remedy(pod: Pod, claim: StrandedClaim) -> Remedy:
 
 def _describe_remedy(resource: str, name: str, namespace: str = "") -> Remedy:
     command = _kubectl(namespace, "describe", resource, name)
-    return in_workload_cluster(inspection(f"check {resource} {name}", command))
+    return in_workload_cluster(inspection_remedy(f"check {resource} {name}", command))
 
 
 def _kubectl(namespace: str, *arguments: str) -> str:

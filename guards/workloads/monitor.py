@@ -8,13 +8,13 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import TypeVar
 
-from guards.checks.credentials import Secrets
-from guards.checks.heartbeats import UNREADABLE
-from guards.checks.outcome import SEEN_LIMIT
+from guards.checks.credentials import SecretReader
+from guards.checks.heartbeats import LEASE_READ_ERRORS
+from guards.checks.outcome import MAX_OUTCOME_LENGTH
 from guards.checks.session import WorkloadCluster
 from guards.core.workloads import (
-    FRESH,
-    STABLE_FOR,
+    COMPARISON_STABLE_FOR,
+    MAX_READING_AGE,
     BaselineReading,
     Comparison,
     ComparisonReading,
@@ -25,29 +25,29 @@ from guards.kube.api.client import Client
 from guards.kube.ports import Clock
 from guards.parameters import Parameters
 from guards.shared.text import printable
-from guards.shared.workload_access import KUBECONFIGS
-from guards.storage.unguarded.decision import Policy
-from guards.workloads.baseline import baseline_of
-from guards.workloads.comparison import regressions
-from guards.workloads.reader import Reader
-from guards.workloads.view import View
+from guards.shared.workload_access import KUBECONFIGS_SECRET
+from guards.storage.unguarded.decision import VolumePolicy
+from guards.workloads.baseline import read_node_baseline
+from guards.workloads.comparison import find_regressions
+from guards.workloads.reader import WorkloadReader
+from guards.workloads.view import WorkloadView
 
 T = TypeVar("T")
-Sessions = Callable[[], AbstractContextManager[Client]]
+SessionFactory = Callable[[], AbstractContextManager[Client]]
 
-TIMEOUT = timedelta(seconds=30)
-TICK = timedelta(seconds=1)
+READ_TIMEOUT = timedelta(seconds=30)
+REFRESH_INTERVAL = timedelta(seconds=1)
 """How often `refresh` should be called."""
 SHORT_PAUSE = timedelta(seconds=5)
 LONG_PAUSE = timedelta(seconds=15)
-SETTLED = timedelta(minutes=2)
+SLOW_DOWN_AFTER = timedelta(minutes=2)
 """Once a comparison has passed or failed for this long, it is repeated only after the long pause."""
 
 
-def sessions_of(parameters: Parameters, secrets: Secrets) -> Sessions:
+def make_session_factory(parameters: Parameters, secrets: SecretReader) -> SessionFactory:
     """Return the source of sessions with the kubeconfig that `connect` has stored."""
     cluster = WorkloadCluster(parameters.cluster_namespace, parameters.cluster_name, secrets)
-    return partial(cluster.session, KUBECONFIGS, TIMEOUT.total_seconds())
+    return partial(cluster.session, KUBECONFIGS_SECRET, READ_TIMEOUT.total_seconds())
 
 
 @dataclass
@@ -57,7 +57,7 @@ class WorkloadMonitor:
     The step's thread calls `ask` and `readings`, and one other thread calls `refresh`.
     """
 
-    sessions: Sessions
+    sessions: SessionFactory
     parameters: Parameters
     clock: Clock
     wake: Callable[[], object] = lambda: None
@@ -77,7 +77,7 @@ class WorkloadMonitor:
         """Start the background thread, which runs until `stop` is set."""
 
         def repeat() -> None:
-            while not stop.wait(TICK.total_seconds()):
+            while not stop.wait(REFRESH_INTERVAL.total_seconds()):
                 self.refresh()
 
         threading.Thread(target=repeat, name="workloads", daemon=True).start()
@@ -101,14 +101,16 @@ class WorkloadMonitor:
         if previous and self.clock.now() < _next_read_time(previous):
             return
 
-        result = self._read(partial(regressions, comparison=comparison, policy=Policy.of(self.parameters)))
+        result = self._read(
+            partial(find_regressions, comparison=comparison, policy=VolumePolicy.from_parameters(self.parameters))
+        )
         now = self.clock.now()
         if isinstance(result, str):
             reading = ComparisonReading(read_at=now, since=now, error=result)
         else:
             reading = ComparisonReading(read_at=now, since=now, regressions=result)
 
-        reading = reading.following(previous)
+        reading = reading.merge_with_previous(previous)
         self._comparisons[comparison] = reading
         if previous is None or _decision_inputs(previous) != _decision_inputs(reading):
             self.wake()
@@ -119,7 +121,7 @@ class WorkloadMonitor:
         if previous and self.clock.now() < previous.read_at + (SHORT_PAUSE if previous.error else LONG_PAUSE):
             return
 
-        result = self._read(partial(baseline_of, node_name=node))
+        result = self._read(partial(read_node_baseline, node_name=node))
         now = self.clock.now()
         if isinstance(result, str):
             reading = BaselineReading(read_at=now, error=result)
@@ -127,25 +129,25 @@ class WorkloadMonitor:
             reading = BaselineReading(read_at=now, baseline=result)
 
         self._baselines[node] = reading
-        if previous is None or bool(previous.error) != bool(reading.error) or now - previous.read_at > FRESH:
+        if previous is None or bool(previous.error) != bool(reading.error) or now - previous.read_at > MAX_READING_AGE:
             self.wake()
 
-    def _read(self, evaluate: Callable[[View], T]) -> T | str:
+    def _read(self, evaluate: Callable[[WorkloadView], T]) -> T | str:
         """Call `evaluate` with a fresh view of the cluster. Return its result, or an error message."""
         try:
             with self.sessions() as client:
-                return evaluate(Reader(client, self.clock.now() + self.clock.server_ahead()))
+                return evaluate(WorkloadReader(client, self.clock.now() + self.clock.server_ahead()))
         except Exception as error:  # a bug must hold the rollout, not end the thread unnoticed
-            cause = str(error) if isinstance(error, UNREADABLE) else ""
-            return printable(cause or f"internal error: {error!r}", SEEN_LIMIT)
+            cause = str(error) if isinstance(error, LEASE_READ_ERRORS) else ""
+            return printable(cause or f"internal error: {error!r}", MAX_OUTCOME_LENGTH)
 
 
 def _next_read_time(reading: ComparisonReading) -> datetime:
     """Return when to repeat a comparison: soon after a change, and as soon as it can count as stable."""
-    if reading.read_at - reading.since >= SETTLED:
+    if reading.read_at - reading.since >= SLOW_DOWN_AFTER:
         return reading.read_at + LONG_PAUSE
     if reading.passes and not reading.is_stable:
-        return min(reading.read_at + SHORT_PAUSE, reading.since + STABLE_FOR)
+        return min(reading.read_at + SHORT_PAUSE, reading.since + COMPARISON_STABLE_FOR)
     return reading.read_at + SHORT_PAUSE
 
 

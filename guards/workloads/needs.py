@@ -4,11 +4,11 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from guards.kube.fields import items, mapping, required, string_map, strings, text
+from guards.kube.fields import get_dict, get_list, get_metadata_map, get_str, get_str_dict, require_str
 from guards.kube.ports import Object
-from guards.storage.volumes import Node, Term, read_term
+from guards.storage.volumes import AffinityTerm, Node, parse_affinity_term
 
-HOSTNAME = "kubernetes.io/hostname"
+HOSTNAME_LABEL = "kubernetes.io/hostname"
 _VOLATILE_KEY = re.compile(r"version|uuid|serial|instance-id|hash$|^extensions\.talos\.dev/", re.IGNORECASE)
 """The labels whose values identify a host or a release, and so change with a replacement."""
 _ZERO_QUANTITY = re.compile(r"0+(\.0*)?[A-Za-z]*")
@@ -16,7 +16,7 @@ _REQUIRED_AFFINITY = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
 @dataclass(frozen=True, slots=True)
-class NodeOffer:
+class NodeCapabilities:
     """The properties of a Node that decide which pods can be scheduled on it."""
 
     name: str
@@ -32,30 +32,30 @@ class NodeOffer:
             return False
         return not has_values or self.labels[key] in values.split("|")
 
-    def meets_any(self, terms: tuple[Term, ...]) -> bool:
+    def matches_any_term(self, terms: tuple[AffinityTerm, ...]) -> bool:
         """Return whether any of these node selector terms selects the Node."""
         node = Node(self.name, self.labels, ready=True)
         return any(term.selects(node) for term in terms)
 
     def is_volatile(self, key: str) -> bool:
         """Return whether a successor is expected to have another value for this label of the Node."""
-        return self.labels[key] in (self.name, self.labels.get(HOSTNAME)) or bool(_VOLATILE_KEY.search(key))
+        return self.labels[key] in (self.name, self.labels.get(HOSTNAME_LABEL)) or bool(_VOLATILE_KEY.search(key))
 
 
 @dataclass(frozen=True, slots=True)
-class Needs:
+class NodeRequirements:
     """What a pod requires of its Node. The operator `|` combines the requirements of two pods."""
 
     mandatory_labels: frozenset[str] = frozenset()
     """The labels that the Node must have in any case, each as `KEY` or `KEY=VALUE`."""
-    terms: tuple[Term, ...] = ()
+    terms: tuple[AffinityTerm, ...] = ()
     """The alternatives of the required node affinity."""
     resources: frozenset[str] = frozenset()
     """The names of the extended resources and huge pages that the pod requests."""
 
-    def __or__(self, other: "Needs") -> "Needs":
+    def __or__(self, other: "NodeRequirements") -> "NodeRequirements":
         mandatory_labels = self.mandatory_labels | other.mandatory_labels
-        return Needs(
+        return NodeRequirements(
             mandatory_labels=mandatory_labels,
             terms=self.terms + other.terms,
             resources=self.resources | other.resources,
@@ -77,9 +77,9 @@ class Needs:
         """Return whether the node affinity selects this Node by its name."""
         return any(("metadata.name", "In", (name,)) in term.fields for term in self.terms)
 
-    def unmet_keys(self, node: NodeOffer) -> set[str]:
+    def unmet_keys(self, node: NodeCapabilities) -> set[str]:
         """Return the keys of the missing labels that keep the pod from being scheduled on this Node."""
-        labels = self.mandatory_labels if node.meets_any(self.terms) else self.labels
+        labels = self.mandatory_labels if node.matches_any_term(self.terms) else self.labels
         return {label_key(label) for label in labels if not node.has_label(label)}
 
 
@@ -87,39 +87,39 @@ def label_key(requirement: str) -> str:
     return requirement.partition("=")[0]
 
 
-def read_offer(node: Object) -> NodeOffer:
-    taints = items(node, "spec", "taints")
-    return NodeOffer(
-        name=required(node, "metadata", "name"),
-        labels=string_map(node, "labels"),
-        resources=frozenset(_special_resources(mapping(node, "status", "allocatable"))),
-        taints=tuple(f"{text(taint, 'key')}:{text(taint, 'effect')}" for taint in taints),
+def read_node_capabilities(node: Object) -> NodeCapabilities:
+    taints = get_list(node, "spec", "taints")
+    return NodeCapabilities(
+        name=require_str(node, "metadata", "name"),
+        labels=get_metadata_map(node, "labels"),
+        resources=frozenset(_special_resources(get_dict(node, "status", "allocatable"))),
+        taints=tuple(f"{get_str(taint, 'key')}:{get_str(taint, 'effect')}" for taint in taints),
     )
 
 
-def read_needs(pod_spec: Object) -> Needs:
+def read_node_requirements(pod_spec: Object) -> NodeRequirements:
     resources: set[str] = set()
-    for container in (*items(pod_spec, "initContainers"), *items(pod_spec, "containers")):
-        resources |= _special_resources(mapping(container, "resources", "requests"))
-        resources |= _special_resources(mapping(container, "resources", "limits"))
-    terms = items(pod_spec, "affinity", "nodeAffinity", _REQUIRED_AFFINITY, "nodeSelectorTerms")
-    return Needs(
+    for container in (*get_list(pod_spec, "initContainers"), *get_list(pod_spec, "containers")):
+        resources |= _special_resources(get_dict(container, "resources", "requests"))
+        resources |= _special_resources(get_dict(container, "resources", "limits"))
+    terms = get_list(pod_spec, "affinity", "nodeAffinity", _REQUIRED_AFFINITY, "nodeSelectorTerms")
+    return NodeRequirements(
         mandatory_labels=frozenset(_mandatory_labels(pod_spec)),
-        terms=tuple(map(read_term, terms)),
+        terms=tuple(map(parse_affinity_term, terms)),
         resources=frozenset(resources),
     )
 
 
 def _mandatory_labels(pod_spec: Object) -> set[str]:
     """Return the labels that the pod's `nodeSelector` and topology rules require."""
-    labels = {f"{key}={value}" for key, value in strings(pod_spec, "nodeSelector").items()}
+    labels = {f"{key}={value}" for key, value in get_str_dict(pod_spec, "nodeSelector").items()}
     # The scheduler passes over a Node that lacks one of these topology keys.
-    for term in items(pod_spec, "affinity", "podAffinity", _REQUIRED_AFFINITY):
-        labels.add(text(term, "topologyKey"))
+    for term in get_list(pod_spec, "affinity", "podAffinity", _REQUIRED_AFFINITY):
+        labels.add(get_str(term, "topologyKey"))
 
-    for constraint in items(pod_spec, "topologySpreadConstraints"):
-        if text(constraint, "whenUnsatisfiable") == "DoNotSchedule":
-            labels.add(text(constraint, "topologyKey"))
+    for constraint in get_list(pod_spec, "topologySpreadConstraints"):
+        if get_str(constraint, "whenUnsatisfiable") == "DoNotSchedule":
+            labels.add(get_str(constraint, "topologyKey"))
     return labels
 
 

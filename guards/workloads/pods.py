@@ -5,32 +5,32 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from guards.kube.fields import (
-    controller,
-    flag,
-    instant,
+    get_bool,
+    get_controller_ref,
+    get_dict,
+    get_int,
+    get_list,
+    get_metadata_map,
+    get_str,
+    get_time,
     is_deleting,
-    items,
-    mapping,
-    required,
-    string_map,
-    text,
-    whole,
+    require_str,
 )
 from guards.kube.ports import Object
-from guards.workloads.needs import Needs, read_needs
+from guards.workloads.needs import NodeRequirements, read_node_requirements
 
 BACK_OFF_RESET = timedelta(minutes=10)
 """How long a container must run for the kubelet to forget its crashes."""
-LOOPING_RESTARTS = 3
+CRASH_LOOP_RESTARTS = 3
 """The restarts from which a container counts as crashing in a loop. Fewer are common while a Node starts."""
-LONGER_RUN = timedelta(seconds=20)
+RECOVERY_MARGIN = timedelta(seconds=20)
 """By how much a container must outlast its last run to have left a crash loop."""
-JUST_RESTARTED = timedelta(seconds=10)
+RECENT_RESTART_PERIOD = timedelta(seconds=10)
 """How long a container counts as crashing after one of its first restarts.
 
 The kubelet's first restart is immediate, so two reads could otherwise miss the crash.
 """
-VIRTUAL_MACHINE = "VirtualMachineInstance.kubevirt.io"
+VIRTUAL_MACHINE_KIND = "VirtualMachineInstance.kubevirt.io"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,32 +56,32 @@ class Pod:
     """Whether it may be waiting for a volume: it is unscheduled, or has not started a container yet."""
     reason: str
     """Kubernetes' explanation of why it does not work, for messages."""
-    needs: Needs
+    needs: NodeRequirements
     claims: tuple[str, ...]
     """The names of its PersistentVolumeClaims."""
 
 
 def read_pod(pod: Object, now: datetime) -> Pod:
     """Parse a pod from its API object, and decide whether it works at the time `now`."""
-    name = required(pod, "metadata", "name")
-    phase = text(pod, "status", "phase")
+    name = require_str(pod, "metadata", "name")
+    phase = get_str(pod, "status", "phase")
     owner_kind, owner_name = _owner_of(pod)
     # KubeVirt never restarts the container of a virtual machine, but starts the machine in another pod.
-    keeps_running = text(pod, "spec", "restartPolicy") in ("", "Always") or owner_kind == VIRTUAL_MACHINE
+    keeps_running = get_str(pod, "spec", "restartPolicy") in ("", "Always") or owner_kind == VIRTUAL_MACHINE_KIND
     has_ended = phase in ("Succeeded", "Failed") or is_deleting(pod)
 
     ready_condition = _find_condition(pod, "Ready")
-    is_ready = text(ready_condition, "status") == "True"
-    ready_since = instant(ready_condition, "lastTransitionTime") if is_ready else None
+    is_ready = get_str(ready_condition, "status") == "True"
+    ready_since = get_time(ready_condition, "lastTransitionTime") if is_ready else None
 
     containers = _container_statuses(pod)
-    waiting_reasons = {text(container, "state", "waiting", "reason") for container in containers}
-    claims = (text(volume, "persistentVolumeClaim", "claimName") for volume in items(pod, "spec", "volumes"))
+    waiting_reasons = {get_str(container, "state", "waiting", "reason") for container in containers}
+    claims = (get_str(volume, "persistentVolumeClaim", "claimName") for volume in get_list(pod, "spec", "volumes"))
     return Pod(
-        namespace=required(pod, "metadata", "namespace"),
+        namespace=require_str(pod, "metadata", "namespace"),
         name=name,
-        node=text(pod, "spec", "nodeName"),
-        labels=string_map(pod, "labels"),
+        node=get_str(pod, "spec", "nodeName"),
+        labels=get_metadata_map(pod, "labels"),
         owner_kind=owner_kind,
         owner_name=owner_name,
         is_recreated=keeps_running and owner_kind not in ("Pod", "Node", "Job"),
@@ -90,7 +90,7 @@ def read_pod(pod: Object, now: datetime) -> Pod:
         ready_for=now - ready_since if ready_since else None,
         awaits_volumes=phase == "Pending" and waiting_reasons <= {"ContainerCreating", "PodInitializing"},
         reason=_explain_status(pod, now),
-        needs=read_needs(mapping(pod, "spec")),
+        needs=read_node_requirements(get_dict(pod, "spec")),
         claims=tuple(filter(None, claims)),
     )
 
@@ -100,13 +100,13 @@ def _owner_of(pod: Object) -> tuple[str, str]:
 
     For a ReplicaSet of an Argo Rollout, return the Rollout, because each update creates another ReplicaSet.
     """
-    owner = controller(pod)
+    owner = get_controller_ref(pod)
     if not owner:
-        return "Pod", text(pod, "metadata", "name")
+        return "Pod", get_str(pod, "metadata", "name")
 
     kind = _qualified_kind(owner)
-    name = text(owner, "name")
-    revision = string_map(pod, "labels").get("rollouts-pod-template-hash")
+    name = get_str(owner, "name")
+    revision = get_metadata_map(pod, "labels").get("rollouts-pod-template-hash")
     if kind == "ReplicaSet" and revision:
         return "Rollout.argoproj.io", name.removesuffix(f"-{revision}")
     return kind, name
@@ -117,72 +117,72 @@ def _qualified_kind(owner: Object) -> str:
 
     Other projects also have kinds named DaemonSet or StatefulSet.
     """
-    group = text(owner, "apiVersion").rpartition("/")[0]
-    kind = text(owner, "kind")
+    group = get_str(owner, "apiVersion").rpartition("/")[0]
+    kind = get_str(owner, "kind")
     return kind if group in ("", "apps", "batch") else f"{kind}.{group}"
 
 
 def _find_condition(pod: Object, name: str) -> Object:
-    for condition in items(pod, "status", "conditions"):
-        if text(condition, "type") == name:
+    for condition in get_list(pod, "status", "conditions"):
+        if get_str(condition, "type") == name:
             return condition
     return {}
 
 
 def _container_statuses(pod: Object) -> list[Object]:
-    return [*items(pod, "status", "initContainerStatuses"), *items(pod, "status", "containerStatuses")]
+    return [*get_list(pod, "status", "initContainerStatuses"), *get_list(pod, "status", "containerStatuses")]
 
 
 def _is_crash_looping(container: Object, now: datetime) -> bool:
     """Return whether a running container has just crashed, or did so repeatedly and has not outlasted its last run."""
-    started_at = instant(container, "state", "running", "startedAt")
-    last_start = instant(container, "lastState", "terminated", "startedAt")
-    last_end = instant(container, "lastState", "terminated", "finishedAt")
+    started_at = get_time(container, "state", "running", "startedAt")
+    last_start = get_time(container, "lastState", "terminated", "startedAt")
+    last_end = get_time(container, "lastState", "terminated", "finishedAt")
     if not (started_at and last_start and last_end):
         return False
 
     last_uptime = last_end - last_start
     if last_uptime >= BACK_OFF_RESET:
         return False
-    if (whole(container, "restartCount") or 0) < LOOPING_RESTARTS:
-        return abs(now - started_at) < JUST_RESTARTED
-    return now - started_at < last_uptime + LONGER_RUN
+    if (get_int(container, "restartCount") or 0) < CRASH_LOOP_RESTARTS:
+        return abs(now - started_at) < RECENT_RESTART_PERIOD
+    return now - started_at < last_uptime + RECOVERY_MARGIN
 
 
 def _explain_status(pod: Object, now: datetime) -> str:
     """Return the most specific reason in the pod's status. A termination message is left out, as it can quote a log."""
     scheduled = _find_condition(pod, "PodScheduled")
-    if text(scheduled, "status") == "False":
+    if get_str(scheduled, "status") == "False":
         return _format_reason(scheduled)
 
     for container in _container_statuses(pod):
         if problem := _container_problem(container, now):
-            return f"container {text(container, 'name')}: {problem}"
+            return f"container {get_str(container, 'name')}: {problem}"
 
-    status = mapping(pod, "status")
+    status = get_dict(pod, "status")
     reason = _format_reason(status) or _format_reason(_find_condition(pod, "Ready"))
-    return reason or text(status, "phase") or "no status"
+    return reason or get_str(status, "phase") or "no status"
 
 
 def _container_problem(container: Object, now: datetime) -> str:
     """Return why the container does not work, or "" if its status shows no problem."""
     if _is_crash_looping(container, now):
         return "it keeps restarting"
-    if flag(container, "ready"):
+    if get_bool(container, "ready"):
         return ""
 
-    waiting = mapping(container, "state", "waiting")
-    if text(waiting, "reason") == "CrashLoopBackOff":  # its message has only the delay, which keeps changing
-        last_run = mapping(container, "lastState", "terminated")
+    waiting = get_dict(container, "state", "waiting")
+    if get_str(waiting, "reason") == "CrashLoopBackOff":  # its message has only the delay, which keeps changing
+        last_run = get_dict(container, "lastState", "terminated")
         return f"CrashLoopBackOff after {_describe_termination(last_run)}" if last_run else "CrashLoopBackOff"
-    if terminated := mapping(container, "state", "terminated"):
+    if terminated := get_dict(container, "state", "terminated"):
         return _describe_termination(terminated)
     return _format_reason(waiting)
 
 
 def _describe_termination(terminated: Object) -> str:
-    return f"{text(terminated, 'reason') or 'Error'}, exit code {whole(terminated, 'exitCode') or 0}"
+    return f"{get_str(terminated, 'reason') or 'Error'}, exit code {get_int(terminated, 'exitCode') or 0}"
 
 
 def _format_reason(status: Object) -> str:
-    return ": ".join(filter(None, (text(status, "reason"), text(status, "message"))))
+    return ": ".join(filter(None, (get_str(status, "reason"), get_str(status, "message"))))

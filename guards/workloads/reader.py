@@ -12,11 +12,11 @@ from typing import TypeVar
 from guards.kube.access import CLAIM, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import NotFound
-from guards.kube.fields import instant, text
+from guards.kube.fields import get_str, get_time
 from guards.kube.ports import Object
 from guards.storage.volumes import NODE, POD, VOLUME, Volume, read_volume
 from guards.workloads.controllers import CONTROLLER_KINDS, Controller, read_controller
-from guards.workloads.needs import NodeOffer, read_offer
+from guards.workloads.needs import NodeCapabilities, read_node_capabilities
 from guards.workloads.pods import Pod, read_pod
 
 T = TypeVar("T")
@@ -25,15 +25,15 @@ KINDS = {name: Kind(name, "apps", f"{name.lower()}s", ("v1",)) for name in CONTR
 
 
 @dataclass
-class Reader:
+class WorkloadReader:
     """A `View` that queries the API. It caches its pod lists, so use a new instance for each baseline or comparison."""
 
     client: Client
     now: datetime
     _pods: dict[tuple[Kind, str, str], list[Pod]] = field(default_factory=dict)
 
-    def node(self, name: str) -> NodeOffer:
-        node = self._get_by_name(NODE, namespace="", name=name, read=read_offer)
+    def node(self, name: str) -> NodeCapabilities:
+        node = self._get_by_name(NODE, namespace="", name=name, read=read_node_capabilities)
         if node is None:
             raise NotFound(f"Node {name} does not exist")
         return node
@@ -58,10 +58,10 @@ class Reader:
 
     def volume_of(self, namespace: str, claim: str, created_before: datetime) -> Volume | None:
         item = self._get_by_name(CLAIM, namespace, claim, dict) or {}
-        created_at = instant(item, "metadata", "creationTimestamp")
+        created_at = get_time(item, "metadata", "creationTimestamp")
         if created_at and created_at > created_before:
             return None
-        volume_name = text(item, "spec", "volumeName")
+        volume_name = get_str(item, "spec", "volumeName")
         return self._get_by_name(VOLUME, namespace="", name=volume_name, read=read_volume)
 
     def _list_pods(self, kind: Kind, namespace: str, selector: str) -> list[Pod]:
@@ -78,13 +78,13 @@ class Reader:
         if not name:
             return None
         for item in self.client.list(kind.where("metadata.name", name), namespace, "", dict):
-            if text(item, "metadata", "name") == name:
+            if get_str(item, "metadata", "name") == name:
                 return read(item)
         return None
 
 
 def require_access(client: Client) -> None:
-    """Raise KubeError unless the client may list every kind that a `Reader` needs.
+    """Raise KubeError unless the client may list every kind that a `WorkloadReader` needs.
 
     Each request selects an arbitrary name, which keeps the response small.
     """

@@ -5,17 +5,17 @@ from typing import Protocol
 
 from guards.storage.volumes import Volume
 from guards.workloads.controllers import Controller
-from guards.workloads.needs import NodeOffer
+from guards.workloads.needs import NodeCapabilities
 from guards.workloads.pods import Pod
 
 
-class View(Protocol):
+class WorkloadView(Protocol):
     """A workload cluster at one moment. Any method can raise KubeError."""
 
     @property
     def now(self) -> datetime: ...
 
-    def node(self, name: str) -> NodeOffer:
+    def node(self, name: str) -> NodeCapabilities:
         """Raises NotFound if there is no such Node."""
 
     def pods_on(self, node: str) -> list[Pod]: ...
@@ -33,19 +33,19 @@ class View(Protocol):
         """Return the volume that is bound to a claim, unless the claim is newer than this time."""
 
 
-def pods_of_controller(view: View, controller: Controller) -> list[Pod]:
+def pods_of_controller(view: WorkloadView, controller: Controller) -> list[Pod]:
     """Return the controller's pods on all Nodes, except those that have finished or are being deleted."""
     selector = ",".join(f"{key}={value}" for key, value in controller.selector.labels.items())
     pods = view.pods_in(controller.namespace, selector)
     return [pod for pod in pods if controller.owns(pod) and not pod.has_ended]
 
 
-def pods_of_controller_on(view: View, controller: Controller, node: str) -> list[Pod]:
+def pods_of_controller_on(view: WorkloadView, controller: Controller, node: str) -> list[Pod]:
     """Return the controller's pods on one Node, except those that have finished or are being deleted."""
     return [pod for pod in view.pods_on(node) if controller.owns(pod) and not pod.has_ended]
 
 
-def pods_of_owner(view: View, kind: str, namespace: str, name: str, selector: str) -> list[Pod]:
+def pods_of_owner(view: WorkloadView, kind: str, namespace: str, name: str, selector: str) -> list[Pod]:
     """Return the long-running pods of an owner that is no `Controller`, such as an operator's custom resource."""
     pods = []
     for pod in view.pods_in(namespace, selector):

@@ -14,7 +14,7 @@ from uuid import uuid4
 import pytest
 import yaml
 
-from guards.shared.hooks import VALUES, Phase
+from guards.shared.hooks import HOOK_INPUTS, Phase
 from tests.support.export.hooked import by_name, written
 
 pytestmark = pytest.mark.thorough
@@ -57,7 +57,7 @@ def test_copied_hook_exports_with_its_documented_config_and_runs(name: str, comm
     templates = by_name(written(tmp_path, hooks))
 
     def run(phase: Phase, **values: str) -> str:
-        values = dict.fromkeys(VALUES, "") | {"machine": "old", "node": "w1"} | values
+        values = dict.fromkeys(HOOK_INPUTS, "") | {"machine": "old", "node": "w1"} | values
         environment = {"PATH": str(tmp_path), "ROLLOUT_VALUES": base64.b64encode(json.dumps(values).encode()).decode()}
         program = [sys.executable, "-S", "-c", templates[phase.template_of(after["name"])]["script"]["source"]]
         done = subprocess.run(program, env=environment, capture_output=True, text=True)

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from guards.flags import read_parameters
-from guards.kube.lease.annotations import annotations, lease_state_of
+from guards.kube.lease.annotations import encode_lease_state, parse_lease_state
 from guards.kube.permits import is_stored, parse_gate
 from guards.shared.volumes import parse_volumes
 from tests.compat.test_stored_retries import ENFORCED, leaves
@@ -19,7 +19,7 @@ SERVER, INSTALLATION = "3c458a83-1db6-8222-f7ec-ecaf624a63f1", "be648b1e-24dc-97
 @pytest.mark.parametrize("name", [*STATES, "over_budget"])
 def test_lease_is_written_back_with_every_value(name):
     lease = stored(name, RELEASE)["Lease"]
-    rewritten = annotations(lease_state_of(lease))
+    rewritten = encode_lease_state(parse_lease_state(lease))
     assert lease["metadata"]["annotations"]
     for key, text in lease["metadata"]["annotations"].items():
         assert set(leaves(json.loads(text))) <= set(leaves(json.loads(rewritten[key]))), key
@@ -49,7 +49,7 @@ def test_rebooted_host_keeps_its_request_and_the_boot_that_got_it():
 
 def test_stopped_run_keeps_its_result_and_its_revoked_permit():
     objects = stored("stopped", RELEASE)
-    assert values(lease_state_of(objects["Lease"]).outcome, "workflow exit at") == ("run-1", 75, at("00:01:01.959"))
+    assert values(parse_lease_state(objects["Lease"]).outcome, "workflow exit at") == ("run-1", 75, at("00:01:01.959"))
     (permit,) = parse_gate(objects["RolloutPermit"]).permits
     assert values(permit, "name floor revoked_at") == ("a-47bc2", 2, at("00:01:01"))
 

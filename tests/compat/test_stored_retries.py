@@ -5,8 +5,8 @@ import json
 import pytest
 
 from guards.core.history import Ended
-from guards.kube.argo.history import history
-from guards.kube.lease.annotations import annotations, lease_state_of
+from guards.kube.argo.history import read_history
+from guards.kube.lease.annotations import encode_lease_state, parse_lease_state
 from guards.kube.permits import is_stored, parse_gate
 from tests.compat.test_stored_state import DEPARTURE, WITH_RECORDS, WITH_RETRIES, at, stored, values
 from tests.support.status.ended import report
@@ -30,7 +30,7 @@ def leaves(value, path=""):
 @pytest.mark.parametrize("name", [*ENFORCED, "over_budget"])
 def test_lease_is_written_back_with_every_value(name):
     lease = stored(name, WITH_RETRIES)["Lease"]
-    rewritten = annotations(lease_state_of(lease))
+    rewritten = encode_lease_state(parse_lease_state(lease))
     assert lease["metadata"]["annotations"]
     for key, text in lease["metadata"]["annotations"].items():
         assert set(leaves(json.loads(text))) <= set(leaves(json.loads(rewritten[key]))), key
@@ -54,18 +54,18 @@ def test_retried_replacement_keeps_its_name_and_the_pending_hooks_of_both_machin
 def test_stored_skip_command_still_identifies_its_record():
     objects = stored("retry_offered", WITH_RETRIES)
     (record,) = parse_gate(objects["RolloutPermit"]).records.replacements
-    (cause,) = lease_state_of(objects["Lease"]).outcome.causes
+    (cause,) = parse_lease_state(objects["Lease"]).outcome.causes
     assert cause.remedies[-1].command.endswith(f"--replacement {record.name} --hooks-of a-1 --since {record.since}")
 
 
 def test_lease_keeps_the_offer_of_a_retry_and_what_it_can_lose():
-    (cause,) = lease_state_of(stored("retry_offered", WITH_RETRIES)["Lease"]).outcome.causes
+    (cause,) = parse_lease_state(stored("retry_offered", WITH_RETRIES)["Lease"]).outcome.causes
     assert (RETRY, "data") in [values(remedy, "command loss") for remedy in cause.remedies]
 
 
 @pytest.mark.parametrize(("name", "code", "rule"), [("over_budget", 3, "G2"), ("deadlocked", 4, "replacement")])
 def test_finished_workflow_keeps_its_exit_code_and_its_findings(name, code, rule):
     workflow = stored(name, WITH_RETRIES)["Workflow"]
-    end = next(event for event in history(workflow).events if isinstance(event, Ended) and event.exit)
+    end = next(event for event in read_history(workflow).events if isinstance(event, Ended) and event.exit)
     assert rule in [cause.rule for cause in end.causes]
     assert report(workflow).run.exit == code

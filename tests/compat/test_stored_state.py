@@ -16,12 +16,12 @@ from guards.core.history import Ended
 from guards.core.lease_state import LeaseState
 from guards.core.rounds import Round
 from guards.core.run_state import RunState
-from guards.kube.argo.history import history
-from guards.kube.lease.annotations import lease_state_of
+from guards.kube.argo.history import read_history
+from guards.kube.lease.annotations import parse_lease_state
 from guards.kube.lease.holder import Holder
 from guards.kube.permits import is_stored, parse_gate, permit_entry
-from guards.shared.canary import of_pool
-from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, decode
+from guards.shared.canary import canary_settings_for
+from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, decode_checks
 from guards.shared.storage import parse_storage
 from guards.storage.receipt import read_receipt
 from guards.storage.steps import system_of
@@ -46,7 +46,7 @@ def stored(name: str, release: str = "de0afab") -> Any:
 
 
 def ledger(name: str, release: str = "de0afab") -> LeaseState:
-    return lease_state_of(stored(name, release)["Lease"])
+    return parse_lease_state(stored(name, release)["Lease"])
 
 
 def at(time: str, day: int = 5) -> datetime:
@@ -189,7 +189,7 @@ def test_run_parameters_written_by_an_earlier_release_keep_their_meaning() -> No
     ceph = "ceph.rook.io/v1", "CephCluster", "cephclusters", "object.status.ceph.health == 'HEALTH_OK'", "rook-ceph"
     query = 'sum(ceph_pg_clean{pool=~"data$"}) == bool sum(ceph_pg_total{pool=~"data$"})'
     backfill = PrometheusCheck("https://prometheus.example.org", query, "capi-rollout-prometheus")
-    assert decode(parameters["checks"]) == (
+    assert decode_checks(parameters["checks"]) == (
         Check("ceph", 180, ObjectCheck(*ceph, secret="capi-rollout-kubeconfigs")),
         Check(
             "freeze", 60, ObjectCheck("v1", "ConfigMap", "configmaps", "object.data.frozen == 'false'", name="freeze")
@@ -198,7 +198,8 @@ def test_run_parameters_written_by_an_earlier_release_keep_their_meaning() -> No
     )
     pools = ("control-plane", "cp"), ("workers", "homelab-workers"), ("workers", "homelab-storage")
     assert [
-        values(of_pool(parameters["canary"], *pool), "soak after_first_machine before_workers") for pool in pools
+        values(canary_settings_for(parameters["canary"], *pool), "soak after_first_machine before_workers")
+        for pool in pools
     ] == [
         (timedelta(minutes=30), True, True),
         (timedelta(minutes=10), False, True),
@@ -358,7 +359,7 @@ def test_failed_workflow_keeps_its_advice_in_its_events_and_its_report(
     name: str, code: int, words: str, commands: tuple[str, ...]
 ) -> None:
     workflow = stored(name, WITH_EXPIRY)["Workflow"]
-    end = next(each for each in history(workflow).events if isinstance(each, Ended) and each.exit)
+    end = next(each for each in read_history(workflow).events if isinstance(each, Ended) and each.exit)
     run = report(workflow).run
     assert values(end, "exit commands") == values(run, "exit commands") == (code, commands)
     assert words in end.message
@@ -385,7 +386,7 @@ def test_findings_in_the_lease_keep_their_remedies_and_what_each_can_lose() -> N
 
 def test_findings_in_a_finished_workflow_keep_their_rules_and_their_first_steps() -> None:
     workflow = stored("deadlocked", WITH_FINDINGS)["Workflow"]
-    end = next(each for each in history(workflow).events if isinstance(each, Ended) and each.exit)
+    end = next(each for each in read_history(workflow).events if isinstance(each, Ended) and each.exit)
     assert [each.rule for each in end.causes] == ["", "budget", "replacement"]
     (first,) = end.causes[0].remedies[1].first
     assert first.text.startswith("if the spec is at fault, revert or correct the last change to MachineDeployment w")

@@ -21,11 +21,11 @@ def test_run_parameter_takes_its_name_default_choices_and_description_from_its_p
     from the `ParameterSpec`s.
     """
     assert _parameter_specs(Fields) == (
-        ParameterSpec("clusterName", "cluster_name", None, (), "Of the Cluster.", own=False),
-        ParameterSpec("scope", "scope", "all", ("all", "control-plane", "workers"), "", own=False),
-        ParameterSpec("pollInterval", "poll_interval", "30s", (), "Between two looks.", own=False),
-        ParameterSpec("nodeName", "node_name", "", (), "", own=True),
-        ParameterSpec("workflowName", "workflow_name", "", (), "", own=False),
+        ParameterSpec("clusterName", "cluster_name", None, (), "Of the Cluster.", is_set_by_template=False),
+        ParameterSpec("scope", "scope", "all", ("all", "control-plane", "workers"), "", is_set_by_template=False),
+        ParameterSpec("pollInterval", "poll_interval", "30s", (), "Between two looks.", is_set_by_template=False),
+        ParameterSpec("nodeName", "node_name", "", (), "", is_set_by_template=True),
+        ParameterSpec("workflowName", "workflow_name", "", (), "", is_set_by_template=False),
     )
 
 

@@ -16,7 +16,7 @@ class Pod:
     def __init__(self):
         self.file = self.read = self.result = ESTIMATE
 
-    def progress(self, done, total):
+    def write_progress(self, done, total):
         self.file = f"{done}/{total}"
 
     def wait(self, seconds):

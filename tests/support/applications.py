@@ -4,10 +4,10 @@ from copy import deepcopy
 from datetime import UTC, datetime, timedelta
 
 from guards.core.workloads import Comparison
-from guards.storage.unguarded.decision import Policy
-from guards.workloads.baseline import baseline_of
-from guards.workloads.comparison import regressions
-from guards.workloads.reader import Reader
+from guards.storage.unguarded.decision import VolumePolicy
+from guards.workloads.baseline import read_node_baseline
+from guards.workloads.comparison import find_regressions
+from guards.workloads.reader import WorkloadReader
 from tests.support.workloads import Listing, controller, node
 
 OLD, NEW, OTHER = "old-node", "new-node", "other-node"
@@ -150,13 +150,15 @@ def app(kind, *states, name="web", replicas=None, version=1, created=LONG_AGO, n
 
 
 def baseline(objects, old=None):
-    return baseline_of(Reader(Listing([old or node(OLD), node(OTHER), *objects]), BEFORE), OLD)
+    return read_node_baseline(WorkloadReader(Listing([old or node(OLD), node(OTHER), *objects]), BEFORE), OLD)
 
 
 def compare(before, after, old=None, new=None, **policy):
     new = new or node(NEW)
     comparison = Comparison(baseline(before, old), new["metadata"]["name"], AFTER)
-    return regressions(Reader(Listing([new, node(OTHER), *after]), AFTER), comparison, Policy(**policy))
+    return find_regressions(
+        WorkloadReader(Listing([new, node(OTHER), *after]), AFTER), comparison, VolumePolicy(**policy)
+    )
 
 
 def losses(before, after, old=None, new=None, **policy):

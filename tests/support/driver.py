@@ -3,7 +3,7 @@
 from collections.abc import Callable, Collection
 
 from guards.core.verdict import Decision, Result
-from guards.exits import RETRIED, Exit
+from guards.exits import RETRIED_EXIT_CODES, Exit
 
 POD_START = 10.0
 """Seconds from the end of one pod to the first poll of the next."""
@@ -32,7 +32,7 @@ def retried(
     attempt: Callable[[], Result],
     advance: Callable[[float], object],
     on_kill: Callable[[], object] = lambda: None,
-    exits: Collection[Exit] = RETRIED,
+    exits: Collection[Exit] = RETRIED_EXIT_CODES,
 ) -> Result:
     """Run a step's pod until it is not killed and its exit code is not in `exits`, and return its result.
 

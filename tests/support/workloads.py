@@ -3,7 +3,7 @@
 from contextlib import nullcontext
 
 from guards.kube.errors import Unreachable
-from guards.workloads.monitor import TICK, WorkloadMonitor
+from guards.workloads.monitor import REFRESH_INTERVAL, WorkloadMonitor
 from tests.support.rollouts.lab import Lab
 
 HOSTNAME = "kubernetes.io/hostname"
@@ -96,4 +96,4 @@ class WithWorkloads(Lab):
     def _read_workloads(self):
         if self._workloads:
             self._workloads.refresh()
-        self.after(TICK.total_seconds(), self._read_workloads)
+        self.after(REFRESH_INTERVAL.total_seconds(), self._read_workloads)

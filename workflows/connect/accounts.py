@@ -4,28 +4,28 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from guards.shared.check_specs import ObjectCheck
-from guards.shared.hooks import Phase, hooks_of, parse_hooks
+from guards.shared.hooks import Phase, parse_hooks, select_hook_names
 from guards.shared.workload_access import (
-    DISRUPTION_BUDGETS,
-    EXTERNAL_CEPHS,
-    HEARTBEATS,
-    KUBECONFIGS,
-    LOCAL_VOLUMES,
-    STORAGE_SYSTEMS,
-    WORKLOADS,
-    Grant,
-    storage_secret,
+    DISRUPTION_BUDGET_ACCESS,
+    EXTERNAL_CEPH_ACCESS,
+    HEARTBEAT_ACCESS,
+    KUBECONFIGS_SECRET,
+    LOCAL_VOLUME_ACCESS,
+    STORAGE_SYSTEM_ACCESS,
+    WORKLOAD_ACCESS,
+    AccessRule,
+    storage_secret_name,
 )
-from guards.storage.profile import STEP_READS, profile_of
-from workflows.manifests.hook_access import secret_of
+from guards.storage.profile import STEP_READ_GRANTS, profile_of
+from workflows.manifests.hook_access import hook_kubeconfig_secret
 from workflows.site import Cluster, Site
-from workflows.site.check_levels import checks_of
+from workflows.site.check_levels import collect_cluster_checks
 from workflows.site.hook_levels import hooks_parameter
-from workflows.site.storage_expansion import entries_of
+from workflows.site.storage_expansion import cluster_storage_entries
 
-HOME = "kube-system"
+ACCOUNT_NAMESPACE = "kube-system"
 """The namespace of the ServiceAccounts and their tokens."""
-READER = "capi-rollout-reader"
+READER_ACCOUNT = "capi-rollout-reader"
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,45 +36,45 @@ class Account:
     """The name of the ServiceAccount, and of its token, roles and bindings."""
     secret: str
     """The Secret in `argo.namespace` that holds its kubeconfig."""
-    grants: tuple[Grant, ...]
+    grants: tuple[AccessRule, ...]
 
 
-def accounts_of(site: Site, cluster: Cluster) -> tuple[Account, ...]:
+def required_accounts(site: Site, cluster: Cluster) -> tuple[Account, ...]:
     """Return the accounts that the cluster needs.
 
     The first is the read-only account. Each storage system that runs modify, and each hook with RBAC rules, gets an
     account of its own.
     """
-    grants_by_secret: dict[str, list[Grant]] = {}
-    for entry in entries_of(site, cluster):
-        grants_by_secret.setdefault(storage_secret(entry.kind), []).extend(profile_of(entry).changes)
+    grants_by_secret: dict[str, list[AccessRule]] = {}
+    for entry in cluster_storage_entries(site, cluster):
+        grants_by_secret.setdefault(storage_secret_name(entry.kind), []).extend(profile_of(entry).changes)
     if site.enforces(cluster):
         grants_by_secret |= _hook_grants(site, cluster)
 
-    accounts = [Account(READER, KUBECONFIGS, _distinct(_reader_grants(site, cluster)))]
+    accounts = [Account(READER_ACCOUNT, KUBECONFIGS_SECRET, _distinct(_reader_grants(site, cluster)))]
     for secret, grants in grants_by_secret.items():
         if grants:
             accounts.append(Account(name=secret, secret=secret, grants=_distinct(grants)))
     return tuple(accounts)
 
 
-def _hook_grants(site: Site, cluster: Cluster) -> dict[str, list[Grant]]:
+def _hook_grants(site: Site, cluster: Cluster) -> dict[str, list[AccessRule]]:
     """Return the rights of each hook that runs for this cluster, by the name of its Secret."""
     parameter = hooks_parameter(site, cluster)
     grants_by_secret = {}
     for phase in Phase:
-        names = hooks_of(parameter, phase, parse_hooks(parameter))
+        names = select_hook_names(parameter, phase, parse_hooks(parameter))
         for hook in site.hooks_in(phase):
             if hook.name not in names:
                 continue
-            grants: list[Grant] = []
+            grants: list[AccessRule] = []
             for rule in hook.workload_rules:
                 grants += rule.grants()
-            grants_by_secret[secret_of(phase, hook)] = grants
+            grants_by_secret[hook_kubeconfig_secret(phase, hook)] = grants
     return grants_by_secret
 
 
-def described(grant: Grant) -> str:
+def describe_grant(grant: AccessRule) -> str:
     """Return a rule in words, such as `list pods in rook-ceph`."""
     suffix = f".{grant.group}" if grant.group else ""
     resources = ", ".join(resource + suffix for resource in grant.resources)
@@ -82,44 +82,44 @@ def described(grant: Grant) -> str:
     return f"{', '.join(grant.verbs)} {resources}{names} in {grant.namespace or 'the whole cluster'}"
 
 
-def _distinct(grants: Iterable[Grant]) -> tuple[Grant, ...]:
+def _distinct(grants: Iterable[AccessRule]) -> tuple[AccessRule, ...]:
     return tuple(dict.fromkeys(grants))
 
 
-def _reader_grants(site: Site, cluster: Cluster) -> Iterator[Grant]:
+def _reader_grants(site: Site, cluster: Cluster) -> Iterator[AccessRule]:
     """Yield the rights of the read-only account.
 
     A check or precondition that names a Secret of its own uses the user's credentials, and needs no rights here.
     """
-    yield from HEARTBEATS
-    for check in checks_of(site, cluster):
-        if isinstance(check.source, ObjectCheck) and check.source.secret == KUBECONFIGS:
+    yield from HEARTBEAT_ACCESS
+    for check in collect_cluster_checks(site, cluster):
+        if isinstance(check.source, ObjectCheck) and check.source.secret == KUBECONFIGS_SECRET:
             yield from _grants_for_check(check.source)
 
-    for entry in entries_of(site, cluster):
+    for entry in cluster_storage_entries(site, cluster):
         profile = profile_of(entry)
         yield from profile.reads
         if profile.steps:
-            yield from STEP_READS
+            yield from STEP_READ_GRANTS
 
     if site.enforces(cluster):
         budgets = site.preconditions.disruption_budgets
-        if budgets and budgets.secret == KUBECONFIGS:
-            yield from DISRUPTION_BUDGETS
+        if budgets and budgets.secret == KUBECONFIGS_SECRET:
+            yield from DISRUPTION_BUDGET_ACCESS
         if site.preconditions.local_volumes:
-            yield from (*EXTERNAL_CEPHS, *LOCAL_VOLUMES)
+            yield from (*EXTERNAL_CEPH_ACCESS, *LOCAL_VOLUME_ACCESS)
         if site.preconditions.all_volumes:
-            yield from STORAGE_SYSTEMS
+            yield from STORAGE_SYSTEM_ACCESS
         if site.preconditions.workloads:
-            yield from WORKLOADS
+            yield from WORKLOAD_ACCESS
 
 
-def _grants_for_check(check: ObjectCheck) -> Iterator[Grant]:
+def _grants_for_check(check: ObjectCheck) -> Iterator[AccessRule]:
     group = check.api_version.rpartition("/")[0]
     if check.name:
-        yield Grant(group, (check.resource,), verbs=("get",), namespace=check.namespace, names=(check.name,))
+        yield AccessRule(group, (check.resource,), verbs=("get",), namespace=check.namespace, names=(check.name,))
     else:
-        yield Grant(group, (check.resource,), verbs=("list",), namespace=check.namespace)
+        yield AccessRule(group, (check.resource,), verbs=("list",), namespace=check.namespace)
     # A misspelled namespace also gives an empty list, so the check verifies that it exists.
     if check.allow_empty and check.namespace:
-        yield Grant("", ("namespaces",), verbs=("get",), namespace=check.namespace, names=(check.namespace,))
+        yield AccessRule("", ("namespaces",), verbs=("get",), namespace=check.namespace, names=(check.namespace,))

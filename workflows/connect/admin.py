@@ -8,7 +8,7 @@ Some rights look narrow but lead to others. For example, whoever may create a po
 from collections.abc import Iterator
 from fnmatch import fnmatchcase
 
-from guards.shared.workload_access import Grant
+from guards.shared.workload_access import AccessRule
 
 _READ_VERBS = frozenset({"get", "list", "watch"})
 _DELETE_VERBS = frozenset({"delete", "deletecollection"})
@@ -36,12 +36,12 @@ _RISKS_OF_CREATE_OR_UPDATE = {
 }
 
 
-def why_admin(grant: Grant) -> str:
+def explain_admin_risk(grant: AccessRule) -> str:
     """Return why a rule amounts to admin, or "" if no reason is known."""
     return grant.amounts_to_admin or "; ".join(_find_risks(grant))
 
 
-def _find_risks(grant: Grant) -> Iterator[str]:
+def _find_risks(grant: AccessRule) -> Iterator[str]:
     writes = set(grant.verbs) - _READ_VERBS
     patterns_by_reason = dict(_RISKS_OF_ANY_VERB)
     if writes:
@@ -56,5 +56,5 @@ def _find_risks(grant: Grant) -> Iterator[str]:
             yield reason
 
 
-def _covers(grant: Grant, pattern: str) -> bool:
+def _covers(grant: AccessRule, pattern: str) -> bool:
     return any(fnmatchcase(f"{grant.group}/{resource}", pattern) for resource in grant.resources)

@@ -8,22 +8,30 @@ import typer
 
 from guards.exits import Exit
 from workflows.terminal.confirm import confirm
-from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say, warn
-from workflows.terminal.no_effect import no_effect
-from workflows.terminal.options import (
-    SITE,
-    Context,
-    Kubeconfig,
-    Namespace,
-    Server,
-    SiteFile,
-    WorkloadContext,
-    WorkloadKubeconfig,
-    Yes,
-    load_site,
-    management_cluster,
+from workflows.terminal.console import (
+    CommandError,
+    OutputFormat,
+    OutputOption,
+    handle_command_errors,
+    print_message,
+    print_output,
+    print_warnings,
 )
-from workflows.terminal.target import resolve
+from workflows.terminal.no_effect import unused_flag_warnings
+from workflows.terminal.options import (
+    DEFAULT_SITE_FILE,
+    ContextOption,
+    KubeconfigOption,
+    NamespaceOption,
+    ServerOption,
+    SiteOption,
+    WorkloadContextOption,
+    WorkloadKubeconfigOption,
+    YesOption,
+    connect_management_cluster,
+    load_site,
+)
+from workflows.terminal.target import build_target
 from workflows.yamls.header import was_exported_by_a_program
 
 if TYPE_CHECKING:
@@ -38,12 +46,12 @@ examples:
   capi-rollout connect --undo"""
 
 
-@reported
+@handle_command_errors
 def connect(  # noqa: PLR0913 - a parameter is a flag
-    kubeconfig: Kubeconfig = None,
-    context: Context = None,
-    namespace: Namespace = None,
-    site: SiteFile = None,
+    kubeconfig: KubeconfigOption = None,
+    context: ContextOption = None,
+    namespace: NamespaceOption = None,
+    site: SiteOption = None,
     cluster: Annotated[
         str | None,
         typer.Option(metavar="[NAMESPACE/]NAME", help="The Cluster. [default: the only cluster in the config file]"),
@@ -51,9 +59,9 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
     cluster_namespace: Annotated[
         str | None, typer.Option(metavar="NAME", help="Namespace of the Cluster. [default: from the config file]")
     ] = None,
-    workload_kubeconfig: WorkloadKubeconfig = None,
-    workload_context: WorkloadContext = None,
-    server: Server = None,
+    workload_kubeconfig: WorkloadKubeconfigOption = None,
+    workload_context: WorkloadContextOption = None,
+    server: ServerOption = None,
     print_only: Annotated[
         bool, typer.Option("--print", help="Print the workload cluster's objects; contact no cluster.")
     ] = False,
@@ -61,8 +69,8 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
         bool, typer.Option("--store-only", help="Change only the stored kubeconfigs, not the workload cluster.")
     ] = False,
     undo: Annotated[bool, typer.Option("--undo", help="Remove the accounts and their kubeconfigs.")] = False,
-    yes: Yes = False,
-    output: OutputOption = Output.TABLE,
+    yes: YesOption = False,
+    output: OutputOption = OutputFormat.TABLE,
 ) -> None:
     """Create the workload cluster's ServiceAccounts with the least rights that rollout.yaml needs, and store their
     kubeconfigs for the runs.
@@ -70,21 +78,21 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
     Repeat it when you change checks, storage, preconditions or hooks: it also removes what is no longer needed. Asks
     before it grants a right that amounts to admin, or replaces a kubeconfig that it did not write.
     """
-    from workflows.connect.request import Request, workload_access
+    from workflows.connect.request import ConnectRequest, resolve_workload_access
 
     if print_only and (undo or store_only):
-        raise Problem(Exit.USAGE, "--print changes nothing. Next: pass it without --undo and --store-only")
+        raise CommandError(Exit.USAGE, "--print changes nothing. Next: pass it without --undo and --store-only")
 
-    path = site or SITE
+    path = site or DEFAULT_SITE_FILE
     config = load_site(path)
     selection = {"clusterName": cluster, "clusterNamespace": cluster_namespace}
-    target = resolve(config, namespace, {name: value for name, value in selection.items() if value})
-    request = Request.of(config, target, undo=undo)
+    target = build_target(config, namespace, {name: value for name, value in selection.items() if value})
+    request = ConnectRequest.for_target(config, target, undo=undo)
     request = replace(request, may_lack_hooks=was_exported_by_a_program(path.parent))
 
     if print_only:
-        warn(
-            no_effect(
+        print_warnings(
+            unused_flag_warnings(
                 "with --print",
                 workload_kubeconfig=workload_kubeconfig,
                 workload_context=workload_context,
@@ -94,34 +102,36 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
         _print_manifests(request.accounts, output)
         return
 
-    access = workload_access(kubeconfig, workload_kubeconfig, workload_context)
-    with management_cluster(kubeconfig, context) as client:
+    access = resolve_workload_access(kubeconfig, workload_kubeconfig, workload_context)
+    with connect_management_cluster(kubeconfig, context) as client:
         result = request.run(
-            client, access, server, store_only=store_only, agree=partial(_confirm_warnings, yes=yes), tell=say
+            client, access, server, store_only=store_only, agree=partial(_confirm_warnings, yes=yes), tell=print_message
         )
 
     names = "\n".join(account.name for account in request.accounts)
-    emit(result, output, table="\n".join(_table_lines(result)), name=names)
+    print_output(result, output, table="\n".join(_table_lines(result)), name=names)
 
 
 def _confirm_warnings(warnings: list[str], *, yes: bool) -> None:
     for warning in warnings:
-        say(f"warning: {warning}")
+        print_message(f"warning: {warning}")
     confirm(yes=yes)
 
 
-def _print_manifests(accounts: tuple["Account", ...], output: Output) -> None:
+def _print_manifests(accounts: tuple["Account", ...], output: OutputFormat) -> None:
     from workflows.connect import objects
     from workflows.yamls import plain as yamls
 
     for warning in objects.admin_warnings(accounts, {}):
-        say(f"warning: {warning}")
+        print_message(f"warning: {warning}")
 
-    manifests = objects.objects_of(accounts)
-    names = "\n".join(str(objects.place(manifest)) for manifest in manifests)
+    manifests = objects.build_account_objects(accounts)
+    names = "\n".join(str(objects.object_ref(manifest)) for manifest in manifests)
     document = {"apiVersion": "v1", "kind": "List", "items": manifests}
-    emit(document, output, table=yamls.dump_all(manifests).rstrip("\n"), name=names, verbatim=True)
-    say("Next: apply this to the workload cluster, then run the same command with --store-only instead of --print")
+    print_output(document, output, table=yamls.dump_all(manifests).rstrip("\n"), name=names, verbatim=True)
+    print_message(
+        "Next: apply this to the workload cluster, then run the same command with --store-only instead of --print"
+    )
 
 
 def _table_lines(result: dict[str, Any]) -> list[str]:

@@ -16,22 +16,22 @@ from guards.kube.access import SECRET, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, KubeError, NotFound
 from guards.kube.ports import Object
-from guards.shared.workload_access import KUBECONFIGS
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from workflows.connect import objects, proof
-from workflows.connect.accounts import HOME, Account
-from workflows.connect.kubeconfigs import STORE, Store
-from workflows.connect.objects import KINDS, WORKLOAD, Place, Write
-from workflows.connect.workload import Workload
-from workflows.terminal.problem import Problem
+from workflows.connect.accounts import ACCOUNT_NAMESPACE, Account
+from workflows.connect.kubeconfigs import STORE_LABEL, KubeconfigStore
+from workflows.connect.objects import ACCESS_LABEL, ACCOUNT_KINDS, ObjectRef, Write
+from workflows.connect.workload import WorkloadCluster
+from workflows.terminal.problem import CommandError
 
 
 @dataclass(frozen=True, slots=True)
 class Preview:
     """What `connect` has read before its first write."""
 
-    store: Store
-    wanted: list[Object]
-    live: dict[Place, Object] = field(repr=False)
+    store: KubeconfigStore
+    desired: list[Object]
+    live: dict[ObjectRef, Object] = field(repr=False)
     warnings: list[str]
     """What the operator must agree to."""
 
@@ -40,12 +40,12 @@ class Preview:
 class Connector:
     """Makes the changes for one workload cluster, and records them."""
 
-    workload: Workload
-    home: str
+    workload: WorkloadCluster
+    runs_namespace: str
     """The namespace of the runs (`argo.namespace`), in which the kubeconfigs are stored."""
-    agree: Callable[[list[str]], None]
+    confirm: Callable[[list[str]], None]
     """Called with the warnings, if there are any. It raises unless the operator accepts them."""
-    tell: Callable[[str], None]
+    report: Callable[[str], None]
     """Called with each change when it is made, and with each note."""
     may_lack_hooks: bool = False
     """Whether a Python program may have exported hooks that the config file lacks.
@@ -54,9 +54,11 @@ class Connector:
     """
     changes: list[str] = field(default_factory=list, init=False)
 
-    def examine(self, client: Client, accounts: tuple[Account, ...], *, store_only: bool) -> Preview:
+    def preview_changes(self, client: Client, accounts: tuple[Account, ...], *, store_only: bool) -> Preview:
         """Read what `connect` would change. Raises Problem if it would refuse."""
-        _require_namespaces(self.workload.management, {self.home}, "the management cluster, for argo.namespace")
+        _require_namespaces(
+            self.workload.management, {self.runs_namespace}, "the management cluster, for argo.namespace"
+        )
         secrets = [account.secret for account in accounts]
         store = self._read_store(secrets)
 
@@ -65,9 +67,9 @@ class Connector:
             namespaces.update(grant.namespace for grant in account.grants if grant.namespace)
         _require_namespaces(client, namespaces, f"cluster {self.workload}, where the config file needs rights")
         if store_only:
-            return Preview(store, wanted=[], live={}, warnings=list(store.warnings(secrets)))
+            return Preview(store, desired=[], live={}, warnings=list(store.warnings(secrets)))
 
-        desired = objects.objects_of(accounts)
+        desired = objects.build_account_objects(accounts)
         live = _read_account_objects(client, desired)
         _require_ours(desired, live)
         warnings = list(objects.admin_warnings(accounts, live))
@@ -78,29 +80,29 @@ class Connector:
 
     def connect(self, client: Client, accounts: tuple[Account, ...], server: str | None, *, store_only: bool) -> str:
         """Create the accounts, test them, and store their kubeconfigs. Return the API server URL in the kubeconfigs."""
-        preview = self.examine(client, accounts, store_only=store_only)
-        chosen_server = server or preview.store.server()
+        preview = self.preview_changes(client, accounts, store_only=store_only)
+        chosen_server = server or preview.store.stored_server()
         server = chosen_server or self.workload.endpoint()
         if preview.warnings:
-            self.agree(preview.warnings)
-        self._apply(client, objects.additions(preview.wanted, preview.live))
+            self.confirm(preview.warnings)
+        self._apply(client, objects.plan_upserts(preview.desired, preview.live))
 
         kubeconfigs = {}
         why_unreachable = ""
         for account in accounts:
             credential = proof.read_credential(client, account.name)
-            kubeconfigs[account.secret] = credential.kubeconfig(self.workload.name, server)
+            kubeconfigs[account.secret] = credential.to_kubeconfig(self.workload.name, server)
             if not why_unreachable:  # each further attempt would wait for the same timeout
-                why_unreachable = proof.prove_directly(account, kubeconfigs[account.secret])
+                why_unreachable = proof.try_kubeconfig(account, kubeconfigs[account.secret])
             if why_unreachable:
-                proof.prove_by_the_operators_route(client, account, credential)
+                proof.try_at_operator_address(client, account, credential)
 
         # The old accounts go last, so that a failure leaves no stored kubeconfig without its account.
-        store_writes = preview.store.writes(kubeconfigs, chosen_server)
+        store_writes = preview.store.plan_writes(kubeconfigs, chosen_server)
         self._apply(self.workload.management, store_writes, cluster="management")
-        self._apply(client, objects.removals(preview.wanted, preview.live))
+        self._apply(client, objects.plan_deletions(preview.desired, preview.live))
         if why_unreachable:
-            self.tell(
+            self.report(
                 f"warning: {server} does not answer this machine ({why_unreachable}). "
                 "Runs wait unless their pods reach it; to store another address, pass --server URL"
             )
@@ -109,20 +111,20 @@ class Connector:
     def undo(self, client: Client | None) -> None:
         """Remove the Cluster's kubeconfigs and, given a client of the workload cluster, its accounts."""
         live = _read_account_objects(client, ()) if client else {}
-        store_writes = self._read_store([KUBECONFIGS]).writes({})
+        store_writes = self._read_store([KUBECONFIGS_SECRET]).plan_writes({})
         self._apply(self.workload.management, store_writes, cluster="management")
         if client:
-            self._apply(client, objects.removals((), live))
+            self._apply(client, objects.plan_deletions((), live))
 
-        foreign = [str(ref) for ref, item in live.items() if not objects.is_ours(item)]
+        foreign = [str(ref) for ref, item in live.items() if not objects.is_managed_by_connect(item)]
         if foreign:
-            self.tell(f"connect did not create these, so remove them where they come from: {', '.join(foreign)}")
+            self.report(f"connect did not create these, so remove them where they come from: {', '.join(foreign)}")
 
-    def _read_store(self, names: Iterable[str]) -> Store:
-        refs = [Place("Secret", self.home, name) for name in names]
-        live = _read(self.workload.management, [SECRET], self.home, STORE, refs)
+    def _read_store(self, names: Iterable[str]) -> KubeconfigStore:
+        refs = [ObjectRef("Secret", self.runs_namespace, name) for name in names]
+        live = _read(self.workload.management, [SECRET], self.runs_namespace, STORE_LABEL, refs)
         secrets = {ref.name: secret for ref, secret in live.items()}
-        return Store(self.home, self.workload.namespace, self.workload.name, secrets)
+        return KubeconfigStore(self.runs_namespace, self.workload.namespace, self.workload.name, secrets)
 
     def _apply(self, client: Client, writes: Iterable[Write], cluster: str = "workload") -> None:
         for write in writes:
@@ -130,12 +132,12 @@ class Connector:
                 _send(client, write)
             change = f"{cluster} cluster: {write}"
             self.changes.append(change)
-            self.tell(change)
+            self.report(change)
 
 
 def _send(client: Client, write: Write) -> None:
-    ref = objects.place(write.body)
-    kind = KINDS[ref.kind]
+    ref = objects.object_ref(write.body)
+    kind = ACCOUNT_KINDS[ref.kind]
     if write.verb == "create":
         client.create(kind, ref.namespace, write.body)
     elif write.verb == "update":
@@ -146,9 +148,9 @@ def _send(client: Client, write: Write) -> None:
             client.delete(kind, ref.namespace, ref.name, metadata["uid"], metadata["resourceVersion"])
 
 
-def _removal_warnings(desired: list[Object], live: Mapping[Place, Object]) -> Iterator[str]:
-    for write in objects.removals(desired, live):
-        kind, _, name = objects.place(write.body)
+def _removal_warnings(desired: list[Object], live: Mapping[ObjectRef, Object]) -> Iterator[str]:
+    for write in objects.plan_deletions(desired, live):
+        kind, _, name = objects.object_ref(write.body)
         if kind == "ServiceAccount":
             yield (
                 f"{name} would be removed, but a hook that your Python program has exported may need it. "
@@ -169,32 +171,32 @@ def _explain_failure(write: Write) -> Iterator[None]:
         advice = "repeat the command"
         if error.exit is Exit.FORBIDDEN:
             advice += " with access that may do this and holds the rights that it grants, or use --print"
-        raise Problem(error.exit, f"cannot {write}: {cause}. Next: {advice}") from None
+        raise CommandError(error.exit, f"cannot {write}: {cause}. Next: {advice}") from None
 
 
-def _read_account_objects(client: Client, desired: Iterable[Object]) -> dict[Place, Object]:
-    return _read(client, KINDS.values(), HOME, WORKLOAD, map(objects.place, desired))
+def _read_account_objects(client: Client, desired: Iterable[Object]) -> dict[ObjectRef, Object]:
+    return _read(client, ACCOUNT_KINDS.values(), ACCOUNT_NAMESPACE, ACCESS_LABEL, map(objects.object_ref, desired))
 
 
 def _read(
-    client: Client, kinds: Iterable[Kind], namespace: str, label: str, refs: Iterable[Place]
-) -> dict[Place, Object]:
+    client: Client, kinds: Iterable[Kind], namespace: str, label: str, refs: Iterable[ObjectRef]
+) -> dict[ObjectRef, Object]:
     """Return the objects that have the label, and those at `refs`.
 
     Only roles and bindings are listed beyond `namespace`.
     """
-    live: dict[Place, Object] = {}
+    live: dict[ObjectRef, Object] = {}
     for kind in kinds:
         # The API server omits these two fields from the items of a list.
         type_meta = {"apiVersion": f"{kind.group}/v1".lstrip("/"), "kind": kind.name}
         for item in client.list(kind, "" if kind.group else namespace, label, dict):
             complete = type_meta | item
-            live[objects.place(complete)] = complete
+            live[objects.object_ref(complete)] = complete
 
     for ref in refs:
         if ref not in live:
             with suppress(NotFound):
-                live[ref] = client.get(KINDS[ref.kind], ref.namespace, ref.name)
+                live[ref] = client.get(ACCOUNT_KINDS[ref.kind], ref.namespace, ref.name)
     return live
 
 
@@ -203,7 +205,7 @@ def _require_namespaces(client: Client, names: Iterable[str], where: str) -> Non
         try:
             client.get(NAMESPACE, "", name)
         except NotFound:
-            raise Problem(
+            raise CommandError(
                 Exit.REFUSED,
                 f"Namespace {name} does not exist in {where}. Nothing was changed. "
                 "Next: create it, or correct its name in the config file",
@@ -212,9 +214,9 @@ def _require_namespaces(client: Client, names: Iterable[str], where: str) -> Non
             pass  # if the namespace is missing, the first write into it reports that
 
 
-def _require_ours(desired: Iterable[Object], live: Mapping[Place, Object]) -> None:
-    if conflicts := objects.foreign(desired, live):
-        raise Problem(
+def _require_ours(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> None:
+    if conflicts := objects.find_unmanaged(desired, live):
+        raise CommandError(
             Exit.REFUSED,
             f"connect did not create {', '.join(map(str, conflicts))}. Nothing was changed. Next: if they come from "
             "--print, update them there and pass --store-only; otherwise delete them",

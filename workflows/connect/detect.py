@@ -3,34 +3,34 @@
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.kube.access import Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError, NotServed
-from guards.shared.storage import NAMESPACES, Disks, Entry, StorageKind
+from guards.shared.storage import DEFAULT_NAMESPACES, Disks, Entry, StorageKind
 from guards.storage.profile import profile_of
-from guards.storage.unguarded.decision import Policy
-from guards.storage.unguarded.signs import SIGNS, namespace_with_data
-from workflows.connect.volumes import OF_A_NEW_CONFIG, Survey, Unanswered, survey
+from guards.storage.unguarded.decision import VolumePolicy
+from guards.storage.unguarded.signs import MARKER_KINDS, namespace_with_data
+from workflows.connect.volumes import NEW_CONFIG_POLICY, VolumeQuestion, VolumeSurvey, survey_volumes
 
 SERVICE = Kind("Service", "", "services", ("v1",))
-CHOICE = (
+DISKS_CHOICE_HINT = (
     "`wiped` if a replacement erases the data disks or leaves them behind, or `kept` if they return with their data"
 )
 MAX_CLAIMS = 5
 
 
 @dataclass(frozen=True, slots=True)
-class Detected:
+class DetectedStorage:
     """The storage of a workload cluster that the config file does not cover."""
 
     systems: tuple[Entry, ...] = ()
     """A proposed `storage` entry for each system that has none. Its `disks` is a placeholder for the user's choice."""
     claims: tuple[str, ...] = ()
     """The claims with a node-local volume that no system looks after."""
-    unread: tuple[str, ...] = ()
+    read_errors: tuple[str, ...] = ()
     """Why the result may be incomplete."""
-    questions: tuple[Unanswered, ...] = ()
+    questions: tuple[VolumeQuestion, ...] = ()
     """The other volumes that the config file must account for, each with the lines that would do so."""
 
     def notes(self, *, held: bool) -> Iterator[str]:
@@ -40,13 +40,13 @@ class Detected:
             caveat = f" ({tested.rstrip('.')})" if tested else ""
             yield (
                 f"{entry.kind} is in use, but has no `storage` entry{caveat}. Next: add this one to the cluster, "
-                f"choose {CHOICE}, and run `connect`\n  {proposal(entry)}"
+                f"choose {DISKS_CHOICE_HINT}, and run `connect`\n  {format_storage_entry(entry)}"
             )
         for question in self.questions:
             yield "\n  ".join((f"{question.text}. Next, one of:", *(answer.text for answer in question.answers)))
         if self.claims:
             yield local_claims_note(self.claims, held=held)
-        for error in self.unread:
+        for error in self.read_errors:
             yield f"its storage could not be detected: {error}"
 
 
@@ -55,33 +55,33 @@ def local_claims_note(claims: Sequence[str], *, held: bool) -> str:
         effect = "Runs hold their machines until you move the data or waive each claim"
     else:
         effect = "A replacement may erase them. Next: set preconditions.localVolumes: true"
-    return f"these claims have node-local volumes: {few(claims, MAX_CLAIMS)}. {effect}"
+    return f"these claims have node-local volumes: {join_truncated(claims, MAX_CLAIMS)}. {effect}"
 
 
-def proposal(entry: Entry) -> str:
+def format_storage_entry(entry: Entry) -> str:
     """Return the line for `storage`. It is invalid until the user chooses `disks`."""
-    namespace = "" if entry.namespace == NAMESPACES[entry.kind] else f', namespace: "{entry.namespace}"'
+    namespace = "" if entry.namespace == DEFAULT_NAMESPACES[entry.kind] else f', namespace: "{entry.namespace}"'
     return f"- {{kind: {entry.kind}{namespace}, disks: {'|'.join(Disks)}}}"
 
 
-def detect(client: Client, policy: Policy = OF_A_NEW_CONFIG, pools: Collection[str] = ()) -> Detected:
+def detect(client: Client, policy: VolumePolicy = NEW_CONFIG_POLICY, pools: Collection[str] = ()) -> DetectedStorage:
     """Read a workload cluster. A failed request only makes the result incomplete."""
     proposed: list[Entry] = []
-    volumes = Survey()
+    volumes = VolumeSurvey()
     read_errors = []
-    for kind in SIGNS:
+    for kind in MARKER_KINDS:
         try:
             proposed += _missing_entries(kind, _namespaces_in_use(client, kind), policy.entries)
         except KubeError as error:
             read_errors.append(str(error))
 
     try:
-        volumes = survey(client, policy, pools)
+        volumes = survey_volumes(client, policy, pools)
     except KubeError as error:
         read_errors.append(str(error))
 
-    return Detected(
-        systems=tuple(proposed), claims=volumes.claims, unread=tuple(read_errors), questions=volumes.questions
+    return DetectedStorage(
+        systems=tuple(proposed), claims=volumes.claims, read_errors=tuple(read_errors), questions=volumes.questions
     )
 
 
@@ -93,7 +93,7 @@ def _missing_entries(kind: StorageKind, in_use: set[str], configured: Collection
 
     uncovered = in_use - covered
     # A system without a default namespace, such as CloudNativePG, gets one entry for all namespaces.
-    if uncovered and not covered and not NAMESPACES[kind]:
+    if uncovered and not covered and not DEFAULT_NAMESPACES[kind]:
         uncovered = {""}
     return [Entry(kind, Disks.WIPED, namespace) for namespace in sorted(uncovered)]
 
@@ -102,15 +102,15 @@ def _namespaces_in_use(client: Client, kind: StorageKind) -> set[str]:
     try:
         if kind is StorageKind.LINSTOR:
             return _linstor_namespaces(client)
-        return set(client.list(SIGNS[kind], "", "", namespace_with_data)) - {""}
+        return set(client.list(MARKER_KINDS[kind], "", "", namespace_with_data)) - {""}
     except NotServed:
         return set()
 
 
 def _linstor_namespaces(client: Client) -> set[str]:
     """Return the namespaces of LINSTOR's controller Service. Its satellite objects are cluster-scoped."""
-    if not client.list(SIGNS[StorageKind.LINSTOR], "", "", lambda _: None):
+    if not client.list(MARKER_KINDS[StorageKind.LINSTOR], "", "", lambda _: None):
         return set()
     namespaces = client.list(SERVICE, "", "app.kubernetes.io/component=linstor-controller", namespace_with_data)
     # An external controller has no Service. The entry then holds every machine, which is safer than no entry.
-    return set(namespaces) or {NAMESPACES[StorageKind.LINSTOR]}
+    return set(namespaces) or {DEFAULT_NAMESPACES[StorageKind.LINSTOR]}

@@ -9,15 +9,15 @@ import base64
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
-from guards.kube.fields import items, mapping
+from guards.kube.fields import get_dict, get_list
 from guards.kube.ports import Object
-from guards.shared.naming import MARK, talosconfig_key
-from guards.shared.workload_access import KUBECONFIGS, connected_key
-from workflows.connect.objects import CONNECT, MANAGED_BY, Write, is_ours, labelled
-from workflows.manifests.metadata import manifest, metadata
+from guards.shared.naming import KEY_PREFIX, talosconfig_key
+from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_key
+from workflows.connect.objects import CONNECT_MANAGER, MANAGED_BY, Write, is_managed_by_connect, with_labels
+from workflows.manifests.metadata import build_manifest, build_metadata
 from workflows.yamls import plain as yamls
 
-STORE = f"{MARK}kubeconfigs"
+STORE_LABEL = f"{KEY_PREFIX}kubeconfigs"
 """The label of each Secret that `connect` has stored a kubeconfig in."""
 _FIRST_LINE = b"# Written by capi-rollout connect.\n"
 
@@ -31,7 +31,7 @@ class Credential:
     """The cluster's CA certificates, as base64 of PEM."""
     token: str = field(repr=False)
 
-    def kubeconfig(self, cluster: str, server: str) -> bytes:
+    def to_kubeconfig(self, cluster: str, server: str) -> bytes:
         document = {
             "apiVersion": "v1",
             "kind": "Config",
@@ -46,26 +46,28 @@ class Credential:
 
 
 @dataclass(frozen=True, slots=True)
-class Store:
+class KubeconfigStore:
     """One Cluster's view of the Secrets in `argo.namespace` that hold the kubeconfigs."""
 
-    home: str
+    runs_namespace: str
     """The namespace of the Secrets."""
-    namespace: str
+    cluster_namespace: str
     """The namespace of the Cluster."""
     cluster: str
     secrets: Mapping[str, Object] = field(repr=False)
 
     @property
     def key(self) -> str:
-        return talosconfig_key(self.namespace, self.cluster)
+        return talosconfig_key(self.cluster_namespace, self.cluster)
 
     def kubeconfig(self, secret: str) -> bytes:
         return base64.b64decode(self._data(secret).get(self.key) or "")
 
-    def server(self) -> str:
+    def stored_server(self) -> str:
         """Return the address that the operator last chose, or ""."""
-        mark = base64.b64decode(self._data(KUBECONFIGS).get(connected_key(self.namespace, self.cluster)) or "")
+        mark = base64.b64decode(
+            self._data(KUBECONFIGS_SECRET).get(connected_key(self.cluster_namespace, self.cluster)) or ""
+        )
         return mark.decode(errors="replace") if mark.startswith(b"https://") else ""
 
     def warnings(self, secret_names: Iterable[str]) -> Iterator[str]:
@@ -74,23 +76,23 @@ class Store:
             if self._has_our_kubeconfig(name):
                 continue
             if self.kubeconfig(name):
-                yield f"key {self.key} of Secret {self.home}/{name} was not written by connect, and will be replaced"
-            for owner in items(self.secrets.get(name, {}), "metadata", "ownerReferences"):
-                yield f"Secret {self.home}/{name} belongs to {owner['kind']} {owner['name']}, which may undo the change"
+                yield f"key {self.key} of Secret {self.runs_namespace}/{name} was not written by connect, and will be replaced"
+            for owner in get_list(self.secrets.get(name, {}), "metadata", "ownerReferences"):
+                yield f"Secret {self.runs_namespace}/{name} belongs to {owner['kind']} {owner['name']}, which may undo the change"
 
-    def writes(self, kubeconfigs: Mapping[str, bytes], server: str = "") -> Iterator[Write]:
+    def plan_writes(self, kubeconfigs: Mapping[str, bytes], server: str = "") -> Iterator[Write]:
         """Yield the writes that store `kubeconfigs` (by Secret name), and remove the others that `connect` wrote.
 
         The mark that the Cluster is connected is written together with the read-only kubeconfig. It remembers `server`,
         the address that the operator chose.
         """
-        mark_key = connected_key(self.namespace, self.cluster)
+        mark_key = connected_key(self.cluster_namespace, self.cluster)
         for name in dict.fromkeys((*kubeconfigs, *self.secrets)):
             dropped = (mark_key, self.key) if self._has_our_kubeconfig(name) else (mark_key,)
             data = {key: value for key, value in self._data(name).items() if key not in dropped}
             if name in kubeconfigs:
                 data[self.key] = _encode(kubeconfigs[name])
-                if name == KUBECONFIGS:
+                if name == KUBECONFIGS_SECRET:
                     data[mark_key] = _encode((server or "true").encode())
             if data != self._data(name):
                 yield self._write(name, data)
@@ -98,14 +100,14 @@ class Store:
     def _write(self, name: str, data: Object) -> Write:
         secret = self.secrets.get(name)
         if secret is None:
-            new = manifest("v1", "Secret", metadata(name, self.home), data=data)
-            return Write("create", labelled(new, {STORE: "true", MANAGED_BY: CONNECT}))
-        if not data and is_ours(secret):
+            new = build_manifest("v1", "Secret", build_metadata(name, self.runs_namespace), data=data)
+            return Write("create", with_labels(new, {STORE_LABEL: "true", MANAGED_BY: CONNECT_MANAGER}))
+        if not data and is_managed_by_connect(secret):
             return Write("delete", secret)
-        return Write("update", labelled(secret | {"data": data}, {STORE: "true"}))
+        return Write("update", with_labels(secret | {"data": data}, {STORE_LABEL: "true"}))
 
     def _data(self, secret: str) -> Object:
-        return mapping(self.secrets.get(secret, {}), "data")
+        return get_dict(self.secrets.get(secret, {}), "data")
 
     def _has_our_kubeconfig(self, secret: str) -> bool:
         return self.kubeconfig(secret).startswith(_FIRST_LINE)

@@ -9,31 +9,31 @@ from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
 from guards.kube.access import SECRET, Kind
-from guards.kube.fields import items, label
+from guards.kube.fields import get_label, get_list
 from guards.kube.ports import Object
-from guards.shared.naming import MARK
-from guards.shared.workload_access import Grant
-from workflows.connect.accounts import HOME, Account, described
-from workflows.connect.admin import why_admin
-from workflows.manifests.metadata import manifest, metadata
+from guards.shared.naming import KEY_PREFIX
+from guards.shared.workload_access import AccessRule
+from workflows.connect.accounts import ACCOUNT_NAMESPACE, Account, describe_grant
+from workflows.connect.admin import explain_admin_risk
+from workflows.manifests.metadata import build_manifest, build_metadata
 
 RBAC = "rbac.authorization.k8s.io"
 SERVICE_ACCOUNT = Kind("ServiceAccount", "", "serviceaccounts", ("v1",))
-ROLES = tuple(
+RBAC_KINDS = tuple(
     Kind(name, RBAC, f"{name.lower()}s", ("v1",))
     for name in ("ClusterRole", "Role", "ClusterRoleBinding", "RoleBinding")
 )
-KINDS = {kind.name: kind for kind in (SERVICE_ACCOUNT, SECRET, *ROLES)}
+ACCOUNT_KINDS = {kind.name: kind for kind in (SERVICE_ACCOUNT, SECRET, *RBAC_KINDS)}
 """In the order of creation: Kubernetes deletes a token whose ServiceAccount does not exist."""
 
-WORKLOAD = f"{MARK}workload-access"
+ACCESS_LABEL = f"{KEY_PREFIX}workload-access"
 """The label of every object of the accounts, also of those that a GitOps tool applies."""
 MANAGED_BY = "app.kubernetes.io/managed-by"
-CONNECT = "capi-rollout-connect"
+CONNECT_MANAGER = "capi-rollout-connect"
 """The value of MANAGED_BY on the objects that `connect` created. It changes and deletes no others."""
 
 
-class Place(NamedTuple):
+class ObjectRef(NamedTuple):
     """What identifies an object in a cluster."""
 
     kind: str
@@ -52,47 +52,49 @@ class Write:
     body: Object = field(repr=False)
 
     def __str__(self) -> str:
-        return f"{self.verb} {place(self.body)}"
+        return f"{self.verb} {object_ref(self.body)}"
 
 
-def place(item: Object) -> Place:
-    return Place(item["kind"], item["metadata"].get("namespace", ""), item["metadata"]["name"])
+def object_ref(item: Object) -> ObjectRef:
+    return ObjectRef(item["kind"], item["metadata"].get("namespace", ""), item["metadata"]["name"])
 
 
-def is_ours(item: Object) -> bool:
-    return label(item, MANAGED_BY) == CONNECT
+def is_managed_by_connect(item: Object) -> bool:
+    return get_label(item, MANAGED_BY) == CONNECT_MANAGER
 
 
-def labelled(item: Object, labels: Mapping[str, str]) -> Object:
+def with_labels(item: Object, labels: Mapping[str, str]) -> Object:
     """Return a copy of the object that also has these labels."""
     existing = item["metadata"].get("labels") or {}
     return item | {"metadata": item["metadata"] | {"labels": {**existing, **labels}}}
 
 
-def objects_of(accounts: Iterable[Account]) -> list[Object]:
+def build_account_objects(accounts: Iterable[Account]) -> list[Object]:
     """Return the objects of the accounts. Their Secrets are empty: Kubernetes fills in the tokens."""
     manifests = []
     for account in accounts:
-        manifests += [labelled(item, {WORKLOAD: "true"}) for item in _account_objects(account)]
+        manifests += [with_labels(item, {ACCESS_LABEL: "true"}) for item in _account_objects(account)]
     return manifests
 
 
 def _account_objects(account: Account) -> Iterator[Object]:
     name = account.name
-    yield manifest("v1", "ServiceAccount", metadata(name, HOME), automountServiceAccountToken=False)
-    token = metadata(name, HOME, annotations={"kubernetes.io/service-account.name": name})
-    yield manifest("v1", "Secret", token, type="kubernetes.io/service-account-token")
+    yield build_manifest(
+        "v1", "ServiceAccount", build_metadata(name, ACCOUNT_NAMESPACE), automountServiceAccountToken=False
+    )
+    token = build_metadata(name, ACCOUNT_NAMESPACE, annotations={"kubernetes.io/service-account.name": name})
+    yield build_manifest("v1", "Secret", token, type="kubernetes.io/service-account-token")
 
     for namespace in sorted({grant.namespace for grant in account.grants}):
         kind = _role_kind(namespace)
         rules = [_rule(grant) for grant in account.grants if grant.namespace == namespace]
-        yield manifest(f"{RBAC}/v1", kind, metadata(name, namespace), rules=rules)
-        yield manifest(
+        yield build_manifest(f"{RBAC}/v1", kind, build_metadata(name, namespace), rules=rules)
+        yield build_manifest(
             f"{RBAC}/v1",
             f"{kind}Binding",
-            metadata(name, namespace),
+            build_metadata(name, namespace),
             roleRef={"apiGroup": RBAC, "kind": kind, "name": name},
-            subjects=[{"kind": "ServiceAccount", "name": name, "namespace": HOME}],
+            subjects=[{"kind": "ServiceAccount", "name": name, "namespace": ACCOUNT_NAMESPACE}],
         )
 
 
@@ -100,23 +102,23 @@ def _role_kind(namespace: str) -> str:
     return "Role" if namespace else "ClusterRole"
 
 
-def _rule(grant: Grant) -> Object:
+def _rule(grant: AccessRule) -> Object:
     rule = {"apiGroups": [grant.group], "resources": list(grant.resources), "verbs": list(grant.verbs)}
     if grant.names:
         rule["resourceNames"] = list(grant.names)
     return rule
 
 
-def foreign(desired: Iterable[Object], live: Mapping[Place, Object]) -> list[Place]:
+def find_unmanaged(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> list[ObjectRef]:
     """Return the desired objects that already exist, but that `connect` did not create."""
-    return [key for key in map(place, desired) if key in live and not is_ours(live[key])]
+    return [key for key in map(object_ref, desired) if key in live and not is_managed_by_connect(live[key])]
 
 
-def additions(desired: Iterable[Object], live: Mapping[Place, Object]) -> Iterator[Write]:
+def plan_upserts(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> Iterator[Write]:
     """Yield the writes that create or update the desired objects. The caller has checked that `connect` owns them."""
     for item in desired:
-        body = labelled(item, {MANAGED_BY: CONNECT})
-        current = live.get(place(body))
+        body = with_labels(item, {MANAGED_BY: CONNECT_MANAGER})
+        current = live.get(object_ref(body))
         if current is None:
             yield Write("create", body)
         elif current.get("roleRef") != body.get("roleRef") or "aggregationRule" in current:
@@ -125,31 +127,31 @@ def additions(desired: Iterable[Object], live: Mapping[Place, Object]) -> Iterat
             yield Write("create", body)
         else:
             content = {key: value for key, value in body.items() if key != "metadata"}
-            updated = labelled(current | content, body["metadata"]["labels"])
+            updated = with_labels(current | content, body["metadata"]["labels"])
             if updated != current:
                 yield Write("update", updated)
 
 
-def removals(desired: Iterable[Object], live: Mapping[Place, Object]) -> list[Write]:
+def plan_deletions(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> list[Write]:
     """Return the deletions of what `connect` created and is no longer wanted, bindings first."""
-    kept = set(map(place, desired))
-    obsolete = [key for key, item in live.items() if key not in kept and is_ours(item)]
-    creation_order = list(KINDS)
+    kept = set(map(object_ref, desired))
+    obsolete = [key for key, item in live.items() if key not in kept and is_managed_by_connect(item)]
+    creation_order = list(ACCOUNT_KINDS)
     obsolete.sort(key=lambda key: creation_order.index(key.kind), reverse=True)
     return [Write("delete", live[key]) for key in obsolete]
 
 
-def admin_warnings(accounts: Iterable[Account], live: Mapping[Place, Object]) -> Iterator[str]:
+def admin_warnings(accounts: Iterable[Account], live: Mapping[ObjectRef, Object]) -> Iterator[str]:
     """Yield a warning for each rule that amounts to admin and that its account does not hold yet."""
     for account in accounts:
         for grant in account.grants:
-            reason = why_admin(grant)
+            reason = explain_admin_risk(grant)
             if reason and not _is_granted(account, grant, live):
-                yield f"{account.name} may {described(grant)}. That amounts to admin: {reason}"
+                yield f"{account.name} may {describe_grant(grant)}. That amounts to admin: {reason}"
 
 
-def _is_granted(account: Account, grant: Grant, live: Mapping[Place, Object]) -> bool:
+def _is_granted(account: Account, grant: AccessRule, live: Mapping[ObjectRef, Object]) -> bool:
     kind = _role_kind(grant.namespace)
-    role = live.get(Place(kind, grant.namespace, account.name), {})
-    is_bound = Place(f"{kind}Binding", grant.namespace, account.name) in live
-    return is_bound and _rule(grant) in items(role, "rules")
+    role = live.get(ObjectRef(kind, grant.namespace, account.name), {})
+    is_bound = ObjectRef(f"{kind}Binding", grant.namespace, account.name) in live
+    return is_bound and _rule(grant) in get_list(role, "rules")

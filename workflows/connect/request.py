@@ -8,22 +8,22 @@ from typing import Any
 
 from guards.exits import Exit
 from guards.kube.api.client import Client
-from workflows.connect.accounts import Account, accounts_of, described
+from workflows.connect.accounts import Account, describe_grant, required_accounts
 from workflows.connect.connection import Connector
 from workflows.connect.detect import detect
-from workflows.connect.volumes import policy_of, pools_of
-from workflows.connect.workload import Workload
+from workflows.connect.volumes import list_pool_keys, volume_policy
+from workflows.connect.workload import WorkloadCluster
 from workflows.site import Cluster, Site
-from workflows.terminal.problem import Problem
+from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target
 
 
 def require_url(server: str | None) -> None:
     if server is not None and not re.fullmatch(r"https://[-\w.:\[\]]+(/[-\w./]*)?", server, re.ASCII):
-        raise Problem(Exit.USAGE, "--server is not a URL like https://api.example.org:6443. Next: correct it")
+        raise CommandError(Exit.USAGE, "--server is not a URL like https://api.example.org:6443. Next: correct it")
 
 
-def workload_access(
+def resolve_workload_access(
     management: str | None, kubeconfig: str | None, context: str | None
 ) -> tuple[str | None, str | None]:
     """Return the workload cluster's kubeconfig and context.
@@ -36,11 +36,11 @@ def workload_access(
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
+class ConnectRequest:
     """Which cluster to connect or disconnect."""
 
     site: Site
-    home: str
+    runs_namespace: str
     """The namespace of the runs."""
     namespace: str
     name: str
@@ -50,7 +50,7 @@ class Request:
     """Whether the exported manifests are those of a Python program, and `site` is only its config file."""
 
     @classmethod
-    def of(cls, site: Site, target: Target, *, undo: bool) -> "Request":
+    def for_target(cls, site: Site, target: Target, *, undo: bool) -> "ConnectRequest":
         """Return the request for the target cluster. Raise Problem if the config file lacks it, except to `undo`."""
         namespace = target.parameters.cluster_namespace
         name = target.parameters.cluster_name
@@ -58,18 +58,20 @@ class Request:
         entry = next(matches, None)
         if entry is None and not undo:
             cause = target.warning or f"{namespace}/{name} is not in the config file"
-            raise Problem(Exit.USAGE, f"{cause.rstrip('?')}. Next: add it to `clusters`, or name another cluster")
-        return cls(site, home=target.namespace, namespace=namespace, name=name, cluster=None if undo else entry)
+            raise CommandError(Exit.USAGE, f"{cause.rstrip('?')}. Next: add it to `clusters`, or name another cluster")
+        return cls(
+            site, runs_namespace=target.namespace, namespace=namespace, name=name, cluster=None if undo else entry
+        )
 
     @property
     def accounts(self) -> tuple[Account, ...]:
-        return accounts_of(self.site, self.cluster) if self.cluster else ()
+        return required_accounts(self.site, self.cluster) if self.cluster else ()
 
     def storage_notes(self, workload: Client) -> list[str]:
         """Return the notes on storage in the workload cluster that the config file does not cover."""
         if self.cluster is None or not self.site.enforces(self.cluster):
             return []
-        detected = detect(workload, policy_of(self.site, self.cluster), pools_of(self.cluster))
+        detected = detect(workload, volume_policy(self.site, self.cluster), list_pool_keys(self.cluster))
         return list(detected.notes(held=self.site.preconditions.local_volumes))
 
     def run(  # noqa: PLR0913 - the flags of the command
@@ -89,21 +91,21 @@ class Request:
         unless the operator accepts them. `tell` receives each line of progress.
         """
         require_url(server)
-        workload = Workload(management, self.namespace, self.name)
-        connector = Connector(workload, self.home, agree, tell, self.may_lack_hooks)
+        workload = WorkloadCluster(management, self.namespace, self.name)
+        connector = Connector(workload, self.runs_namespace, agree, tell, self.may_lack_hooks)
 
         notes: list[str] = []
         if self.cluster is None:
             self._undo(connector, access, store_only=store_only)
         else:
-            with workload.opened(*access) as client:
+            with workload.open_client(*access) as client:
                 server = connector.connect(client, self.accounts, server, store_only=store_only)
                 notes += self.storage_notes(client)
         for note in notes:
             tell(f"{workload}: {note}")
 
         accounts = [
-            {"name": account.name, "secret": account.secret, "rights": list(map(described, account.grants))}
+            {"name": account.name, "secret": account.secret, "rights": list(map(describe_grant, account.grants))}
             for account in self.accounts
         ]
         return {
@@ -123,7 +125,7 @@ class Request:
         # The hint about --store-only fits a cluster that cannot be reached, but not a deletion that fails.
         with ExitStack() as stack:
             try:
-                client = stack.enter_context(connector.workload.opened(*access))
-            except Problem as error:
-                raise Problem(error.exit, f"{error}. If the cluster is gone, add --store-only") from error
+                client = stack.enter_context(connector.workload.open_client(*access))
+            except CommandError as error:
+                raise CommandError(error.exit, f"{error}. If the cluster is gone, add --store-only") from error
             connector.undo(client)

@@ -5,11 +5,11 @@ from dataclasses import replace
 from itertools import product
 
 from guards.kube.api.permissions import Reviewer
-from guards.shared.workload_access import Grant
-from workflows.connect.accounts import described
+from guards.shared.workload_access import AccessRule
+from workflows.connect.accounts import describe_grant
 
 
-def missing_rights(account: Reviewer, grants: Iterable[Grant]) -> list[str]:
+def missing_rights(account: Reviewer, grants: Iterable[AccessRule]) -> list[str]:
     """Return each request that a required grant should allow and the account may not make. Raises KubeError."""
     missing = []
     for grant in grants:
@@ -19,5 +19,5 @@ def missing_rights(account: Reviewer, grants: Iterable[Grant]) -> list[str]:
         for verb, resource, name in product(grant.verbs, grant.resources, names):
             if not account.allowed(verb, grant.group, resource, grant.namespace, name):
                 denied = replace(grant, verbs=(verb,), resources=(resource,), names=(name,) if name else ())
-                missing.append(described(denied))
+                missing.append(describe_grant(denied))
     return missing

@@ -16,67 +16,67 @@ from guards.shared.preconditions import is_waived
 from guards.shared.remedies import Remedy
 from guards.storage.copies import copies_of
 from guards.storage.unguarded import advice
-from guards.storage.unguarded.decision import RULE, Policy, holds
+from guards.storage.unguarded.decision import UNGUARDED_RULE, VolumePolicy, holds_rollout
 from guards.storage.unguarded.reading import read_inventory
 from workflows.site import Cluster, Site
 
-OF_A_NEW_CONFIG = Policy(local_volumes=True, all_volumes=True)
+NEW_CONFIG_POLICY = VolumePolicy(local_volumes=True, all_volumes=True)
 _PARAMETERS = ("preconditions", "allVolumes", "storage", "volumes", "checks", "waive")
 
 
 @dataclass(frozen=True, slots=True)
-class Unanswered:
+class VolumeQuestion:
     """Volumes that the config file does not account for, and the lines that would."""
 
     text: str
     answers: tuple[Remedy, ...]
-    holds: bool
+    blocks_runs: bool
     """Whether runs wait until the config file has an answer."""
 
 
 @dataclass(frozen=True, slots=True)
-class Survey:
+class VolumeSurvey:
     """The volumes of one cluster that need the operator's attention."""
 
-    questions: tuple[Unanswered, ...] = ()
+    questions: tuple[VolumeQuestion, ...] = ()
     claims: tuple[str, ...] = ()
     """The claims with a node-local volume that no question covers. Each holds only the machine that it is on."""
 
 
-def policy_of(site: Site, cluster: Cluster) -> Policy:
+def volume_policy(site: Site, cluster: Cluster) -> VolumePolicy:
     """Return the cluster's volume policy. It comes from the exported parameters, so that it equals that of a run."""
     values = {name: value for name, value in site.own_parameters(cluster).items() if name in _PARAMETERS}
-    return Policy.of(read_parameters({"clusterName": cluster.name} | values))
+    return VolumePolicy.from_parameters(read_parameters({"clusterName": cluster.name} | values))
 
 
-def pools_of(cluster: Cluster) -> list[str]:
+def list_pool_keys(cluster: Cluster) -> list[str]:
     """Return the keys of the pools. If the config file lists no workers, one key stands for all of them."""
     workers = [pool_key(Scope.WORKERS, pool.name) for pool in cluster.workers]
     return [Scope.CONTROL_PLANE, *(workers or [Scope.WORKERS])]
 
 
-def survey(workload: Client, policy: Policy, pools: Collection[str]) -> Survey:
+def survey_volumes(workload: Client, policy: VolumePolicy, pools: Collection[str]) -> VolumeSurvey:
     """Return what is neither accounted for nor waived. Raises KubeError."""
     inventory = read_inventory(workload, policy)
-    unguarded = inventory.unguarded(policy)
+    unguarded = inventory.find_unguarded(policy)
     if unguarded.local and policy.entries:
         # A configured storage system may replicate the data of some node-local volumes.
         covered: frozenset[str] = frozenset()
         for entry in policy.entries:
             covered |= copies_of(entry, workload).covered
-        unguarded = inventory.unguarded(policy, covered)
+        unguarded = inventory.find_unguarded(policy, covered)
 
     questions = []
     for question in unguarded.questions:
-        if is_waived(policy.waivers, RULE, question.name):
+        if is_waived(policy.waivers, UNGUARDED_RULE, question.name):
             continue
-        is_held = holds(question, policy, pools)
+        is_held = holds_rollout(question, policy, pools)
         effect = "Runs wait before the first machine" if is_held else "Runs do not wait for that"
         if not policy.local_volumes:
             effect += " until you set preconditions.allVolumes: true"
-        text = f"{advice.cause(question)}. {effect} [{RULE}]"
-        questions.append(Unanswered(text, advice.answers(question, policy), is_held))
+        text = f"{advice.describe_question(question)}. {effect} [{UNGUARDED_RULE}]"
+        questions.append(VolumeQuestion(text, advice.question_remedies(question, policy), is_held))
 
-    claims = [bound.volume.claim for bound in unguarded.local_outside(unguarded.questions, policy)]
+    claims = [bound.volume.claim for bound in unguarded.local_volumes_outside(unguarded.questions, policy)]
     unwaived = [claim for claim in claims if not is_waived(policy.waivers, "local-volume", claim)]
-    return Survey(tuple(questions), tuple(unwaived))
+    return VolumeSurvey(tuple(questions), tuple(unwaived))

@@ -10,53 +10,53 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
-from guards.checks.credentials import Secrets
-from guards.checks.outcome import Unusable
+from guards.checks.credentials import SecretReader
+from guards.checks.outcome import UnusableCredential
 from guards.checks.session import require_read_only
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError, Unauthenticated
 from guards.shared.naming import talosconfig_key
-from guards.shared.workload_access import HEARTBEATS, KUBECONFIGS, connected_key
-from workflows.connect.accounts import READER, Account, accounts_of
+from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET, connected_key
+from workflows.connect.accounts import READER_ACCOUNT, Account, required_accounts
 from workflows.connect.rights import missing_rights
-from workflows.connect.workload import client_of
-from workflows.live.checks import AT_ONCE, secrets_in
+from workflows.connect.workload import open_kubeconfig_client
+from workflows.live.checks import MAX_PARALLEL_CHECKS, make_secret_reader
 from workflows.site import Cluster, Site
-from workflows.terminal.problem import Problem
+from workflows.terminal.problem import CommandError
 
 
 @dataclass(frozen=True, slots=True)
-class Review:
+class AccountReview:
     """The result of testing one account. It passed if both messages are empty."""
 
     account: Account
     fault: str = ""
     """Why runs cannot use the account."""
-    unknown: str = ""
+    read_error: str = ""
     """The error that prevented the review, such as an unreachable workload cluster."""
 
 
 @dataclass(frozen=True, slots=True)
-class Access:
+class ClusterAccess:
     """Whether one cluster is connected, and the review of each account that its runs use."""
 
     cluster: Cluster
     connected: bool = False
-    reviews: tuple[Review, ...] = ()
-    unknown: str = ""
+    reviews: tuple[AccountReview, ...] = ()
+    read_error: str = ""
     """Why the Secrets could not be read."""
 
 
-def review(client: Client, site: Site) -> tuple[Access, ...]:
+def review_access(client: Client, site: Site) -> tuple[ClusterAccess, ...]:
     """Return the state of each configured cluster's accounts."""
-    secrets = secrets_in(client, site.argo.namespace)
-    with ThreadPoolExecutor(AT_ONCE) as threads:
+    secrets = make_secret_reader(client, site.argo.namespace)
+    with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
         return tuple(threads.map(partial(_review_cluster, secrets, site), site.clusters))
 
 
-def unconnected(client: Client, site: Site) -> list[Cluster]:
+def find_unconnected_clusters(client: Client, site: Site) -> list[Cluster]:
     """Return the enforced clusters that are known to lack a kubeconfig which their runs need."""
-    secrets = secrets_in(client, site.argo.namespace)
+    secrets = make_secret_reader(client, site.argo.namespace)
     clusters = []
     for cluster in site.enforced:
         key = talosconfig_key(cluster.namespace, cluster.name)
@@ -67,18 +67,18 @@ def unconnected(client: Client, site: Site) -> list[Cluster]:
     return clusters
 
 
-def _review_cluster(secrets: Secrets, site: Site, cluster: Cluster) -> Access:
+def _review_cluster(secrets: SecretReader, site: Site, cluster: Cluster) -> ClusterAccess:
     """Read the cluster's kubeconfigs from their Secrets, and review the account of each."""
     key = talosconfig_key(cluster.namespace, cluster.name)
     try:
-        connected = bool(secrets(KUBECONFIGS, connected_key(cluster.namespace, cluster.name)))
+        connected = bool(secrets(KUBECONFIGS_SECRET, connected_key(cluster.namespace, cluster.name)))
         accounts = _accounts_in_use(site, cluster, connected=connected)
         kubeconfigs = {account: secrets(account.secret, key) for account in accounts}
     except KubeError as error:
-        return Access(cluster, unknown=str(error))
+        return ClusterAccess(cluster, read_error=str(error))
 
     reviews = [_review_account(account, kubeconfig) for account, kubeconfig in kubeconfigs.items()]
-    return Access(cluster, connected, tuple(reviews))
+    return ClusterAccess(cluster, connected, tuple(reviews))
 
 
 def _accounts_in_use(site: Site, cluster: Cluster, *, connected: bool) -> Iterator[Account]:
@@ -87,25 +87,25 @@ def _accounts_in_use(site: Site, cluster: Cluster, *, connected: bool) -> Iterat
     Runs read Node heartbeats only from a connected cluster. Until then, the read-only account does not need that right,
     and is skipped if it needs no other.
     """
-    reader, *other_accounts = accounts_of(site, cluster)
-    grants = tuple(grant for grant in reader.grants if connected or grant not in HEARTBEATS)
+    reader, *other_accounts = required_accounts(site, cluster)
+    grants = tuple(grant for grant in reader.grants if connected or grant not in HEARTBEAT_ACCESS)
     if grants:
         yield replace(reader, grants=grants)
     yield from other_accounts
 
 
-def _review_account(account: Account, kubeconfig: bytes | None) -> Review:
+def _review_account(account: Account, kubeconfig: bytes | None) -> AccountReview:
     """Log in with the kubeconfig, and check the account's rights. The read-only account must be unable to write."""
     if not kubeconfig:
-        return Review(account, fault="is missing")
+        return AccountReview(account, fault="is missing")
     try:
-        with client_of(kubeconfig, account.secret) as client:
+        with open_kubeconfig_client(kubeconfig, account.secret) as client:
             missing = missing_rights(client, account.grants)
-            if account.name == READER:
+            if account.name == READER_ACCOUNT:
                 require_read_only(client, "it")
-    except (Problem, Unauthenticated, Unusable) as error:
-        return Review(account, fault=f"is unusable: {error}")
+    except (CommandError, Unauthenticated, UnusableCredential) as error:
+        return AccountReview(account, fault=f"is unusable: {error}")
     except KubeError as error:
-        return Review(account, unknown=str(error))
+        return AccountReview(account, read_error=str(error))
 
-    return Review(account, fault=f"may not {'; '.join(missing)}" if missing else "")
+    return AccountReview(account, fault=f"may not {'; '.join(missing)}" if missing else "")

@@ -6,7 +6,7 @@ The `doctor` command runs them, and the table in docs/rules.md is generated from
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
-from guards.kube.access import CONTROL_PLANE
+from guards.kube.access import CONTROL_PLANE_GROUP
 from guards.kube.errors import KubeError, NotServed
 from guards.shared.naming import INSTANCE_LABEL
 from guards.shared.resources import (
@@ -47,355 +47,357 @@ from workflows.doctor.checks import (
     volumes,
     workloads,
 )
-from workflows.doctor.expected import accounts
-from workflows.doctor.facts import Facts
-from workflows.doctor.rows import Row, bad, unknown
-from workflows.holding.deployments import dotted
+from workflows.doctor.expected import required_accounts
+from workflows.doctor.facts import DoctorFacts
+from workflows.doctor.rows import ResultRow, failure_row, warning_row
+from workflows.holding.deployments import format_version
 from workflows.manifests import settings
 from workflows.site import SiteError
-from workflows.verify.appliers.argo_cds import SETTINGS
+from workflows.verify.appliers.argo_cds import ARGO_CD_CONFIG_MAP
 
 
 @dataclass(frozen=True, slots=True)
-class Check:
+class DoctorCheck:
     """One requirement of an installation, and the function that verifies it."""
 
     name: str
     expected: str
     """The requirement that the check verifies."""
-    look: str
+    inspect_command: str
     """A command with which the user can inspect this manually."""
-    find: Callable[[Facts], Iterator[Row]]
-    settles: bool = False
+    evaluate: Callable[[DoctorFacts], Iterator[ResultRow]]
+    may_need_time: bool = False
     """Whether the check may fail just after an installation, until a cache is filled or a pod has started."""
     is_prerequisite: bool = False
     """Whether the requirement must be met before an installation, so that `init` and `install` check it too.
 
     Such a check may only use the stored objects, because no probe has been sent and no permission reviewed by then.
     """
-    beforehand: Callable[[Facts], Iterator[Row]] | None = None
+    prerequisite_part: Callable[[DoctorFacts], Iterator[ResultRow]] | None = None
     """The function to run before an installation, if only a part of the requirement is a prerequisite."""
 
 
-def _check_accounts(facts: Facts) -> Iterator[Row]:
-    for name in accounts(facts.site):
-        yield installed.account(facts, name)
+def _check_accounts(facts: DoctorFacts) -> Iterator[ResultRow]:
+    for name in required_accounts(facts.site):
+        yield installed.check_account(facts, name)
 
 
-def _check_template(facts: Facts) -> Iterator[Row]:
+def _check_template(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Compare the applied WorkflowTemplate and ConfigMaps with the export, and check the hooks' `templateRef`s."""
     try:
         # A `customize` function can change any part of the template, and may refer to the hooks' templates. So the
         # user's code is imported only if there is such a function.
         exported = template.build(facts.site if facts.site.customize else facts.site.without_imports())
     except SiteError as error:
-        yield bad(f"the WorkflowTemplate cannot be built: {error}", "capi-rollout export")
+        yield failure_row(f"the WorkflowTemplate cannot be built: {error}", "capi-rollout export")
     else:
-        yield from installed.template(facts, exported)
+        yield from installed.check_template(facts, exported)
 
-    config_maps = [*settings.semaphore(facts.site), *settings.config_maps(facts.site)]
-    yield from installed.config_maps(facts, config_maps)
-    yield from referenced.templates(facts)
+    config_maps = [*settings.semaphore_manifests(facts.site), *settings.config_maps(facts.site)]
+    yield from installed.check_config_maps(facts, config_maps)
+    yield from referenced.check_templates(facts)
 
 
-def _check_gate_provider(facts: Facts) -> Iterator[Row]:
+def _check_gate_provider(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that the gate holds each enforced cluster's provider, and warn of old providers in watch mode."""
-    watch_mode_rows = list(providers.of_watched_clusters(facts))
+    watch_mode_rows = list(providers.check_watch_mode_providers(facts))
     if facts.site.enforced or not watch_mode_rows:
-        yield from gate.if_enforced(providers.gateable)(facts)
+        yield from gate.for_enforced_clusters(providers.check_provider_is_gated)(facts)
     yield from watch_mode_rows
 
 
-NOTHING_TO_CHECK = unknown("found nothing to check")
+NOTHING_TO_CHECK = warning_row("found nothing to check")
 _LIST_DEPLOYMENTS = "kubectl get deployments -A -o wide"
 
 CHECKS = (
-    Check(
+    DoctorCheck(
         name="context",
         expected="every program uses the context that kubectl uses",
-        look="kubectl config get-contexts",
-        find=around.context,
+        inspect_command="kubectl config get-contexts",
+        evaluate=around.check_context,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="clusters",
         expected="each Cluster in rollout.yaml exists, and its control plane is that of controlPlaneProvider",
-        look=f"kubectl get {CLUSTERS} -A -o custom-columns=NAME:.metadata.name,KIND:.spec.controlPlaneRef.kind",
-        find=providers.clusters,
+        inspect_command=f"kubectl get {CLUSTERS} -A -o custom-columns=NAME:.metadata.name,KIND:.spec.controlPlaneRef.kind",
+        evaluate=providers.check_clusters,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="cluster-api",
         expected="Cluster API 1.11 or newer",
-        look=_LIST_DEPLOYMENTS,
-        find=programs.cluster_api,
-        settles=True,
+        inspect_command=_LIST_DEPLOYMENTS,
+        evaluate=programs.check_cluster_api,
+        may_need_time=True,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="talos-providers",
         expected=(
             "with Talos: the providers serve the API version of controlPlaneProvider; talosctl is not newer than theirs"
         ),
-        look=f"kubectl api-resources --api-group {CONTROL_PLANE}",
-        find=providers.talos,
+        inspect_command=f"kubectl api-resources --api-group {CONTROL_PLANE_GROUP}",
+        evaluate=providers.check_talos_providers,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="gates",
         expected=(
             "feature gates: if a control-plane provider enables InPlaceUpdates, Cluster API enables it too; "
             "with `storage`, InPlaceUpdates is a warning"
         ),
-        look=_LIST_DEPLOYMENTS,
-        find=programs.gates,
+        inspect_command=_LIST_DEPLOYMENTS,
+        evaluate=programs.check_feature_gates,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="namespaces",
         expected="the namespaces of the runs, the EventBus and the Clusters exist",
-        look="kubectl get namespaces",
-        find=installed.namespaces,
+        inspect_command="kubectl get namespaces",
+        evaluate=installed.check_namespaces,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="argo-workflows",
         expected=(
-            f"Argo Workflows {', '.join(map(dotted, programs.ARGO_RELEASES))} or a later patch, serving "
+            f"Argo Workflows {', '.join(map(format_version, programs.ARGO_RELEASES))} or a later patch, serving "
             "argo.namespace and argo.instanceID; a newer minor release is a warning"
         ),
-        look=_LIST_DEPLOYMENTS,
-        find=argo.controller,
+        inspect_command=_LIST_DEPLOYMENTS,
+        evaluate=argo.check_controller,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="argo-instance",
         expected="the applied WorkflowTemplate, Sensor and CronWorkflow carry argo.instanceID",
-        look=f"kubectl get {WORKFLOW_TEMPLATES},{CRON_WORKFLOWS} -A -L {INSTANCE_LABEL}",
-        find=argo.labels,
+        inspect_command=f"kubectl get {WORKFLOW_TEMPLATES},{CRON_WORKFLOWS} -A -L {INSTANCE_LABEL}",
+        evaluate=argo.check_instance_labels,
     ),
-    Check(
+    DoctorCheck(
         name="argo-defaults",
         expected="no setting of the workflow controller changes an outcome or shortens retention",
-        look=_LIST_DEPLOYMENTS,
-        find=argo_defaults.defaults,
+        inspect_command=_LIST_DEPLOYMENTS,
+        evaluate=argo_defaults.check_defaults,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="pod-security",
         expected="Argo's executor and a generated EventBus meet Pod Security `restricted`, if their namespace has it",
-        look=f"kubectl get namespaces -L {pod_security.LABEL}/enforce",
-        find=pod_security.admitted,
+        inspect_command=f"kubectl get namespaces -L {pod_security.LABEL_PREFIX}/enforce",
+        evaluate=pod_security.check_pod_security,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="argo-events",
         expected="Argo Events 1.9.6 or newer, or events.enabled: false",
-        look=_LIST_DEPLOYMENTS,
-        find=programs.argo_events,
+        inspect_command=_LIST_DEPLOYMENTS,
+        evaluate=programs.check_argo_events,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="health-override",
         expected="Argo CD does not wait for MachineDeployments",
-        look=f"kubectl get configmaps -A --field-selector metadata.name={SETTINGS}",
-        find=around.health_override,
+        inspect_command=f"kubectl get configmaps -A --field-selector metadata.name={ARGO_CD_CONFIG_MAP}",
+        evaluate=around.check_health_override,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="accounts",
         expected="each ServiceAccount exists and has the permissions of the exported Roles",
-        look="kubectl get rolebindings -A -l app.kubernetes.io/part-of=capi-rollout",
-        find=_check_accounts,
-        settles=True,
+        inspect_command="kubectl get rolebindings -A -l app.kubernetes.io/part-of=capi-rollout",
+        evaluate=_check_accounts,
+        may_need_time=True,
     ),
-    Check(
+    DoctorCheck(
         name="template",
         expected=(
             "the WorkflowTemplate and its ConfigMaps match what this release exports from rollout.yaml; "
             "each `templateRef` hook exists and uses none of the orchestrator's ServiceAccounts"
         ),
-        look=f"kubectl get {WORKFLOW_TEMPLATES} -A",
-        find=_check_template,
-        beforehand=referenced.templates,
+        inspect_command=f"kubectl get {WORKFLOW_TEMPLATES} -A",
+        evaluate=_check_template,
+        prerequisite_part=referenced.check_templates,
     ),
-    Check(
+    DoctorCheck(
         name="admission-gate",
         expected=(
             "enforce mode: Kubernetes 1.30 or newer; CRD, RolloutPermit, policy and binding are installed and in effect"
         ),
-        look="kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
-        find=gate.if_enforced(gate.policy, gate.namespace_label, gate.runs_grant, gate.live),
-        settles=True,
+        inspect_command="kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
+        evaluate=gate.for_enforced_clusters(
+            gate.check_policy, gate.check_namespace_label, gate.check_template_mode, gate.check_probe
+        ),
+        may_need_time=True,
     ),
-    Check(
+    DoctorCheck(
         name="gate-provider",
         expected="enforce mode: the gate holds the provider's release, or its ServiceAccount and hook",
-        look=_LIST_DEPLOYMENTS,
-        find=_check_gate_provider,
+        inspect_command=_LIST_DEPLOYMENTS,
+        evaluate=_check_gate_provider,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="protect",
         expected=(
             "`protect`: its policies are applied as exported and in effect, and admit Cluster API's core controller; "
             "with `strict`, no autoscaler or MachineHealthCheck acts on a held pool"
         ),
-        look="kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
-        find=protection.pools,
-        beforehand=protection.prerequisites,
-        settles=True,
+        inspect_command="kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
+        evaluate=protection.check_protection,
+        prerequisite_part=protection.check_prerequisites,
+        may_need_time=True,
     ),
-    Check(
+    DoctorCheck(
         name="gate-overrides",
         expected="enforce mode: no override is open",
-        look=f"kubectl get {ROLLOUT_PERMITS} -A -o wide",
-        find=gate.if_enforced(gate.overrides),
+        inspect_command=f"kubectl get {ROLLOUT_PERMITS} -A -o wide",
+        evaluate=gate.for_enforced_clusters(gate.check_overrides),
     ),
-    Check(
+    DoctorCheck(
         name="gate-leftovers",
         expected="a cluster in watch mode has no binding",
-        look="kubectl get validatingadmissionpolicybindings",
-        find=gate.leftovers,
+        inspect_command="kubectl get validatingadmissionpolicybindings",
+        evaluate=gate.check_leftover_bindings,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="sync-period",
         expected=(
             "enforce mode, recommended: the core and kubeadm controllers run with --sync-period=1m, and"
             " syncPeriod matches"
         ),
-        look=_LIST_DEPLOYMENTS,
-        find=sync_period.controllers,
+        inspect_command=_LIST_DEPLOYMENTS,
+        evaluate=sync_period.check_sync_periods,
     ),
-    Check(
+    DoctorCheck(
         name="exempt",
         expected="each MachineDeployment under `exempt` exists",
-        look=f"kubectl get {MACHINE_DEPLOYMENTS} -A",
-        find=exempt.pools,
+        inspect_command=f"kubectl get {MACHINE_DEPLOYMENTS} -A",
+        evaluate=exempt.check_exempt_pools,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="self-managed",
         expected="in a cluster that manages itself, neither Argo, a provider nor the steps are tied to one Node",
-        look="kubectl describe nodes",
-        find=scheduling.self_managed,
+        inspect_command="kubectl describe nodes",
+        evaluate=scheduling.check_self_managed,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="pull-secrets",
         expected="each Secret of podTemplate.imagePullSecrets exists, and holds a registry login",
-        look="kubectl get secrets -A",
-        find=image.pull_secrets,
+        inspect_command="kubectl get secrets -A",
+        evaluate=image.check_pull_secrets,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="image",
         expected="a pod has run the step image",
-        look="kubectl get pods -A -o wide",
-        find=image.has_run,
-        settles=True,
+        inspect_command="kubectl get pods -A -o wide",
+        evaluate=image.check_step_image,
+        may_need_time=True,
     ),
-    Check(
+    DoctorCheck(
         name="trigger",
         expected="EventBus, Sensor and EventSource are ready",
-        look=f"kubectl get {EVENT_BUSES},{SENSORS},{EVENT_SOURCES},pods -A",
-        find=trigger.parts,
-        settles=True,
+        inspect_command=f"kubectl get {EVENT_BUSES},{SENSORS},{EVENT_SOURCES},pods -A",
+        evaluate=trigger.check_trigger_objects,
+        may_need_time=True,
     ),
-    Check(
+    DoctorCheck(
         name="last-event",
         expected="the latest change of each control plane has started its run",
-        look=f"kubectl get {WORKFLOWS} -A -l capi-rollout/cluster",
-        find=trigger.last_event,
-        settles=True,
+        inspect_command=f"kubectl get {WORKFLOWS} -A -l capi-rollout/cluster",
+        evaluate=trigger.check_last_event,
+        may_need_time=True,
     ),
-    Check(
+    DoctorCheck(
         name="credentials",
         expected="with remediation or hosts.rebootFreed: an os:operator talosconfig for each Cluster",
-        look="kubectl get secrets -A",
-        find=credentials.talosconfigs,
+        inspect_command="kubectl get secrets -A",
+        evaluate=credentials.check_talosconfigs,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="connection",
         expected="enforce mode: each cluster is connected, and its accounts have the rights that rollout.yaml needs",
-        look="kubectl get secrets -A -l capi-rollout/kubeconfigs",
-        find=connection.accounts,
+        inspect_command="kubectl get secrets -A -l capi-rollout/kubeconfigs",
+        evaluate=connection.check_accounts,
     ),
-    Check(
+    DoctorCheck(
         name="volumes",
         expected="`storage` or `volumes` accounts for every bound volume (docs/storage.md)",
-        look="capi-rollout plan",
-        find=volumes.accounted,
+        inspect_command="capi-rollout plan",
+        evaluate=volumes.check_volumes,
     ),
-    Check(
+    DoctorCheck(
         name="workloads",
         expected=(
             "enforce mode, recommended: preconditions.workloads is set, and the RolloutPermit CRD is new enough for it"
         ),
-        look=f"kubectl explain {ROLLOUT_PERMITS} --recursive",
-        find=workloads.comparison,
+        inspect_command=f"kubectl explain {ROLLOUT_PERMITS} --recursive",
+        evaluate=workloads.check_workload_comparison,
     ),
-    Check(
+    DoctorCheck(
         name="undrained",
         expected=(
             "with Sidero Labs' Talos provider: no application runs on the control plane, where PodDisruptionBudgets do "
             "not apply and databases do not switch over"
         ),
-        look="kubectl get pods -A -o wide",
-        find=undrained.applications,
+        inspect_command="kubectl get pods -A -o wide",
+        evaluate=undrained.check_applications,
     ),
-    Check(
+    DoctorCheck(
         name="hooks",
         expected="the Secrets of each hook exist, and its claims are bound",
-        look="kubectl get secrets,persistentvolumeclaims -A",
-        find=hooks.claims_and_secrets,
+        inspect_command="kubectl get secrets,persistentvolumeclaims -A",
+        evaluate=hooks.check_claims_and_secrets,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="health-checks",
         expected="each of the `checks` passes now (docs/checks.md)",
-        look="capi-rollout plan",
-        find=health.checks,
+        inspect_command="capi-rollout plan",
+        evaluate=health.report_health_checks,
     ),
-    Check(
+    DoctorCheck(
         name="notify",
         expected="somebody is notified about each cluster; the Secrets of notify and backstopPing have a URL",
-        look="kubectl get secrets -A",
-        find=around.receivers,
+        inspect_command="kubectl get secrets -A",
+        evaluate=around.receivers,
         is_prerequisite=True,
     ),
-    Check(
+    DoctorCheck(
         name="backstop",
         expected="recommended: `backstop` is set, and its CronWorkflow is scheduled",
-        look=f"kubectl get {CRON_WORKFLOWS} -A",
-        find=unattended.backstop,
+        inspect_command=f"kubectl get {CRON_WORKFLOWS} -A",
+        evaluate=unattended.check_backstop,
     ),
-    Check(
+    DoctorCheck(
         name="expiry",
         expected="no Talos credential, workload kubeconfig or control-plane certificate expires within 14 days",
-        look="kubectl get secrets -A",
-        find=unattended.expiries,
+        inspect_command="kubectl get secrets -A",
+        evaluate=unattended.check_expiries,
     ),
-    Check(
+    DoctorCheck(
         name="runs",
         expected="no stalled or suspended run blocks the next one",
-        look=f"kubectl get {WORKFLOWS},leases -A",
-        find=runs.blocking,
+        inspect_command=f"kubectl get {WORKFLOWS},leases -A",
+        evaluate=runs.check_blocking_runs,
         is_prerequisite=True,
     ),
 )
 
 
-def examine(facts: Facts, checks: Iterable[Check] = CHECKS) -> Iterator[tuple[Check, Row]]:
+def run_checks(facts: DoctorFacts, checks: Iterable[DoctorCheck] = CHECKS) -> Iterator[tuple[DoctorCheck, ResultRow]]:
     """Run every check and yield its rows. Each check yields at least one, even if its data could not be read."""
     for check in checks:
         try:
-            rows = list(check.find(facts))
+            rows = list(check.evaluate(facts))
         except NotServed as error:
-            rows = [bad(str(error))]
+            rows = [failure_row(str(error))]
         except KubeError as error:
-            rows = [unknown(f"could not be checked: {error}")]
+            rows = [warning_row(f"could not be checked: {error}")]
         for row in rows or [NOTHING_TO_CHECK]:
             yield check, row

@@ -16,51 +16,51 @@ from guards.kube.access import (
 from guards.kube.api.client import Client
 from guards.kube.api.permissions import missing_permissions
 from guards.kube.errors import KubeError, Malformed
-from guards.kube.fields import text
+from guards.kube.fields import get_str
 from guards.kube.ports import Object
 from guards.shared.naming import WORKFLOW_TEMPLATE
-from guards.storage.volumes import local_volumes
+from guards.storage.volumes import read_local_volumes
 from workflows.doctor import access, expected, proofs, queries, undrained, volumes
-from workflows.doctor.dependencies import claims_of, config_maps_of, dependencies
-from workflows.doctor.facts import Facts
+from workflows.doctor.dependencies import claims_of, config_maps_of, select_dependencies
+from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import (
+    ALL_NAMESPACES,
     CONFIG_MAP,
     DEPLOYMENT,
-    EVERYWHERE,
     STORAGE_CLASS,
-    Place,
+    ObjectKey,
 )
-from workflows.live.checks import Tried, try_checks
-from workflows.live.mode import Proof
+from workflows.live.checks import CheckEvaluation, try_checks
+from workflows.live.mode import PolicyTestResult
 from workflows.manifests import rbac
 from workflows.site import Cluster, Site
-from workflows.site.check_levels import checks_of
+from workflows.site.check_levels import collect_cluster_checks
 
 T = TypeVar("T")
 
 
-def look(client: Client, site: Site) -> Facts:
+def collect_facts(client: Client, site: Site) -> DoctorFacts:
     """Query the management cluster for all the data that the `doctor` checks need.
 
     Raise KubeError if an initial discovery request, which any API server answers, fails.
     """
-    facts = read(client, site)
+    facts = collect_stored_objects(client, site)
     return replace(
         facts,
-        denied={
+        missing_permissions={
             account: _result_or_error(partial(_find_missing_permissions, client, site, account))
-            for account in expected.accounts(site)
+            for account in expected.required_accounts(site)
         },
-        access=access.review(client, site),
-        volumes=volumes.surveys(client, site),
-        undrained=undrained.surveys(client, facts),
+        access=access.review_access(client, site),
+        volumes=volumes.survey_clusters(client, site),
+        undrained=undrained.survey_control_planes(client, facts),
         health_checks=_try_health_checks(client, site),
-        proofs=_prove_all(client, site.enforced, proofs.prove_gate),
-        protections=_prove_all(client, filter(site.protects, site.clusters), proofs.prove_protection),
+        gate_proofs=_prove_all(client, site.enforced, proofs.prove_gate),
+        protection_proofs=_prove_all(client, filter(site.protects, site.clusters), proofs.prove_protection),
     )
 
 
-def read(client: Client, site: Site, template: Object | None = None) -> Facts:
+def collect_stored_objects(client: Client, site: Site, template: Object | None = None) -> DoctorFacts:
     """Return only the stored objects: no permission is reviewed, no write tried and no workload cluster contacted.
 
     `template` is a WorkflowTemplate that is about to be applied. It takes the place of the stored one.
@@ -70,33 +70,35 @@ def read(client: Client, site: Site, template: Object | None = None) -> Facts:
 
     # The order matters: the Clusters name their control planes, the Deployments their ConfigMaps, and the
     # WorkflowTemplates the claims and Secrets of hooks.
-    clusters = _get_all(client, [Place(CLUSTER, cluster.namespace, cluster.name) for cluster in site.clusters])
+    clusters = _get_all(client, [ObjectKey(CLUSTER, cluster.namespace, cluster.name) for cluster in site.clusters])
     lists = {}
-    for listing in (*queries.listings(site), *queries.control_plane_listings(site, clusters.values())):
+    for listing in (*queries.list_requests(site), *queries.control_plane_requests(site, clusters.values())):
         lists[listing.kind, listing.namespace] = _result_or_error(partial(_list_objects, client, listing))
 
-    config_maps = queries.controller_config_maps(lists[DEPLOYMENT, EVERYWHERE])
-    objects = clusters | _get_all(client, [*queries.named_objects(site), *config_maps])
+    config_maps = queries.controller_config_maps(lists[DEPLOYMENT, ALL_NAMESPACES])
+    objects = clusters | _get_all(client, [*queries.object_keys(site), *config_maps])
     if template:
-        objects[Place(WORKFLOW_TEMPLATE_KIND, runs_namespace, WORKFLOW_TEMPLATE)] = template
+        objects[ObjectKey(WORKFLOW_TEMPLATE_KIND, runs_namespace, WORKFLOW_TEMPLATE)] = template
 
-    needs = [need for _, need in expected.hook_needs(site, objects)]
-    objects |= _get_all(client, [Place(need.kind, runs_namespace, need.name) for need in needs])
+    needs = [need for _, need in expected.find_hook_needs(site, objects)]
+    objects |= _get_all(client, [ObjectKey(need.kind, runs_namespace, need.name) for need in needs])
     if any(need.kind is CLAIM for need in needs):
-        lists[STORAGE_CLASS, EVERYWHERE] = _result_or_error(partial(client.list, STORAGE_CLASS, EVERYWHERE, "", dict))
+        lists[STORAGE_CLASS, ALL_NAMESPACES] = _result_or_error(
+            partial(client.list, STORAGE_CLASS, ALL_NAMESPACES, "", dict)
+        )
 
-    facts = Facts(
+    facts = DoctorFacts(
         site=site,
         now=client.now(),
         context=client.connection.context,
-        overruled=client.connection.overruled,
-        served={
+        overridden_contexts=client.connection.overruled,
+        served_versions={
             kind: _result_or_error(partial(client.served_version, kind)) for kind in queries.kinds_to_discover(site)
         },
-        single=objects,
-        many=lists,
-        denied={},
-        proofs={},
+        objects_by_key=objects,
+        listed_objects=lists,
+        missing_permissions={},
+        gate_proofs={},
     )
     with suppress(KubeError):  # the check `self-managed` meets the same error, and reports it
         if facts.self_managed_cluster():
@@ -104,52 +106,52 @@ def read(client: Client, site: Site, template: Object | None = None) -> Facts:
     return facts
 
 
-def _with_dependencies(client: Client, facts: Facts) -> Facts:
+def _with_dependencies(client: Client, facts: DoctorFacts) -> DoctorFacts:
     """Add the ConfigMaps and volumes that could tie a controller to one Node."""
-    objects = dict(facts.single)
+    objects = dict(facts.objects_by_key)
     claims = []
-    for deployment in dependencies(facts.all(DEPLOYMENT, EVERYWHERE)):
+    for deployment in select_dependencies(facts.list_objects(DEPLOYMENT, ALL_NAMESPACES)):
         with suppress(Malformed):  # the other Deployments are still checked
             for use in config_maps_of(deployment):
-                key = Place(CONFIG_MAP, text(deployment, "metadata", "namespace"), use.name)
+                key = ObjectKey(CONFIG_MAP, get_str(deployment, "metadata", "namespace"), use.name)
                 if key not in objects:
                     objects[key] = _result_or_error(partial(client.get, *key))
             claims += claims_of(deployment)
 
     if claims:
-        facts = replace(facts, local_volumes=_result_or_error(partial(local_volumes, client)))
-    return replace(facts, single=objects)
+        facts = replace(facts, local_volumes=_result_or_error(partial(read_local_volumes, client)))
+    return replace(facts, objects_by_key=objects)
 
 
-def _get_all(client: Client, keys: Iterable[Place]) -> dict[Place, Object | KubeError]:
+def _get_all(client: Client, keys: Iterable[ObjectKey]) -> dict[ObjectKey, Object | KubeError]:
     """Fetch each distinct object once, and return it or the error of its request."""
     return {key: _result_or_error(partial(client.get, *key)) for key in dict.fromkeys(keys)}
 
 
-def _list_objects(client: Client, listing: queries.Listing) -> list[Object]:
+def _list_objects(client: Client, listing: queries.ListRequest) -> list[Object]:
     """Return the objects with their `kind`, which the API server omits in lists of its built-in kinds."""
     kind, namespace, labels = listing
     return client.list(kind, namespace, labels, lambda resource: {"kind": kind.name} | resource)
 
 
-def _try_health_checks(client: Client, site: Site) -> tuple[Tried, ...]:
+def _try_health_checks(client: Client, site: Site) -> tuple[CheckEvaluation, ...]:
     """Evaluate each health check of every enforced cluster once."""
     checks = []
     for cluster in site.enforced:
-        checks += [(cluster.namespace, cluster.name, check) for check in checks_of(site, cluster)]
+        checks += [(cluster.namespace, cluster.name, check) for check in collect_cluster_checks(site, cluster)]
     return try_checks(client, site.argo.namespace, checks)
 
 
 def _prove_all(
-    client: Client, clusters: Iterable[Cluster], prove_policy: Callable[[Client, str, str], Proof]
-) -> dict[tuple[str, str], Proof | KubeError]:
+    client: Client, clusters: Iterable[Cluster], prove_policy: Callable[[Client, str, str], PolicyTestResult]
+) -> dict[tuple[str, str], PolicyTestResult | KubeError]:
     """Probe an admission policy for each cluster, and return the results by namespace and name."""
     keys = [(cluster.namespace, cluster.name) for cluster in clusters]
     return {key: _result_or_error(partial(prove_policy, client, *key)) for key in keys}
 
 
 def _result_or_error(request: Callable[[], T]) -> T | KubeError:
-    """Return the result or the error. `Facts` raises the error when a check needs that result."""
+    """Return the result or the error. `DoctorFacts` raises the error when a check needs that result."""
     try:
         return request()
     except KubeError as error:
@@ -158,9 +160,9 @@ def _result_or_error(request: Callable[[], T]) -> T | KubeError:
 
 def _find_missing_permissions(client: Client, site: Site, account: str) -> list[str]:
     """Return the permissions that the exported Roles grant this ServiceAccount, but that it lacks in the cluster."""
-    reviewer = client.reviews_of(f"{rbac.namespace_of(site, account)}:{account}")
+    reviewer = client.reviewer_for(f"{rbac.account_namespace(site, account)}:{account}")
     missing: list[str] = []
-    for _, namespace, rules, holders in rbac.grants(site):
+    for _, namespace, rules, holders in rbac.list_bound_roles(site):
         if account not in holders:
             continue
         for rule in rules:

@@ -5,9 +5,16 @@ from typing import Annotated
 import typer
 
 from guards.exits import Exit
-from workflows.terminal.console import Output, coloured, emit, reported, say
+from workflows.terminal.console import OutputFormat, colour_lines, handle_command_errors, print_message, print_output
 from workflows.terminal.layout import readable_width
-from workflows.terminal.options import SITE, Context, Kubeconfig, SiteFile, load_site, management_cluster
+from workflows.terminal.options import (
+    DEFAULT_SITE_FILE,
+    ContextOption,
+    KubeconfigOption,
+    SiteOption,
+    connect_management_cluster,
+    load_site,
+)
 
 EXAMPLES = """\b
 examples:
@@ -19,30 +26,30 @@ Exits with code 3 if a check fails (✖). A warning (⚠) is not a pass, but doe
 the gate is probed with a dry run. Reads the Secrets that runs and hooks use, to validate them."""
 
 
-@reported
+@handle_command_errors
 def doctor(
-    kubeconfig: Kubeconfig = None,
-    context: Context = None,
-    site: SiteFile = None,
-    output: Annotated[Output, typer.Option("-o", "--output", help="Output format.")] = Output.TABLE,
+    kubeconfig: KubeconfigOption = None,
+    context: ContextOption = None,
+    site: SiteOption = None,
+    output: Annotated[OutputFormat, typer.Option("-o", "--output", help="Output format.")] = OutputFormat.TABLE,
 ) -> None:
     """Check that the management cluster has everything the installation needs, and print how to fix what is missing."""
-    from workflows.doctor.catalogue import examine
-    from workflows.doctor.collect import look
-    from workflows.doctor.rows import Mark
-    from workflows.doctor.table import document, lines, marked, summary
+    from workflows.doctor.catalogue import run_checks
+    from workflows.doctor.collect import collect_facts
+    from workflows.doctor.rows import Severity
+    from workflows.doctor.table import checks_with_severity, format_summary, render_table, to_document
 
-    config = load_site(site or SITE)
-    with management_cluster(kubeconfig, context) as client:
-        results = list(examine(look(client, config)))
+    config = load_site(site or DEFAULT_SITE_FILE)
+    with connect_management_cluster(kubeconfig, context) as client:
+        results = list(run_checks(collect_facts(client, config)))
 
-    failed_checks = marked(results, Mark.BAD)
-    emit(
-        {"context": client.connection.context, "server": client.connection.server, "checks": document(results)},
+    failed_checks = checks_with_severity(results, Severity.BAD)
+    print_output(
+        {"context": client.connection.context, "server": client.connection.server, "checks": to_document(results)},
         output,
-        table=coloured(lines(results, readable_width())),
+        table=colour_lines(render_table(results, readable_width())),
         name="\n".join(failed_checks),
     )
-    say(summary(results))
+    print_message(format_summary(results))
     if failed_checks:
         raise typer.Exit(Exit.REFUSED)

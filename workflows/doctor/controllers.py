@@ -5,16 +5,16 @@ from dataclasses import dataclass
 import yaml
 
 from guards.kube.errors import Malformed
-from guards.kube.fields import describe, strings, text
+from guards.kube.fields import describe_object, get_str, get_str_dict
 from guards.kube.ports import Object
-from workflows.holding.deployments import container_of, option, variable
+from workflows.holding.deployments import find_container, read_env_var, read_flag
 
-IMAGE = "workflow-controller"
-CONFIG_MAP_NAME = "workflow-controller-configmap"
+CONTROLLER_IMAGE = "workflow-controller"
+DEFAULT_CONFIG_MAP_NAME = "workflow-controller-configmap"
 
 
 @dataclass(frozen=True, slots=True)
-class Controller:
+class ArgoController:
     """The settings of one Argo Workflows controller. The methods raise Malformed if a setting cannot be parsed."""
 
     deployment: Object
@@ -32,7 +32,7 @@ class Controller:
 
     def variable(self, name: str) -> str:
         """Return the value of one of the controller's environment variables, or "" if it is unset."""
-        return variable(self.deployment, container_of(self.deployment, IMAGE) or {}, name)
+        return read_env_var(self.deployment, find_container(self.deployment, CONTROLLER_IMAGE) or {}, name)
 
     def setting(self, name: str) -> object:
         """Return one top-level setting from the Argo controller's ConfigMap, or None.
@@ -40,7 +40,7 @@ class Controller:
         A setting can be its own key in the ConfigMap. Argo's Helm chart instead nests all settings under the single key
         `config`.
         """
-        data = strings(self.config_map, "data")
+        data = get_str_dict(self.config_map, "data")
         if "config" in data:
             nested = self._require_mapping("config", self._parse(data["config"]))
             return _get_ignoring_case(nested, name)
@@ -53,14 +53,14 @@ class Controller:
 
     def _require_mapping(self, name: str, value: object) -> Object:
         if value is not None and not isinstance(value, dict):
-            raise Malformed(describe(self.config_map), f"{name} is {type(value).__name__}, expected a mapping")
+            raise Malformed(describe_object(self.config_map), f"{name} is {type(value).__name__}, expected a mapping")
         return value or {}
 
     def _parse(self, value: str) -> object:
         try:
             return yaml.safe_load(value)
         except (yaml.YAMLError, ValueError, RecursionError) as error:
-            raise Malformed(describe(self.config_map), "has a value that is not valid YAML") from error
+            raise Malformed(describe_object(self.config_map), "has a value that is not valid YAML") from error
 
 
 def _get_ignoring_case(settings: Object, name: str) -> object:
@@ -72,7 +72,9 @@ def _get_ignoring_case(settings: Object, name: str) -> object:
 
 def config_map_of(deployment: Object) -> tuple[str, str]:
     """Return the namespace and name of the Argo workflow controller's ConfigMap."""
-    return _controller_namespace(deployment), option(deployment, "configmap", image=IMAGE) or CONFIG_MAP_NAME
+    return _controller_namespace(deployment), read_flag(
+        deployment, "configmap", image=CONTROLLER_IMAGE
+    ) or DEFAULT_CONFIG_MAP_NAME
 
 
 def managed_namespace(deployment: Object) -> str:
@@ -80,10 +82,10 @@ def managed_namespace(deployment: Object) -> str:
 
     Argo ignores --managed-namespace without --namespaced.
     """
-    if option(deployment, "namespaced", switch=True, image=IMAGE).lower() not in ("1", "t", "true"):
+    if read_flag(deployment, "namespaced", switch=True, image=CONTROLLER_IMAGE).lower() not in ("1", "t", "true"):
         return ""
-    return option(deployment, "managed-namespace", image=IMAGE) or _controller_namespace(deployment)
+    return read_flag(deployment, "managed-namespace", image=CONTROLLER_IMAGE) or _controller_namespace(deployment)
 
 
 def _controller_namespace(deployment: Object) -> str:
-    return option(deployment, "namespace", image=IMAGE) or text(deployment, "metadata", "namespace")
+    return read_flag(deployment, "namespace", image=CONTROLLER_IMAGE) or get_str(deployment, "metadata", "namespace")

@@ -4,11 +4,11 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from guards.kube.capi.control_planes.registry import ADAPTERS
-from guards.kube.fields import controller, items, label, mapping, text
+from guards.kube.fields import get_controller_ref, get_dict, get_label, get_list, get_str
 from guards.kube.ports import Object
-from workflows.holding.deployments import container_of
+from workflows.holding.deployments import find_container
 
-SIDERO = "sidero-controller-manager"
+SIDERO_IMAGE = "sidero-controller-manager"
 PROVIDER_LABEL = "cluster.x-k8s.io/provider"
 """The label that clusterctl and the Cluster API Operator put on each provider's objects."""
 _IMAGE_PATTERNS = (
@@ -16,7 +16,7 @@ _IMAGE_PATTERNS = (
     r"cluster-api-[\w-]+",
     *(adapter.image for adapter in ADAPTERS),
     "kubeadm-bootstrap-controller",
-    SIDERO,
+    SIDERO_IMAGE,
     "caps-controller-manager",
     "baremetal-operator",
     "ip-address-manager",
@@ -35,35 +35,39 @@ class ConfigMapUse(NamedTuple):
     """Empty if the container takes every key."""
 
 
-def dependencies(deployments: Iterable[Object]) -> list[Object]:
+def select_dependencies(deployments: Iterable[Object]) -> list[Object]:
     """Return the Deployments of Argo's controllers, of Cluster API and of its providers."""
     return [deployment for deployment in deployments if _is_dependency(deployment)]
 
 
 def _is_dependency(deployment: Object) -> bool:
-    if container_of(deployment, "argo-events"):
+    if find_container(deployment, "argo-events"):
         # Every Sensor and EventSource runs this image too. Only the Argo Events controller's Deployment has no owner.
-        return controller(deployment) is None
-    return bool(label(deployment, PROVIDER_LABEL)) or any(container_of(deployment, image) for image in _IMAGE_PATTERNS)
+        return get_controller_ref(deployment) is None
+    return bool(get_label(deployment, PROVIDER_LABEL)) or any(
+        find_container(deployment, image) for image in _IMAGE_PATTERNS
+    )
 
 
 def pod_spec(deployment: Object) -> Object:
-    return mapping(deployment, "spec", "template", "spec")
+    return get_dict(deployment, "spec", "template", "spec")
 
 
 def claims_of(deployment: Object) -> list[str]:
     """Return the claims that the Deployment mounts, each as NAMESPACE/NAME."""
-    namespace = text(deployment, "metadata", "namespace")
-    names = [text(volume, "persistentVolumeClaim", "claimName") for volume in items(pod_spec(deployment), "volumes")]
+    namespace = get_str(deployment, "metadata", "namespace")
+    names = [
+        get_str(volume, "persistentVolumeClaim", "claimName") for volume in get_list(pod_spec(deployment), "volumes")
+    ]
     return [f"{namespace}/{name}" for name in names if name]
 
 
 def config_maps_of(deployment: Object) -> Iterator[ConfigMapUse]:
     """Yield the ConfigMaps from which the Deployment takes environment variables."""
-    for container in items(pod_spec(deployment), "containers"):
-        for source in items(container, "envFrom"):
-            if name := text(source, "configMapRef", "name"):
+    for container in get_list(pod_spec(deployment), "containers"):
+        for source in get_list(container, "envFrom"):
+            if name := get_str(source, "configMapRef", "name"):
                 yield ConfigMapUse(name, "")
-        for variable in items(container, "env"):
-            if reference := mapping(variable, "valueFrom", "configMapKeyRef"):
-                yield ConfigMapUse(text(reference, "name"), text(reference, "key"))
+        for variable in get_list(container, "env"):
+            if reference := get_dict(variable, "valueFrom", "configMapKeyRef"):
+                yield ConfigMapUse(get_str(reference, "name"), get_str(reference, "key"))

@@ -9,21 +9,20 @@ from guards.kube.access import (
     Kind,
 )
 from guards.kube.errors import KubeError, Malformed
-from guards.kube.fields import items, text
+from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Object
 from guards.shared.hooks import Phase
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.doctor.kinds import (
+    ALL_NAMESPACES,
     CLUSTER_TEMPLATE,
     EVENT_SOURCE,
-    EVERYWHERE,
     SENSOR,
-    Place,
+    ObjectKey,
 )
 from workflows.manifests import rbac
-from workflows.manifests.hook_needs import Need, needs_of
-from workflows.sensor import NAME as TRIGGER_NAME
-from workflows.sensor import names
+from workflows.manifests.hook_needs import PodDependency, find_pod_dependencies
+from workflows.sensor import TRIGGER_NAME, trigger_object_names
 from workflows.site import Site
 from workflows.site.storage_expansion import StorageHook
 
@@ -31,12 +30,12 @@ from workflows.site.storage_expansion import StorageHook
 class HookTemplate(NamedTuple):
     """The Argo template that a hook runs."""
 
-    owner: Place
+    owner: ObjectKey
     """The WorkflowTemplate or ClusterWorkflowTemplate that contains it."""
     name: str
 
 
-def namespaces(site: Site) -> list[str]:
+def expected_namespaces(site: Site) -> list[str]:
     """Return the namespaces that must exist."""
     needed = [site.argo.namespace]
     if site.has_trigger:
@@ -45,24 +44,24 @@ def namespaces(site: Site) -> list[str]:
     return list(dict.fromkeys(needed))
 
 
-def accounts(site: Site) -> tuple[str, ...]:
+def required_accounts(site: Site) -> tuple[str, ...]:
     """Return the ServiceAccounts that the exported Roles are bound to."""
     bound: list[str] = []
-    for _, _, _, holders in rbac.grants(site):
+    for _, _, _, holders in rbac.list_bound_roles(site):
         bound += holders
     return tuple(dict.fromkeys(bound))
 
 
-def trigger_parts(site: Site) -> list[tuple[Kind, str]]:
+def trigger_objects(site: Site) -> list[tuple[Kind, str]]:
     """Return the kind and name of each Argo Events Sensor and EventSource that `doctor` looks for in the cluster.
 
     The default Sensor and EventSource are always included, even if `export` does not generate them.
     """
-    parts = dict.fromkeys([(SENSOR.name, TRIGGER_NAME), *names(site), (EVENT_SOURCE.name, TRIGGER_NAME)])
+    parts = dict.fromkeys([(SENSOR.name, TRIGGER_NAME), *trigger_object_names(site), (EVENT_SOURCE.name, TRIGGER_NAME)])
     return [(SENSOR if kind == SENSOR.name else EVENT_SOURCE, name) for kind, name in parts]
 
 
-def references(site: Site) -> dict[HookTemplate, str]:
+def referenced_templates(site: Site) -> dict[HookTemplate, str]:
     """Map each template that a hook references by `templateRef` to that hook's name."""
     hook_names = {}
     for phase in Phase:
@@ -71,20 +70,20 @@ def references(site: Site) -> dict[HookTemplate, str]:
             if reference is None:
                 continue
             if reference.cluster_scope:
-                owner = Place(CLUSTER_TEMPLATE, EVERYWHERE, reference.name)
+                owner = ObjectKey(CLUSTER_TEMPLATE, ALL_NAMESPACES, reference.name)
             else:
-                owner = Place(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, reference.name)
+                owner = ObjectKey(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, reference.name)
             hook_names[HookTemplate(owner, reference.template)] = hook.name
     return hook_names
 
 
-def hook_needs(site: Site, objects: Mapping[Place, Object | KubeError]) -> Iterator[tuple[str, Need]]:
+def find_hook_needs(site: Site, objects: Mapping[ObjectKey, Object | KubeError]) -> Iterator[tuple[str, PodDependency]]:
     """Yield each hook's name with a claim or Secret that it needs.
 
     `objects` holds what `doctor` has read by name, or the error for each. The needs are taken from the applied
     templates among them, because `doctor` runs no hook code. A missing template is skipped: another check reports it.
     """
-    for template, hook in (_exported_hooks(site) | references(site)).items():
+    for template, hook in (_exported_hooks(site) | referenced_templates(site)).items():
         owner = objects[template.owner]
         if isinstance(owner, KubeError):
             continue
@@ -95,7 +94,7 @@ def hook_needs(site: Site, objects: Mapping[Place, Object | KubeError]) -> Itera
 
 def _exported_hooks(site: Site) -> dict[HookTemplate, str]:
     """Map the template of each user's hook in the orchestrator's WorkflowTemplate to that hook's name."""
-    owner = Place(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, WORKFLOW_TEMPLATE)
+    owner = ObjectKey(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, WORKFLOW_TEMPLATE)
     hook_names = {}
     for phase in Phase:
         for hook in site.hooks_in(phase):
@@ -104,8 +103,8 @@ def _exported_hooks(site: Site) -> dict[HookTemplate, str]:
     return hook_names
 
 
-def _template_needs(owner: Object, name: str) -> Iterator[Need]:
+def _template_needs(owner: Object, name: str) -> Iterator[PodDependency]:
     """Yield the claims and Secrets that the named template of the WorkflowTemplate `owner` uses."""
-    for template in items(owner, "spec", "templates"):
-        if text(template, "name") == name:
-            yield from needs_of(template)
+    for template in get_list(owner, "spec", "templates"):
+        if get_str(template, "name") == name:
+            yield from find_pod_dependencies(template)

@@ -5,7 +5,7 @@ The workflow's pods never read them.
 
 from typing import NamedTuple
 
-from guards.kube.access import ARGO, SECRET, Kind
+from guards.kube.access import ARGO_GROUP, SECRET, Kind
 from guards.kube.argo.applied import CONFIG_MAP
 from workflows.holding.deployments import SERVICE_ACCOUNT
 from workflows.holding.policy import POLICY
@@ -15,18 +15,18 @@ from workflows.verify.objects import EVENT_SOURCE, SENSOR
 NAMESPACE = Kind("Namespace", "", "namespaces", ("v1",))
 POD = Kind("Pod", "", "pods", ("v1",))
 STORAGE_CLASS = Kind("StorageClass", "storage.k8s.io", "storageclasses", ("v1",))
-EVENT_BUS = Kind("EventBus", ARGO, "eventbus", ("v1alpha1",))
-CRON_WORKFLOW = Kind("CronWorkflow", ARGO, "cronworkflows", ("v1alpha1",))
-CLUSTER_TEMPLATE = Kind("ClusterWorkflowTemplate", ARGO, "clusterworkflowtemplates", ("v1alpha1",))
+EVENT_BUS = Kind("EventBus", ARGO_GROUP, "eventbus", ("v1alpha1",))
+CRON_WORKFLOW = Kind("CronWorkflow", ARGO_GROUP, "cronworkflows", ("v1alpha1",))
+CLUSTER_TEMPLATE = Kind("ClusterWorkflowTemplate", ARGO_GROUP, "clusterworkflowtemplates", ("v1alpha1",))
 CRD = Kind("CustomResourceDefinition", "apiextensions.k8s.io", "customresourcedefinitions", ("v1",))
 _ADMISSION = "admissionregistration.k8s.io"
 BINDING = Kind("ValidatingAdmissionPolicyBinding", _ADMISSION, "validatingadmissionpolicybindings", ("v1",))
 
-EVERYWHERE = ""
+ALL_NAMESPACES = ""
 """Namespace argument for all namespaces, or for a cluster-scoped kind."""
 
 
-class Place(NamedTuple):
+class ObjectKey(NamedTuple):
     """The kind, namespace and name that identify one Kubernetes object."""
 
     kind: Kind
@@ -35,6 +35,7 @@ class Place(NamedTuple):
 
 
 __all__ = [
+    "ALL_NAMESPACES",
     "BINDING",
     "CLUSTER_TEMPLATE",
     "CONFIG_MAP",
@@ -43,7 +44,6 @@ __all__ = [
     "DEPLOYMENT",
     "EVENT_BUS",
     "EVENT_SOURCE",
-    "EVERYWHERE",
     "NAMESPACE",
     "POD",
     "POLICY",
@@ -51,5 +51,5 @@ __all__ = [
     "SENSOR",
     "SERVICE_ACCOUNT",
     "STORAGE_CLASS",
-    "Place",
+    "ObjectKey",
 ]

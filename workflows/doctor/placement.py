@@ -3,26 +3,26 @@
 from collections.abc import Callable
 from typing import NamedTuple
 
-from guards.kube.fields import flag, items, label, mapping, strings, text
+from guards.kube.fields import get_bool, get_dict, get_label, get_list, get_str, get_str_dict
 from guards.kube.ports import Object
-from guards.storage.volumes import is_ready, read_node, read_term
+from guards.storage.volumes import is_ready, parse_affinity_term, read_node
 
-REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+REQUIRED_AFFINITY = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
 class Placement(NamedTuple):
     """The Nodes on which a pod may run."""
 
     nodes: list[Object]
-    limits: list[str]
+    constraints: list[str]
     """A description of each constraint that excludes other Nodes, such as "its nodeSelector"."""
 
 
-def placement_of(pod_spec: Object, nodes: list[Object]) -> Placement:
+def find_placement(pod_spec: Object, nodes: list[Object]) -> Placement:
     """Return the Nodes that can take the pod, and a description of each constraint that has excluded a Node."""
     # A pod with a nodeName bypasses the scheduler.
-    if name := text(pod_spec, "nodeName"):
-        return Placement([node for node in nodes if text(node, "metadata", "name") == name], ["its nodeName"])
+    if name := get_str(pod_spec, "nodeName"):
+        return Placement([node for node in nodes if get_str(node, "metadata", "name") == name], ["its nodeName"])
 
     constraints = []
     for description, admits in _FILTERS.items():
@@ -34,34 +34,34 @@ def placement_of(pod_spec: Object, nodes: list[Object]) -> Placement:
 
 
 def _matches_selector(pod_spec: Object, node: Object) -> bool:
-    return all(label(node, key) == value for key, value in strings(pod_spec, "nodeSelector").items())
+    return all(get_label(node, key) == value for key, value in get_str_dict(pod_spec, "nodeSelector").items())
 
 
 def _matches_affinity(pod_spec: Object, node: Object) -> bool:
-    affinity = mapping(pod_spec, "affinity", "nodeAffinity", REQUIRED)
+    affinity = get_dict(pod_spec, "affinity", "nodeAffinity", REQUIRED_AFFINITY)
     if not affinity:
         return True
-    return any(read_term(term).selects(read_node(node)) for term in items(affinity, "nodeSelectorTerms"))
+    return any(parse_affinity_term(term).selects(read_node(node)) for term in get_list(affinity, "nodeSelectorTerms"))
 
 
 def _is_schedulable(_pod_spec: Object, node: Object) -> bool:
-    return is_ready(node) and not flag(node, "spec", "unschedulable")
+    return is_ready(node) and not get_bool(node, "spec", "unschedulable")
 
 
 def _tolerates_taints(pod_spec: Object, node: Object) -> bool:
-    for taint in items(node, "spec", "taints"):
-        if text(taint, "effect") == "PreferNoSchedule":
+    for taint in get_list(node, "spec", "taints"):
+        if get_str(taint, "effect") == "PreferNoSchedule":
             continue
-        if not any(_tolerates(toleration, taint) for toleration in items(pod_spec, "tolerations")):
+        if not any(_tolerates(toleration, taint) for toleration in get_list(pod_spec, "tolerations")):
             return False
     return True
 
 
 def _tolerates(toleration: Object, taint: Object) -> bool:
     # An empty key or effect matches every taint.
-    if any(text(toleration, field) not in ("", text(taint, field)) for field in ("key", "effect")):
+    if any(get_str(toleration, field) not in ("", get_str(taint, field)) for field in ("key", "effect")):
         return False
-    return text(toleration, "operator") == "Exists" or text(toleration, "value") == text(taint, "value")
+    return get_str(toleration, "operator") == "Exists" or get_str(toleration, "value") == get_str(taint, "value")
 
 
 _FILTERS: dict[str, Callable[[Object, Object], bool]] = {

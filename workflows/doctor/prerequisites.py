@@ -3,11 +3,11 @@
 from dataclasses import dataclass, replace
 
 from guards.shared.cli_hints import cli_hint
-from workflows.doctor.catalogue import CHECKS, NOTHING_TO_CHECK, Check, examine
+from workflows.doctor.catalogue import CHECKS, NOTHING_TO_CHECK, DoctorCheck, run_checks
 from workflows.doctor.checks import trigger
-from workflows.doctor.facts import Facts
-from workflows.doctor.rows import Mark, Row
-from workflows.doctor.table import distinct, next_command
+from workflows.doctor.facts import DoctorFacts
+from workflows.doctor.rows import ResultRow, Severity
+from workflows.doctor.table import merge_across_clusters, next_command
 from workflows.site import Site
 
 _CHECKS_SHOWN_AS_NOTES = ("clusters", "gate-provider")
@@ -15,7 +15,7 @@ _CHECKS_SHOWN_AS_NOTES = ("clusters", "gate-provider")
 
 
 @dataclass(frozen=True, slots=True)
-class Unmet:
+class UnmetPrerequisites:
     """The prerequisites that the management cluster does not meet."""
 
     upgrades: tuple[str, ...]
@@ -26,34 +26,36 @@ class Unmet:
     """The other checks that do not pass. The manifests that are about to be applied may fix them."""
 
 
-def unmet(facts: Facts) -> Unmet:
+def find_unmet_prerequisites(facts: DoctorFacts) -> UnmetPrerequisites:
     """Run the checks that need nothing to be installed, and sort their problems by what the user must do."""
     prerequisites = [check for check in CHECKS if check.is_prerequisite]
-    prerequisites += [replace(check, find=check.beforehand) for check in CHECKS if check.beforehand]
+    prerequisites += [replace(check, evaluate=check.prerequisite_part) for check in CHECKS if check.prerequisite_part]
 
     upgrades = []
     warnings = []
     is_unsupported = False
-    for check, row in distinct(examine(facts, prerequisites)):
-        if row.mark is Mark.GOOD or row == NOTHING_TO_CHECK:
+    for check, row in merge_across_clusters(run_checks(facts, prerequisites)):
+        if row.mark is Severity.GOOD or row == NOTHING_TO_CHECK:
             continue
         if row.upgrade:
             upgrades.append(row.upgrade)
-            is_unsupported |= row.mark is Mark.BAD
-        elif row.mark is Mark.BAD or check.name not in _CHECKS_SHOWN_AS_NOTES:
-            warnings.append(as_warning(check, row))
+            is_unsupported |= row.mark is Severity.BAD
+        elif row.mark is Severity.BAD or check.name not in _CHECKS_SHOWN_AS_NOTES:
+            warnings.append(format_warning(check, row))
 
-    if trigger.lacks_its_bus(facts):
+    if trigger.is_event_bus_missing(facts):
         bus = f"EventBus {facts.site.trigger_namespace}/{facts.site.events.event_bus.name}"
-        warnings.append(f"warning: {bus} does not exist, so commits start no runs. Next: {trigger.NAME_THE_BUS}")
-    return Unmet(upgrades=tuple(dict.fromkeys(upgrades)), is_unsupported=is_unsupported, warnings=tuple(warnings))
+        warnings.append(f"warning: {bus} does not exist, so commits start no runs. Next: {trigger.MISSING_BUS_ADVICE}")
+    return UnmetPrerequisites(
+        upgrades=tuple(dict.fromkeys(upgrades)), is_unsupported=is_unsupported, warnings=tuple(warnings)
+    )
 
 
-def as_warning(check: Check, row: Row) -> str:
-    return f"warning: {row.seen} [{check.name}]. Next: {next_command(check, row)}"
+def format_warning(check: DoctorCheck, row: ResultRow) -> str:
+    return f"warning: {row.message} [{check.name}]. Next: {next_command(check, row)}"
 
 
-def in_order(site: Site, upgrades: tuple[str, ...], last: str) -> str:
+def format_upgrade_steps(site: Site, upgrades: tuple[str, ...], last: str) -> str:
     """Return the numbered steps of the upgrades. `last` is the step that follows them."""
     first_cluster = site.clusters[0]
     first_step = (

@@ -10,34 +10,34 @@ from guards.kube.access import (
 )
 from guards.kube.api.client import Client
 from guards.kube.errors import Invalid
-from guards.kube.permits import PolicyProblem, enforcement, with_status
+from guards.kube.permits import PolicyProblem, probe_enforcement, with_status
 from guards.kube.ports import ManagementCluster
-from workflows.live.mode import Liveness, Proof, prove
+from workflows.live.mode import Liveness, PolicyTestResult, check_policy
 from workflows.manifests.admission import protection
 
 
-def prove_gate(client: Client, namespace: str, name: str) -> Proof:
+def prove_gate(client: Client, namespace: str, name: str) -> PolicyTestResult:
     """Test the gate's admission policy, and then whether it enforces the expiry of permits.
 
     If it is in effect but permits do not expire, the proof is LIVE and its `reason` says why they do not.
     """
-    proof = prove(client, namespace, name)
+    proof = check_policy(client, namespace, name)
     if proof.state is not Liveness.LIVE:
         return proof
 
-    expiry_proof = prove(client, namespace, name, lambda _, gate: _expiry_problem(client, gate))
-    return Proof(Liveness.LIVE, expiry_proof.reason) if expiry_proof.state is Liveness.DOWN else proof
+    expiry_proof = check_policy(client, namespace, name, lambda _, gate: _expiry_problem(client, gate))
+    return PolicyTestResult(Liveness.LIVE, expiry_proof.reason) if expiry_proof.state is Liveness.DOWN else proof
 
 
 def _expiry_problem(client: Client, gate: Gate) -> PolicyProblem | None:
     """Return why the installed policy would accept an expired permit, or None if it enforces expiries."""
-    reason = enforcement(client, client, gate).no_expiry
+    reason = probe_enforcement(client, client, gate).expiry_problem
     return PolicyProblem(reason) if reason else None
 
 
-def prove_protection(client: Client, namespace: str, name: str) -> Proof:
+def prove_protection(client: Client, namespace: str, name: str) -> PolicyTestResult:
     """Test the admission policy of `protect`."""
-    return prove(client, namespace, name, _probe_protection)
+    return check_policy(client, namespace, name, _probe_protection)
 
 
 def _probe_protection(cluster: ManagementCluster, gate: Gate) -> PolicyProblem | None:
@@ -45,11 +45,11 @@ def _probe_protection(cluster: ManagementCluster, gate: Gate) -> PolicyProblem |
     if gate.missing:
         return PolicyProblem(gate.missing)
 
-    body = with_status(gate, {"message": protection.PROBE})
+    body = with_status(gate, {"message": protection.PROBE_MESSAGE})
     try:
         cluster.update_status(ROLLOUT_PERMIT, body["metadata"]["namespace"], body, dry_run=True)
     except Invalid as error:
-        if protection.PROBE in str(error):
+        if protection.PROBE_MESSAGE in str(error):
             return None
         return PolicyProblem(f"the admission policy cannot be evaluated ({error})")
     return PolicyProblem("no admission policy rejected the probe")

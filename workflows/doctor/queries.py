@@ -18,13 +18,14 @@ from guards.kube.access import (
 )
 from guards.kube.capi.control_planes import registry
 from guards.kube.errors import KubeError, Malformed
-from guards.kube.fields import text
+from guards.kube.fields import get_str
 from guards.kube.ports import Object
 from guards.shared.naming import WORKFLOW_TEMPLATE, binding_name, lease_name, permit_name, policy_name
 from guards.storage.volumes import NODE
-from workflows.doctor.controllers import IMAGE, config_map_of
-from workflows.doctor.expected import accounts, namespaces, references, trigger_parts
+from workflows.doctor.controllers import CONTROLLER_IMAGE, config_map_of
+from workflows.doctor.expected import expected_namespaces, referenced_templates, required_accounts, trigger_objects
 from workflows.doctor.kinds import (
+    ALL_NAMESPACES,
     BINDING,
     CONFIG_MAP,
     CRD,
@@ -32,22 +33,21 @@ from workflows.doctor.kinds import (
     DEPLOYMENT,
     EVENT_BUS,
     EVENT_SOURCE,
-    EVERYWHERE,
     NAMESPACE,
     POD,
     POLICY,
     SECRET,
     SERVICE_ACCOUNT,
-    Place,
+    ObjectKey,
 )
-from workflows.holding.deployments import container_of
+from workflows.holding.deployments import find_container
 from workflows.manifests import backstop, rbac, settings
 from workflows.manifests.admission import crd, objects, protection
-from workflows.manifests.metadata import BACKSTOP
+from workflows.manifests.metadata import BACKSTOP_NAME
 from workflows.site import Site, strict
 
 
-class Listing(NamedTuple):
+class ListRequest(NamedTuple):
     """A list request."""
 
     kind: Kind
@@ -64,36 +64,36 @@ def kinds_to_discover(site: Site) -> set[Kind]:
     return kinds
 
 
-def listings(site: Site) -> Iterator[Listing]:
+def list_requests(site: Site) -> Iterator[ListRequest]:
     """Yield the list requests that follow from the config file alone."""
-    yield Listing(DEPLOYMENT, EVERYWHERE)
+    yield ListRequest(DEPLOYMENT, ALL_NAMESPACES)
     # Argo CD itself requires this label on its ConfigMaps.
-    yield Listing(CONFIG_MAP, EVERYWHERE, labels="app.kubernetes.io/part-of=argocd")
-    if site.max_concurrent_clusters or settings.are_separate(site):
-        yield Listing(CONFIG_MAP, site.argo.namespace, labels="app.kubernetes.io/part-of=capi-rollout")
+    yield ListRequest(CONFIG_MAP, ALL_NAMESPACES, labels="app.kubernetes.io/part-of=argocd")
+    if site.max_concurrent_clusters or settings.needs_config_maps(site):
+        yield ListRequest(CONFIG_MAP, site.argo.namespace, labels="app.kubernetes.io/part-of=capi-rollout")
 
-    yield Listing(POD, site.argo.namespace)
+    yield ListRequest(POD, site.argo.namespace)
     if site.events.enabled and site.trigger_namespace != site.argo.namespace:
-        yield Listing(POD, site.trigger_namespace)
-    yield Listing(WORKFLOW, site.argo.namespace, labels="capi-rollout/cluster")
+        yield ListRequest(POD, site.trigger_namespace)
+    yield ListRequest(WORKFLOW, site.argo.namespace, labels="capi-rollout/cluster")
     yield from _cluster_api_listings(site)
-    yield Listing(NODE, EVERYWHERE)
+    yield ListRequest(NODE, ALL_NAMESPACES)
 
 
-def _cluster_api_listings(site: Site) -> Iterator[Listing]:
+def _cluster_api_listings(site: Site) -> Iterator[ListRequest]:
     """Yield the requests for Machines, and for the other Cluster API kinds where a check needs them."""
     for namespace in site.namespaces:
-        yield Listing(MACHINE, namespace)
+        yield ListRequest(MACHINE, namespace)
     for namespace in {cluster.namespace for cluster in site.enforced}:
-        yield Listing(MACHINE_SET, namespace)
+        yield ListRequest(MACHINE_SET, namespace)
     for namespace in {cluster.namespace for cluster in site.clusters if cluster.exempt.machine_deployments}:
-        yield Listing(MACHINE_DEPLOYMENT, namespace)
+        yield ListRequest(MACHINE_DEPLOYMENT, namespace)
     for namespace in {cluster.namespace for cluster in site.enforced if strict.held_pools(site, cluster)}:
-        yield Listing(MACHINE_DEPLOYMENT, namespace)
-        yield Listing(MACHINE_HEALTH_CHECK, namespace)
+        yield ListRequest(MACHINE_DEPLOYMENT, namespace)
+        yield ListRequest(MACHINE_HEALTH_CHECK, namespace)
 
 
-def control_plane_listings(site: Site, live_clusters: Iterable[Object | KubeError]) -> set[Listing]:
+def control_plane_requests(site: Site, live_clusters: Iterable[Object | KubeError]) -> set[ListRequest]:
     """Return the requests that list each Cluster's control plane.
 
     They cover the configured kind and the kind that the Cluster actually references, in every supported API version.
@@ -101,80 +101,80 @@ def control_plane_listings(site: Site, live_clusters: Iterable[Object | KubeErro
     requests = set()
     for cluster, live in zip(site.clusters, live_clusters, strict=True):
         if configured := site.adapter_of(cluster):
-            requests.add(Listing(configured.kind, cluster.namespace))
+            requests.add(ListRequest(configured.kind, cluster.namespace))
         if isinstance(live, KubeError):
             continue
         with suppress(Malformed):
-            for adapter in registry.of_kind(text(live, "spec", "controlPlaneRef", "kind")):
-                requests.add(Listing(adapter.kind, cluster.namespace))
+            for adapter in registry.adapters_for_kind(get_str(live, "spec", "controlPlaneRef", "kind")):
+                requests.add(ListRequest(adapter.kind, cluster.namespace))
     return requests
 
 
-def named_objects(site: Site) -> Iterator[Place]:
+def object_keys(site: Site) -> Iterator[ObjectKey]:
     """Yield each object that `doctor` reads by its name."""
-    for namespace in namespaces(site):
-        yield Place(NAMESPACE, EVERYWHERE, namespace)
+    for namespace in expected_namespaces(site):
+        yield ObjectKey(NAMESPACE, ALL_NAMESPACES, namespace)
 
-    for account in accounts(site):
-        yield Place(SERVICE_ACCOUNT, rbac.namespace_of(site, account), account)
+    for account in required_accounts(site):
+        yield ObjectKey(SERVICE_ACCOUNT, rbac.account_namespace(site, account), account)
     for cluster in site.enforced:
         if provider_account := site.service_account_of(cluster):
             namespace, _, name = provider_account.partition("/")
-            yield Place(SERVICE_ACCOUNT, namespace, name)
+            yield ObjectKey(SERVICE_ACCOUNT, namespace, name)
     for cluster in site.clusters:
-        yield Place(LEASE, cluster.namespace, lease_name(cluster.name))
+        yield ObjectKey(LEASE, cluster.namespace, lease_name(cluster.name))
     if site.enforced and site.preconditions.workloads:
-        yield Place(CRD, EVERYWHERE, crd.NAME)
+        yield ObjectKey(CRD, ALL_NAMESPACES, crd.NAME)
 
     yield from _gate_objects(site)
     yield from _run_objects(site)
 
 
-def _gate_objects(site: Site) -> Iterator[Place]:
+def _gate_objects(site: Site) -> Iterator[ObjectKey]:
     """Yield the admission policies, bindings, RolloutPermits and Clusters that the gate and `protect` depend on."""
     # A cluster that is no longer in enforce mode may have bindings left over.
     for cluster in site.clusters:
-        yield Place(BINDING, EVERYWHERE, binding_name(cluster.namespace, cluster.name))
+        yield ObjectKey(BINDING, ALL_NAMESPACES, binding_name(cluster.namespace, cluster.name))
     for cluster in site.clusters:
         if not site.enforces(cluster):
-            yield Place(BINDING, EVERYWHERE, protection.binding_name(cluster.namespace, cluster.name))
+            yield ObjectKey(BINDING, ALL_NAMESPACES, protection.binding_name(cluster.namespace, cluster.name))
     for namespace in site.namespaces:
-        for manifest in objects.protecting(site, namespace):
+        for manifest in objects.build_protection_objects(site, namespace):
             kind = POLICY if manifest["kind"] == POLICY.name else BINDING
-            yield Place(kind, EVERYWHERE, manifest["metadata"]["name"])
+            yield ObjectKey(kind, ALL_NAMESPACES, manifest["metadata"]["name"])
 
-    yield from {Place(POLICY, EVERYWHERE, policy_name(cluster.namespace)) for cluster in site.enforced}
+    yield from {ObjectKey(POLICY, ALL_NAMESPACES, policy_name(cluster.namespace)) for cluster in site.enforced}
     for cluster in site.enforced:
-        yield Place(ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name))
+        yield ObjectKey(ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name))
     for cluster in site.clusters:
         if site.is_strict(cluster):
-            yield Place(CLUSTER, cluster.namespace, cluster.name)
+            yield ObjectKey(CLUSTER, cluster.namespace, cluster.name)
 
 
-def _run_objects(site: Site) -> Iterator[Place]:
+def _run_objects(site: Site) -> Iterator[ObjectKey]:
     """Yield the templates, triggers and Secrets of runs."""
     runs_namespace = site.argo.namespace
-    yield Place(WORKFLOW_TEMPLATE_KIND, runs_namespace, WORKFLOW_TEMPLATE)
-    for template in references(site):
+    yield ObjectKey(WORKFLOW_TEMPLATE_KIND, runs_namespace, WORKFLOW_TEMPLATE)
+    for template in referenced_templates(site):
         yield template.owner
 
     if site.events.enabled:
-        yield Place(EVENT_BUS, site.trigger_namespace, site.events.event_bus.name)
-        for kind, name in trigger_parts(site):
-            yield Place(kind, site.trigger_namespace, name)
-    yield Place(CRON_WORKFLOW, runs_namespace, BACKSTOP)
+        yield ObjectKey(EVENT_BUS, site.trigger_namespace, site.events.event_bus.name)
+        for kind, name in trigger_objects(site):
+            yield ObjectKey(kind, site.trigger_namespace, name)
+    yield ObjectKey(CRON_WORKFLOW, runs_namespace, BACKSTOP_NAME)
 
     kubeconfigs: set[str] = set()
     for cluster in site.clusters:
         kubeconfigs.update(backstop.kubeconfig_secrets(site, cluster))
     secret_names = (*backstop.talos_secrets(site), *kubeconfigs, *site.notify_secrets, site.backstop_ping)
     for name in filter(None, secret_names):
-        yield Place(SECRET, runs_namespace, name)
+        yield ObjectKey(SECRET, runs_namespace, name)
     for secret in site.pod_template.image_pull_secrets:
-        yield Place(SECRET, runs_namespace, secret.name)
+        yield ObjectKey(SECRET, runs_namespace, secret.name)
 
 
-def controller_config_maps(deployments: list[Object] | KubeError) -> Iterator[Place]:
+def controller_config_maps(deployments: list[Object] | KubeError) -> Iterator[ObjectKey]:
     """Yield each Argo workflow controller's ConfigMap.
 
     A controller is skipped if its Deployment is unreadable or malformed. A `doctor` check reports that later.
@@ -183,5 +183,5 @@ def controller_config_maps(deployments: list[Object] | KubeError) -> Iterator[Pl
         return
     for deployment in deployments:
         with suppress(Malformed):
-            if container_of(deployment, IMAGE):
-                yield Place(CONFIG_MAP, *config_map_of(deployment))
+            if find_container(deployment, CONTROLLER_IMAGE):
+                yield ObjectKey(CONFIG_MAP, *config_map_of(deployment))

@@ -6,24 +6,24 @@ read the admission policy, so the CLI checks it with the operator's credentials.
 
 from collections.abc import Iterator
 
-from guards.core.gate.commands import DOCTOR
+from guards.core.gate.commands import DOCTOR_COMMAND
 from guards.core.gate.machines.accounting import gate_of
 from guards.drill.rows import DrillRow
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError
-from workflows.live.reader import reader
+from workflows.live.reader import create_reader
 from workflows.terminal.target import Target
 
 
 def gate_rows(client: Client, target: Target) -> Iterator[DrillRow]:
     """Yield a result row for each problem with the gate, and nothing if there is none."""
     try:
-        situation = reader(client, target).poll()
+        situation = create_reader(client, target).poll()
     except KubeError as error:
-        yield DrillRow("gate", "unknown", f"not checked: {error}", DOCTOR)
+        yield DrillRow("gate", "unknown", f"not checked: {error}", DOCTOR_COMMAND)
         return
 
     if reason := gate_of(situation.poll.snapshot).missing:
-        yield DrillRow("gate", "bad", f"the gate is not live: {reason}", DOCTOR)
-    for gap in situation.faults:
-        yield DrillRow("gate", "bad", f"{gap}; {gap.fix}", DOCTOR)
+        yield DrillRow("gate", "bad", f"the gate is not live: {reason}", DOCTOR_COMMAND)
+    for gap in situation.gate_faults:
+        yield DrillRow("gate", "bad", f"{gap}; {gap.fix}", DOCTOR_COMMAND)

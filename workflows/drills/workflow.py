@@ -8,53 +8,53 @@ from collections.abc import Callable
 from datetime import datetime, timedelta
 
 from guards.drill.rows import DrillRow, parse_rows
-from guards.drill.trials import PATIENCE
+from guards.drill.trials import STUCK_POD_GRACE
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.api.client import Client
-from guards.kube.argo.event_output import output
-from guards.kube.argo.nodes import FAILED, nodes_of, position
-from guards.kube.argo.unstarted import CANNOT_START, pending_for, with_causes
-from guards.kube.fields import text
+from guards.kube.argo.event_output import get_output
+from guards.kube.argo.nodes import FAILED_PHASES, list_argo_nodes, node_position
+from guards.kube.argo.unstarted import CANNOT_START_PREFIX, explain_unstarted_pods, pending_duration
+from guards.kube.fields import get_str
 from guards.kube.ports import Object
 from guards.shared.durations import format_duration
 from guards.shared.naming import DRILL_TEMPLATE, drill_metadata, instance_labels
-from guards.shared.trials import DRILL, ROWS, VERDICT
+from guards.shared.trials import DRILL_STEP, ROWS_OUTPUT, VERDICT_TEMPLATE
 from workflows.submission import workflow as runs
-from workflows.submission.backend import Backend
-from workflows.terminal.problem import Problem
+from workflows.submission.backend import ArgoBackend
+from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target
 
-PAUSE = 2.0
+POLL_INTERVAL_SECONDS = 2.0
 """The seconds between two polls of the Workflow."""
 
 
-def perform(
-    backend: Backend, target: Target, timeout: timedelta | None, on_progress: Callable[[str], object]
+def submit_and_await_drill(
+    backend: ArgoBackend, target: Target, timeout: timedelta | None, on_progress: Callable[[str], object]
 ) -> tuple[str, list[DrillRow]]:
-    """Run a drill, and return the name of its Workflow and its rows. Raises `Problem` and KubeError."""
+    """Run a drill, and return the name of its Workflow and its rows. Raises `CommandError` and KubeError."""
     created = runs.submit(backend, target, _build_drill_workflow(target), dry_run=False)
-    name = text(created, "metadata", "name")
+    name = get_str(created, "metadata", "name")
     on_progress(f"workflow.argoproj.io/{name} created")
     submitted_at = backend.now()
 
     def is_stuck_pending(node: Object) -> bool:
-        return _is_step_pod(node) and pending_for(node, backend.now()) > PATIENCE
+        return _is_step_pod(node) and pending_duration(node, backend.now()) > STUCK_POD_GRACE
 
     while timeout is None or backend.now() - submitted_at < timeout:
         workflow = backend.get(WORKFLOW, target.namespace, name)
-        workflow = with_causes(backend if isinstance(backend, Client) else None, workflow, is_stuck_pending)
-        if rows := rows_of(workflow, backend.now(), submitted_at):
+        workflow = explain_unstarted_pods(backend if isinstance(backend, Client) else None, workflow, is_stuck_pending)
+        if rows := read_drill_rows(workflow, backend.now(), submitted_at):
             return name, rows
-        backend.wait(PAUSE)
+        backend.wait(POLL_INTERVAL_SECONDS)
 
     command = f"argo get -n {target.namespace} {name}"
-    raise Problem(Exit.CLI_TIMEOUT, f"the drill has no result after {format_duration(timeout)}. Next: {command}")
+    raise CommandError(Exit.CLI_TIMEOUT, f"the drill has no result after {format_duration(timeout)}. Next: {command}")
 
 
 def _build_drill_workflow(target: Target) -> Object:
     """Return the Workflow of a drill, which has the arguments of a run."""
-    body = runs.submission(target)
+    body = runs.build_submission(target)
     metadata = body["metadata"]
     metadata.update(drill_metadata(target.parameters.cluster_name, target.parameters.cluster_namespace))
     metadata["labels"] = metadata["labels"] | instance_labels(target.instance_id)
@@ -63,39 +63,41 @@ def _build_drill_workflow(target: Target) -> Object:
     return body
 
 
-def rows_of(workflow: Object, now: datetime, submitted_at: datetime) -> list[DrillRow]:
+def read_drill_rows(workflow: Object, now: datetime, submitted_at: datetime) -> list[DrillRow]:
     """Return a drill's rows, or none while it runs. A drill that ends without a verdict has one row, which fails.
 
     A verdict with a failure is returned before the Workflow ends, because a pod that cannot start keeps the Workflow
     running until that pod times out.
     """
-    namespace = text(workflow, "metadata", "namespace")
-    name = text(workflow, "metadata", "name")
-    phase = text(workflow, "status", "phase")
+    namespace = get_str(workflow, "metadata", "namespace")
+    name = get_str(workflow, "metadata", "name")
+    phase = get_str(workflow, "status", "phase")
 
-    pods = [node for node in nodes_of(workflow) if _is_step_pod(node)]
-    pods.sort(key=lambda node: (position(node), text(node, "startedAt")))
+    pods = [node for node in list_argo_nodes(workflow) if _is_step_pod(node)]
+    pods.sort(key=lambda node: (node_position(node), get_str(node, "startedAt")))
     last_pod = pods[-1] if pods else {}
-    rows = parse_rows(output(last_pod, ROWS)) if text(last_pod, "templateName") == VERDICT else []
+    rows = (
+        parse_rows(get_output(last_pod, ROWS_OUTPUT)) if get_str(last_pod, "templateName") == VERDICT_TEMPLATE else []
+    )
     if any(row.result == "bad" for row in rows) or (rows and phase == "Succeeded"):
         return rows
 
-    pod_message = text(last_pod, "message")
-    if pod_message.startswith(CANNOT_START):
+    pod_message = get_str(last_pod, "message")
+    if pod_message.startswith(CANNOT_START_PREFIX):
         describe_command = f"kubectl -n {namespace} describe pod -l workflows.argoproj.io/workflow={name}"
         return [DrillRow("step pod", "bad", pod_message, describe_command)]
     # The API server has rejected the pod. Argo would keep retrying for a long time, so the drill fails at once.
-    if "is forbidden" in pod_message and text(last_pod, "phase") == "Error":
+    if "is forbidden" in pod_message and get_str(last_pod, "phase") == "Error":
         return [DrillRow("step pod", "bad", pod_message, "capi-rollout doctor")]
 
-    if not phase and now - submitted_at > 2 * PATIENCE:
+    if not phase and now - submitted_at > 2 * STUCK_POD_GRACE:
         return [DrillRow("drill", "bad", f"no workflow controller has started {name}", "capi-rollout doctor")]
-    if phase not in ("Succeeded", *FAILED):
+    if phase not in ("Succeeded", *FAILED_PHASES):
         return []
-    reason = pod_message or text(workflow, "status", "message") or "no message"
+    reason = pod_message or get_str(workflow, "status", "message") or "no message"
     return [DrillRow("drill", "bad", f"{name} ended without a verdict: {reason}", "capi-rollout doctor")]
 
 
 def _is_step_pod(node: Object) -> bool:
     """Return whether a Workflow node is one of the drill's own pods, and not the trial of a hook."""
-    return text(node, "type") == "Pod" and text(node, "templateName") in (DRILL, VERDICT)
+    return get_str(node, "type") == "Pod" and get_str(node, "templateName") in (DRILL_STEP, VERDICT_TEMPLATE)

@@ -9,7 +9,7 @@ from pathlib import Path, PurePosixPath
 from workflows.yamls.input_files import BOM
 
 
-def normalized(text: str) -> str:
+def normalize_text(text: str) -> str:
     """Return a file's text without what a Windows checkout or editor adds: CRLF line endings, a byte order mark."""
     return text.removeprefix(BOM).replace("\r\n", "\n")
 

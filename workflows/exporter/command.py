@@ -8,9 +8,17 @@ import typer
 
 from guards.exits import Exit
 from workflows.exporter.for_commands import export_files
-from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say, warn
-from workflows.terminal.no_effect import no_effect
-from workflows.terminal.options import SITE, load_site
+from workflows.terminal.console import (
+    CommandError,
+    OutputFormat,
+    OutputOption,
+    handle_command_errors,
+    print_message,
+    print_output,
+    print_warnings,
+)
+from workflows.terminal.no_effect import unused_flag_warnings
+from workflows.terminal.options import DEFAULT_SITE_FILE, load_site
 
 if TYPE_CHECKING:
     from workflows.exporter.files import Exported
@@ -25,16 +33,18 @@ examples:
   capi-rollout export --site ~/gitops/rollout.yaml"""
 
 
-@reported
+@handle_command_errors
 def export(  # noqa: PLR0913 - a parameter is a flag
-    site: Annotated[Path, typer.Option(metavar="FILE", help="Config file; overlay/ is written next to it.")] = SITE,
+    site: Annotated[
+        Path, typer.Option(metavar="FILE", help="Config file; overlay/ is written next to it.")
+    ] = DEFAULT_SITE_FILE,
     check: Annotated[bool, typer.Option("--check", help="List out-of-date files; write nothing.")] = False,
     diff: Annotated[bool, typer.Option("--diff", help="Like --check, but print a unified diff.")] = False,
     only: Annotated[
         str | None, typer.Option(metavar="POOL", help="Update only this control plane or MachineDeployment.")
     ] = None,
     image: Annotated[bool, typer.Option("--image", help="Also update the image tag in your kustomization.")] = False,
-    output: OutputOption = Output.TABLE,
+    output: OutputOption = OutputFormat.TABLE,
 ) -> None:
     """Generate the kustomize overlay (WorkflowTemplate, trigger, RBAC, pools) from the config file.
 
@@ -42,8 +52,8 @@ def export(  # noqa: PLR0913 - a parameter is a flag
     Talos patches are validated offline with talosctl, if it is on PATH.
     The files of `python` hooks and of `customize` are imported, and so executed, also with --check and --diff.
     """
-    if output is not Output.TABLE:
-        warn(no_effect(f"beyond --check with -o {output}", diff=diff))
+    if output is not OutputFormat.TABLE:
+        print_warnings(unused_flag_warnings(f"beyond --check with -o {output}", diff=diff))
 
     config = load_site(site, for_export=True)
     exported = export_files(config, site.parent, check=check or diff, image=image, only=only)
@@ -53,14 +63,14 @@ def export(  # noqa: PLR0913 - a parameter is a flag
     is_out_of_date = exported.changes or exported.todos
     if (check or diff) and is_out_of_date:
         command = _format_export_command(site, only, image)
-        raise Problem(Exit.REFUSED, _out_of_date_message(exported, command))
+        raise CommandError(Exit.REFUSED, _out_of_date_message(exported, command))
     if exported.changes:
-        say(f"{len(exported.files)} files, {len(exported.changes)} written")
+        print_message(f"{len(exported.files)} files, {len(exported.changes)} written")
     else:
-        say(f"{len(exported.files)} files are up to date")
+        print_message(f"{len(exported.files)} files are up to date")
 
 
-def _print_changes(exported: "Exported", output: Output, *, diff: bool) -> None:
+def _print_changes(exported: "Exported", output: OutputFormat, *, diff: bool) -> None:
     document = {
         "files": [str(path) for path in exported.files],
         "changes": [{"path": str(change.path), "change": change.verb} for change in exported.changes],
@@ -75,21 +85,21 @@ def _print_changes(exported: "Exported", output: Output, *, diff: bool) -> None:
     else:
         text = "\n".join(f"{change.verb} {change.path}" for change in exported.changes)
     paths = "\n".join(str(change.path) for change in exported.changes)
-    emit(document, output, table=text, name=paths, verbatim=True)  # verbatim, because a diff must apply
+    print_output(document, output, table=text, name=paths, verbatim=True)  # verbatim, because a diff must apply
 
 
 def _print_notes(exported: "Exported") -> None:
     for todo in exported.todos:
-        say(todo.text().rstrip())
+        print_message(todo.text().rstrip())
     for note in (*exported.notes, exported.validation, *exported.not_checked, exported.placeholder):
         if note:
-            say(note)
+            print_message(note)
 
 
 def _format_export_command(site: Path, only: str | None, image: bool) -> str:
     """Return the command that writes exactly what a check with these flags has compared."""
     words = ["capi-rollout", "export"]
-    if site != SITE:
+    if site != DEFAULT_SITE_FILE:
         words += ["--site", str(site)]
     if only:
         words += ["--only", only]

@@ -3,7 +3,7 @@
 import os
 from pathlib import Path, PurePath, PurePosixPath
 
-from workflows.exporter.overlay import BUNDLE, GENERATED, KUSTOMIZATION
+from workflows.exporter.overlay import BUNDLE_FOLDER, FULLY_GENERATED_FOLDERS, KUSTOMIZATION_FILE
 from workflows.site import RESERVED_OVERLAYS, Image
 from workflows.yamls.header import TEMPLATE_PATH
 
@@ -30,7 +30,7 @@ class Unwritable(Exception):
     """`export` could not write a file. Files earlier in the same export have already been written."""
 
     def __init__(self, path: Path, reason: str | None) -> None:
-        next_command = f"ls -ld {nearest_existing(path)}; then export again"
+        next_command = f"ls -ld {nearest_existing_path(path)}; then export again"
         super().__init__(f"{path}: cannot be written ({reason}). Next: {next_command}")
 
 
@@ -45,7 +45,7 @@ class OtherImage(Exception):
         )
 
 
-def nearest_existing(path: Path) -> Path:
+def nearest_existing_path(path: Path) -> Path:
     """Return the path if it exists, else its nearest existing parent."""
     return next(candidate for candidate in (path, *path.parents) if os.path.exists(candidate))
 
@@ -56,11 +56,15 @@ def _advice_for_keeping(path: PurePosixPath) -> str:
     The bundle and a cluster's overlay can be turned off in the config file. All other files are always generated,
     so the user's changes must move into a `customize` function or a kustomize patch.
     """
-    if path.parent == BUNDLE:
+    if path.parent == BUNDLE_FOLDER:
         return ", or keep it and remove `bundle` from the config file"
     if path.parent.name not in RESERVED_OVERLAYS:
         return ", or keep it and remove `overlay` from the config file"
     if path == TEMPLATE_PATH:
         return ", and make your changes in a `customize` function (docs/python.md#change-the-exported-template)"
-    kustomization = "a kustomization of yours" if path.parent.name in GENERATED else path.with_name(KUSTOMIZATION)
+    kustomization = (
+        "a kustomization of yours"
+        if path.parent.name in FULLY_GENERATED_FOLDERS
+        else path.with_name(KUSTOMIZATION_FILE)
+    )
     return f", and put your changes under `patches` in {kustomization}"

@@ -12,33 +12,42 @@ from pathlib import Path, PurePosixPath
 
 import yaml
 
-from guards.shared.text import described
+from guards.shared.text import short_repr
 from workflows.exporter.changes import Change
-from workflows.exporter.disk import files_in, has_header, read_normalized, read_saved, write_changes
+from workflows.exporter.disk import has_generated_header, list_files, read_normalized, read_verbatim, write_changes
 from workflows.exporter.errors import HandWritten, OtherImage, Unreadable, Unwritable
-from workflows.exporter.gate_notes import notes as gate_notes
+from workflows.exporter.gate_notes import collect_gate_notes as gate_notes
 from workflows.exporter.hand_written import (
     Kustomizations,
     Todo,
+    image_pin_changes,
     kustomization_notes,
-    pin_changes,
     read_kustomizations,
     required_edits,
     with_earlier_default_image,
 )
-from workflows.exporter.hook_notes import notes as hook_notes
-from workflows.exporter.overlay import BUNDLE, CLUSTER_FILES, HEADER, ROOT, TEMPLATE_FILE, folders, rendered, starters
+from workflows.exporter.hook_notes import collect_hook_warnings as hook_notes
+from workflows.exporter.overlay import (
+    BUNDLE_FOLDER,
+    CLUSTER_FILES,
+    GENERATED_HEADER,
+    OVERLAY_ROOT,
+    TEMPLATE_FILE,
+    exported_folders,
+    render_initial_kustomizations,
+    render_overlay,
+)
 from workflows.exporter.patch_checks import check_patches
-from workflows.exporter.placeholder_notes import hook_placeholders, step_placeholder
-from workflows.exporter.pool_by_pool import of_pool, patches_in, pools
-from workflows.exporter.programs import removed_hooks, require_nothing_dropped
+from workflows.exporter.placeholder_notes import hook_image_warnings, step_image_warning
+from workflows.exporter.pool_by_pool import exported_pool_names, parse_pool_patches, restrict_to_pool
+from workflows.exporter.programs import protect_program_export, removed_hook_notes
 from workflows.manifests import kustomize
 from workflows.manifests.metadata import Manifest
 from workflows.site import Cluster, Pool, Site, SiteError
-from workflows.site.check_levels import uncompiled_warning
-from workflows.site.model import as_site, is_of_a_program
+from workflows.site.check_levels import missing_cel_warning
+from workflows.site.model import as_site, is_changed_by_program
 from workflows.yamls import plain as yamls
-from workflows.yamls.header import OF_A_PROGRAM, TEMPLATE_PATH
+from workflows.yamls.header import PROGRAM_EXPORT_NOTICE, TEMPLATE_PATH
 
 __all__ = ["Exported", "HandWritten", "OtherImage", "Todo", "Unreadable", "Unwritable", "export", "export_to"]
 
@@ -91,7 +100,7 @@ def export(
         Unwritable: A file cannot be written. The files before it were written.
     """
     if not isinstance(only, str | None):
-        raise SiteError(f"only is {described(only)}, expected the name of a pool")
+        raise SiteError(f"only is {short_repr(only)}, expected the name of a pool")
     return export_to(as_site(site), Path(root), check=check, image=image, only=only, is_cli=False)
 
 
@@ -102,29 +111,31 @@ def export_to(  # noqa: PLR0913 - the flags of the command
 
     With `is_cli`, raise `OfAProgram` instead of overwriting what a Python program has added to an earlier export.
     """
-    if only is not None and only not in pools(site):
-        raise SiteError(f"the config file exports no pool {only}. Next: choose one of {', '.join(pools(site))}")
+    if only is not None and only not in exported_pool_names(site):
+        raise SiteError(
+            f"the config file exports no pool {only}. Next: choose one of {', '.join(exported_pool_names(site))}"
+        )
     patch_report = check_patches(site, partial(_read_exported_patches, root), only)
     if site.bundle:
         _require_generated_bundle(root)
 
     user_kustomizations = read_kustomizations(site, root)
     # This must come before `with_earlier_default_image`, whose change to the site would look like a program's change.
-    is_from_program = is_of_a_program(site)
+    is_from_program = is_changed_by_program(site)
     site = with_earlier_default_image(site, user_kustomizations)
     texts = _render_files(site, user_kustomizations, is_from_program=is_from_program)
 
     changes = _plan_updates(root, texts)
     changes += _plan_deletions(site, root, texts)
-    changes += pin_changes(site, root, user_kustomizations, may_update=image)
+    changes += image_pin_changes(site, root, user_kustomizations, may_update=image)
     if only:
-        changes = list(of_pool(changes, only))
+        changes = list(restrict_to_pool(changes, only))
     if is_cli:
-        require_nothing_dropped(changes)
+        protect_program_export(changes)
 
     deleted_paths = {change.path for change in changes if change.new is None}
     files_afterwards = {*_existing_files(site, root), *texts} - deleted_paths
-    changes_on_disk = tuple(change.against(read_saved(root / change.path)) for change in changes)
+    changes_on_disk = tuple(change.against(read_verbatim(root / change.path)) for change in changes)
     if not check:
         write_changes(root, changes_on_disk)
 
@@ -132,9 +143,9 @@ def export_to(  # noqa: PLR0913 - the flags of the command
     templates = _hook_templates(site, texts)
     notes = (*patch_report.warnings, *_collect_notes(site, root, user_kustomizations, changes, templates))
 
-    step_warning = step_placeholder(site, user_kustomizations)
+    step_warning = step_image_warning(site, user_kustomizations)
     placeholders = [step_warning] if step_warning else []
-    placeholders += hook_placeholders(site, templates, user_kustomizations)
+    placeholders += hook_image_warnings(site, templates, user_kustomizations)
     return Exported(
         files=tuple(texts),
         changes=changes_on_disk,
@@ -150,18 +161,20 @@ def export_to(  # noqa: PLR0913 - the flags of the command
 def _require_generated_bundle(root: Path) -> None:
     """Raise HandWritten if the user has their own kustomization in the bundle's folder."""
     for name in kustomize.FILE_NAMES:
-        text = read_normalized(root / BUNDLE / name)
-        if text and not text.startswith(HEADER):
-            raise HandWritten(BUNDLE / name)
+        text = read_normalized(root / BUNDLE_FOLDER / name)
+        if text and not text.startswith(GENERATED_HEADER):
+            raise HandWritten(BUNDLE_FOLDER / name)
 
 
 def _render_files(
     site: Site, user_kustomizations: Kustomizations, *, is_from_program: bool
 ) -> dict[PurePosixPath, str]:
     """Return the text of each exported file, except the kustomizations that the user already maintains."""
-    texts = rendered(site) | starters(site)
+    texts = render_overlay(site) | render_initial_kustomizations(site)
     if is_from_program:
-        texts[TEMPLATE_PATH] = HEADER + OF_A_PROGRAM + texts[TEMPLATE_PATH].removeprefix(HEADER)
+        texts[TEMPLATE_PATH] = (
+            GENERATED_HEADER + PROGRAM_EXPORT_NOTICE + texts[TEMPLATE_PATH].removeprefix(GENERATED_HEADER)
+        )
     return {path: text for path, text in texts.items() if path not in user_kustomizations}
 
 
@@ -169,10 +182,10 @@ def _read_exported_patches(root: Path, cluster: Cluster, pool: Pool) -> list[str
     """Return a pool's Talos patches from the overlay on disk, or None if the pool has not been exported."""
     worker_file, _, control_plane_file = CLUSTER_FILES
     file_name = control_plane_file if pool is cluster.control_plane else worker_file
-    path = ROOT / str(cluster.overlay) / file_name
+    path = OVERLAY_ROOT / str(cluster.overlay) / file_name
     text = read_normalized(root / path)
     try:
-        return patches_in(text, pool.name) if text and text.startswith(HEADER) else None
+        return parse_pool_patches(text, pool.name) if text and text.startswith(GENERATED_HEADER) else None
     except (yaml.YAMLError, KeyError, TypeError, AttributeError) as error:
         raise Unreadable(path, "it is not as export wrote it, so the exported patches are unknown") from error
 
@@ -182,7 +195,7 @@ def _plan_updates(root: Path, texts: dict[PurePosixPath, str]) -> list[Change]:
     changes = []
     for path, new in texts.items():
         old = read_normalized(root / path)
-        if old is not None and not old.startswith(HEADER):
+        if old is not None and not old.startswith(GENERATED_HEADER):
             raise HandWritten(path)
         if old != new:
             changes.append(Change(path, old, new))
@@ -195,20 +208,20 @@ def _plan_deletions(site: Site, root: Path, texts: dict[PurePosixPath, str]) -> 
         if path.suffix != ".yaml":
             continue
         old = read_normalized(root / path) or ""
-        if path not in texts and old.startswith(HEADER):
+        if path not in texts and old.startswith(GENERATED_HEADER):
             yield Change(path, old, None)
 
 
 def _existing_files(site: Site, root: Path) -> Iterator[PurePosixPath]:
-    for folder in folders(site):
-        yield from files_in(root, folder)
+    for folder in exported_folders(site):
+        yield from list_files(root, folder)
 
 
 def _hook_templates(site: Site, texts: dict[PurePosixPath, str]) -> dict[str, Manifest]:
     """Return the exported templates by name, if there are hooks. Building them again would import the hooks twice."""
     if not site.has_hooks:
         return {}
-    exported = yamls.load(texts[ROOT / "argo-workflows" / TEMPLATE_FILE])
+    exported = yamls.load(texts[OVERLAY_ROOT / "argo-workflows" / TEMPLATE_FILE])
     return {template["name"]: template for template in exported["spec"]["templates"]}
 
 
@@ -218,17 +231,17 @@ def _collect_notes(
     yield from kustomization_notes(site, user_kustomizations)
     yield from _abandoned_overlay_notes(site, root)
     yield from gate_notes(site, root, changes)
-    if warning := uncompiled_warning(site):
+    if warning := missing_cel_warning(site):
         yield warning
     yield from hook_notes(site, templates)
-    yield from removed_hooks(changes)
+    yield from removed_hook_notes(changes)
 
 
 def _abandoned_overlay_notes(site: Site, root: Path) -> Iterator[str]:
     """Yield a note for each generated overlay folder that no cluster in rollout.yaml uses any more."""
-    existing = {ROOT / folder.name for folder in (root / ROOT).glob("*/")}
-    for path in sorted(existing - set(folders(site))):
-        generated = [file for file in files_in(root, path) if has_header(root / file)]
+    existing = {OVERLAY_ROOT / folder.name for folder in (root / OVERLAY_ROOT).glob("*/")}
+    for path in sorted(existing - set(exported_folders(site))):
+        generated = [file for file in list_files(root, path) if has_generated_header(root / file)]
         if generated:
             files = " ".join(map(str, generated))
             yield (

@@ -4,7 +4,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from guards.exits import Exit
-from workflows.terminal.problem import Problem
+from workflows.terminal.problem import CommandError
 
 if TYPE_CHECKING:
     from workflows.exporter.files import Exported
@@ -12,15 +12,15 @@ if TYPE_CHECKING:
 
 
 def export_files(site: "Site", root: Path, *, check: bool, image: bool = False, only: str | None = None) -> "Exported":
-    """Export the site, and raise `Problem` if that fails. The arguments are those of `workflows.export`."""
+    """Export the site, and raise `CommandError` if that fails. The arguments are those of `workflows.export`."""
     # Imported here, because Hera takes a second to load and most commands do not need it.
     from workflows.exporter.files import HandWritten, OtherImage, Unreadable, Unwritable, export_to
-    from workflows.exporter.programs import OfAProgram
+    from workflows.exporter.programs import ProgramExportConflict
     from workflows.site import SiteError
 
     try:
         return export_to(site, root, check=check, image=image, only=only, is_cli=True)
     except SiteError as error:
-        raise Problem(Exit.USAGE, str(error)) from error
-    except (HandWritten, OfAProgram, OtherImage, Unreadable, Unwritable) as error:
-        raise Problem(Exit.REFUSED, str(error)) from error
+        raise CommandError(Exit.USAGE, str(error)) from error
+    except (HandWritten, ProgramExportConflict, OtherImage, Unreadable, Unwritable) as error:
+        raise CommandError(Exit.REFUSED, str(error)) from error

@@ -8,10 +8,10 @@ from pathlib import Path
 from guards.shared.naming import policy_name
 from guards.shared.text import did_you_mean
 from workflows.exporter.changes import Change
-from workflows.exporter.no_effect import settings_without_effect
-from workflows.exporter.overlay import ROOT
-from workflows.exporter.storage_notes import contradicted_storage
-from workflows.exporter.volume_notes import doubtful_volumes
+from workflows.exporter.no_effect import ineffective_setting_notes
+from workflows.exporter.overlay import OVERLAY_ROOT
+from workflows.exporter.storage_notes import storage_conflict_warnings
+from workflows.exporter.volume_notes import external_volume_warnings
 from workflows.manifests.admission import crd, deletion, namespaces, protection
 from workflows.manifests.admission.objects import CRD_FILE, POLICY_FILE
 from workflows.site import Site
@@ -19,34 +19,34 @@ from workflows.site import Site
 _REMOVAL_WARNINGS = {
     policy_name(""): "Enforce mode ends for {}. All held pools can roll out at once, as soon as this is applied.",
     protection.policy_name(""): "The pools of {} are no longer protected.",
-    deletion.name(""): "The Clusters in Namespace {} are no longer protected from deletion.",
-    namespaces.name(""): "Namespace {} is no longer protected from deletion.",
+    deletion.policy_name(""): "The Clusters in Namespace {} are no longer protected from deletion.",
+    namespaces.policy_name(""): "Namespace {} is no longer protected from deletion.",
 }
 """The warning for an export that removes an admission policy binding, by the prefix of the binding's name."""
 
 
-def notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
+def collect_gate_notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
     """Yield the notes about the gate that the `export` command prints after it writes the manifests.
 
     They give the kubectl commands to run by hand for the changed files, and point out likely typos in pool names.
     """
     for change in changes:
         if change.path.name == CRD_FILE and change.old is None:
-            yield crd_first(root)
+            yield crd_install_note(root)
         if change.path.name == POLICY_FILE:
             yield from _removed_binding_notes(change)
 
     yield from _unknown_worker_notes(site)
     yield from _worker_order_notes(site)
     yield from _exemption_typo_notes(site)
-    yield from settings_without_effect(site)
-    yield from contradicted_storage(site)
-    yield from doubtful_volumes(site)
+    yield from ineffective_setting_notes(site)
+    yield from storage_conflict_warnings(site)
+    yield from external_volume_warnings(site)
 
 
-def crd_first(root: Path) -> str:
+def crd_install_note(root: Path) -> str:
     """Return the note that plain kubectl must apply the RolloutPermit CRD before the other objects."""
-    path = shlex.quote(str(root / ROOT / "capi-rollout" / CRD_FILE))
+    path = shlex.quote(str(root / OVERLAY_ROOT / "capi-rollout" / CRD_FILE))
     return (
         "Enforce mode: unless you use Argo CD, Flux or `capi-rollout install`, install the CRD before the rest: "
         f"kubectl apply -f {path} && kubectl wait --for condition=Established crd/{crd.NAME}"

@@ -14,16 +14,16 @@ from workflows.exporter.disk import read_normalized
 from workflows.exporter.errors import OtherImage, Unreadable
 from workflows.exporter.overlay import (
     DRILL_FILE,
-    HEADER,
-    KUSTOMIZATION,
+    GENERATED_HEADER,
+    KUSTOMIZATION_FILE,
     TEMPLATE_FILE,
     kustomization_paths,
-    kustomizations,
+    required_kustomizations,
 )
 from workflows.manifests import kustomize
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
-from workflows.site.installation import UNPUBLISHED
+from workflows.site.installation import LEGACY_DEFAULT_IMAGE
 from workflows.yamls import plain as yamls
 
 
@@ -63,7 +63,7 @@ class Todo:
         if self.remove:
             parts.append(f"{self.path} is yours and names files that are not there:\n{yamls.dump(self.remove)}")
         if self.moved:
-            parts.append(moves.advice(self.path, self.namespace, self.moved))
+            parts.append(moves.format_advice(self.path, self.namespace, self.moved))
         return "".join(parts)
 
 
@@ -76,7 +76,7 @@ def read_kustomizations(site: Site, root: Path) -> Kustomizations:
             text = read_normalized(root / path)
             if text is None:
                 continue
-            is_generated = name == KUSTOMIZATION and text.startswith(HEADER)
+            is_generated = name == KUSTOMIZATION_FILE and text.startswith(GENERATED_HEADER)
             if not is_generated:
                 user_kustomizations[default_path] = Kustomization(path, _parse_kustomization(path, text))
     return user_kustomizations
@@ -98,7 +98,7 @@ def required_edits(
     """Yield the edits that the user's kustomizations need. `files` are the paths that exist after the export."""
     if not user_kustomizations:
         return  # building the required content is slow
-    required = kustomizations(site)
+    required = required_kustomizations(site)
     names_by_folder = defaultdict(set)
     for file in files:
         names_by_folder[file.parent].add(file.name)
@@ -109,7 +109,7 @@ def required_edits(
         todo = Todo(path, add=missing, remove=dangling)
         if namespace := str(content.get("namespace") or ""):
             folder_texts = (text for file, text in texts.items() if file.parent == path.parent)
-            if moved := moves.moved_by(namespace, folder_texts):
+            if moved := moves.find_moved_objects(namespace, folder_texts):
                 todo = replace(todo, namespace=namespace, moved=moved)
         if todo.add or todo.remove or todo.moved:
             yield todo
@@ -121,26 +121,30 @@ def with_earlier_default_image(site: Site, user_kustomizations: Kustomizations) 
     Such a kustomization replaces the default image with the user's own. Under the new default name, its `images:` entry
     would no longer match, and the steps would get a placeholder.
     """
-    uses_former_name = any(kustomize.pins(content, UNPUBLISHED) for _, content in user_kustomizations.values())
+    uses_former_name = any(
+        kustomize.find_image_entries(content, LEGACY_DEFAULT_IMAGE) for _, content in user_kustomizations.values()
+    )
     if "name" in site.image.model_fields_set or not uses_former_name:
         return site
-    return site.model_copy(update={"image": site.image.model_copy(update={"name": UNPUBLISHED})})
+    return site.model_copy(update={"image": site.image.model_copy(update={"name": LEGACY_DEFAULT_IMAGE})})
 
 
-def pin_changes(site: Site, root: Path, user_kustomizations: Kustomizations, *, may_update: bool) -> Iterator[Change]:
+def image_pin_changes(
+    site: Site, root: Path, user_kustomizations: Kustomizations, *, may_update: bool
+) -> Iterator[Change]:
     """Yield edits that update the step image in the user's kustomizations to the version in rollout.yaml.
 
     If a version differs and `may_update` is false, raise OtherImage.
     """
     for path, content in user_kustomizations.values():
-        versions = [kustomize.pinned(entry) for entry in kustomize.pins(content, site.image.name)]
+        versions = [kustomize.pinned_version(entry) for entry in kustomize.find_image_entries(content, site.image.name)]
         other_versions = [version for version in versions if version and version != site.image.pin]
         if not other_versions:
             continue
         if not may_update:
             raise OtherImage(path, other_versions[0], site.image)
         old = read_normalized(root / path) or ""
-        yield Change(path, old, kustomize.with_pin(old, site.image))
+        yield Change(path, old, kustomize.replace_image_pin(old, site.image))
 
 
 def kustomization_notes(site: Site, user_kustomizations: Kustomizations) -> Iterator[str]:
@@ -149,9 +153,9 @@ def kustomization_notes(site: Site, user_kustomizations: Kustomizations) -> Iter
         missing = kustomize.missing_entries({"resources": [TEMPLATE_FILE, DRILL_FILE]}, content)
         if missing == {"resources": [DRILL_FILE]}:
             yield f"To install `capi-rollout drill`, add {DRILL_FILE} to the resources of {path}"
-        for entry in kustomize.pins(content, site.image.name):
+        for entry in kustomize.find_image_entries(content, site.image.name):
             if "newTag" in entry and "digest" in entry:
                 yield (
                     f"{path} pins {site.image.name} by newTag and by digest: Renovate skips such an entry. "
-                    f'Write one: newTag: "{kustomize.pinned(entry)}"'
+                    f'Write one: newTag: "{kustomize.pinned_version(entry)}"'
                 )

@@ -7,8 +7,8 @@ do that, so the hook needs the account that `serviceAccounts: [guards]` in the c
 import ast
 from collections.abc import Iterator
 
-from guards.shared.naming import GUARDS
-from workflows.manifests.hook_imports import program_of
+from guards.shared.naming import GUARDS_ACCOUNT
+from workflows.manifests.hook_imports import parse_script
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
 from workflows.site.hooks import HOOK_ACCOUNT, Hook
@@ -18,10 +18,10 @@ _EXPORT_ACCOUNT_ADVICE = "list guards under serviceAccounts"
 
 def account_warnings(site: Site, hook: Hook, template: Manifest) -> Iterator[str]:
     """Yield a warning if the hook's ServiceAccount is not exported, or cannot serve `guards.Cluster.connect`."""
-    if hook.account == GUARDS and "guards" not in site.service_accounts:
-        yield f"it runs as {GUARDS}, which is not exported. Next: {_EXPORT_ACCOUNT_ADVICE}"
+    if hook.account == GUARDS_ACCOUNT and "guards" not in site.service_accounts:
+        yield f"it runs as {GUARDS_ACCOUNT}, which is not exported. Next: {_EXPORT_ACCOUNT_ADVICE}"
 
-    program = program_of(template)
+    program = parse_script(template)
     if program is None or not _connects_without_kubeconfig(program):
         return
 
@@ -29,13 +29,13 @@ def account_warnings(site: Site, hook: Hook, template: Manifest) -> Iterator[str
     if hook.workload_rules:
         yield (
             "it calls guards.Cluster.connect, which needs the management cluster, but workloadRules points KUBECONFIG "
-            f"at the workload cluster. Next: move the call to a separate hook with serviceAccountName: {GUARDS}"
+            f"at the workload cluster. Next: move the call to a separate hook with serviceAccountName: {GUARDS_ACCOUNT}"
         )
     elif hook.account == HOOK_ACCOUNT and "KUBECONFIG" not in env_names:
         extra_advice = "" if "guards" in site.service_accounts else f", and {_EXPORT_ACCOUNT_ADVICE}"
         yield (
             f"it calls guards.Cluster.connect, but the ServiceAccount {HOOK_ACCOUNT} may not read Machines. "
-            f"Next: give the hook serviceAccountName: {GUARDS}{extra_advice}"
+            f"Next: give the hook serviceAccountName: {GUARDS_ACCOUNT}{extra_advice}"
         )
 
 

@@ -7,7 +7,7 @@ passes through a variable or a helper function first, so the warnings follow it 
 import ast
 from collections.abc import Iterator
 
-from workflows.manifests.hook_source import return_values
+from workflows.manifests.hook_source import find_return_values
 
 
 def calls_with_arguments(scope: ast.AST) -> Iterator[ast.Call]:
@@ -17,7 +17,7 @@ def calls_with_arguments(scope: ast.AST) -> Iterator[ast.Call]:
             yield node
 
 
-def origins(value: ast.expr, scope: ast.AST, visited: frozenset[str] = frozenset()) -> Iterator[ast.expr]:
+def trace_origins(value: ast.expr, scope: ast.AST, visited: frozenset[str] = frozenset()) -> Iterator[ast.expr]:
     """Yield the expressions that a value may come from, through variables, branches and functions in `scope`.
 
     After `code = 1 if failed else 0`, the origins of `code` are `1` and `0`. `visited` holds the names that are being
@@ -36,7 +36,7 @@ def origins(value: ast.expr, scope: ast.AST, visited: frozenset[str] = frozenset
     if not sources:
         yield value
     for source in sources:
-        yield from origins(source, scope, visited)
+        yield from trace_origins(source, scope, visited)
 
 
 def _find_definitions(name: str, scope: ast.AST, *, is_called: bool) -> Iterator[ast.expr]:
@@ -47,7 +47,7 @@ def _find_definitions(name: str, scope: ast.AST, *, is_called: bool) -> Iterator
                 if value and target == name and not is_called:
                     yield value
             case ast.FunctionDef(target) if target == name:
-                yield from return_values(node)
+                yield from find_return_values(node)
 
 
 def leading_text(value: ast.expr) -> str:

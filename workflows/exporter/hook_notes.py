@@ -10,18 +10,25 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from guards.shared.hooks import VALUES, Phase
+from guards.shared.hooks import HOOK_INPUTS, Phase
 from workflows.exporter.hook_account_notes import account_warnings
-from workflows.exporter.hook_expressions import calls_with_arguments, leading_text, origins
+from workflows.exporter.hook_expressions import calls_with_arguments, leading_text, trace_origins
 from workflows.exporter.hook_status_notes import status_warnings
 from workflows.manifests import step_image
-from workflows.manifests.hook_imports import DEFINE, OWN_IMAGE, Need, imports_of, program_of, undefined_names
-from workflows.manifests.hook_source import return_values
+from workflows.manifests.hook_imports import (
+    CUSTOM_IMAGE_ADVICE,
+    UNDEFINED_NAME_ADVICE,
+    ImportNeed,
+    find_imports,
+    find_undefined_names,
+    parse_script,
+)
+from workflows.manifests.hook_source import find_return_values
 from workflows.manifests.hook_tags import tag_warnings
-from workflows.manifests.hook_values import is_always_empty, phases_with
+from workflows.manifests.hook_values import format_phases_with_value, is_always_empty
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
-from workflows.site.hook_levels import in_order, phases_of, pools_without_prepared
+from workflows.site.hook_levels import find_hook_phases, merge_phase_hooks, pools_without_prepared
 from workflows.site.hooks import Hook
 
 _OFFICIAL_PYTHON_IMAGE = re.compile(r"(docker\.io/)?(library/)?python([:@].*)?")
@@ -33,10 +40,10 @@ _STARTS_A_PROCESS = re.compile(r"run|call|check_call|check_output|[Pp]open|syste
 _MAY_PRINT = re.compile(r"print|stdout|subprocess|\bos\.|importlib")
 
 
-def notes(site: Site, templates: dict[str, Manifest]) -> Iterator[str]:
+def collect_hook_warnings(site: Site, templates: dict[str, Manifest]) -> Iterator[str]:
     """Yield the warnings about the user's hooks. `templates` has the exported templates by name."""
     for phase in Phase:
-        for hook in in_order(site, phase):
+        for hook in merge_phase_hooks(site, phase):
             source = f" ({hook.python})" if isinstance(hook.python, str) else ""
             for warning in dict.fromkeys(_hook_warnings(site, phase, hook, templates)):
                 yield f"warning: {phase} hook {hook.name}{source}: {warning}"
@@ -49,21 +56,21 @@ def _hook_warnings(site: Site, phase: Phase, hook: Hook, templates: dict[str, Ma
     yield from _missing_module_warnings(site, hook, template)
     yield from _missing_program_warnings(site, template)
     yield from _empty_value_warnings(site, phase, hook, function)
-    for name in undefined_names(template):
-        yield f"it uses {name}, which is not defined. Next: {DEFINE}"
+    for name in find_undefined_names(template):
+        yield f"it uses {name}, which is not defined. Next: {UNDEFINED_NAME_ADVICE}"
     yield from tag_warnings(hook, template)
     yield from account_warnings(site, hook, template)
 
     if phase is Phase.AFTER_MACHINE and "prepared" in _used_values(hook, function):
         yield from _missing_result_warnings(site, hook, templates)
     if function:
-        is_result_read = phase is Phase.BEFORE_MACHINE and bool(in_order(site, Phase.AFTER_MACHINE))
+        is_result_read = phase is Phase.BEFORE_MACHINE and bool(merge_phase_hooks(site, Phase.AFTER_MACHINE))
         yield from status_warnings(function, is_result_read=is_result_read)
 
 
 def _find_user_function(template: Manifest) -> ast.FunctionDef | None:
     """Return the user's function in a generated program, where it precedes `_run_hook`."""
-    program = program_of(template)
+    program = parse_script(template)
     if program is None:
         return None
     functions = [node for node in ast.walk(program) if isinstance(node, ast.FunctionDef)]
@@ -79,23 +86,23 @@ def _missing_module_warnings(site: Site, hook: Hook, template: Manifest) -> Iter
         folder = (folder / file).parent
 
     image = template.get("script", {}).get("image", "")
-    for imported in imports_of(template):
-        if imported.need is Need.OPTIONAL:
+    for imported in find_imports(template):
+        if imported.need is ImportNeed.OPTIONAL:
             continue
         if image == site.image.reference:
             cause = _why_not_in_step_image(imported.module)
         else:
             cause = _why_not_in_other_image(imported.module, image, folder)
         if cause:
-            yield f"it imports {imported.module}, {cause}. Next: {OWN_IMAGE}"
+            yield f"it imports {imported.module}, {cause}. Next: {CUSTOM_IMAGE_ADVICE}"
 
 
 def _why_not_in_step_image(module: str) -> str:
     """Return a clause that says why the step image may lack the module, or "" if it has the module."""
     package = module.partition(".")[0]
-    if package in step_image.OF_SOME_BUILDS:
+    if package in step_image.BUILD_DEPENDENT_MODULES:
         return "which only some builds of the step image have"
-    if not step_image.may_have(module):
+    if not step_image.may_have_module(module):
         return "which the step image lacks"
     return ""
 
@@ -103,7 +110,7 @@ def _why_not_in_step_image(module: str) -> str:
 def _why_not_in_other_image(module: str, image: str, hook_folder: Path) -> str:
     """Return a clause that says why the hook's own image may lack the module, or "" if no reason is known."""
     package = module.partition(".")[0]  # empty for a relative import
-    if step_image.is_standard(module) or package in step_image.OF_SOME_BUILDS:
+    if step_image.is_standard_module(module) or package in step_image.BUILD_DEPENDENT_MODULES:
         return ""
     if not package or _is_local_package(package, hook_folder):
         return "but no file beside the hook is exported"
@@ -118,7 +125,7 @@ def _is_local_package(package: str, folder: Path) -> bool:
 
 def _missing_program_warnings(site: Site, template: Manifest) -> Iterator[str]:
     """Warn about a call such as `subprocess.run(["kubectl", ...])` in a hook that uses the step image."""
-    program = program_of(template)
+    program = parse_script(template)
     if not program or template["script"].get("image") != site.image.reference:
         return
 
@@ -126,18 +133,20 @@ def _missing_program_warnings(site: Site, template: Manifest) -> Iterator[str]:
         function_name = ast.unparse(call.func).rpartition(".")[2]
         if not _STARTS_A_PROCESS.fullmatch(function_name):
             continue
-        for command in origins(call.args[0], program):
+        for command in trace_origins(call.args[0], program):
             if isinstance(command, ast.List | ast.Tuple) and command.elts:
                 command = command.elts[0]
             if match := _UNAVAILABLE_PROGRAMS.match(leading_text(command)):
-                yield f"it runs {match[1]}, which the step image lacks. Next: {OWN_IMAGE}"
+                yield f"it runs {match[1]}, which the step image lacks. Next: {CUSTOM_IMAGE_ADVICE}"
 
 
 def _used_values(hook: Hook, function: ast.FunctionDef | None) -> list[str]:
     """Return the values that a hook reads: as parameters, from `**values`, or from a container's variables."""
     if function is None:
         text = hook.container.model_dump_json() if hook.container else ""
-        return [name for name in VALUES if re.search(rf"ROLLOUT_{name.upper()}\b|inputs\.parameters\.{name}\b", text)]
+        return [
+            name for name in HOOK_INPUTS if re.search(rf"ROLLOUT_{name.upper()}\b|inputs\.parameters\.{name}\b", text)
+        ]
 
     variables = {node.id for node in ast.walk(function) if isinstance(node, ast.Name)}
     parameters = {parameter.arg for parameter in function.args.args + function.args.kwonlyargs}
@@ -145,7 +154,7 @@ def _used_values(hook: Hook, function: ast.FunctionDef | None) -> list[str]:
     if function.args.kwarg:
         lookup = rf"\b{function.args.kwarg.arg}(?:\[|\.get\()['\"](\w+)"  # values["name"] or values.get("name")
         used.update(re.findall(lookup, ast.unparse(function)))
-    return [name for name in VALUES if name in used]
+    return [name for name in HOOK_INPUTS if name in used]
 
 
 def _empty_value_warnings(site: Site, phase: Phase, hook: Hook, function: ast.FunctionDef | None) -> Iterator[str]:
@@ -157,9 +166,9 @@ def _empty_value_warnings(site: Site, phase: Phase, hook: Hook, function: ast.Fu
     if function:
         required += _parameters_without_default(function.args)
     for name in dict.fromkeys(required + _used_values(hook, function)):
-        phases = [phase] if name in required else phases_of(site, hook)
+        phases = [phase] if name in required else find_hook_phases(site, hook)
         if all(is_always_empty(name, candidate) for candidate in phases):
-            yield f"it uses {name}, which is always empty in {phase}. Next: use it only in {phases_with(name)}"
+            yield f"it uses {name}, which is always empty in {phase}. Next: use it only in {format_phases_with_value(name)}"
 
 
 def _parameters_without_default(signature: ast.arguments) -> Iterator[str]:
@@ -178,7 +187,7 @@ def _missing_result_warnings(site: Site, hook: Hook, templates: dict[str, Manife
         yield f"it uses prepared, which is always empty in {pools[0]}. Next: add a beforeMachine hook named {hook.name}"
 
     # The result comes from the `beforeMachine` hook of the same name, or else from the only `beforeMachine` hook.
-    candidates = [before_hook.name for before_hook in in_order(site, Phase.BEFORE_MACHINE)]
+    candidates = [before_hook.name for before_hook in merge_phase_hooks(site, Phase.BEFORE_MACHINE)]
     if hook.name in candidates:
         source = hook.name
     elif len(candidates) == 1:
@@ -191,5 +200,5 @@ def _missing_result_warnings(site: Site, hook: Hook, templates: dict[str, Manife
         return
     function = _find_user_function(template)
     # What a hook prints is a result too.
-    if function and not return_values(function) and not _MAY_PRINT.search(ast.unparse(function)):
+    if function and not find_return_values(function) and not _MAY_PRINT.search(ast.unparse(function)):
         yield f"it uses prepared, but the beforeMachine hook {source} has no result. Next: return one there"

@@ -10,9 +10,9 @@ import re
 from collections.abc import Iterator
 from textwrap import shorten
 
-from guards.shared.hooks import VALUES
-from workflows.exporter.hook_expressions import calls_with_arguments, leading_text, origins
-from workflows.manifests.hook_source import return_values
+from guards.shared.hooks import HOOK_INPUTS
+from workflows.exporter.hook_expressions import calls_with_arguments, leading_text, trace_origins
+from workflows.manifests.hook_source import find_return_values
 
 _STATUS_TYPE = re.compile(r"bool|int")
 _STATUS_CALL = re.compile(r"bool|all|any|isinstance|(os\.)?system|(subprocess\.)?(call|run)|\w*(Error|Exception|Exit)")
@@ -32,15 +32,15 @@ def status_warnings(function: ast.FunctionDef, *, is_result_read: bool) -> Itera
     for call in calls_with_arguments(function):
         if ast.unparse(call.func) not in ("sys.exit", "exit", "SystemExit"):
             continue
-        if any(ast.unparse(code) == "False" for code in origins(call.args[0], function)):
+        if any(ast.unparse(code) == "False" for code in trace_origins(call.args[0], function)):
             yield "it exits with False, which is exit code 0. Next: raise an exception to fail"
 
 
 def _find_returned_status(function: ast.FunctionDef, *, is_result_read: bool) -> str:
     """Return the declared type or the returned expression that looks like a status, or an empty string."""
     values: list[ast.expr] = []
-    for expression in return_values(function):
-        values += origins(expression, function)
+    for expression in find_return_values(function):
+        values += trace_origins(expression, function)
     declared_type = ast.unparse(function.returns) if function.returns else ""
     if values and _STATUS_TYPE.fullmatch(declared_type.removesuffix(" | None")):
         return declared_type
@@ -77,7 +77,7 @@ def _looks_like_text(value: ast.expr) -> bool:
         case ast.Constant(str() | None) | ast.JoinedStr():
             return True
         case ast.Name(name):
-            return name in VALUES
+            return name in HOOK_INPUTS
         case ast.BinOp(left, _, right):
             return _looks_like_text(left) or _looks_like_text(right)
         case ast.Call(ast.Name(callee) | ast.Attribute(attr=callee)):

@@ -9,23 +9,23 @@ from pathlib import PurePosixPath
 
 import yaml
 
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.kube.access import ROLLOUT_PERMIT
 from workflows.site import RESERVED_OVERLAYS
 
-KEEP_YOUR_OWN = """\
+REMOVE_NAMESPACE_ADVICE = """\
   1. Keep your own objects in {namespace}: write metadata.namespace into each, or move them into a subfolder
      whose kustomization has that line.
   2. Remove the line from this file.
 """
-OF_A_CLUSTER = """\
+CLUSTER_OVERLAY_ADVICE = """\
   If the Cluster is in {namespace}, set that as its `namespace` in the config file. Keep the line then: without it,
   the pools would be created anew elsewhere, and a tool that prunes would delete the present ones.
   Otherwise:
 """
 
 
-def moved_by(namespace: str, texts: Iterable[str]) -> tuple[str, ...]:
+def find_moved_objects(namespace: str, texts: Iterable[str]) -> tuple[str, ...]:
     """Return the objects in these exported files that name another namespace, RolloutPermits first."""
     permits: list[str] = []
     other_objects: list[str] = []
@@ -42,11 +42,13 @@ def moved_by(namespace: str, texts: Iterable[str]) -> tuple[str, ...]:
     return (*permits, *other_objects)
 
 
-def advice(path: PurePosixPath, namespace: str, moved_objects: Iterable[str]) -> str:
+def format_advice(path: PurePosixPath, namespace: str, moved_objects: Iterable[str]) -> str:
     """Return the message for the user. Its steps are ordered so that the user's own objects keep their namespace."""
-    cause = f"{path} is yours and sets `namespace: {namespace}`, which moves {few(list(moved_objects))} there."
-    steps = KEEP_YOUR_OWN
+    cause = (
+        f"{path} is yours and sets `namespace: {namespace}`, which moves {join_truncated(list(moved_objects))} there."
+    )
+    steps = REMOVE_NAMESPACE_ADVICE
     is_cluster_overlay = path.parent.name not in RESERVED_OVERLAYS
     if is_cluster_overlay:
-        steps = OF_A_CLUSTER + steps
+        steps = CLUSTER_OVERLAY_ADVICE + steps
     return f"{cause} Before you commit or apply this folder:\n{steps.format(namespace=namespace)}"

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.shared.text import did_you_mean
 from workflows.site import Site
 
@@ -10,7 +10,7 @@ _POOL_RULES = ("minor-skip", "downgrade", "kubelet-skew", "version-skew")
 """The rules whose waiver, written as RULE/NAME, has the name of a pool as its NAME."""
 
 
-def settings_without_effect(site: Site) -> Iterator[str]:
+def ineffective_setting_notes(site: Site) -> Iterator[str]:
     """Yield a note for each setting that watch mode ignores, and for waivers that may match nothing."""
     for cluster in site.clusters:
         if cluster.worker_order and not site.enforces(cluster):
@@ -45,4 +45,4 @@ def _unmatched_waiver_notes(site: Site) -> Iterator[str]:
         else:
             unchecked_waivers.append(waiver)
     if unchecked_waivers:
-        yield f"not checked: whether these waivers match anything, which a run logs [{few(unchecked_waivers)}]"
+        yield f"not checked: whether these waivers match anything, which a run logs [{join_truncated(unchecked_waivers)}]"

@@ -12,23 +12,22 @@ from workflows.manifests import argocd, backstop, hooks, kustomize, monitoring, 
 from workflows.manifests import cluster as pool_manifests
 from workflows.manifests.admission import health, objects
 from workflows.manifests.metadata import Manifest
-from workflows.manifests.template_text import as_text
+from workflows.manifests.template_text import format_workflow_template
 from workflows.sensor import trigger
 from workflows.site import RESERVED_OVERLAYS, Cluster, Site, SiteError
-from workflows.site.model import exportable
+from workflows.site.model import as_exportable_site
 from workflows.yamls import plain as yamls
-from workflows.yamls.header import EARLIER_HEADER as EARLIER_HEADER
-from workflows.yamls.header import HEADER as HEADER
-from workflows.yamls.header import TEMPLATE_PATH
+from workflows.yamls.header import GENERATED_HEADER, TEMPLATE_PATH
+from workflows.yamls.header import LEGACY_GENERATED_HEADER as LEGACY_GENERATED_HEADER
 
-ROOT = PurePosixPath("overlay/management")
-BUNDLE = PurePosixPath("overlay/install")
+OVERLAY_ROOT = PurePosixPath("overlay/management")
+BUNDLE_FOLDER = PurePosixPath("overlay/install")
 """The folder of the kustomization that installs everything with one `kubectl apply -k`.
 
 It is outside overlay/management, so that a GitOps tool that scans that folder does not apply the same objects twice.
 """
 
-YOURS = "# Yours: `capi-rollout export` wrote it once, and from now on only says what it lacks.\n"
+USER_OWNED_HEADER = "# Yours: `capi-rollout export` wrote it once, and from now on only says what it lacks.\n"
 
 TEMPLATE_FILE = TEMPLATE_PATH.name
 DRILL_FILE = "capi-rollout-drill-workflowtemplate.yaml"
@@ -45,47 +44,49 @@ TRIGGER_FILES = {
     "EventSource": "event-source-capi-rollout.yaml",
 }
 CLUSTER_FILES = ("talos-config-template.yaml", "machine-deployment.yaml", "talos-control-plane.yaml")
-KUSTOMIZATION = kustomize.FILE_NAMES[0]
+KUSTOMIZATION_FILE = kustomize.FILE_NAMES[0]
 HEALTH_FILE = "argocd-cm-health.yaml"
 WINDOWS_FILE = "sync-windows.yaml"
-GENERATED = ("capi-rollout", "argo-cd")
+FULLY_GENERATED_FOLDERS = ("capi-rollout", "argo-cd")
 """The exported folders whose kustomization file is overwritten by every `export`. Users have no reason to edit it."""
 
 _File = tuple[str, list[Manifest]]
-"""A path below `ROOT`, and the documents of that file."""
+"""A path below `OVERLAY_ROOT`, and the documents of that file."""
 
 
-def rendered(site: Site) -> dict[PurePosixPath, str]:
+def render_overlay(site: Site) -> dict[PurePosixPath, str]:
     """Return the text of every file that `export` writes, keyed by its path in the repository.
 
     Raises SiteError if a generated Kubernetes object is too large.
     """
-    files = {ROOT / path: documents for path, documents in _build_files(site)}
+    files = {OVERLAY_ROOT / path: documents for path, documents in _build_files(site)}
     if site.bundle:
-        files[BUNDLE / KUSTOMIZATION] = [kustomize.bundle("../management/argo-workflows", "../management/capi-rollout")]
-    return {path: HEADER + "---\n".join(map(_dump, documents)) for path, documents in files.items()}
+        files[BUNDLE_FOLDER / KUSTOMIZATION_FILE] = [
+            kustomize.bundle_kustomization("../management/argo-workflows", "../management/capi-rollout")
+        ]
+    return {path: GENERATED_HEADER + "---\n".join(map(_dump, documents)) for path, documents in files.items()}
 
 
 def _dump(document: Manifest) -> str:
-    return as_text(document) if document.get("kind") == "WorkflowTemplate" else yamls.dump(document)
+    return format_workflow_template(document) if document.get("kind") == "WorkflowTemplate" else yamls.dump(document)
 
 
-def kustomizations(site: Site) -> dict[PurePosixPath, Manifest]:
+def required_kustomizations(site: Site) -> dict[PurePosixPath, Manifest]:
     """Return the required content of each folder's kustomization, by path, whether it is generated or the user's.
 
     The drill is not required: runs work without it.
     """
     rollout_files = dict(_capi_rollout_files(site))
     by_folder = _build_kustomizations(site, rollout_files, with_drill=False)
-    return {ROOT / folder / KUSTOMIZATION: content for folder, content in by_folder}
+    return {OVERLAY_ROOT / folder / KUSTOMIZATION_FILE: content for folder, content in by_folder}
 
 
 def kustomization_paths(site: Site) -> list[PurePosixPath]:
     """Return the path of each overlay folder's kustomization file, without the cost of building any manifests."""
-    return [ROOT / folder / KUSTOMIZATION for folder, _ in _build_kustomizations(site, rollout_files=())]
+    return [OVERLAY_ROOT / folder / KUSTOMIZATION_FILE for folder, _ in _build_kustomizations(site, rollout_files=())]
 
 
-def starters(site: Site) -> dict[PurePosixPath, str]:
+def render_initial_kustomizations(site: Site) -> dict[PurePosixPath, str]:
     """Return the initial text, by path, of the kustomizations that `export` writes once and the user then maintains.
 
     One of them pins the container image, which Renovate updates. Each of the others lists the user's own files for a
@@ -93,15 +94,15 @@ def starters(site: Site) -> dict[PurePosixPath, str]:
     """
     texts = {}
     for folder, content in _build_kustomizations(site, rollout_files=()):
-        if folder not in GENERATED:
-            texts[ROOT / folder / KUSTOMIZATION] = YOURS + yamls.dump(content)
+        if folder not in FULLY_GENERATED_FOLDERS:
+            texts[OVERLAY_ROOT / folder / KUSTOMIZATION_FILE] = USER_OWNED_HEADER + yamls.dump(content)
     return texts
 
 
-def folders(site: Site) -> tuple[PurePosixPath, ...]:
+def exported_folders(site: Site) -> tuple[PurePosixPath, ...]:
     """Return the overlay folders into which `export` writes files."""
     clusters = [cluster.overlay for cluster in site.clusters if cluster.overlay]
-    return (*(ROOT / name for name in (*RESERVED_OVERLAYS, *clusters)), BUNDLE)
+    return (*(OVERLAY_ROOT / name for name in (*RESERVED_OVERLAYS, *clusters)), BUNDLE_FOLDER)
 
 
 def _build_files(site: Site) -> Iterator[_File]:
@@ -113,13 +114,13 @@ def _build_files(site: Site) -> Iterator[_File]:
     for cluster in site.clusters:
         yield from _cluster_files(cluster, site.adapter_of(cluster))
 
-    yield f"argo-cd/{HEALTH_FILE}", [argocd.health_patch(health.checks(site))]
+    yield f"argo-cd/{HEALTH_FILE}", [argocd.health_patch(health.build_health_checks(site))]
     if site.windows:
-        yield f"argo-cd/{WINDOWS_FILE}", [argocd.sync_windows(site.windows)]
+        yield f"argo-cd/{WINDOWS_FILE}", [argocd.sync_windows_patch(site.windows)]
 
     for folder, content in _build_kustomizations(site, rollout_files):
-        if folder in GENERATED:
-            yield f"{folder}/{KUSTOMIZATION}", [content]
+        if folder in FULLY_GENERATED_FOLDERS:
+            yield f"{folder}/{KUSTOMIZATION_FILE}", [content]
 
 
 def _check_sizes(files: Iterable[_File]) -> None:
@@ -129,8 +130,8 @@ def _check_sizes(files: Iterable[_File]) -> None:
         for document in documents:
             if "kind" not in document:  # a configuration file of kustomize
                 continue
-            if excess := sizes.excess(document):
-                errors.append(f"{ROOT / path}: {document['kind']} {document['metadata']['name']} {excess}")
+            if excess := sizes.describe_exceeded_limit(document):
+                errors.append(f"{OVERLAY_ROOT / path}: {document['kind']} {document['metadata']['name']} {excess}")
 
     if errors:
         subject = "1 object is" if len(errors) == 1 else f"{len(errors)} objects are"
@@ -141,21 +142,21 @@ def _check_sizes(files: Iterable[_File]) -> None:
 
 def _argo_workflows_files(site: Site) -> Iterator[_File]:
     folder = "argo-workflows"
-    hook_templates = hooks.templates(exportable(site))
-    yield f"{folder}/{TEMPLATE_FILE}", [template.of_runs(site, hook_templates)]
-    yield f"{folder}/{DRILL_FILE}", [template.of_drills(site, hook_templates)]
+    hook_templates = hooks.build_templates(as_exportable_site(site))
+    yield f"{folder}/{TEMPLATE_FILE}", [template.build_run_template(site, hook_templates)]
+    yield f"{folder}/{DRILL_FILE}", [template.build_drill_template(site, hook_templates)]
     if site.backstop:
         yield f"{folder}/{BACKSTOP_TEMPLATE_FILE}", backstop.exported_templates(site)
-    yield f"{folder}/{kustomize.CONFIGURATION}", [kustomize.transformers(site)]
+    yield f"{folder}/{kustomize.CONFIGURATION_FILE}", [kustomize.transformer_config(site)]
     if site.secrets:
-        yield f"{folder}/{kustomize.SECRET_GENERATOR}", [kustomize.secret_generator(site)]
+        yield f"{folder}/{kustomize.SECRET_GENERATOR_FILE}", [kustomize.secret_generator(site)]
 
 
 def _capi_rollout_files(site: Site) -> Iterator[_File]:
     yield "capi-rollout/rbac.yaml", rbac.build(site)
-    for name, documents in objects.files(site).items():
+    for name, documents in objects.build_gate_files(site).items():
         yield f"capi-rollout/{name}", documents
-    if semaphore := settings.semaphore(site):
+    if semaphore := settings.semaphore_manifests(site):
         yield "capi-rollout/semaphore.yaml", semaphore
     if config_maps := settings.config_maps(site):
         yield f"capi-rollout/{SETTINGS_FILE}", config_maps
@@ -207,4 +208,4 @@ def _build_kustomizations(
     for cluster in site.clusters:
         if cluster.overlay:
             yield cluster.overlay, kustomize.kustomization(*CLUSTER_FILES)
-    yield "argo-cd", kustomize.component(HEALTH_FILE)
+    yield "argo-cd", kustomize.patch_component(HEALTH_FILE)

@@ -9,18 +9,18 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from guards.judge.findings import Finding, Level, not_checked, offline
+from guards.judge.findings import Level, RuleFinding, format_for_offline, summarize_unchecked
 from guards.judge.rules import judge
-from guards.judge.successor import Means
+from guards.judge.successor import Capabilities
 from guards.judge.talos.rules import rejected_by_talosctl
 from guards.talos import talosctl
-from workflows.exporter.successors import successor_of
+from workflows.exporter.successors import build_successor
 from workflows.site import Cluster, Pool, Site, SiteError
-from workflows.site.patch_source import KEEP_BOM, PatchSource
-from workflows.site.patch_values import respelled
+from workflows.site.patch_source import KEEP_BOM_KEY, PatchSource
+from workflows.site.patch_values import find_altered_scalars
 from workflows.yamls.input_files import BOM, MIB, OverLimit, parse
-from workflows.yamls.located import Place
-from workflows.yamls.reading import NotYaml
+from workflows.yamls.located import SourceLocation
+from workflows.yamls.reading import InvalidYaml
 
 _MAX_NAMED_POOLS = 3
 MAX_POOL_BYTES = MIB
@@ -28,10 +28,10 @@ MAX_POOL_BYTES = MIB
 
 It equals the size limit of the Secret that stores a machine's configuration.
 """
-ANNOTATION_BYTES = 256 * 1024
+MAX_ANNOTATION_BYTES = 256 * 1024
 """Kubernetes' size limit for annotations, into which client-side apply copies the whole object."""
 
-ExportedPatches = Callable[[Cluster, Pool], Sequence[str] | None]
+ExportedPatchReader = Callable[[Cluster, Pool], Sequence[str] | None]
 """A function that returns a pool's patches from the existing overlay, or None if the pool is not there."""
 
 
@@ -55,9 +55,9 @@ class _Findings:
 
     errors: dict[str, list[str]] = field(default_factory=dict)
     warnings: dict[str, list[str]] = field(default_factory=dict)
-    not_checked: list[Finding] = field(default_factory=list)
+    not_checked: list[RuleFinding] = field(default_factory=list)
 
-    def add(self, pool: Pool, place: Place, text: str, *, error: bool = True) -> None:
+    def add(self, pool: Pool, place: SourceLocation, text: str, *, error: bool = True) -> None:
         message = f"{place.path}:{place.line}: {text}" if place.path else text
         messages = self.errors if error else self.warnings
         messages.setdefault(message, []).append(pool.name)
@@ -77,7 +77,7 @@ class PatchReport(NamedTuple):
     not_checked: list[str]
 
 
-def check_patches(site: Site, read_exported: ExportedPatches, only: str | None = None) -> PatchReport:
+def check_patches(site: Site, read_exported: ExportedPatchReader, only: str | None = None) -> PatchReport:
     """Validate the Talos patches of the exported pools, and raise BadPatches if any has an error."""
     pools = list(_exported_pools(site, only))
     patched_pools = [pool for pool in pools if pool.sources]
@@ -106,9 +106,9 @@ def _exported_pools(site: Site, only: str | None) -> Iterator[_PoolPatches]:
                 yield _PoolPatches(cluster, pool, list(_locate_patches(site, cluster, pool)))
 
 
-def _summarize_unchecked(findings: Sequence[Finding]) -> list[str]:
+def _summarize_unchecked(findings: Sequence[RuleFinding]) -> list[str]:
     """Return one sentence for what `export` normally cannot check, after a full line for each other finding."""
-    lines = list(not_checked(finding for finding in findings if not finding.topic))
+    lines = list(summarize_unchecked(finding for finding in findings if not finding.topic))
     topics = ", ".join(dict.fromkeys(finding.topic for finding in findings if finding.topic))
     if topics:
         lines.append(
@@ -140,8 +140,8 @@ def _locate_patches(site: Site, cluster: Cluster, pool: Pool) -> Iterator[PatchS
     for number, text in enumerate(pool.strategic_patches):
         name = f"{pool.name}.strategicPatches[{number}]"
         try:
-            yield by_text.get(text) or PatchSource(text, Place(name, 1), tuple(parse(text, name)))
-        except (NotYaml, OverLimit) as error:
+            yield by_text.get(text) or PatchSource(text, SourceLocation(name, 1), tuple(parse(text, name)))
+        except (InvalidYaml, OverLimit) as error:
             raise BadPatches([f"{name}:{error.place.line}: the patch cannot be read: {error}"]) from error
 
 
@@ -155,7 +155,7 @@ def _check_size(patches: _PoolPatches, findings: _Findings) -> None:
             " Load large manifests with cluster.extraManifests"
         )
         findings.add(pool, largest.place, text)
-    elif len(json.dumps(pool.strategic_patches)) > ANNOTATION_BYTES:
+    elif len(json.dumps(pool.strategic_patches)) > MAX_ANNOTATION_BYTES:
         text = "the pool's patches exceed 256 KiB, too large for client-side apply: use server-side apply"
         findings.add(pool, largest.place, text, error=False)
 
@@ -165,21 +165,21 @@ def _check_spelling(patches: _PoolPatches, findings: _Findings) -> None:
     for source in patches.sources:
         if not source.serialized:
             continue  # its text reaches Talos unchanged
-        for value in respelled(source.documents[0]):
+        for value in find_altered_scalars(source.documents[0]):
             text = (
-                f"{value.key}: unquoted {value.typed} would reach Talos as {value.serialized}. "
+                f"{value.key}: unquoted {value.original} would reach Talos as {value.serialized}. "
                 f"To keep a pool as earlier releases exported it, write {value.serialized}. "
-                f'To pass the text, write "{value.typed}"; that replaces the machines of an existing pool'
+                f'To pass the text, write "{value.original}"; that replaces the machines of an existing pool'
             )
             findings.add(patches.pool, value.place, text)
 
 
-def _check_boms(patches: _PoolPatches, read_exported: ExportedPatches, findings: _Findings) -> None:
+def _check_boms(patches: _PoolPatches, read_exported: ExportedPatchReader, findings: _Findings) -> None:
     """Report Talos patch files that start with a byte order mark, which `export` strips.
 
     Earlier releases kept the mark, so stripping it can change a pool's spec and replace its machines.
     """
-    keep_advice = f"add `{KEEP_BOM}: true` beside `file`"
+    keep_advice = f"add `{KEEP_BOM_KEY}: true` beside `file`"
     for source in patches.sources:
         if not source.dropped_bom:
             continue
@@ -207,11 +207,11 @@ def _apply_rules(site: Site, pools: Sequence[_PoolPatches], findings: _Findings)
     """
     with ExitStack() as stack:
         try:
-            program = stack.enter_context(talosctl.session())
+            program = stack.enter_context(talosctl.talosctl_session())
             validation = f"Talos patches validated with talosctl {program.version}" if pools else ""
-            means = Means(talosctl=lambda: program, unfinished=True)
-        except talosctl.Unavailable as reason:
-            means = Means(unfinished=True)
+            means = Capabilities(talosctl=lambda: program, may_have_placeholders=True)
+        except talosctl.TalosctlUnavailable as reason:
+            means = Capabilities(may_have_placeholders=True)
             validation = (
                 f"Talos patches are not validated: {reason}. The built-in checks miss unknown nested keys and "
                 "invalid values (docs/configuration.md)"
@@ -219,9 +219,9 @@ def _apply_rules(site: Site, pools: Sequence[_PoolPatches], findings: _Findings)
 
         for patches in pools:
             waivers = (*site.preconditions.waive, *patches.cluster.preconditions.waive)
-            successor = successor_of(site, patches.cluster, patches.pool, patches.sources, means)
+            successor = build_successor(site, patches.cluster, patches.pool, patches.sources, means)
             for rule, finding in judge(successor):
-                level, text = offline(rule, finding, waivers)
+                level, text = format_for_offline(rule, finding, waivers)
                 if rule.name == rejected_by_talosctl.__name__:
                     if means.talosctl is None:
                         continue  # `validation` says so once for all pools
@@ -229,5 +229,5 @@ def _apply_rules(site: Site, pools: Sequence[_PoolPatches], findings: _Findings)
                 if level is Level.NOT_CHECKED:
                     findings.not_checked.append(finding)
                 else:
-                    findings.add(patches.pool, finding.at.place, text, error=level is Level.ERROR)
+                    findings.add(patches.pool, finding.node.place, text, error=level is Level.ERROR)
     return validation

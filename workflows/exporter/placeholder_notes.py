@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from guards.shared.hooks import Phase
 from workflows.exporter.hand_written import Kustomizations
 from workflows.manifests import kustomize
-from workflows.manifests.hook_template import images_in
+from workflows.manifests.hook_template import find_container_images
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
 
@@ -17,20 +17,22 @@ _PLACEHOLDER = re.compile(r"([\w.-]+\.)?example\.org(:\d+)?/[^:@]+")
 """Matches the name of an image at example.org, without its tag or digest."""
 
 
-def step_placeholder(site: Site, user_kustomizations: Kustomizations) -> str:
+def step_image_warning(site: Site, user_kustomizations: Kustomizations) -> str:
     """Return a warning if the step image is a placeholder, and otherwise an empty string."""
     if _is_replaced_by_user(site.image.name, user_kustomizations):
         return ""
     return site.image.placeholder_warning
 
 
-def hook_placeholders(site: Site, templates: dict[str, Manifest], user_kustomizations: Kustomizations) -> Iterator[str]:
+def hook_image_warnings(
+    site: Site, templates: dict[str, Manifest], user_kustomizations: Kustomizations
+) -> Iterator[str]:
     """Yield a warning for each hook whose image is a placeholder. The step image has its own warning."""
     for phase in Phase:
         for hook in site.hooks_in(phase):
             template = templates[phase.template_of(hook.name)]
             source = hook.python if isinstance(hook.python, str) else "the hook"
-            for image in dict.fromkeys(images_in(template)):
+            for image in dict.fromkeys(find_container_images(template)):
                 match = _PLACEHOLDER.match(image)
                 if not match or image == site.image.reference:
                     continue
@@ -41,6 +43,6 @@ def hook_placeholders(site: Site, templates: dict[str, Manifest], user_kustomiza
 def _is_replaced_by_user(image: str, user_kustomizations: Kustomizations) -> bool:
     """Return whether a kustomization of the user replaces the image with another one."""
     for kustomization in user_kustomizations.values():
-        if any("newName" in entry for entry in kustomize.pins(kustomization.content, image)):
+        if any("newName" in entry for entry in kustomize.find_image_entries(kustomization.content, image)):
             return True
     return False

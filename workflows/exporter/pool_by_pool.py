@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable, Iterator
 
 from workflows.exporter.changes import Change
-from workflows.exporter.overlay import CLUSTER_FILES, HEADER
+from workflows.exporter.overlay import CLUSTER_FILES, GENERATED_HEADER
 from workflows.site import Site
 from workflows.yamls import plain as yamls
 
@@ -15,7 +15,7 @@ CONTENT_HASH = re.compile(r"-[0-9a-f]{8}$")
 """The content hash at the end of a TalosConfigTemplate's name."""
 
 
-def pools(site: Site) -> list[str]:
+def exported_pool_names(site: Site) -> list[str]:
     """Return the names of the control planes and worker pools for which `export` generates manifests."""
     names = []
     for cluster in site.clusters:
@@ -25,7 +25,7 @@ def pools(site: Site) -> list[str]:
     return names
 
 
-def of_pool(changes: Iterable[Change], pool: str) -> Iterator[Change]:
+def restrict_to_pool(changes: Iterable[Change], pool: str) -> Iterator[Change]:
     """Yield the file changes that export only `pool`.
 
     In each file, only that pool's YAML document is updated. The documents of the other pools stay as they are on disk.
@@ -34,16 +34,16 @@ def of_pool(changes: Iterable[Change], pool: str) -> Iterator[Change]:
         if change.path.name not in CLUSTER_FILES or change.new is None:
             continue
         new_documents = _split_by_pool(change.new)
-        documents = _split_by_pool(change.old or HEADER)
+        documents = _split_by_pool(change.old or GENERATED_HEADER)
         if pool in new_documents:
             documents[pool] = new_documents[pool]
 
-        new_text = HEADER + "---\n".join(documents.values())
+        new_text = GENERATED_HEADER + "---\n".join(documents.values())
         if documents and new_text != change.old:
             yield Change(change.path, change.old, new_text)
 
 
-def patches_in(text: str, pool: str) -> list[str] | None:
+def parse_pool_patches(text: str, pool: str) -> list[str] | None:
     """Return a pool's Talos patches from the text of an exported file, or None if the pool is not in it."""
     document = _split_by_pool(text).get(pool)
     if document is None:
@@ -56,9 +56,9 @@ def patches_in(text: str, pool: str) -> list[str] | None:
 
 def _split_by_pool(text: str) -> dict[str, str]:
     """Return the YAML documents of an exported file by the name of their pool, in file order."""
-    if text == HEADER:
+    if text == GENERATED_HEADER:
         return {}
-    documents = re.split(r"^---\n", text.removeprefix(HEADER), flags=re.MULTILINE)
+    documents = re.split(r"^---\n", text.removeprefix(GENERATED_HEADER), flags=re.MULTILINE)
     return {_pool_name(yamls.load(document)): document for document in documents}
 
 

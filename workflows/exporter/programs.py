@@ -8,12 +8,12 @@ line of the WorkflowTemplate's file, and the CLI refuses to change an export wit
 import re
 from collections.abc import Iterable, Iterator, Sequence
 
-from guards.shared.hooks import PREFIX
+from guards.shared.hooks import HOOK_TEMPLATE_PREFIX
 from workflows.exporter.changes import Change
-from workflows.yamls.header import OF_A_PROGRAM, TEMPLATE_PATH
+from workflows.yamls.header import PROGRAM_EXPORT_NOTICE, TEMPLATE_PATH
 
 
-class OfAProgram(Exception):
+class ProgramExportConflict(Exception):
     """A program's export would be overwritten. Nothing was written."""
 
     def __init__(self, lost_hooks: Sequence[str]) -> None:
@@ -26,19 +26,19 @@ class OfAProgram(Exception):
         )
 
 
-def require_nothing_dropped(changes: Sequence[Change]) -> None:
-    """Raise `OfAProgram` if the changes overwrite a program's export with anything but the same content."""
+def protect_program_export(changes: Sequence[Change]) -> None:
+    """Raise `ProgramExportConflict` if the changes overwrite a program's export with anything but the same content."""
     for change in changes:
         if change.path != TEMPLATE_PATH:
             continue
-        if not change.old or OF_A_PROGRAM not in change.old:
+        if not change.old or PROGRAM_EXPORT_NOTICE not in change.old:
             continue
-        only_removes_marker = len(changes) == 1 and change.old.replace(OF_A_PROGRAM, "") == change.new
+        only_removes_marker = len(changes) == 1 and change.old.replace(PROGRAM_EXPORT_NOTICE, "") == change.new
         if not only_removes_marker:
-            raise OfAProgram(_removed_hook_names(change))
+            raise ProgramExportConflict(_removed_hook_names(change))
 
 
-def removed_hooks(changes: Iterable[Change]) -> Iterator[str]:
+def removed_hook_notes(changes: Iterable[Change]) -> Iterator[str]:
     """Yield a note for each hook that the export removes.
 
     Earlier releases wrote no marker, so a hook in an unmarked file may still have come from a program.
@@ -55,4 +55,4 @@ def _removed_hook_names(change: Change) -> list[str]:
 
 def _find_hook_names(text: str | None) -> set[str]:
     """Return the names of the hook templates in the text of an exported WorkflowTemplate."""
-    return set(re.findall(rf"(?m)^ *(?:- )?name: ({PREFIX}(?:before|after)-[a-z0-9-]+)$", text or ""))
+    return set(re.findall(rf"(?m)^ *(?:- )?name: ({HOOK_TEMPLATE_PREFIX}(?:before|after)-[a-z0-9-]+)$", text or ""))

@@ -7,18 +7,20 @@ Those rules decide whether a new machine would work, from its versions, images a
 from collections.abc import Sequence
 from dataclasses import replace
 
-from guards.judge.successor import Means, Part, Successor, parsed
+from guards.judge.successor import Capabilities, ConfigObject, Successor, parse_patch_text
 from guards.kube.capi.control_planes.talos import TALOS, Talos
 from workflows.manifests import cluster as manifests
 from workflows.site import Cluster, ControlPlane, Pool, Site
 from workflows.site.patch_source import PatchSource
-from workflows.yamls.located import Node, Place, written
+from workflows.yamls.located import Node, SourceLocation, to_node
 
-CONFIG_FILE = Place("", 0)
+CONFIG_FILE_LOCATION = SourceLocation("", 0)
 """The location of a key of the config file. Only patches keep their lines, so findings name the pool instead."""
 
 
-def successor_of(site: Site, cluster: Cluster, pool: Pool, patches: Sequence[PatchSource], means: Means) -> Successor:
+def build_successor(
+    site: Site, cluster: Cluster, pool: Pool, patches: Sequence[PatchSource], means: Capabilities
+) -> Successor:
     """Describe a pool's next machine, from the manifests that are exported for the pool.
 
     `means` holds the tools that the rules may use, such as talosctl.
@@ -35,32 +37,32 @@ def successor_of(site: Site, cluster: Cluster, pool: Pool, patches: Sequence[Pat
         config_path = ("spec", "template", "spec")
 
     # The rules get the patches as they were read, so that a finding names the user's file and line.
-    config_spec = dict(written(config, CONFIG_FILE).entries(*config_path))
+    config_spec = dict(to_node(config, CONFIG_FILE_LOCATION).entries(*config_path))
     patch_nodes = [Node(patch.text, patch.place) for patch in patches]
     if patch_nodes:
-        config_spec["strategicPatches"] = Node(patch_nodes, CONFIG_FILE)
+        config_spec["strategicPatches"] = Node(patch_nodes, CONFIG_FILE_LOCATION)
     documents_by_node_id = {id(text): list(patch.documents) for text, patch in zip(patch_nodes, patches, strict=True)}
 
     def parse_documents(text: Node) -> list[Node]:
         """Return the YAML documents in a text. The user's patches were already parsed, with their lines."""
         if id(text) in documents_by_node_id:
             return documents_by_node_id[id(text)]
-        return parsed(text)
+        return parse_patch_text(text)
 
     is_control_plane = isinstance(pool, ControlPlane)
     successor = Successor(
-        pool=Part(manifest["kind"], pool.name, written(manifest["spec"], CONFIG_FILE)),
+        pool=ConfigObject(manifest["kind"], pool.name, to_node(manifest["spec"], CONFIG_FILE_LOCATION)),
         is_control_plane=is_control_plane,
-        version=Node(pool.version, CONFIG_FILE),
+        version=Node(pool.version, CONFIG_FILE_LOCATION),
         bootstrap_kind=talos.bootstrap.name,
-        bootstrap=Part(config["kind"], config["metadata"]["name"], Node(config_spec, CONFIG_FILE)),
+        bootstrap=ConfigObject(config["kind"], config["metadata"]["name"], Node(config_spec, CONFIG_FILE_LOCATION)),
         infrastructure_kind=cluster.infrastructure[0].templates,
         provider=talos.provider,
-        means=replace(means, documents=parse_documents),
+        capabilities=replace(means, parse_documents=parse_documents),
     )
     if is_control_plane or cluster.control_plane is None:
         return successor
 
     # Some rules compare a worker with its control plane, for example their Kubernetes versions.
-    control_plane = successor_of(site, cluster, cluster.control_plane, patches=(), means=means)
+    control_plane = build_successor(site, cluster, cluster.control_plane, patches=(), means=means)
     return replace(successor, control_plane=control_plane)

@@ -7,20 +7,20 @@ the machines' own disks, such as Longhorn's, that is probably a mistake which co
 from collections.abc import Iterator
 
 from guards.shared.volumes import Data
-from guards.storage.unguarded.drivers import Cephs, backend_of
-from guards.storage.volumes import Source
+from guards.storage.unguarded.drivers import CephLocations, identify_backend
+from guards.storage.volumes import VolumeSource
 from workflows.site import Site
-from workflows.site.volume_levels import declarations_of
+from workflows.site.volume_levels import volume_declarations
 
 
-def doubtful_volumes(site: Site) -> Iterator[str]:
+def external_volume_warnings(site: Site) -> Iterator[str]:
     """Yield a warning for each driver that is declared external, but usually stores its data on the machines.
 
     That is not an error, because a machine's disks can themselves be on a storage network.
     """
     drivers = set()
     for cluster in site.enforced:
-        for declaration in declarations_of(site, cluster):
+        for declaration in volume_declarations(site, cluster):
             if declaration.data is not Data.EXTERNAL:
                 continue
             if declaration.driver and _stores_data_on_machines(declaration.driver):
@@ -35,5 +35,5 @@ def doubtful_volumes(site: Site) -> Iterator[str]:
 
 def _stores_data_on_machines(driver: str) -> bool:
     """Judge a driver by its name alone, because `export` cannot read the cluster."""
-    backend = backend_of(Source(driver=driver), frozenset(), Cephs())
+    backend = identify_backend(VolumeSource(driver=driver), frozenset(), CephLocations())
     return not backend.can_be_external()

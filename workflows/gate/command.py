@@ -10,14 +10,14 @@ import typer
 
 from guards.exits import Exit
 from guards.shared.durations import parse_duration
-from workflows.live.reader import OF_A_RUN, reader
-from workflows.terminal.confirm import ask
-from workflows.terminal.console import Problem, reported
-from workflows.terminal.options import Which, Yes, parameter_flags
-from workflows.terminal.program import as_typed
+from workflows.live.reader import RUN_ONLY_PARAMETERS, create_reader
+from workflows.terminal.confirm import print_and_confirm
+from workflows.terminal.console import CommandError, handle_command_errors
+from workflows.terminal.options import ClusterOptions, YesOption, parameter_flags
+from workflows.terminal.program import with_invoked_name
 
 if TYPE_CHECKING:
-    from workflows.gate.change import Change
+    from workflows.gate.change import GateEditor
 
 OPEN_EXAMPLES = """\b
 examples:
@@ -39,15 +39,15 @@ examples:
   capi-rollout approve
   capi-rollout approve --cluster lab --spec 3f9c2a71b0de   only if the run still asks for this spec
 """
-LONGEST_REASON = 500
-Reason = Annotated[str, typer.Option(metavar="TEXT", help="Recorded in the RolloutPermit with your user name.")]
+MAX_REASON_LENGTH = 500
+ReasonOption = Annotated[str, typer.Option(metavar="TEXT", help="Recorded in the RolloutPermit with your user name.")]
 
 
-@reported
-@parameter_flags(without=OF_A_RUN)
+@handle_command_errors
+@parameter_flags(without=RUN_ONLY_PARAMETERS)
 def open_gate(  # noqa: PLR0913 - a parameter is a flag
-    which: Which,
-    reason: Reason,
+    which: ClusterOptions,
+    reason: ReasonOption,
     machine: Annotated[str, typer.Option(metavar="NAME", help="Admit the removal of one Machine.")] = "",
     pool: Annotated[
         str, typer.Option(metavar="NAME", help="Admit every removal in this pool until `gate close`.")
@@ -57,23 +57,23 @@ def open_gate(  # noqa: PLR0913 - a parameter is a flag
         typer.Option("--for", metavar="DURATION", help="Let the override expire after this time, such as 30m."),
     ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Print the effect and risks; change nothing.")] = False,
-    yes: Yes = False,
+    yes: YesOption = False,
 ) -> None:
     """Override the gate, so that one machine or all machines of one pool can be removed.
 
     Works without an active run, and ignores rollout order, budget and health. Asks for confirmation if etcd quorum is
     at risk.
     """
-    from workflows.gate.opening import for_machine, for_pool
+    from workflows.gate.opening import plan_machine_override, plan_pool_override
 
     if bool(machine) == bool(pool):
-        raise Problem(Exit.USAGE, "exactly one target is required. Next: pass --machine NAME or --pool NAME")
+        raise CommandError(Exit.USAGE, "exactly one target is required. Next: pass --machine NAME or --pool NAME")
     if not reason.strip():
-        raise Problem(Exit.USAGE, "--reason is empty. Next: state why the gate is opened")
+        raise CommandError(Exit.USAGE, "--reason is empty. Next: state why the gate is opened")
 
-    decide = partial(for_machine if machine else for_pool, name=machine or pool)
+    decide = partial(plan_machine_override if machine else plan_pool_override, name=machine or pool)
     lifetime = None if duration is None else _parse_lifetime(duration)
-    confirm = partial(ask, yes=yes or dry_run)
+    confirm = partial(print_and_confirm, yes=yes or dry_run)
     with _gate_editor(which, reason) as editor:
         _print_lines(editor.open(decide, confirm, dry_run=dry_run, lifetime=lifetime))
 
@@ -82,26 +82,26 @@ def _parse_lifetime(text: str) -> timedelta:
     try:
         lifetime = parse_duration(text)
     except ValueError as error:
-        raise Problem(Exit.USAGE, f"--for: {error}") from error
+        raise CommandError(Exit.USAGE, f"--for: {error}") from error
     if not lifetime:
-        raise Problem(
+        raise CommandError(
             Exit.USAGE, "--for is zero, so the override would admit nothing. Next: pass for example --for 30m"
         )
     return lifetime
 
 
-@reported
-@parameter_flags(without=OF_A_RUN)
-def close_gate(which: Which, reason: Reason = "") -> None:
+@handle_command_errors
+@parameter_flags(without=RUN_ONLY_PARAMETERS)
+def close_gate(which: ClusterOptions, reason: ReasonOption = "") -> None:
     """Remove all overrides, and revoke any permits left by a run that is no longer active."""
     with _gate_editor(which, reason) as editor:
         _print_lines(editor.close())
 
 
-@reported
-@parameter_flags(without=OF_A_RUN)
+@handle_command_errors
+@parameter_flags(without=RUN_ONLY_PARAMETERS)
 def skip(  # noqa: PLR0913 - a parameter is a flag
-    which: Which,
+    which: ClusterOptions,
     replacement: Annotated[
         str, typer.Option(metavar="NAME", help="The open replacement, which is normally named after its old Machine.")
     ],
@@ -114,7 +114,7 @@ def skip(  # noqa: PLR0913 - a parameter is a flag
         typer.Option(metavar="TIME", help="Refuse unless the replacement's latest removal began at this printed time."),
     ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Print the effect and risks; change nothing.")] = False,
-    yes: Yes = False,
+    yes: YesOption = False,
     workloads: Annotated[
         bool, typer.Option("--workloads", help="Skip only the wait for the old Node's workloads, and keep the rest.")
     ] = False,
@@ -123,24 +123,26 @@ def skip(  # noqa: PLR0913 - a parameter is a flag
 
     Asks for confirmation. Exits with code 3, and changes nothing, if the replacement is gone or has changed.
     """
-    from workflows.gate.skipping import Skip
+    from workflows.gate.skipping import SkipRequest
 
     # An unset shell variable must not turn the command into one that discards more.
     for flag, value in (("--replacement", replacement), ("--hooks-of", hooks_of), ("--since", since)):
         if value == "":
-            raise Problem(Exit.USAGE, f"{flag} is empty. Next: copy the command from capi-rollout explain")
+            raise CommandError(Exit.USAGE, f"{flag} is empty. Next: copy the command from capi-rollout explain")
     if workloads and hooks_of:
-        raise Problem(Exit.USAGE, "--workloads and --hooks-of exclude each other. Next: run the command once for each")
+        raise CommandError(
+            Exit.USAGE, "--workloads and --hooks-of exclude each other. Next: run the command once for each"
+        )
 
-    request = Skip(replacement=replacement, hooks_of=hooks_of or "", since=since or "", workloads=workloads)
+    request = SkipRequest(replacement=replacement, hooks_of=hooks_of or "", since=since or "", only_workloads=workloads)
     with _gate_editor(which, reason="") as editor:
-        _print_lines(editor.skip(request, partial(ask, yes=yes or dry_run), dry_run=dry_run))
+        _print_lines(editor.skip(request, partial(print_and_confirm, yes=yes or dry_run), dry_run=dry_run))
 
 
-@reported
-@parameter_flags(without=OF_A_RUN)
+@handle_command_errors
+@parameter_flags(without=RUN_ONLY_PARAMETERS)
 def approve(
-    which: Which,
+    which: ClusterOptions,
     spec: Annotated[str | None, typer.Option(metavar="ID", help="The spec id that the run has shown.")] = None,
 ) -> None:
     """Continue a run that waits for approval, as Resume in the Argo UI does.
@@ -153,9 +155,9 @@ def approve(
     from workflows.live.insight import subject_and_cause
     from workflows.terminal.person import whoami
 
-    target = which.target()
-    with which.connected() as client:
-        situation = reader(client, target).poll()
+    target = which.resolve_target()
+    with which.connect() as client:
+        situation = create_reader(client, target).poll()
         request = approval.approve(client, situation, spec, whoami())
 
     lines = []
@@ -163,21 +165,23 @@ def approve(
         if wait.rule == "approval" and wait.key == request.key:
             lines.append(printable(subject_and_cause(wait.finding), 2_000))
             break
-    lines.append(f"approved spec {request.spec}; the run continues")
+    lines.append(f"approved spec {request.spec_hash}; the run continues")
     _print_lines(lines)
 
 
 @contextmanager
-def _gate_editor(which: Which, reason: str) -> "Iterator[Change]":
+def _gate_editor(which: ClusterOptions, reason: str) -> "Iterator[GateEditor]":
     """Connect to the management cluster, and yield the object that edits the selected cluster's gate."""
-    from workflows.gate.change import Change
+    from workflows.gate.change import GateEditor
 
-    if len(reason) > LONGEST_REASON:
-        raise Problem(Exit.USAGE, f"--reason has {len(reason)} characters. Next: shorten it to {LONGEST_REASON}")
-    target = which.target()
-    with which.connected() as client:
-        yield Change(cluster=client, clock=client, poll=lambda: reader(client, target).poll(), reason=reason)
+    if len(reason) > MAX_REASON_LENGTH:
+        raise CommandError(
+            Exit.USAGE, f"--reason has {len(reason)} characters. Next: shorten it to {MAX_REASON_LENGTH}"
+        )
+    target = which.resolve_target()
+    with which.connect() as client:
+        yield GateEditor(cluster=client, clock=client, poll=lambda: create_reader(client, target).poll(), reason=reason)
 
 
 def _print_lines(lines: Iterable[str]) -> None:
-    typer.echo(as_typed("\n".join(lines)))
+    typer.echo(with_invoked_name("\n".join(lines)))

@@ -8,8 +8,8 @@ operator believes that it has ended.
 from dataclasses import replace
 from datetime import datetime
 
-from guards.core.explain.retries import longest_delay
-from guards.core.gate.commands import DOCTOR
+from guards.core.explain.retries import max_retry_delay
+from guards.core.gate.commands import DOCTOR_COMMAND
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.model import Snapshot
 from guards.core.permits import Gate
@@ -17,22 +17,24 @@ from guards.core.poll import Poll
 from guards.exits import Exit
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.errors import Conflict, Invalid
-from guards.kube.fields import label
-from guards.kube.permits import enforcement, read_gate, with_status
+from guards.kube.fields import get_label
+from guards.kube.permits import probe_enforcement, read_gate, with_status
 from guards.kube.ports import Clock, ManagementCluster
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
-from workflows.gate.opening import Opening
-from workflows.live.mode import PROBES
-from workflows.manifests.admission.protection import BUDGET_LABEL, IGNORES_EXPIRING, PROBE
-from workflows.terminal.console import Problem
+from workflows.gate.opening import OverridePlan
+from workflows.live.mode import MAX_PROBE_ATTEMPTS
+from workflows.manifests.admission.protection import BUDGET_LABEL, EXPIRING_OVERRIDE_NOTE, PROBE_MESSAGE
+from workflows.terminal.console import CommandError
 
 _CLOSE_BY_HAND = "open the gate without --for, and close it yourself"
 
 
-def require_enforced(cluster: ManagementCluster, clock: Clock, snapshot: Snapshot, override_plan: Opening) -> None:
+def require_enforced_expiry(
+    cluster: ManagementCluster, clock: Clock, snapshot: Snapshot, override_plan: OverridePlan
+) -> None:
     """Raise Problem unless dry runs prove that the override would end at its expiry. Raises KubeError."""
-    for _ in range(PROBES):
+    for _ in range(MAX_PROBE_ATTEMPTS):
         gate = read_gate(cluster, snapshot.cluster.namespace, snapshot.cluster.name)
         try:
             obstacle = _find_obstacle(cluster, clock, gate, override_plan)
@@ -40,21 +42,21 @@ def require_enforced(cluster: ManagementCluster, clock: Clock, snapshot: Snapsho
             obstacle = f"{error}. Next: try again"
         if obstacle is None:
             return
-    raise Problem(Exit.REFUSED, f"nothing was changed, because --for could not be enforced: {obstacle}")
+    raise CommandError(Exit.REFUSED, f"nothing was changed, because --for could not be enforced: {obstacle}")
 
 
-def _find_obstacle(cluster: ManagementCluster, clock: Clock, gate: Gate, override_plan: Opening) -> str | None:
+def _find_obstacle(cluster: ManagementCluster, clock: Clock, gate: Gate, override_plan: OverridePlan) -> str | None:
     """Return why the override would outlast its expiry, with the next step, or None if it would end on time."""
-    policy = enforcement(cluster, clock, gate)
-    if policy.no_expiry:
-        return f"{policy.no_expiry}. Next: {DOCTOR}, or {_CLOSE_BY_HAND}"
+    policy = probe_enforcement(cluster, clock, gate)
+    if policy.expiry_problem:
+        return f"{policy.expiry_problem}. Next: {DOCTOR_COMMAND}, or {_CLOSE_BY_HAND}"
     if policy.gates_delete and override_plan.pool.scope is Scope.CONTROL_PLANE:
         cause = f"{override_plan.pool} is held at a DELETE, for which the admission policy has no clock"
         return f"{cause}. Next: {_CLOSE_BY_HAND}"
 
     could_lift_protection = _is_protected(gate) and _is_whole_pool(override_plan)
     if could_lift_protection and not _protection_ignores_expiring_overrides(cluster, gate):
-        return f"the protection policy is from an earlier release. Next: {DOCTOR}, or {_CLOSE_BY_HAND}"
+        return f"the protection policy is from an earlier release. Next: {DOCTOR_COMMAND}, or {_CLOSE_BY_HAND}"
     return None
 
 
@@ -63,24 +65,24 @@ def _protection_ignores_expiring_overrides(cluster: ManagementCluster, gate: Gat
 
     The policy rejects a dry-run write of a special message, and its error text shows whether it knows about expiry.
     """
-    body = with_status(gate, {"message": PROBE})
+    body = with_status(gate, {"message": PROBE_MESSAGE})
     try:
         cluster.update_status(ROLLOUT_PERMIT, body["metadata"]["namespace"], body, dry_run=True)
     except Invalid as error:
-        return IGNORES_EXPIRING in str(error)
+        return EXPIRING_OVERRIDE_NOTE in str(error)
     return True
 
 
 def _is_protected(gate: Gate) -> bool:
-    return bool(label(dict(gate.stored), BUDGET_LABEL))
+    return bool(get_label(dict(gate.stored), BUDGET_LABEL))
 
 
-def _is_whole_pool(override_plan: Opening) -> bool:
+def _is_whole_pool(override_plan: OverridePlan) -> bool:
     """Return whether a whole pool is opened. Only the override of a Machine or a MachineSet has a UID."""
     return any(not target.uid for target in override_plan.targets)
 
 
-def until_expiry(poll: Poll, override_plan: Opening, expires_at: datetime) -> Opening:
+def with_expiry_notes(poll: Poll, override_plan: OverridePlan, expires_at: datetime) -> OverridePlan:
     """Return the plan with the effect and the warnings of an override that expires at `expires_at`."""
     expiry_text = f"{expires_at:%Y-%m-%d %H:%M:%S} UTC"
     effect = f"{override_plan.effect}\nThe override expires at {expiry_text}."
@@ -92,7 +94,7 @@ def until_expiry(poll: Poll, override_plan: Opening, expires_at: datetime) -> Op
             )
 
     warnings = override_plan.warnings
-    delay = longest_delay(poll, override_plan.pool)
+    delay = max_retry_delay(poll, override_plan.pool)
     if expires_at - poll.snapshot.server_time < delay:
         warnings += (f"the controller may back off for {format_duration(delay)}, past the expiry [back-off]",)
     return replace(override_plan, effect=effect, warnings=warnings)

@@ -4,14 +4,14 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
 
-from guards.core.gate.transitions import revoked
+from guards.core.gate.transitions import revoke_permits
 from guards.core.permits import MACHINE, MACHINE_SET, Gate, Permit
-from guards.kube.fields import items, mapping
+from guards.kube.fields import get_dict, get_list
 from guards.kube.permits import permit_entry, with_status
 from guards.kube.ports import Object
-from guards.kube.replacements import timestamp
+from guards.kube.replacements import format_timestamp
 
-HISTORY = 20
+MAX_HISTORY_ENTRIES = 20
 """The number of entries that `status.overrideHistory` keeps."""
 
 
@@ -33,10 +33,10 @@ def opened(gate: Gate, targets: tuple[Permit, ...], author: Author, until: datet
 
     An override lets machines be removed without a permit from a run, indefinitely or `until` it expires.
     """
-    overrides = dict(mapping(dict(gate.stored), "status", "overrides"))
+    overrides = dict(get_dict(dict(gate.stored), "status", "overrides"))
     fields = author.fields
     if until:
-        fields["expiresAt"] = timestamp(until)
+        fields["expiresAt"] = format_timestamp(until)
 
     for target in targets:
         limits = {"uid": target.uid or None, "generation": target.generation, "floor": target.floor}
@@ -46,7 +46,7 @@ def opened(gate: Gate, targets: tuple[Permit, ...], author: Author, until: datet
     return with_status(gate, {"overrides": overrides, "overrideHistory": history})
 
 
-def closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author, *, release_sets: bool) -> Object:
+def with_gate_closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author, *, release_sets: bool) -> Object:
     """Return the RolloutPermit as `gate close` writes it: without overrides, and with the `abandoned` permits revoked.
 
     An override for a single machine is kept as a revoked permit. A controller may have just used it, so a run must
@@ -58,7 +58,7 @@ def closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author, *, release
     overrides = [override.as_permit for override in gate.overrides]
     single_use = [permit for permit in overrides if permit.uid and permit.kind in (MACHINE, MACHINE_SET)]
     kept = [permit for permit in gate.permits if permit not in abandoned]
-    permits = (*revoked(gate.permits, author.at, kept), *revoked(single_use, author.at))
+    permits = (*revoke_permits(gate.permits, author.at, kept), *revoke_permits(single_use, author.at))
 
     history = _extend_history(gate, "close", (*overrides, *abandoned), author.fields)
     fields = {"overrides": {}, "permits": list(map(permit_entry, permits)), "overrideHistory": history}
@@ -77,4 +77,4 @@ def _override_key(target: Permit) -> str:
 def _extend_history(gate: Gate, action: str, targets: Iterable[Permit], fields: Object) -> list[Object]:
     """Return `status.overrideHistory` with an entry added for each target, and without the oldest beyond the limit."""
     new_entries = ({"action": action, "target": _override_key(target), **fields} for target in targets)
-    return [*items(dict(gate.stored), "status", "overrideHistory"), *new_entries][-HISTORY:]
+    return [*get_list(dict(gate.stored), "status", "overrideHistory"), *new_entries][-MAX_HISTORY_ENTRIES:]

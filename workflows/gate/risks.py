@@ -3,39 +3,45 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from guards.core.gate.conditions.data_safety import holding
-from guards.core.gate.machines.accounting import counted, is_open, outstanding, remaining, unavailable
+from guards.core.gate.conditions.data_safety import find_blocking_replacements
+from guards.core.gate.machines.accounting import (
+    count_stable_machines,
+    count_worst_case_down,
+    is_gate_open,
+    outstanding_permits,
+    usable_permits,
+)
 from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.plan import all_holds, plan
 from guards.core.model import Pool, Ready
 from guards.core.permits import Permit
 from guards.core.poll import Poll
-from guards.core.remediation.quorum import quorum
+from guards.core.remediation.quorum import quorum_size
 from guards.core.verdict import Finding
 from guards.exits import Exit
 from guards.parameters import SCOPES, BudgetScope, Scope
 from guards.shared import sentences
 from guards.shared.text import printable
-from workflows.live.known_waits import predicted
+from workflows.live.known_waits import predict_waits
 from workflows.live.last_failure import last_failure
-from workflows.live.next_run import next_refusals
-from workflows.live.quorum import lost_quorum
+from workflows.live.next_run import predict_refusals
+from workflows.live.quorum import lost_quorum_notices
 from workflows.live.situation import Situation
 
 
-def overridden_rules(situation: Situation, pool: Pool, removals: Sequence[Removal]) -> Iterator[str]:
+def overridden_rule_warnings(situation: Situation, pool: Pool, removals: Sequence[Removal]) -> Iterator[str]:
     """Yield every reason for which a run would not permit these removals now."""
     poll = situation.poll
-    for notice in lost_quorum(situation):
+    for notice in lost_quorum_notices(situation):
         yield f"{notice.what} [{notice.rule}]"
 
     findings: list[Finding] = []
     for removal in removals:
         findings += _blocking_findings(poll, pool, removal)
-    if not situation.live:
-        findings += next_refusals(situation)
+    if not situation.active_run:
+        findings += predict_refusals(situation)
 
-    reasons = [sentences.cited(finding) for finding in findings if finding.rule not in ("gate", "override")]
+    reasons = [sentences.format_with_rule(finding) for finding in findings if finding.rule not in ("gate", "override")]
     failure = last_failure(situation)
     if failure and failure.exit != Exit.INTERRUPTED:
         reasons += [f"run {failure.run} failed: {cause}" for cause in failure.causes]
@@ -48,14 +54,14 @@ def _blocking_findings(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Fin
     """Yield the holds, open replacements and waits that keep a run from permitting this removal."""
     yield from all_holds(poll, pool, removal)
     if removal.loss is not Loss.NOTHING:
-        for record in holding(poll, pool, removal):
+        for record in find_blocking_replacements(poll, pool, removal):
             yield Finding("replacement", f"{record} is open, and waits for {record.waiting_for}")
 
     waits = [wait for wait in poll.run_state.waits if (wait.pool, wait.before) == (pool.reference, removal.key)]
-    is_permitted = any(permit.uid == removal.permit.uid for permit in outstanding(poll.snapshot))
+    is_permitted = any(permit.uid == removal.permit.uid for permit in outstanding_permits(poll.snapshot))
     if not is_permitted:
         known_rules = {wait.rule for wait in waits}  # what a run has stored is more exact than a prediction
-        waits += [wait for wait in predicted(poll, pool, removal) if wait.rule not in known_rules]
+        waits += [wait for wait in predict_waits(poll, pool, removal) if wait.rule not in known_rules]
 
     for wait in waits:
         if wait.rule != "deadlock":
@@ -68,14 +74,14 @@ def budget_warnings(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iter
     open_pools = []
     for turn in plan(poll):
         is_being_opened = turn.pool is pool and not targets
-        if is_being_opened or is_open(poll.snapshot, turn.pool):
+        if is_being_opened or is_gate_open(poll.snapshot, turn.pool):
             open_pools.append(turn.pool)
 
     unavailable_count = 0
     for peer in poll.pools:
         if peer.scope in scopes:
             at_least = 1 if peer in open_pools else 0  # an open pool can take a machine at any time
-            unavailable_count += max(unavailable(poll, peer, targets), at_least)
+            unavailable_count += max(count_worst_case_down(poll, peer, targets), at_least)
 
     budget = poll.parameters.max_concurrent_unavailable
     if unavailable_count > budget:
@@ -89,8 +95,8 @@ def quorum_risks(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iterato
         return
 
     members = max(pool.replicas, len(poll.snapshot.machines_in(pool)))
-    available = remaining(poll, pool, (*counted(poll), *targets))
-    needed = quorum(members)
+    available = count_stable_machines(poll, pool, (*usable_permits(poll), *targets))
+    needed = quorum_size(members)
     if available < needed:
         yield f"only {available} of {members} control-plane machines would stay available, and etcd needs {needed}"
     if not pool.etcd_healthy:

@@ -7,13 +7,13 @@ advice, so `--since` ties the command to the removal that they have seen.
 
 from dataclasses import dataclass
 
-from guards.core.explain.skipping import only_closing, skipping_hooks
-from guards.core.gate.conditions.comparisons import accepting_the_loss
+from guards.core.explain.skipping import close_record_remedy, skip_hooks_remedy
+from guards.core.gate.conditions.comparisons import skip_workloads_remedy
 from guards.core.permits import Gate
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
-from guards.core.wording import few
-from guards.kube.fields import items, mapping
+from guards.core.wording import join_truncated
+from guards.kube.fields import get_dict, get_list
 from guards.kube.permits import with_status
 from guards.kube.ports import Object
 from guards.shared.remedies import Risk
@@ -24,46 +24,48 @@ class NotApplicable(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Skip:
+class SkipRequest:
     """The flags of one `gate skip` command."""
 
     replacement: str
     """The name of the open replacement, which is normally that of its old Machine."""
     hooks_of: str = ""
-    """The machine whose `afterMachine` hooks are skipped. Without this or `workloads`, the replacement is closed."""
+    """The machine whose `afterMachine` hooks are skipped. Without this or `only_workloads`, the replacement is closed."""
     since: str = ""
     """The `Replacement.since` that the operator has seen. If empty, any is accepted."""
-    workloads: bool = False
+    only_workloads: bool = False
     """Whether only the record's baseline is dropped."""
 
 
-def record_of(gate: Gate, request: Skip) -> Replacement:
+def find_record_to_skip(gate: Gate, request: SkipRequest) -> Replacement:
     """Return the stored record that the command is about. Raises NotApplicable."""
     records = {record.name: record for record in gate.records.replacements}
     record = records.get(request.replacement)
     if record is None:
-        raise NotApplicable(f"no replacement named {request.replacement} is open (open: {few(records) or 'none'})")
+        raise NotApplicable(
+            f"no replacement named {request.replacement} is open (open: {join_truncated(records) or 'none'})"
+        )
 
     if request.since not in ("", record.since):
         raise NotApplicable(f"{record} has changed: its latest removal began at {record.since}, not at {request.since}")
-    if request.hooks_of and not record.owes_hooks(request.hooks_of):
-        pending = few(hooks.machine for hooks in record.pending) or "none"
+    if request.hooks_of and not record.has_pending_hooks(request.hooks_of):
+        pending = join_truncated(hooks.machine for hooks in record.pending) or "none"
         raise NotApplicable(f"{record} has no pending afterMachine hooks of {request.hooks_of} (pending: {pending})")
-    if request.workloads and not (record.baseline and record.departed_at):
+    if request.only_workloads and not (record.baseline and record.departed_at):
         raise NotApplicable(f"{record} does not wait for workloads")
     return record
 
 
-def question(poll: Poll, record: Replacement, request: Skip) -> str:
+def skip_prompt(poll: Poll, record: Replacement, request: SkipRequest) -> str:
     """Return what the operator must confirm, in the words of the remedy that offers it."""
     if request.hooks_of:
-        remedy = skipping_hooks(poll, record, request.hooks_of)
+        remedy = skip_hooks_remedy(poll, record, request.hooks_of)
         effect = "No run repeats those hooks. Any soak time and checks still follow."
-    elif request.workloads:
-        remedy = accepting_the_loss(poll, record)
+    elif request.only_workloads:
+        remedy = skip_workloads_remedy(poll, record)
         effect = "The next machine may then go, and is compared on its own."
     else:
-        remedy = only_closing(poll, record)
+        remedy = close_record_remedy(poll, record)
         effect = "The next machine may then go as soon as its own checks, if it has any, pass."
 
     data_warning = " This can lose data." if remedy.loss is Risk.DATA else ""
@@ -72,26 +74,26 @@ def question(poll: Poll, record: Replacement, request: Skip) -> str:
     return f"{subject}: {remedy.text}.\n{effect}{data_warning}"
 
 
-def skipped(gate: Gate, request: Skip) -> Object:
+def apply_skip(gate: Gate, request: SkipRequest) -> Object:
     """Return the RolloutPermit as `gate skip` writes it. Raises NotApplicable."""
-    name = record_of(gate, request).name
-    entries = dict(mapping(dict(gate.stored), "status", "replacements"))
+    name = find_record_to_skip(gate, request).name
+    entries = dict(get_dict(dict(gate.stored), "status", "replacements"))
     if request.hooks_of:
         # Without `availableAt`, the soak time and `stableFor` start afterwards, as they do after a hook.
         entry = {key: value for key, value in entries[name].items() if key != "availableAt"}
-        entry["pending"] = [hooks for hooks in items(entry, "pending") if hooks["machine"] != request.hooks_of]
+        entry["pending"] = [hooks for hooks in get_list(entry, "pending") if hooks["machine"] != request.hooks_of]
         entries[name] = entry
-    elif request.workloads:
+    elif request.only_workloads:
         entries[name] = {key: value for key, value in entries[name].items() if key != "baseline"}
     else:
         del entries[name]
     return with_status(gate, {"replacements": entries})
 
 
-def confirmation(record: Replacement, request: Skip) -> str:
+def skip_success_message(record: Replacement, request: SkipRequest) -> str:
     """Return what the command prints once it has written the RolloutPermit."""
     if request.hooks_of:
         return f"Skipped the afterMachine hooks of {request.hooks_of}"
-    if request.workloads:
+    if request.only_workloads:
         return f"Skipped the wait for workloads after {record}"
     return f"Closed {record}"

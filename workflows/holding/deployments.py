@@ -11,7 +11,7 @@ from itertools import pairwise
 from guards.kube.access import Kind
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.errors import Malformed
-from guards.kube.fields import describe, items, text, texts
+from guards.kube.fields import describe_object, get_list, get_str, get_str_list
 from guards.kube.ports import Object
 
 SERVICE_ACCOUNT = Kind("ServiceAccount", "", "serviceaccounts", ("v1",))
@@ -25,43 +25,43 @@ class Controller:
     name: str
     version: Version | None
     """The version in its image tag. None if the tag has none, as with `latest`."""
-    account: str
+    service_account: str
     """The ServiceAccount that it authenticates as, in the form NAMESPACE/NAME. Empty if that is unknown."""
 
 
-def controller_of(deployment: Object, adapter: Adapter) -> Controller:
+def read_controller(deployment: Object, adapter: Adapter) -> Controller:
     """Describe the control-plane provider's controller that runs in this Deployment."""
     # The account is unknown if a manifest from git omits its namespace, or if --kubeconfig supplies other credentials.
-    has_namespace = bool(text(deployment, "metadata", "namespace"))
-    is_account_known = has_namespace and not option(deployment, "kubeconfig", image=adapter.image)
+    has_namespace = bool(get_str(deployment, "metadata", "namespace"))
+    is_account_known = has_namespace and not read_flag(deployment, "kubeconfig", image=adapter.image)
     return Controller(
-        name=describe(deployment),
-        version=version_of(deployment, adapter.image),
-        account=account_of(deployment) if is_account_known else "",
+        name=describe_object(deployment),
+        version=read_image_version(deployment, adapter.image),
+        service_account=read_service_account(deployment) if is_account_known else "",
     )
 
 
-def container_of(deployment: Object, image: str) -> Object | None:
+def find_container(deployment: Object, image: str) -> Object | None:
     """Return the container that runs this image, from any registry."""
-    for container in items(deployment, "spec", "template", "spec", "containers"):
-        if re.fullmatch(rf"(.*/)?{image}([:@].*)?", text(container, "image")):
+    for container in get_list(deployment, "spec", "template", "spec", "containers"):
+        if re.fullmatch(rf"(.*/)?{image}([:@].*)?", get_str(container, "image")):
             return container
     return None
 
 
-def option(deployment: Object, name: str, *, switch: bool = False, image: str) -> str:
+def read_flag(deployment: Object, name: str, *, switch: bool = False, image: str) -> str:
     """Return the value of the flag `--NAME` in the container that runs `image`, or "" if it is not set.
 
     A `switch` is a flag that needs no value, such as `--namespaced`. Argo also accepts each flag as an environment
     variable, so without `--managed-namespace`, for example, the value of ARGO_MANAGED_NAMESPACE is returned.
     """
-    container = container_of(deployment, image) or {}
-    arguments = [*texts(container, "command"), *texts(container, "args")]
+    container = find_container(deployment, image) or {}
+    arguments = [*get_str_list(container, "command"), *get_str_list(container, "args")]
 
     value = _find_flag_value(arguments, name, switch=switch)
     if value is None:
         env_name = "ARGO_" + name.upper().replace("-", "_")
-        return variable(deployment, container, env_name)
+        return read_env_var(deployment, container, env_name)
     return _expand_env_references(value, deployment, container)
 
 
@@ -89,56 +89,56 @@ def _expand_env_references(value: str, deployment: Object, container: Object) ->
     """Replace each `$(NAME)` with that variable's value. Like the kubelet, leave an unknown one as it is."""
 
     def expand(reference: re.Match[str]) -> str:
-        return variable(deployment, container, reference["name"]) or reference.group()
+        return read_env_var(deployment, container, reference["name"]) or reference.group()
 
     return re.sub(r"\$\((?P<name>\w+)\)", expand, value)
 
 
-def variable(deployment: Object, container: Object, name: str) -> str:
+def read_env_var(deployment: Object, container: Object, name: str) -> str:
     """Return the value of a container's environment variable, or "" if it is not set.
 
     Raises Malformed if the value is not in the Deployment itself, but comes from a ConfigMap or a Secret, for example.
     """
     # If a variable is defined twice, the last definition wins.
-    definitions = (entry for entry in reversed(items(container, "env")) if text(entry, "name") == name)
+    definitions = (entry for entry in reversed(get_list(container, "env")) if get_str(entry, "name") == name)
     entry = next(definitions, {})
 
-    if text(entry, "valueFrom", "fieldRef", "fieldPath") == "metadata.namespace":
-        return text(deployment, "metadata", "namespace")
+    if get_str(entry, "valueFrom", "fieldRef", "fieldPath") == "metadata.namespace":
+        return get_str(deployment, "metadata", "namespace")
     if "valueFrom" in entry:
-        raise Malformed(describe(deployment), f"takes {name} from another object, which is not read")
-    return text(entry, "value")
+        raise Malformed(describe_object(deployment), f"takes {name} from another object, which is not read")
+    return get_str(entry, "value")
 
 
-def dotted(version: tuple[int, ...]) -> str:
+def format_version(version: tuple[int, ...]) -> str:
     return ".".join(map(str, version))
 
 
-def provider_deployments(adapter: Adapter, deployments: list[Object], namespace: str) -> list[Object]:
+def find_provider_deployments(adapter: Adapter, deployments: list[Object], namespace: str) -> list[Object]:
     """Return the Deployments of the provider that reconcile this namespace."""
     responsible = []
     for deployment in deployments:
-        if not container_of(deployment, adapter.image):
+        if not find_container(deployment, adapter.image):
             continue
-        watched_namespace = option(deployment, "namespace", image=adapter.image)
+        watched_namespace = read_flag(deployment, "namespace", image=adapter.image)
         if not watched_namespace or watched_namespace == namespace:  # without the flag, it watches all namespaces
             responsible.append(deployment)
     return responsible
 
 
-def account_of(deployment: Object) -> str:
+def read_service_account(deployment: Object) -> str:
     """Return the ServiceAccount of the Deployment's pods as NAMESPACE/NAME."""
-    name = text(deployment, "spec", "template", "spec", "serviceAccountName") or "default"
-    return f"{text(deployment, 'metadata', 'namespace')}/{name}"
+    name = get_str(deployment, "spec", "template", "spec", "serviceAccountName") or "default"
+    return f"{get_str(deployment, 'metadata', 'namespace')}/{name}"
 
 
-def version_of(deployment: Object, image: str) -> Version | None:
+def read_image_version(deployment: Object, image: str) -> Version | None:
     """Return the version of `image` that the Deployment runs, or None if that is unknown."""
-    container = container_of(deployment, image) or {}
-    return version_in(text(container, "image"))
+    container = find_container(deployment, image) or {}
+    return parse_image_version(get_str(container, "image"))
 
 
-def version_in(reference: str) -> Version | None:
+def parse_image_version(reference: str) -> Version | None:
     """Return (1, 2, 3) for an image such as `example.org/manager:v1.2.3`, or None if its tag is no version."""
     tag = re.search(r":v?(\d+)\.(\d+)\.(\d+)", reference)
     return (int(tag[1]), int(tag[2]), int(tag[3])) if tag else None

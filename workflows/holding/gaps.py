@@ -12,26 +12,26 @@ A pool whose removals the policy does not match is a gap. It is a fault unless i
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.kube.access import MACHINE_DEPLOYMENT
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, AnnotationGate, DeleteGate
-from guards.kube.fields import label, mapping, text
+from guards.kube.fields import get_dict, get_label, get_str
 from guards.kube.ports import Object
 from guards.parameters import Role, Scope
 from guards.shared.canary import pool_key
 from guards.shared.naming import CONTROL_PLANE_LABEL
-from workflows.holding.deployments import Controller, dotted
-from workflows.holding.policy import Policy
+from workflows.holding.deployments import Controller, format_version
+from workflows.holding.policy import GatePolicy
 
-EXPORT = "in rollout.yaml, then capi-rollout export"
-_APPLY_HINT = f"{EXPORT}, and apply"
-EXPORT_AGAIN = "run capi-rollout export, and apply gate-policy.yaml"
-UPGRADE = "follow docs/migrating.md#upgrade-the-controllers"
+EXPORT_HINT = "in rollout.yaml, then capi-rollout export"
+_APPLY_HINT = f"{EXPORT_HINT}, and apply"
+EXPORT_AGAIN_HINT = "run capi-rollout export, and apply gate-policy.yaml"
+UPGRADE_HINT = "follow docs/migrating.md#upgrade-the-controllers"
 
 
 @dataclass(frozen=True, slots=True)
-class Subject:
+class GatedPool:
     """A pool of any kind, supported or not, that the gate may be expected to hold."""
 
     kind: str
@@ -45,16 +45,16 @@ class Subject:
 
 
 @dataclass(frozen=True, slots=True)
-class Evidence:
+class GateEvidence:
     """What is known about one Cluster's gate, from the cluster or from git. Unknown fields keep their defaults."""
 
-    inactive: str = ""
+    inactive_reason: str = ""
     """Why the policy is not in effect."""
-    configured: tuple[str, ...] = ()
+    configured_providers: tuple[str, ...] = ()
     """The `controlPlaneProvider` of the config file and of the WorkflowTemplate."""
     exempt: tuple[str, ...] | None = None
     """The keys of the pools that are configured as exempt. None if they are unknown."""
-    policy: Policy | None = None
+    policy: GatePolicy | None = None
     controllers: tuple[Controller, ...] = ()
     is_account_missing: bool = False
     """Whether the ServiceAccount that the policy names is known not to exist."""
@@ -66,7 +66,7 @@ class Evidence:
 class Gap:
     """A pool that the gate does not hold, and why."""
 
-    pool: Subject
+    pool: GatedPool
     cause: str
     fix: str = ""
     """Empty if the pool is meant to go without permits."""
@@ -82,7 +82,7 @@ class Gap:
         return f"the gate does not hold {self.pool}: {self.cause}"
 
 
-def gap_of(pool: Subject, evidence: Evidence) -> Gap | None:
+def find_gap(pool: GatedPool, evidence: GateEvidence) -> Gap | None:
     """Return why the gate cannot hold the pool, or None if nothing shows that."""
     key = pool_key(pool.scope, pool.name)
     policy = evidence.policy
@@ -91,13 +91,13 @@ def gap_of(pool: Subject, evidence: Evidence) -> Gap | None:
     if key in (evidence.exempt or ()):
         return Gap(pool, "it is exempt")
 
-    if evidence.inactive:
-        return Gap(pool, evidence.inactive, fix="restore the gate, or set enforce: false for this cluster")
+    if evidence.inactive_reason:
+        return Gap(pool, evidence.inactive_reason, fix="restore the gate, or set enforce: false for this cluster")
     if policy and not policy.selects_cluster:
-        return Gap(pool, "the admission policy does not list its cluster", EXPORT_AGAIN)
+        return Gap(pool, "the admission policy does not list its cluster", EXPORT_AGAIN_HINT)
     if policy and key in policy.exempt:
         # If the configured exemptions are known, they lack this pool, so the policy is out of date.
-        fix = "" if evidence.exempt is None else EXPORT_AGAIN
+        fix = "" if evidence.exempt is None else EXPORT_AGAIN_HINT
         return Gap(pool, "the admission policy exempts it", fix)
 
     if pool.scope is Scope.CONTROL_PLANE:
@@ -105,13 +105,15 @@ def gap_of(pool: Subject, evidence: Evidence) -> Gap | None:
     return None
 
 
-def _control_plane_gaps(pool: Subject, evidence: Evidence) -> Iterator[Gap]:
+def _control_plane_gaps(pool: GatedPool, evidence: GateEvidence) -> Iterator[Gap]:
     """Yield the gaps of a control plane: first a wrongly configured provider, then those of the provider itself."""
-    candidates = pool.providers or (registry.OTHER,)
-    for provider in evidence.configured:
+    candidates = pool.providers or (registry.OTHER_PROVIDER,)
+    for provider in evidence.configured_providers:
         if provider in candidates:
             continue
-        if evidence.configured[0] in candidates:  # the config file is right, but the WorkflowTemplate is older
+        if (
+            evidence.configured_providers[0] in candidates
+        ):  # the config file is right, but the WorkflowTemplate is older
             yield Gap(pool, f"the manifests were exported for {provider}", "run capi-rollout export, and apply")
         else:
             cause = f"its provider is {' or '.join(candidates)}, but controlPlaneProvider is {provider}"
@@ -120,18 +122,22 @@ def _control_plane_gaps(pool: Subject, evidence: Evidence) -> Iterator[Gap]:
     if not pool.providers:
         yield Gap(pool, "its kind is not supported")
 
-    adapters = filter(None, map(registry.of_provider, evidence.configured[:1] or candidates))
+    adapters = filter(None, map(registry.adapter_for_provider, evidence.configured_providers[:1] or candidates))
     gaps = [next(_provider_gaps(pool, adapter, evidence), None) for adapter in adapters]
     if all(gaps):  # otherwise it may be run by a provider that the gate holds
         yield from filter(None, gaps)
 
 
-def _provider_gaps(pool: Subject, adapter: Adapter, evidence: Evidence) -> Iterator[Gap]:
+def _provider_gaps(pool: GatedPool, adapter: Adapter, evidence: GateEvidence) -> Iterator[Gap]:
     hook = adapter.gate.hook if isinstance(adapter.gate, DeleteGate) else ""
     if adapter.gate is None:
         yield Gap(pool, f"the provider {adapter.provider} cannot be gated", f"set enforce: false {_APPLY_HINT}")
     elif evidence.policy and evidence.policy.hook != hook:
-        fix = EXPORT_AGAIN if evidence.configured else f"set controlPlaneProvider: {adapter.provider} {_APPLY_HINT}"
+        fix = (
+            EXPORT_AGAIN_HINT
+            if evidence.configured_providers
+            else f"set controlPlaneProvider: {adapter.provider} {_APPLY_HINT}"
+        )
         yield Gap(pool, f"the admission policy was not exported for its provider, {adapter.provider}", fix)
     elif isinstance(adapter.gate, DeleteGate):
         yield from _delete_gate_gaps(pool, hook, evidence)
@@ -139,29 +145,29 @@ def _provider_gaps(pool: Subject, adapter: Adapter, evidence: Evidence) -> Itera
         yield from _annotation_gate_gaps(pool, adapter.gate, evidence)
 
 
-def _delete_gate_gaps(pool: Subject, hook: str, evidence: Evidence) -> Iterator[Gap]:
+def _delete_gate_gaps(pool: GatedPool, hook: str, evidence: GateEvidence) -> Iterator[Gap]:
     """Yield the gaps of a delete gate, which matches only one ServiceAccount, and only Machines with the `hook`."""
     if without_hook := [machine for machine, keys in evidence.annotations.items() if hook not in keys]:
         fix = "run a release of the provider that sets it (docs/providers.md)"
-        yield Gap(pool, f"the annotation {hook} is missing on {few(without_hook)}", fix)
+        yield Gap(pool, f"the annotation {hook} is missing on {join_truncated(without_hook)}", fix)
 
     if evidence.policy is None:
         return
     account = evidence.policy.account
     for controller in evidence.controllers:
-        if controller.account not in ("", account):
-            cause = f"{controller.name} runs as {controller.account}, but the policy matches only {account}"
-            yield Gap(pool, cause, f"set controlPlaneServiceAccount: {controller.account} {_APPLY_HINT}")
+        if controller.service_account not in ("", account):
+            cause = f"{controller.name} runs as {controller.service_account}, but the policy matches only {account}"
+            yield Gap(pool, cause, f"set controlPlaneServiceAccount: {controller.service_account} {_APPLY_HINT}")
     if evidence.is_account_missing and not evidence.controllers:
         cause = f"the policy matches only ServiceAccount {account}, which does not exist"
         yield Gap(pool, cause, f"set controlPlaneServiceAccount {_APPLY_HINT}")
 
 
-def _annotation_gate_gaps(pool: Subject, gate: AnnotationGate, evidence: Evidence) -> Iterator[Gap]:
+def _annotation_gate_gaps(pool: GatedPool, gate: AnnotationGate, evidence: GateEvidence) -> Iterator[Gap]:
     """Yield the gaps of an annotation gate. Only some releases and forks write `etcd-leaving` before they act."""
     keys = frozenset[str]().union(*evidence.annotations.values())
     fix = "run a supported provider, and name it in controlPlaneProvider (docs/providers.md)"
-    for fork in registry.of_kind(pool.kind):
+    for fork in registry.adapters_for_kind(pool.kind):
         if isinstance(fork.gate, DeleteGate) and fork.gate.hook in keys:
             yield Gap(pool, "its provider deletes a Machine before it sets etcd-leaving", fix)
 
@@ -171,18 +177,22 @@ def _annotation_gate_gaps(pool: Subject, gate: AnnotationGate, evidence: Evidenc
         if version is None:
             continue
         if version < oldest:
-            command = f"clusterctl upgrade apply --control-plane talos:v{dotted(oldest)}"
-            upgrade = f"Upgrade the Talos control-plane provider from {dotted(version)} to {dotted(oldest)}: {command}"
-            cause = f"provider {dotted(version)} removes the etcd member before any API write and cannot be gated"
-            yield Gap(pool, f"{cause}; {dotted(oldest)} can", UPGRADE, upgrade)
+            command = f"clusterctl upgrade apply --control-plane talos:v{format_version(oldest)}"
+            upgrade = f"Upgrade the Talos control-plane provider from {format_version(version)} to {format_version(oldest)}: {command}"
+            cause = (
+                f"provider {format_version(version)} removes the etcd member before any API write and cannot be gated"
+            )
+            yield Gap(pool, f"{cause}; {format_version(oldest)} can", UPGRADE_HINT, upgrade)
         elif version >= first_unknown:
-            yield Gap(pool, f"provider {dotted(version)} is not known to set etcd-leaving first", fix)
+            yield Gap(pool, f"provider {format_version(version)} is not known to set etcd-leaving first", fix)
 
 
-def annotations_of(machines: Iterable[Object]) -> dict[str, frozenset[str]]:
-    """Return `Evidence.annotations` for the Machines of one Cluster."""
+def collect_annotation_keys(machines: Iterable[Object]) -> dict[str, frozenset[str]]:
+    """Return `GateEvidence.annotations` for the Machines of one Cluster."""
     annotations = {}
     for machine in machines:
-        if label(machine, CONTROL_PLANE_LABEL) is not None and not text(machine, "metadata", "deletionTimestamp"):
-            annotations[text(machine, "metadata", "name")] = frozenset(mapping(machine, "metadata", "annotations"))
+        if get_label(machine, CONTROL_PLANE_LABEL) is not None and not get_str(
+            machine, "metadata", "deletionTimestamp"
+        ):
+            annotations[get_str(machine, "metadata", "name")] = frozenset(get_dict(machine, "metadata", "annotations"))
     return annotations

@@ -14,7 +14,7 @@ import re
 from dataclasses import dataclass
 
 from guards.kube.access import Kind
-from guards.kube.fields import items, text, texts
+from guards.kube.fields import get_list, get_str, get_str_list
 from guards.kube.ports import Object
 from guards.shared.naming import CLUSTER_LABEL
 
@@ -27,7 +27,7 @@ _GATED_DELETE = re.compile(
 
 
 @dataclass(frozen=True, slots=True)
-class Policy:
+class GatePolicy:
     """The settings of an admission policy that concern one cluster."""
 
     selects_cluster: bool = True
@@ -39,19 +39,19 @@ class Policy:
     """The keys of the exempt pools, such as `control-plane` or `workers/NAME`."""
 
 
-def read_policy(policy: Object, cluster: str) -> Policy:
+def read_policy(policy: Object, cluster: str) -> GatePolicy:
     """Return what a ValidatingAdmissionPolicy holds in this cluster. Raises Malformed."""
     selects_cluster = True
-    for selector in items(policy, "spec", "matchConstraints", "objectSelector", "matchExpressions"):
-        if text(selector, "key") == CLUSTER_LABEL:
-            selects_cluster = cluster in texts(selector, "values")
+    for selector in get_list(policy, "spec", "matchConstraints", "objectSelector", "matchExpressions"):
+        if get_str(selector, "key") == CLUSTER_LABEL:
+            selects_cluster = cluster in get_str_list(selector, "values")
 
-    expressions = "\n".join(text(variable, "expression") for variable in items(policy, "spec", "variables"))
+    expressions = "\n".join(get_str(variable, "expression") for variable in get_list(policy, "spec", "variables"))
     exempt = tuple(re.findall(rf"'{re.escape(cluster)}/(control-plane|workers/[^']+)'", expressions))
 
     for clause in _GATED_DELETE.finditer(expressions):
         is_listed = clause["clusters"] is None or f"'{cluster}'" in clause["clusters"]
         if is_listed != bool(clause["negated"]):
             account = clause["account"].replace(":", "/")
-            return Policy(selects_cluster, account=account, hook=clause["hook"], exempt=exempt)
-    return Policy(selects_cluster, exempt=exempt)
+            return GatePolicy(selects_cluster, account=account, hook=clause["hook"], exempt=exempt)
+    return GatePolicy(selects_cluster, exempt=exempt)

@@ -4,14 +4,14 @@ from typing import NamedTuple
 
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, Malformed, NotFound
-from guards.kube.fields import text
+from guards.kube.fields import get_str
 from guards.kube.ports import Object
-from workflows.doctor.controllers import IMAGE, Controller, config_map_of
+from workflows.doctor.controllers import CONTROLLER_IMAGE, ArgoController, config_map_of
 from workflows.doctor.kinds import CONFIG_MAP
-from workflows.holding.deployments import container_of
+from workflows.holding.deployments import find_container
 from workflows.init import event_bus
 from workflows.init.found import Runs
-from workflows.init.management import DEFAULT_NAMESPACE, has_argo, lacks_namespace
+from workflows.init.management import DEFAULT_NAMESPACE, has_argo, is_namespace_missing
 
 
 class _Instance(NamedTuple):
@@ -23,7 +23,7 @@ class _Instance(NamedTuple):
     controller_namespace: str = ""
 
 
-def detect(client: Client, deployments: list[Object], namespace: str | None) -> Runs:
+def detect_settings(client: Client, deployments: list[Object], namespace: str | None) -> Runs:
     """Return the namespace, instance ID and EventBus that runs should use. `namespace` overrides the detected one."""
     candidates = _read_instances(client, deployments)
     if namespace is not None:
@@ -37,10 +37,10 @@ def detect(client: Client, deployments: list[Object], namespace: str | None) -> 
     instance = candidates.pop() if len(candidates) == 1 else _Instance()
 
     namespace = namespace or _choose_namespace(client, instance)
-    if lacks_namespace(client, namespace):
+    if is_namespace_missing(client, namespace):
         notes.append(f"Namespace {namespace} does not exist. Next: kubectl create namespace {namespace}")
 
-    bus, bus_note = event_bus.detect(client, deployments, namespace)
+    bus, bus_note = event_bus.choose_event_bus(client, deployments, namespace)
     if bus_note:
         notes.append(bus_note)
     return Runs(namespace, instance_id=instance.instance_id or None, bus=bus, notes=tuple(notes))
@@ -49,7 +49,7 @@ def detect(client: Client, deployments: list[Object], namespace: str | None) -> 
 def _choose_namespace(client: Client, instance: _Instance) -> str:
     if instance.watched_namespace:
         return instance.watched_namespace
-    if instance.controller_namespace and lacks_namespace(client, DEFAULT_NAMESPACE):
+    if instance.controller_namespace and is_namespace_missing(client, DEFAULT_NAMESPACE):
         return instance.controller_namespace
     return DEFAULT_NAMESPACE
 
@@ -59,15 +59,17 @@ def _read_instances(client: Client, deployments: list[Object]) -> set[_Instance]
     controllers = []
     try:
         for deployment in deployments:
-            if container_of(deployment, IMAGE):
-                controllers.append(Controller(deployment, _read_config_map(client, deployment)))
+            if find_container(deployment, CONTROLLER_IMAGE):
+                controllers.append(ArgoController(deployment, _read_config_map(client, deployment)))
         return {_instance_of(controller) for controller in controllers}
     except (Forbidden, Malformed):
         return set()
 
 
-def _instance_of(controller: Controller) -> _Instance:
-    return _Instance(controller.namespace, controller.instance_id, text(controller.deployment, "metadata", "namespace"))
+def _instance_of(controller: ArgoController) -> _Instance:
+    return _Instance(
+        controller.namespace, controller.instance_id, get_str(controller.deployment, "metadata", "namespace")
+    )
 
 
 def _read_config_map(client: Client, deployment: Object) -> Object:

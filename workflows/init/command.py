@@ -8,46 +8,48 @@ import typer
 
 from guards import __version__
 from guards.exits import Exit
-from guards.kube.access import INFRASTRUCTURE, infrastructure_kind
+from guards.kube.access import INFRA_GROUP, infrastructure_kind
 from workflows.terminal.confirm import is_interactive
-from workflows.terminal.console import Problem, reported, say, warn
-from workflows.terminal.no_effect import no_effect
-from workflows.terminal.notes import merged
+from workflows.terminal.console import CommandError, handle_command_errors, print_message, print_warnings
+from workflows.terminal.no_effect import unused_flag_warnings
+from workflows.terminal.notes import merge_notes
 from workflows.terminal.options import (
     ARGO_NAMESPACE,
-    SITE,
-    Context,
-    Kubeconfig,
-    Namespace,
-    PullSecrets,
-    StepImage,
-    management_cluster,
+    DEFAULT_SITE_FILE,
+    ContextOption,
+    KubeconfigOption,
+    NamespaceOption,
+    PullSecretsOption,
+    StepImageOption,
+    connect_management_cluster,
 )
 
 if TYPE_CHECKING:
-    from workflows.init.config_file import Result
+    from workflows.init.config_file import CreatedConfig
     from workflows.init.found import Cluster
     from workflows.site import Image
 
 EXAMPLE_IMAGE = f"registry.example.org/capi-rollout/guards:{__version__}"
-OFFLINE = "capi-rollout init --cluster homelab --machines v1alpha3/MetalMachine --provider talos"
+OFFLINE_EXAMPLE = "capi-rollout init --cluster homelab --machines v1alpha3/MetalMachine --provider talos"
 EXAMPLES = f"""\b
 examples:
   capi-rollout init --image {EXAMPLE_IMAGE} --install-crd
   capi-rollout init --context mgmt --site ~/gitops/rollout.yaml
-  {OFFLINE}   offline"""
-ASSUMED = (
+  {OFFLINE_EXAMPLE}   offline"""
+ASSUMED_PROVIDER_WARNING = (
     "warning: without --provider, controlPlaneProvider is assumed to be talos. With any other provider, the gate would "
     "NOT hold the control plane: correct that key before you export (docs/providers.md)"
 )
 
 
-@reported
+@handle_command_errors
 def init(  # noqa: PLR0913 - a parameter is a flag
-    kubeconfig: Kubeconfig = None,
-    context: Context = None,
-    namespace: Namespace = None,
-    site: Annotated[Path, typer.Option(metavar="FILE", help="Config file to create; it must not exist.")] = SITE,
+    kubeconfig: KubeconfigOption = None,
+    context: ContextOption = None,
+    namespace: NamespaceOption = None,
+    site: Annotated[
+        Path, typer.Option(metavar="FILE", help="Config file to create; it must not exist.")
+    ] = DEFAULT_SITE_FILE,
     cluster: Annotated[
         str | None, typer.Option(metavar="NAME", help="Include only this Cluster: NAME or NAMESPACE/NAME.")
     ] = None,
@@ -62,8 +64,8 @@ def init(  # noqa: PLR0913 - a parameter is a flag
         str | None,
         typer.Option(metavar="NAME", help="With --machines: the controlPlaneProvider. [default: talos]"),
     ] = None,
-    image: StepImage = None,
-    image_pull_secret: PullSecrets = None,
+    image: StepImageOption = None,
+    image_pull_secret: PullSecretsOption = None,
     install_crd: Annotated[
         bool, typer.Option("--install-crd", help="Create the RolloutPermit CRD, so that one kubectl apply is enough.")
     ] = False,
@@ -73,39 +75,49 @@ def init(  # noqa: PLR0913 - a parameter is a flag
     Looks for storage in each workload cluster, with Cluster API's kubeconfig. Only --install-crd changes a cluster.
     """
     from workflows.init import config_file, found, text
-    from workflows.init.image import pull_secrets
+    from workflows.init.image import validate_pull_secrets
 
     if machines is None:
         if provider is not None:
-            raise Problem(Exit.USAGE, "--provider needs --machines; otherwise the provider is detected")
+            raise CommandError(Exit.USAGE, "--provider needs --machines; otherwise the provider is detected")
         has_namespace = cluster_namespace != "default"
-        warn(no_effect("without --machines; use --cluster NAMESPACE/NAME", cluster_namespace=has_namespace))
+        print_warnings(
+            unused_flag_warnings("without --machines; use --cluster NAMESPACE/NAME", cluster_namespace=has_namespace)
+        )
     else:
         if install_crd:
-            raise Problem(Exit.USAGE, "--machines works offline and cannot be combined with --install-crd")
-        warn(no_effect("with --machines, which works offline", kubeconfig=kubeconfig, context=context))
+            raise CommandError(Exit.USAGE, "--machines works offline and cannot be combined with --install-crd")
+        print_warnings(
+            unused_flag_warnings("with --machines, which works offline", kubeconfig=kubeconfig, context=context)
+        )
 
-    secrets = pull_secrets(image_pull_secret)
+    secrets = validate_pull_secrets(image_pull_secret)
     draft = config_file.Draft(site, _choose_image(image), secrets)
 
     if machines is None:
-        with management_cluster(kubeconfig, context, OFFLINE) as client:
+        with connect_management_cluster(kubeconfig, context, OFFLINE_EXAMPLE) as client:
             result = config_file.create_from_cluster(client, draft, cluster, namespace, install_crd=install_crd)
     else:
         entry = _cluster_from_flags(cluster, cluster_namespace, machines, provider)
         result = config_file.create_offline(draft, entry, namespace or ARGO_NAMESPACE)
 
-    cluster_notes = merged(found.notes_of(result.clusters))
-    for note in (*cluster_notes, *result.runs.notes, text.BACKSTOP, text.NOBODY, draft.image.placeholder_warning):
+    cluster_notes = merge_notes(found.collect_notes(result.clusters))
+    for note in (
+        *cluster_notes,
+        *result.argo.notes,
+        text.BACKSTOP_NOTE,
+        text.NO_NOTIFY_WARNING,
+        draft.image.placeholder_warning,
+    ):
         if note:
-            say(note)
+            print_message(note)
     names = ", ".join(entry.name for entry in result.clusters)
-    say(f"{site}: {names}. {_next_steps(site, result)}")
+    print_message(f"{site}: {names}. {_next_steps(site, result)}")
 
 
-def _next_steps(path: Path, result: "Result") -> str:
-    if result.upgrades:
-        return f"Next, before you apply anything, {result.upgrades}"
+def _next_steps(path: Path, result: "CreatedConfig") -> str:
+    if result.upgrade_steps:
+        return f"Next, before you apply anything, {result.upgrade_steps}"
 
     site_flag = f"--site {shlex.quote(str(path))}"
     enforced = [cluster for cluster in result.clusters if cluster.enforce]
@@ -123,11 +135,13 @@ def _choose_image(reference: str | None) -> "Image":
 
     if reference is not None:
         return image.parse(reference)
-    if released := image.released():
+    if released := image.read_released_image():
         return released
     if is_interactive():
-        return image.parse(typer.prompt("Step image that you pushed (NAME:TAG)", default=image.EXAMPLE, err=True))
-    return image.parse(image.EXAMPLE)
+        return image.parse(
+            typer.prompt("Step image that you pushed (NAME:TAG)", default=image.EXAMPLE_REFERENCE, err=True)
+        )
+    return image.parse(image.EXAMPLE_REFERENCE)
 
 
 def _cluster_from_flags(cluster: str | None, namespace: str, machines: str, provider: str | None) -> "Cluster":
@@ -136,15 +150,15 @@ def _cluster_from_flags(cluster: str | None, namespace: str, machines: str, prov
 
     version, _, kind = machines.partition("/")
     if cluster is None or not kind:
-        raise Problem(Exit.USAGE, "--machines takes a value like v1alpha3/MetalMachine, and needs --cluster NAME")
+        raise CommandError(Exit.USAGE, "--machines takes a value like v1alpha3/MetalMachine, and needs --cluster NAME")
     prefix, _, name = cluster.rpartition("/")
 
-    notes = () if provider else (ASSUMED,)
-    provider = provider or registry.DEFAULT
+    notes = () if provider else (ASSUMED_PROVIDER_WARNING,)
+    provider = provider or registry.DEFAULT_PROVIDER
     if provider not in registry.PROVIDERS:
-        raise Problem(Exit.USAGE, f"--provider is {provider!r}, expected one of {', '.join(registry.PROVIDERS)}")
+        raise CommandError(Exit.USAGE, f"--provider is {provider!r}, expected one of {', '.join(registry.PROVIDERS)}")
 
-    adapter = registry.of_provider(provider)
+    adapter = registry.adapter_for_provider(provider)
     can_gate = adapter is None or adapter.gate is not None
-    kinds = (infrastructure_kind(kind, INFRASTRUCTURE, version),)
+    kinds = (infrastructure_kind(kind, INFRA_GROUP, version),)
     return Cluster(prefix or namespace, name, kinds, enforce=can_gate, notes=notes, provider=provider)

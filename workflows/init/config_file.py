@@ -15,8 +15,8 @@ from workflows.init import argo, found, management, register, storage, text
 from workflows.init.found import Cluster, Runs
 from workflows.init.text import SCHEMA_FILE
 from workflows.site import Image, schema
-from workflows.terminal.console import Problem, say
-from workflows.terminal.notes import ClusterNote, merged
+from workflows.terminal.console import CommandError, print_message
+from workflows.terminal.notes import ClusterNote, merge_notes
 from workflows.terminal.options import load_site
 
 
@@ -30,70 +30,70 @@ class Draft:
 
 
 @dataclass(frozen=True, slots=True)
-class Result:
+class CreatedConfig:
     """What was written into the file."""
 
-    runs: Runs
+    argo: Runs
     clusters: list[Cluster]
     has_bundle: bool = False
     """Whether the export will include overlay/install, which one `kubectl apply -k` installs."""
-    upgrades: str = ""
+    upgrade_steps: str = ""
     """The numbered steps that upgrade the controllers which are too old. Empty if none is."""
 
 
-def create_offline(draft: Draft, cluster: Cluster, runs_namespace: str) -> Result:
+def create_offline(draft: Draft, cluster: Cluster, runs_namespace: str) -> CreatedConfig:
     runs = Runs(runs_namespace)
-    write(draft.path, text.site(runs, [cluster], draft.image, bundle=False, pull_secrets=draft.pull_secrets))
-    return Result(runs, [cluster])
+    write_config(draft.path, text.site(runs, [cluster], draft.image, bundle=False, pull_secrets=draft.pull_secrets))
+    return CreatedConfig(runs, [cluster])
 
 
 def create_from_cluster(
     client: Client, draft: Draft, cluster_name: str | None, runs_namespace: str | None, *, install_crd: bool
-) -> Result:
+) -> CreatedConfig:
     """Write the file from what the management cluster has. Without a `cluster_name`, it lists every Cluster."""
-    controllers = management.deployments(client)
-    chosen = clusters(client, controllers, cluster_name)
-    runs = argo.detect(client, controllers, runs_namespace)
-    bundle = install_crd or register.is_established(client)
-    period = sync_period.detect(controllers, [cluster.provider for cluster in chosen if cluster.enforce])
+    controllers = management.list_deployments(client)
+    chosen = choose_clusters(client, controllers, cluster_name)
+    runs = argo.detect_settings(client, controllers, runs_namespace)
+    bundle = install_crd or register.is_crd_established(client)
+    period = sync_period.detect_sync_period(controllers, [cluster.provider for cluster in chosen if cluster.enforce])
 
     content = text.site(runs, chosen, draft.image, bundle=bundle, sync_period=period, pull_secrets=draft.pull_secrets)
-    write(draft.path, content, then=partial(register.install, client) if install_crd else None)
-    return Result(runs, chosen, has_bundle=bundle, upgrades=_upgrade_steps(client, draft.path))
+    write_config(draft.path, content, then=partial(register.install_permit_crd, client) if install_crd else None)
+    return CreatedConfig(runs, chosen, has_bundle=bundle, upgrade_steps=_upgrade_steps(client, draft.path))
 
 
 def _upgrade_steps(client: Client, path: Path) -> str:
     site = load_site(path)
-    upgrades = prerequisites.unmet(collect.read(client, site)).upgrades
+    upgrades = prerequisites.find_unmet_prerequisites(collect.collect_stored_objects(client, site)).upgrades
     if not upgrades:
         return ""
     last_step = f"Delete {path}, and repeat this command: it gates a cluster only if the provider allows that."
-    return prerequisites.in_order(site, upgrades, last_step)
+    return prerequisites.format_upgrade_steps(site, upgrades, last_step)
 
 
-def clusters(
-    client: Client, controllers: list[Object], cluster_name: str | None, access: storage.Access = (None, None)
+def choose_clusters(
+    client: Client, controllers: list[Object], cluster_name: str | None, access: storage.WorkloadAccess = (None, None)
 ) -> list[Cluster]:
     """Return the Clusters to write into the new config file, and print why each other Cluster is left out."""
     chosen = []
     left_out = []
-    for cluster in found.clusters(client, controllers):
-        if not cluster.machines:  # an unsupported Cluster, whose only note gives the reason
+    for cluster in found.discover_clusters(client, controllers):
+        if not cluster.machine_kinds:  # an unsupported Cluster, whose only note gives the reason
             left_out.append(ClusterNote(str(cluster), f"left out: {cluster.notes[0]}"))
         elif cluster_name in (None, cluster.name, str(cluster)):
             chosen.append(cluster)
         else:
             left_out.append(ClusterNote(str(cluster), "left out: not selected by --cluster"))
 
-    for note in merged(left_out):
-        say(note)
+    for note in merge_notes(left_out):
+        print_message(note)
     if not chosen:
         subject = f"Cluster {cluster_name}" if cluster_name else "Cluster"
-        raise Problem(Exit.REFUSED, f"found no supported {subject}. Next: check --context and --cluster")
-    return storage.with_storage(client, chosen, access)
+        raise CommandError(Exit.REFUSED, f"found no supported {subject}. Next: check --context and --cluster")
+    return storage.add_detected_storage(client, chosen, access)
 
 
-def write(site: Path, content: str, then: Callable[[], None] | None = None) -> None:
+def write_config(site: Path, content: str, then: Callable[[], None] | None = None) -> None:
     """Create the config file, and call `then`.
 
     If the file is invalid or `then` fails, the file is removed, so that the command can be repeated.
@@ -102,9 +102,9 @@ def write(site: Path, content: str, then: Callable[[], None] | None = None) -> N
         with site.open("x", encoding="utf-8") as file:
             file.write(content)
     except FileExistsError as error:
-        raise Problem(Exit.REFUSED, f"{site} already exists. Next: edit it, or add --site FILE") from error
+        raise CommandError(Exit.REFUSED, f"{site} already exists. Next: edit it, or add --site FILE") from error
     except OSError as error:
-        raise Problem(Exit.REFUSED, f"{site}: cannot be written ({error.strerror})") from error
+        raise CommandError(Exit.REFUSED, f"{site}: cannot be written ({error.strerror})") from error
 
     try:
         load_site(site)

@@ -4,59 +4,61 @@ Argo Events needs a Sensor to be in the namespace of its EventBus. A bus in the 
 one in the namespace of Argo Events itself. Without either, the config file disables events.
 """
 
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, NotFound, NotServed
-from guards.kube.fields import label, text
+from guards.kube.fields import get_label, get_str
 from guards.kube.ports import Object
-from workflows.doctor.kinds import EVENT_BUS, EVERYWHERE, SENSOR
-from workflows.holding.deployments import container_of
-from workflows.manifests.metadata import PART_OF
-from workflows.sensor import NAME, runs_namespace
+from workflows.doctor.kinds import ALL_NAMESPACES, EVENT_BUS, SENSOR
+from workflows.holding.deployments import find_container
+from workflows.manifests.metadata import PART_OF_LABELS
+from workflows.sensor import TRIGGER_NAME, runs_namespace
 from workflows.site import EventBus
 
 USUAL_NAMESPACE = "argo-events"
-WITHOUT_EVENTS = "so a control-plane commit waits up to ten minutes for the backstop, or for: capi-rollout submit"
+NO_EVENTS_CONSEQUENCE = (
+    "so a control-plane commit waits up to ten minutes for the backstop, or for: capi-rollout submit"
+)
 
 
-def detect(client: Client, controllers: list[Object], argo_namespace: str) -> tuple[EventBus | None, str]:
+def choose_event_bus(client: Client, controllers: list[Object], argo_namespace: str) -> tuple[EventBus | None, str]:
     """Return the bus, if there is one to use, and a note for the user, which may be empty."""
     try:
         local_buses = _list_bus_names(client, argo_namespace)
     except NotServed:
-        return None, f"Argo Events is not installed, {WITHOUT_EVENTS}"
+        return None, f"Argo Events is not installed, {NO_EVENTS_CONSEQUENCE}"
     if local_buses:
         return EventBus(name=_choose_bus(local_buses[argo_namespace])), ""
 
     try:
-        all_buses = _list_bus_names(client, EVERYWHERE)
+        all_buses = _list_bus_names(client, ALL_NAMESPACES)
     except Forbidden:
         all_buses = {}
     # Whoever can create a pod in the Sensor's namespace can use its ServiceAccount to start runs. So a bus in an
     # application's namespace is never chosen, and only mentioned in the note.
     for namespace in (*_namespaces_of_argo_events(controllers), USUAL_NAMESPACE):
-        if namespace in all_buses and not other_installation(client, namespace, argo_namespace):
+        if namespace in all_buses and not find_other_installation(client, namespace, argo_namespace):
             bus = EventBus(name=_choose_bus(all_buses[namespace]), namespace=namespace)
             note = f"The Sensor and the EventSource go beside EventBus {namespace}/{bus.name}"
             return bus, f"{note}; runs, in {argo_namespace}."
 
-    note = f"Namespace {argo_namespace} has no EventBus, {WITHOUT_EVENTS}"
+    note = f"Namespace {argo_namespace} has no EventBus, {NO_EVENTS_CONSEQUENCE}"
     if all_buses:
         setting = "events: {enabled: true, eventBus: {name: NAME, namespace: NAMESPACE}}"
-        note += f"\nTo use a bus in {few(sorted(all_buses))}, set in the config file: {setting}"
+        note += f"\nTo use a bus in {join_truncated(sorted(all_buses))}, set in the config file: {setting}"
     return None, note
 
 
-def other_installation(client: Client, namespace: str, argo_namespace: str) -> str:
+def find_other_installation(client: Client, namespace: str, argo_namespace: str) -> str:
     """Return the runs' namespace of another installation whose Sensor is in `namespace`, or "".
 
     Two cannot share a namespace, because their Sensors, EventSources and ServiceAccounts have the same names.
     """
     try:
-        sensor = client.get(SENSOR, namespace, NAME)
+        sensor = client.get(SENSOR, namespace, TRIGGER_NAME)
     except (Forbidden, NotFound, NotServed):
         return ""
-    is_exported = all(label(sensor, key) == value for key, value in PART_OF.items())
+    is_exported = all(get_label(sensor, key) == value for key, value in PART_OF_LABELS.items())
     if is_exported and runs_namespace(sensor) != argo_namespace:
         return runs_namespace(sensor)
     return ""
@@ -65,7 +67,7 @@ def other_installation(client: Client, namespace: str, argo_namespace: str) -> s
 def _list_bus_names(client: Client, namespace: str) -> dict[str, list[str]]:
     names: dict[str, list[str]] = {}
     for bus in client.list(EVENT_BUS, namespace, "", dict):
-        names.setdefault(text(bus, "metadata", "namespace"), []).append(text(bus, "metadata", "name"))
+        names.setdefault(get_str(bus, "metadata", "namespace"), []).append(get_str(bus, "metadata", "name"))
     return names
 
 
@@ -76,7 +78,7 @@ def _choose_bus(names: list[str]) -> str:
 def _namespaces_of_argo_events(deployments: list[Object]) -> list[str]:
     # The Deployments that Argo Events creates for Sensors and EventSources have its image too, and an owner.
     return [
-        text(deployment, "metadata", "namespace")
+        get_str(deployment, "metadata", "namespace")
         for deployment in deployments
-        if container_of(deployment, "argo-events") and not deployment["metadata"].get("ownerReferences")
+        if find_container(deployment, "argo-events") and not deployment["metadata"].get("ownerReferences")
     ]

@@ -7,23 +7,23 @@ from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, Kind
 from guards.kube.api.client import Client
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
-from guards.kube.capi.control_planes.served import first_served
-from guards.kube.capi.references import Reference, reference
+from guards.kube.capi.control_planes.served import request_first_served
+from guards.kube.capi.references import Reference, parse_reference
 from guards.kube.errors import Malformed, NotServed
-from guards.kube.fields import label, text
+from guards.kube.fields import get_label, get_str
 from guards.kube.ports import Object
 from guards.shared.naming import CLUSTER_LABEL
 from guards.shared.storage import Entry
-from workflows.doctor.kinds import EVERYWHERE
-from workflows.holding.deployments import provider_deployments
+from workflows.doctor.kinds import ALL_NAMESPACES
+from workflows.holding.deployments import find_provider_deployments
 from workflows.init import advice, management, talosctl
-from workflows.init.hosts import notes_on_hosts
+from workflows.init.hosts import note_hosts_without_bmc
 from workflows.site import Site
 from workflows.site.clusters import Exempt
 from workflows.site.installation import EventBus
 from workflows.terminal.notes import ClusterNote
 
-WORKER_TEMPLATE = ("spec", "template", "spec", "infrastructureRef")
+WORKER_TEMPLATE_PATH = ("spec", "template", "spec", "infrastructureRef")
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,7 @@ class Cluster:
 
     namespace: str
     name: str
-    machines: tuple[Kind, ...]
+    machine_kinds: tuple[Kind, ...]
     """The Cluster's infrastructure machine kinds, starting with the kind that the control plane uses.
 
     Empty for an unsupported Cluster.
@@ -40,13 +40,13 @@ class Cluster:
     enforce: bool = True
     notes: tuple[str, ...] = ()
     """Notes on why the Cluster is unsupported or cannot be gated, and on the edits that its manifests need."""
-    provider: str = registry.DEFAULT
+    provider: str = registry.DEFAULT_PROVIDER
     service_account: str | None = None
     """The ServiceAccount that the control-plane provider runs as, for `controlPlaneServiceAccount`.
 
     None if it is the provider's default, or if the admission gate does not need it.
     """
-    talos: talosctl.Release = talosctl.TESTED
+    talos: talosctl.Release = talosctl.TESTED_RELEASE
     """The newest Talos version of this Cluster, used to choose the talosctl image tag.
 
     Ignored if it does not use Talos.
@@ -69,13 +69,13 @@ class Runs:
     notes: tuple[str, ...] = ()
 
 
-def notes_of(clusters: Iterable[Cluster]) -> Iterator[ClusterNote]:
+def collect_notes(clusters: Iterable[Cluster]) -> Iterator[ClusterNote]:
     for cluster in clusters:
         for note in cluster.notes:
             yield ClusterNote(str(cluster), note)
 
 
-def clusters(client: Client, controllers: list[Object], site: Site | None = None) -> Iterator[Cluster]:
+def discover_clusters(client: Client, controllers: list[Object], site: Site | None = None) -> Iterator[Cluster]:
     """Yield every Cluster. `controllers` are the Deployments of the management cluster.
 
     If a config file exists already, pass it as `site`. The notes then omit advice that it makes needless, such as a
@@ -88,7 +88,7 @@ def clusters(client: Client, controllers: list[Object], site: Site | None = None
             yield reader.read(cluster)
         except (Malformed, NotServed) as error:
             # One broken Cluster must not keep the others out of the file.
-            yield Cluster(namespace, name, machines=(), notes=(str(error),))
+            yield Cluster(namespace, name, machine_kinds=(), notes=(str(error),))
 
 
 class _ClusterReader:
@@ -105,7 +105,7 @@ class _ClusterReader:
 
     def list_all(self, kind: Kind) -> list[Object]:
         if kind not in self._objects_by_kind:
-            self._objects_by_kind[kind] = self._client.list(kind, EVERYWHERE, "", dict)
+            self._objects_by_kind[kind] = self._client.list(kind, ALL_NAMESPACES, "", dict)
         return self._objects_by_kind[kind]
 
     def read(self, cluster: Object) -> Cluster:
@@ -114,25 +114,27 @@ class _ClusterReader:
         workers = self._list_members(MACHINE_DEPLOYMENT, namespace, name)
         machines = self._list_members(MACHINE, namespace, name)
         adapter, control_plane = self._find_control_plane(cluster)
-        if reason := advice.left_out(cluster, adapter, control_plane, workers):
-            return Cluster(namespace, name, machines=(), notes=(reason,))
+        if reason := advice.explain_omission(cluster, adapter, control_plane, workers):
+            return Cluster(namespace, name, machine_kinds=(), notes=(reason,))
 
         exempt = self._exemptions.get((namespace, name), Exempt())
-        templates = [reference(pool, *WORKER_TEMPLATE) for pool in workers]
+        templates = [parse_reference(pool, *WORKER_TEMPLATE_PATH) for pool in workers]
         if adapter is None:
-            notes = list(advice.workers_only(cluster, enforce=self._can_gate))
+            notes = list(advice.workers_only_notes(cluster, enforce=self._can_gate))
             notes += _worker_edits(cluster, workers, exempt, enforce=self._can_gate)
             kinds = self._machine_kinds(templates)
-            return Cluster(namespace, name, kinds, enforce=self._can_gate, notes=tuple(notes), provider=registry.OTHER)
+            return Cluster(
+                namespace, name, kinds, enforce=self._can_gate, notes=tuple(notes), provider=registry.OTHER_PROVIDER
+            )
 
-        templates.insert(0, reference(control_plane, *adapter.infrastructure_path))
-        providers = provider_deployments(adapter, self._controllers, namespace)
-        enforce, notes = advice.gating(adapter, control_plane, machines, providers, self._can_gate)
+        templates.insert(0, parse_reference(control_plane, *adapter.infrastructure_path))
+        providers = find_provider_deployments(adapter, self._controllers, namespace)
+        enforce, notes = advice.decide_enforce_mode(adapter, control_plane, machines, providers, self._can_gate)
         if not exempt.control_plane:
-            notes += advice.strategy_edits(cluster, control_plane, adapter, enforce=enforce)
+            notes += advice.suggest_strategy_edits(cluster, control_plane, adapter, enforce=enforce)
         notes += _worker_edits(cluster, workers, exempt, enforce=enforce)
         if enforce and not self._reboots_hosts:
-            notes += notes_on_hosts(self._client, machines)
+            notes += note_hosts_without_bmc(self._client, machines)
 
         return Cluster(
             namespace,
@@ -140,16 +142,17 @@ class _ClusterReader:
             enforce=enforce,
             notes=tuple(notes),
             provider=adapter.provider,
-            service_account=advice.service_account(adapter, providers),
-            talos=talosctl.release(adapter, control_plane, machines),
-            machines=self._machine_kinds(templates),
+            service_account=advice.custom_service_account(adapter, providers),
+            talos=talosctl.find_newest_release(adapter, control_plane, machines),
+            machine_kinds=self._machine_kinds(templates),
         )
 
     def _list_members(self, kind: Kind, namespace: str, cluster_name: str) -> list[Object]:
         return [
             member
             for member in self.list_all(kind)
-            if label(member, CLUSTER_LABEL) == cluster_name and text(member, "metadata", "namespace") == namespace
+            if get_label(member, CLUSTER_LABEL) == cluster_name
+            and get_str(member, "metadata", "namespace") == namespace
         ]
 
     def _find_control_plane(self, cluster: Object) -> tuple[Adapter | None, Object]:
@@ -157,13 +160,13 @@ class _ClusterReader:
 
         The adapter is None for an unsupported kind, and the object is empty if it does not exist.
         """
-        target = reference(cluster, "spec", "controlPlaneRef")
-        adapters = registry.of_kind(target.kind)
+        target = parse_reference(cluster, "spec", "controlPlaneRef")
+        adapters = registry.adapters_for_kind(target.kind)
         if not adapters:
             return None, {}
 
-        adapter, control_planes = first_served(adapters, lambda adapter: (adapter, self.list_all(adapter.kind)))
-        namespace = text(cluster, "metadata", "namespace")
+        adapter, control_planes = request_first_served(adapters, lambda adapter: (adapter, self.list_all(adapter.kind)))
+        namespace = get_str(cluster, "metadata", "namespace")
         for control_plane in control_planes:
             if _namespace_and_name(control_plane) == (namespace, target.name):
                 return adapter, control_plane
@@ -176,9 +179,9 @@ class _ClusterReader:
 
 def _worker_edits(cluster: Object, workers: list[Object], exempt: Exempt, *, enforce: bool) -> Iterator[str]:
     for pool in workers:
-        if text(pool, "metadata", "name") not in exempt.machine_deployments:
-            yield from advice.strategy_edits(cluster, pool, enforce=enforce)
+        if get_str(pool, "metadata", "name") not in exempt.machine_deployments:
+            yield from advice.suggest_strategy_edits(cluster, pool, enforce=enforce)
 
 
 def _namespace_and_name(resource: Object) -> tuple[str, str]:
-    return text(resource, "metadata", "namespace"), text(resource, "metadata", "name")
+    return get_str(resource, "metadata", "namespace"), get_str(resource, "metadata", "name")

@@ -7,19 +7,19 @@ from guards import __version__
 from guards.exits import Exit
 from workflows.site import Image
 from workflows.site.forms import OBJECT_NAME
-from workflows.site.installation import PLACEHOLDER
-from workflows.terminal.problem import Problem
+from workflows.site.installation import PLACEHOLDER_IMAGE
+from workflows.terminal.problem import CommandError
 
-EXAMPLE = f"{PLACEHOLDER}:{__version__}"
-RELEASED = Path(__file__).with_name("released_image.txt")
+EXAMPLE_REFERENCE = f"{PLACEHOLDER_IMAGE}:{__version__}"
+RELEASED_IMAGE_FILE = Path(__file__).with_name("released_image.txt")
 """Holds NAME:TAG@DIGEST. Only the wheel of a release has this file: see hatch_build.py."""
 
 
-def released() -> Image | None:
+def read_released_image() -> Image | None:
     """Return the image of this release, or None in a build from source."""
-    if not RELEASED.exists():
+    if not RELEASED_IMAGE_FILE.exists():
         return None
-    return parse(RELEASED.read_text(encoding="utf-8").strip())
+    return parse(RELEASED_IMAGE_FILE.read_text(encoding="utf-8").strip())
 
 
 def parse(reference: str) -> Image:
@@ -30,13 +30,15 @@ def parse(reference: str) -> Image:
         name, tag, digest = parts.groups() if parts else ("", "", None)
         return Image(name=name, tag=tag, digest=digest)
     except ValueError as error:
-        expected = f"REGISTRY/NAME:TAG[@DIGEST], such as {EXAMPLE}"
-        raise Problem(Exit.USAGE, f"--image is {reference!r}, expected {expected}") from error
+        expected = f"REGISTRY/NAME:TAG[@DIGEST], such as {EXAMPLE_REFERENCE}"
+        raise CommandError(Exit.USAGE, f"--image is {reference!r}, expected {expected}") from error
 
 
-def pull_secrets(names: list[str] | None) -> tuple[str, ...]:
+def validate_pull_secrets(names: list[str] | None) -> tuple[str, ...]:
     """Return the distinct values of --image-pull-secret."""
     for name in names or ():
         if not re.fullmatch(OBJECT_NAME, name):
-            raise Problem(Exit.USAGE, f"--image-pull-secret is {name!r}, expected a Secret's name without a namespace")
+            raise CommandError(
+                Exit.USAGE, f"--image-pull-secret is {name!r}, expected a Secret's name without a namespace"
+            )
     return tuple(dict.fromkeys(names or ()))

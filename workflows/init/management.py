@@ -4,16 +4,16 @@ from guards.kube.access import WORKFLOW, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, NotFound, NotServed
 from guards.kube.ports import Object
-from workflows.doctor.kinds import DEPLOYMENT, EVERYWHERE, NAMESPACE, POLICY
+from workflows.doctor.kinds import ALL_NAMESPACES, DEPLOYMENT, NAMESPACE, POLICY
 from workflows.site.installation import Argo
 
 DEFAULT_NAMESPACE = Argo().namespace
 
 
-def deployments(client: Client) -> list[Object]:
+def list_deployments(client: Client) -> list[Object]:
     """Return all Deployments, or none if the user may not list them."""
     try:
-        return client.list(DEPLOYMENT, EVERYWHERE, "", dict)
+        return client.list(DEPLOYMENT, ALL_NAMESPACES, "", dict)
     except (Forbidden, NotServed):
         return []
 
@@ -24,7 +24,7 @@ def has_argo(client: Client) -> bool:
 
 def can_gate(client: Client) -> bool:
     """Return whether Kubernetes is new enough to have ValidatingAdmissionPolicies."""
-    return _is_served(client, POLICY, EVERYWHERE)
+    return _is_served(client, POLICY, ALL_NAMESPACES)
 
 
 def _is_served(client: Client, kind: Kind, namespace: str) -> bool:
@@ -38,10 +38,10 @@ def _is_served(client: Client, kind: Kind, namespace: str) -> bool:
     return True
 
 
-def lacks_namespace(client: Client, namespace: str) -> bool:
+def is_namespace_missing(client: Client, namespace: str) -> bool:
     """Return whether the namespace is known not to exist."""
     try:
-        client.get(NAMESPACE, EVERYWHERE, namespace)
+        client.get(NAMESPACE, ALL_NAMESPACES, namespace)
     except NotFound:
         return True
     except Forbidden:

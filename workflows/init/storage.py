@@ -8,28 +8,28 @@ from functools import partial
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError
 from workflows.connect.detect import detect
-from workflows.connect.workload import Workload
+from workflows.connect.workload import WorkloadCluster
 from workflows.init.found import Cluster
-from workflows.terminal.problem import Problem
+from workflows.terminal.problem import CommandError
 
-AT_ONCE = 16
-UNREAD = "the workload cluster could not be read. `connect` will look for its storage, or say why it cannot"
-Access = tuple[str | None, str | None]
+MAX_THREADS = 16
+UNREACHABLE_NOTE = "the workload cluster could not be read. `connect` will look for its storage, or say why it cannot"
+WorkloadAccess = tuple[str | None, str | None]
 """The operator's kubeconfig and context of the workload cluster, in place of Cluster API's kubeconfig."""
 
 
-def with_storage(management: Client, clusters: Sequence[Cluster], access: Access) -> list[Cluster]:
+def add_detected_storage(management: Client, clusters: Sequence[Cluster], access: WorkloadAccess) -> list[Cluster]:
     """Return the Clusters with their storage systems, and with notes about them."""
-    with ThreadPoolExecutor(AT_ONCE) as threads:
+    with ThreadPoolExecutor(MAX_THREADS) as threads:
         return list(threads.map(partial(_detect_storage, management, access), clusters))
 
 
-def _detect_storage(management: Client, access: Access, cluster: Cluster) -> Cluster:
+def _detect_storage(management: Client, access: WorkloadAccess, cluster: Cluster) -> Cluster:
     if not cluster.enforce:
         return cluster
     try:
-        with Workload(management, cluster.namespace, cluster.name).opened(*access) as client:
+        with WorkloadCluster(management, cluster.namespace, cluster.name).open_client(*access) as client:
             detected = detect(client)
-    except (KubeError, Problem):
-        return replace(cluster, notes=(*cluster.notes, UNREAD))
+    except (KubeError, CommandError):
+        return replace(cluster, notes=(*cluster.notes, UNREACHABLE_NOTE))
     return replace(cluster, storage=detected.systems, notes=(*cluster.notes, *detected.notes(held=True)))

@@ -6,15 +6,15 @@ from datetime import timedelta
 
 from guards.kube.access import Kind
 from guards.kube.capi.control_planes import registry
-from guards.probes.hosts import READERS
+from guards.probes.hosts import INVENTORY_READERS
 from guards.shared.durations import format_duration
-from workflows.connect.detect import proposal
+from workflows.connect.detect import format_storage_entry
 from workflows.init import talosctl
 from workflows.init.found import Cluster, Runs
 from workflows.site import EventBus, Image
 
 SCHEMA_FILE = "rollout.schema.json"
-FILE = """\
+CONFIG_TEMPLATE = """\
 # yaml-language-server: $schema={schema}
 # `capi-rollout export` generates overlay/ from this file. `capi-rollout install` also applies it.
 # Optional keys: docs/configuration.md. Paths under docs/ are in the repository that you installed from.
@@ -59,18 +59,22 @@ backstop: continue           # start missed runs, and continue interrupted ones:
 #   receiver: ntfy           # or slack, discord, webhook, alertmanager
 #   secret: capi-rollout-notify  # in argo.namespace, with the key `url`
 """
-BACKSTOP = (
+BACKSTOP_NOTE = (
     "backstop: continue. Every ten minutes, a CronWorkflow starts a run for a control-plane change of the last seven "
     "days that has had none, and continues a rollout after a lost pod, a full Workflow or a lifted hold. It undoes no "
     "stop, and starts no run for a worker-only commit."
 )
-NOBODY = "warning: nobody would be notified when a rollout fails or waits. Set `notify` in the file (docs/alerts.md)."
-HOSTS = "  hosts: true                # each freed host comes back; Sidero needs a ClusterRole: docs/compatibility.md\n"
-PULL_SECRETS = """\
+NO_NOTIFY_WARNING = (
+    "warning: nobody would be notified when a rollout fails or waits. Set `notify` in the file (docs/alerts.md)."
+)
+HOSTS_LINE = (
+    "  hosts: true                # each freed host comes back; Sidero needs a ClusterRole: docs/compatibility.md\n"
+)
+PULL_SECRETS_SECTION = """\
 podTemplate:
   imagePullSecrets: {}  # in argo.namespace
 """
-REBOOTS = """\
+REBOOTS_SECTION = """\
 hosts:
   rebootFreed: false         # true: reboot a freed host without a BMC, so that Sidero wipes it: docs/hosts.md
 
@@ -89,16 +93,16 @@ def site(  # noqa: PLR0913 - a parameter is a part of the file
     """Return the text of the config file. Names are quoted, because YAML would read `no` or `2024` as another type."""
     kinds: list[Kind] = []
     for cluster in clusters:
-        kinds += cluster.machines
-    bare_metal = any((kind.group, f"{kind.name}Template") in READERS for kind in kinds)
+        kinds += cluster.machine_kinds
+    bare_metal = any((kind.group, f"{kind.name}Template") in INVENTORY_READERS for kind in kinds)
     uses_sidero = any(kind.name == "MetalMachine" for kind in kinds)
     secrets = [{"name": name} for name in pull_secrets]
 
-    return FILE.format(
-        pull_secrets=PULL_SECRETS.format(json.dumps(secrets)) if secrets else "",
-        reboots=REBOOTS if uses_sidero else "",
+    return CONFIG_TEMPLATE.format(
+        pull_secrets=PULL_SECRETS_SECTION.format(json.dumps(secrets)) if secrets else "",
+        reboots=REBOOTS_SECTION if uses_sidero else "",
         schema=SCHEMA_FILE,
-        hosts=HOSTS if bare_metal else "",
+        hosts=HOSTS_LINE if bare_metal else "",
         namespace=json.dumps(runs.namespace),
         instance=f"instanceID: {json.dumps(runs.instance_id)}" if runs.instance_id else "# instanceID: NAME",
         image=image,
@@ -122,12 +126,12 @@ def _render_bus(bus: EventBus) -> str:
 def _render_talosctl(clusters: Sequence[Cluster]) -> str:
     releases = []
     for cluster in clusters:
-        adapter = registry.of_provider(cluster.provider)
+        adapter = registry.adapter_for_provider(cluster.provider)
         if adapter and adapter.uses_talos:
             releases.append(cluster.talos)
     if not releases:
         return ""
-    setting = f"talosctl: {{tag: {talosctl.tag(releases)}}}"
+    setting = f"talosctl: {{tag: {talosctl.format_image_tag(releases)}}}"
     return f"  {setting:<26} # the Talos configuration is valid; `capi-rollout doctor` checks the tag\n"
 
 
@@ -141,7 +145,7 @@ def _cluster_lines(cluster: Cluster) -> Iterator[str]:
         yield "    enforce: false           # cannot be gated"
 
     yield "    infrastructure:          # machine kinds that a run may read"
-    for kind in cluster.machines:
+    for kind in cluster.machine_kinds:
         api = f"group: {kind.group}, version: {kind.versions[0]}"
         yield f"      - {{{api}, machines: {kind.name}, templates: {kind.name}Template}}"
 
@@ -149,7 +153,7 @@ def _cluster_lines(cluster: Cluster) -> Iterator[str]:
         hint = "detected; choose disks and uncomment" if cluster.storage else "storage systems on the machines"
         yield f"    storage:                 # {hint}: docs/storage.md"
         for entry in cluster.storage:
-            yield f"    #   {proposal(entry)}"
+            yield f"    #   {format_storage_entry(entry)}"
         yield "    volumes:                 # what protects other volumes; `capi-rollout doctor` prints the lines"
 
 

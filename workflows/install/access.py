@@ -12,19 +12,19 @@ from guards.exits import Exit
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError
 from workflows.connect import objects
-from workflows.connect.accounts import described
+from workflows.connect.accounts import describe_grant
 from workflows.connect.connection import Connector, Preview
-from workflows.connect.request import Request, require_url
-from workflows.connect.workload import Workload
-from workflows.install.steps import Step
+from workflows.connect.request import ConnectRequest, require_url
+from workflows.connect.workload import WorkloadCluster
+from workflows.install.steps import InstallStep
 from workflows.site import Cluster, Site
-from workflows.terminal.console import Problem, say
+from workflows.terminal.console import CommandError, print_message
 from workflows.terminal.notes import ClusterNote
 from workflows.yamls.header import was_exported_by_a_program
 
 
 @dataclass(frozen=True, slots=True)
-class Route:
+class WorkloadRoute:
     """The flags that say how to reach a workload cluster."""
 
     kubeconfig: str | None = None
@@ -32,23 +32,23 @@ class Route:
     server: str | None = None
 
     def require_one_cluster(self, site: Site) -> None:
-        """Raise `Problem` if the flags are invalid, or are given although several clusters need connecting."""
+        """Raise `CommandError` if the flags are invalid, or are given although several clusters need connecting."""
         require_url(self.server)
-        has_flags = self != Route()
+        has_flags = self != WorkloadRoute()
         if has_flags and len(site.enforced) > 1:
             advice = "pass --no-connect instead, and run `capi-rollout connect` for each cluster"
             cause = "--workload-kubeconfig, --workload-context and --server describe one cluster, but there are several"
-            raise Problem(Exit.USAGE, f"{cause}. Next: {advice}")
+            raise CommandError(Exit.USAGE, f"{cause}. Next: {advice}")
 
 
 def connect_step(
-    client: Client, site: Site, root: Path, cluster: Cluster, route: Route
-) -> tuple[Step, list[ClusterNote]]:
+    client: Client, site: Site, root: Path, cluster: Cluster, route: WorkloadRoute
+) -> tuple[InstallStep, list[ClusterNote]]:
     """Return the step that connects a cluster, with its warnings and the notes on its storage."""
     may_lack_hooks = was_exported_by_a_program(root)
-    request = Request(
+    request = ConnectRequest(
         site,
-        home=site.argo.namespace,
+        runs_namespace=site.argo.namespace,
         namespace=cluster.namespace,
         name=cluster.name,
         cluster=cluster,
@@ -58,51 +58,63 @@ def connect_step(
 
     details = []
     for account in request.accounts:
-        details += [f"{account.name} may {described(grant)}" for grant in account.grants]
-    details += map(str, objects.removals(preview.wanted, preview.live))
-    secrets = ", ".join(f"{request.home}/{account.secret}" for account in request.accounts)
+        details += [f"{account.name} may {describe_grant(grant)}" for grant in account.grants]
+    details += map(str, objects.plan_deletions(preview.desired, preview.live))
+    secrets = ", ".join(f"{request.runs_namespace}/{account.secret}" for account in request.accounts)
     details.append(f"store each account's kubeconfig on the management cluster: Secret {secrets}")
 
     name = f"{cluster.namespace}/{cluster.name}"
     shown_notes = [f"{name}: {note}" for note in storage_notes]
     run = partial(_run_request, client, request, route, warnings=preview.warnings, notes=shown_notes, store_only=False)
-    step = Step(f"Give runs their own ServiceAccounts in cluster {name}", run, tuple(details))
+    step = InstallStep(f"Give runs their own ServiceAccounts in cluster {name}", run, tuple(details))
     warnings = [f"warning: {warning}" for warning in preview.warnings]
     return step, [ClusterNote(name, note) for note in (*warnings, *storage_notes)]
 
 
-def disconnect_step(client: Client, site: Site, cluster: Cluster, route: Route, *, store_only: bool) -> Step:
+def disconnect_step(
+    client: Client, site: Site, cluster: Cluster, route: WorkloadRoute, *, store_only: bool
+) -> InstallStep:
     """Return the step that undoes `connect`. With `store_only`, the accounts stay in the workload cluster."""
-    request = Request(site, home=site.argo.namespace, namespace=cluster.namespace, name=cluster.name, cluster=None)
-    details = [f"delete its kubeconfigs in namespace {request.home}"]
+    request = ConnectRequest(
+        site, runs_namespace=site.argo.namespace, namespace=cluster.namespace, name=cluster.name, cluster=None
+    )
+    details = [f"delete its kubeconfigs in namespace {request.runs_namespace}"]
     if not store_only:
         preview, _ = _preview_request(client, request, route)
-        details += (f"workload cluster: {removal}" for removal in objects.removals((), preview.live))
+        details += (f"workload cluster: {removal}" for removal in objects.plan_deletions((), preview.live))
     run = partial(_run_request, client, request, route, warnings=[], notes=[], store_only=store_only)
-    return Step(f"Remove the access to cluster {cluster.namespace}/{cluster.name}", run, tuple(details))
+    return InstallStep(f"Remove the access to cluster {cluster.namespace}/{cluster.name}", run, tuple(details))
 
 
-def _preview_request(client: Client, request: Request, route: Route) -> tuple[Preview, list[str]]:
+def _preview_request(client: Client, request: ConnectRequest, route: WorkloadRoute) -> tuple[Preview, list[str]]:
     """Return what `connect` would change, and its notes on the cluster's storage."""
-    workload = Workload(client, request.namespace, request.name)
-    connector = Connector(workload, request.home, partial(_reject_new_warnings, []), say, request.may_lack_hooks)
+    workload = WorkloadCluster(client, request.namespace, request.name)
+    connector = Connector(
+        workload, request.runs_namespace, partial(_reject_new_warnings, []), print_message, request.may_lack_hooks
+    )
     try:
-        with workload.opened(route.kubeconfig, route.context) as workload_client:
-            preview = connector.examine(workload_client, request.accounts, store_only=False)
+        with workload.open_client(route.kubeconfig, route.context) as workload_client:
+            preview = connector.preview_changes(workload_client, request.accounts, store_only=False)
             return preview, request.storage_notes(workload_client)
-    except (Problem, KubeError) as error:
-        say(f"Nothing was changed. To leave cluster {workload} to `capi-rollout connect`, pass --no-connect.")
-        raise Problem(error.exit, str(error)) from error
+    except (CommandError, KubeError) as error:
+        print_message(f"Nothing was changed. To leave cluster {workload} to `capi-rollout connect`, pass --no-connect.")
+        raise CommandError(error.exit, str(error)) from error
 
 
 def _run_request(  # noqa: PLR0913 - the request, and what was shown of it
-    client: Client, request: Request, route: Route, warnings: list[str], notes: list[str], *, store_only: bool
+    client: Client,
+    request: ConnectRequest,
+    route: WorkloadRoute,
+    warnings: list[str],
+    notes: list[str],
+    *,
+    store_only: bool,
 ) -> None:
     """Carry out the request. `warnings` and `notes` are those that the operator has already seen."""
 
     def print_if_new(line: str) -> None:
         if line not in notes:
-            say(f"   {line}")
+            print_message(f"   {line}")
 
     access = route.kubeconfig, route.context
     check_warnings = partial(_reject_new_warnings, warnings)
@@ -113,4 +125,4 @@ def _reject_new_warnings(shown_warnings: list[str], warnings: list[str]) -> None
     """Refuse a warning that the operator has not seen, and so has not agreed to."""
     for warning in warnings:
         if warning not in shown_warnings:
-            raise Problem(Exit.REFUSED, f"the cluster has changed since you agreed: {warning}")
+            raise CommandError(Exit.REFUSED, f"the cluster has changed since you agreed: {warning}")

@@ -13,66 +13,66 @@ from guards.kube.errors import KubeError
 from guards.kube.ports import Object
 from guards.shared.durations import parse_duration
 from workflows.doctor.checks import sync_period
-from workflows.doctor.checks.gate import namespace_label
-from workflows.doctor.checks.providers import control_plane_gap
-from workflows.doctor.collect import read
-from workflows.doctor.facts import Facts
+from workflows.doctor.checks.gate import check_namespace_label
+from workflows.doctor.checks.providers import find_control_plane_gap
+from workflows.doctor.collect import collect_stored_objects
+from workflows.doctor.facts import DoctorFacts
 from workflows.init import argo, config_file, found, image, register, text
-from workflows.init.storage import Access
-from workflows.install.steps import Step
+from workflows.init.storage import WorkloadAccess
+from workflows.install.steps import InstallStep
 from workflows.site import Cluster, Image, Site
 from workflows.terminal.notes import ClusterNote, Note
 from workflows.terminal.options import load_site
-from workflows.terminal.problem import Problem
+from workflows.terminal.problem import CommandError
 
-NO_IMAGE = """\
+NO_IMAGE_MESSAGE = """\
 this build has no step image, because it is not a released wheel. Nothing was changed. Next: in a clone, build one
   docker build --platform linux/amd64 -f ci/image/Containerfile -t "$IMAGE" . && docker push "$IMAGE"
 and repeat this command with --image "$IMAGE". If the management cluster runs on Arm, build for linux/arm64"""
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class InstallFlags:
     """The flags of `install` that determine a new config file, or that an existing file must agree with."""
 
     path: Path
     image: Image | None
     cluster: str | None
     namespace: str | None
-    applies: bool
+    applies_manifests: bool
     """Whether `install` applies the manifests itself. False with --no-apply."""
     shortens_sync_period: bool
-    access: Access = (None, None)
+    access: WorkloadAccess = (None, None)
     """The kubeconfig and the context with which to read the workload cluster."""
     pull_secrets: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class Config:
+class PreparedConfig:
     """The config to install, with the notes that the operator sees before agreeing."""
 
     site: Site
-    steps: tuple[Step, ...]
+    steps: tuple[InstallStep, ...]
     """The step that writes the file, if it is new."""
     notes: tuple[Note, ...]
 
 
-def new(client: Client, controllers: list[Object], flags: Asked) -> Config:
+def prepare_new(client: Client, controllers: list[Object], flags: InstallFlags) -> PreparedConfig:
     """Return the config that `init` would write, with the step that writes it."""
-    step_image = flags.image or image.released()
+    step_image = flags.image or image.read_released_image()
     if step_image is None:
-        raise Problem(Exit.USAGE, NO_IMAGE)
+        raise CommandError(Exit.USAGE, NO_IMAGE_MESSAGE)
 
-    clusters = config_file.clusters(client, controllers, flags.cluster, flags.access)
-    argo_settings = argo.detect(client, controllers, flags.namespace)
+    clusters = config_file.choose_clusters(client, controllers, flags.cluster, flags.access)
+    argo_settings = argo.detect_settings(client, controllers, flags.namespace)
 
     gated_providers = [cluster.provider for cluster in clusters if cluster.enforce]
-    period = sync_period.detect(controllers, gated_providers)
+    period = sync_period.detect_sync_period(controllers, gated_providers)
     if period and flags.shortens_sync_period and gated_providers:
         # The file states the period that the controllers will have after the installation.
-        period = min(period, parse_duration(sync_period.RECOMMENDED))
+        period = min(period, parse_duration(sync_period.RECOMMENDED_PERIOD))
 
-    bundle = flags.applies or register.is_established(client)
+    bundle = flags.applies_manifests or register.is_crd_established(client)
     content = text.site(
         argo_settings, clusters, step_image, bundle=bundle, sync_period=period, pull_secrets=flags.pull_secrets
     )
@@ -83,13 +83,13 @@ def new(client: Client, controllers: list[Object], flags: Asked) -> Config:
         draft.write_text(content, encoding="utf-8")
         site = load_site(draft, for_export=True)
 
-    write = partial(config_file.write, flags.path, content)
-    details = (*_summarize_config(read(client, site)), text.BACKSTOP)
-    step = Step(f"Write {flags.path}", write, details)
-    return Config(site, steps=(step,), notes=(*found.notes_of(clusters), *argo_settings.notes))
+    write = partial(config_file.write_config, flags.path, content)
+    details = (*_summarize_config(collect_stored_objects(client, site)), text.BACKSTOP_NOTE)
+    step = InstallStep(f"Write {flags.path}", write, details)
+    return PreparedConfig(site, steps=(step,), notes=(*found.collect_notes(clusters), *argo_settings.notes))
 
 
-def _summarize_config(facts: Facts) -> Iterator[str]:
+def _summarize_config(facts: DoctorFacts) -> Iterator[str]:
     """Yield one line for each cluster, with its provider and mode, and one line for the runs."""
     site = facts.site
     for cluster in site.clusters:
@@ -98,39 +98,39 @@ def _summarize_config(facts: Facts) -> Iterator[str]:
     yield f"runs in namespace {site.argo.namespace}, with the image {site.image.reference}"
 
 
-def _describe_mode(facts: Facts, cluster: Cluster) -> str:
+def _describe_mode(facts: DoctorFacts, cluster: Cluster) -> str:
     """Return whether the gate will hold the cluster's machines, as a phrase such as "gated"."""
     if not facts.site.enforces(cluster):
         return "NOT gated (watch mode)"
     try:
-        if opt_out := next(namespace_label(facts, cluster), None):
-            return f"enforce mode, but {opt_out.seen}"
-        if gap := control_plane_gap(facts, cluster, applied=False):
+        if opt_out := next(check_namespace_label(facts, cluster), None):
+            return f"enforce mode, but {opt_out.message}"
+        if gap := find_control_plane_gap(facts, cluster, applied=False):
             return f"enforce mode, but {gap}"
     except KubeError as error:
         return f"enforce mode, but whether the gate can hold it is unknown: {error}"
     return f"gated, except for {', '.join(cluster.exempt.keys)}" if cluster.exempt.keys else "gated"
 
 
-def existing(client: Client, controllers: list[Object], flags: Asked) -> Config:
+def load_existing(client: Client, controllers: list[Object], flags: InstallFlags) -> PreparedConfig:
     """Return the config file as it is. It is the user's, so a flag that contradicts it is an error."""
     site = load_site(flags.path, for_export=True)
     if contradiction := next(_find_conflicts(site, flags), None):
-        raise Problem(Exit.USAGE, f"{flags.path} {contradiction}")
+        raise CommandError(Exit.USAGE, f"{flags.path} {contradiction}")
 
     listed_clusters = {(cluster.namespace, cluster.name) for cluster in site.clusters}
-    notes: list[Note] = [f"{flags.path}: {line}" for line in _summarize_config(read(client, site))]
-    for cluster in found.clusters(client, controllers, site):
+    notes: list[Note] = [f"{flags.path}: {line}" for line in _summarize_config(collect_stored_objects(client, site))]
+    for cluster in found.discover_clusters(client, controllers, site):
         if (cluster.namespace, cluster.name) in listed_clusters:
-            notes += found.notes_of([cluster])
+            notes += found.collect_notes([cluster])
         else:
             notes.append(ClusterNote(str(cluster), f"left out: {flags.path} does not list it"))
-    return Config(site, steps=(), notes=tuple(notes))
+    return PreparedConfig(site, steps=(), notes=tuple(notes))
 
 
-def _find_conflicts(site: Site, flags: Asked) -> Iterator[str]:
+def _find_conflicts(site: Site, flags: InstallFlags) -> Iterator[str]:
     """Yield how the file conflicts with the flags or this release, as sentences that lack the file's name."""
-    released_image = image.released()
+    released_image = image.read_released_image()
     if flags.image and flags.image.reference != site.image.reference:
         yield f"has the image {site.image.reference}. Next: omit --image, or set {_format_image_key(flags.image)}"
     if released_image and not flags.image:
@@ -151,9 +151,9 @@ def _find_conflicts(site: Site, flags: Asked) -> Iterator[str]:
     if flags.namespace and flags.namespace != site.argo.namespace:
         yield f"has argo.namespace {site.argo.namespace}. Next: change that key, or omit --namespace"
 
-    if flags.applies and site.secrets:
+    if flags.applies_manifests and site.secrets:
         yield "has `secrets`, which kubectl would omit. Next: pass --no-apply, and let Argo CD apply the manifests"
-    if flags.applies and not site.bundle:
+    if flags.applies_manifests and not site.bundle:
         yield "lacks `bundle: true`. Next: add it; or, if Argo CD or Flux applies the manifests, pass --no-apply"
 
 

@@ -6,37 +6,37 @@ Applying a config file that omits a cluster therefore ends that cluster's gate, 
 Ending a gate is safe only while its cluster is at rest, which means that no change is pending or in progress.
 """
 
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.exits import Exit
 from guards.kube.access import CLUSTER, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError, NotFound
-from guards.kube.fields import items, text
+from guards.kube.fields import get_list, get_str
 from guards.shared.cli_hints import cli_hint
-from workflows.doctor.checks.providers import control_plane_gap
-from workflows.doctor.facts import Facts
-from workflows.doctor.kinds import BINDING, EVERYWHERE
+from workflows.doctor.checks.providers import find_control_plane_gap
+from workflows.doctor.facts import DoctorFacts
+from workflows.doctor.kinds import ALL_NAMESPACES, BINDING
 from workflows.install import objects
-from workflows.install.objects import Reference
-from workflows.install.pending import held_changes
-from workflows.live.reader import reader
-from workflows.manifests.metadata import PART_OF, RUNNER
+from workflows.install.objects import ObjectReference
+from workflows.install.pending import describe_pending_changes
+from workflows.live.reader import create_reader
+from workflows.manifests.metadata import PART_OF_LABELS, RUNNER_ACCOUNT
 from workflows.site import Cluster, Site
-from workflows.terminal.problem import Problem
-from workflows.terminal.target import Target, resolve
+from workflows.terminal.problem import CommandError
+from workflows.terminal.target import Target, build_target
 
-OURS = ",".join(f"{key}={value}" for key, value in PART_OF.items())
-Place = tuple[str, str]
+PART_OF_SELECTOR = ",".join(f"{key}={value}" for key, value in PART_OF_LABELS.items())
+ClusterKey = tuple[str, str]
 """The namespace and name of a Cluster."""
 
 
-def policies_or_bindings(client: Client, site: Site, kind: Kind) -> list[Reference]:
+def list_admission_objects(client: Client, site: Site, kind: Kind) -> list[ObjectReference]:
     """Return the policies or the bindings of this installation. Their names are PURPOSE.NAMESPACE[.CLUSTER].
 
     They are listed, and not taken from the config file, because an earlier config file may have had more.
     """
     namespace_by_object = {}
-    for reference in objects.listed(client, kind, EVERYWHERE, OURS):
+    for reference in objects.list_by_label(client, kind, ALL_NAMESPACES, PART_OF_SELECTOR):
         if "." in reference.name:
             namespace_by_object[reference] = reference.name.split(".")[1]
 
@@ -50,32 +50,34 @@ def policies_or_bindings(client: Client, site: Site, kind: Kind) -> list[Referen
 
 def _find_run_namespace(client: Client, namespace: str) -> str:
     """Return the namespace of the runs that have access to this cluster namespace, or "" if none have."""
-    binding = objects.get(client, Reference("rbac.authorization.k8s.io/v1", "RoleBinding", namespace, RUNNER))
-    subjects = items(binding or {}, "subjects")
-    return text(subjects[0], "namespace") if subjects else ""
+    binding = objects.get_if_exists(
+        client, ObjectReference("rbac.authorization.k8s.io/v1", "RoleBinding", namespace, RUNNER_ACCOUNT)
+    )
+    subjects = get_list(binding or {}, "subjects")
+    return get_str(subjects[0], "namespace") if subjects else ""
 
 
-def gated(client: Client, site: Site) -> set[Place]:
-    """Return the Clusters that exist and have a gate of this installation. Raise `Problem` unless `site` lists them."""
+def find_gated_clusters(client: Client, site: Site) -> set[ClusterKey]:
+    """Return the Clusters that exist and have a gate of this installation. Raise `CommandError` unless `site` lists them."""
     gated_clusters = set()
-    for binding in policies_or_bindings(client, site, BINDING):
+    for binding in list_admission_objects(client, site, BINDING):
         parts = binding.name.split(".", 2)
         if len(parts) < 3:
             continue  # this binding concerns a whole namespace
         _, namespace, name = parts
-        if exists(client, namespace, name):
+        if cluster_exists(client, namespace, name):
             gated_clusters.add((namespace, name))
 
     listed_clusters = {(cluster.namespace, cluster.name) for cluster in site.clusters}
     omitted_clusters = sorted(f"{namespace}/{name}" for namespace, name in gated_clusters - listed_clusters)
     if omitted_clusters:
-        cause = f"this installation also gates {few(omitted_clusters)}, which the config file does not list"
+        cause = f"this installation also gates {join_truncated(omitted_clusters)}, which the config file does not list"
         advice = "use the installation's own rollout.yaml, or add each to `clusters`; `enforce: false` ends a gate"
-        raise Problem(Exit.REFUSED, f"{cause}. Nothing was changed. Next: {advice}")
+        raise CommandError(Exit.REFUSED, f"{cause}. Nothing was changed. Next: {advice}")
     return gated_clusters
 
 
-def exists(client: Client, namespace: str, name: str) -> bool:
+def cluster_exists(client: Client, namespace: str, name: str) -> bool:
     try:
         client.get(CLUSTER, namespace, name)
     except NotFound:
@@ -83,20 +85,20 @@ def exists(client: Client, namespace: str, name: str) -> bool:
     return True
 
 
-def require_rest(client: Client, site: Site, cluster: Cluster) -> None:
-    """Raise `Problem` if machines of the cluster could go once its gate is gone."""
-    situation = reader(client, target(site, cluster)).poll()
-    if reasons := held_changes(situation.poll.snapshot):
+def require_no_pending_changes(client: Client, site: Site, cluster: Cluster) -> None:
+    """Raise `CommandError` if machines of the cluster could go once its gate is gone."""
+    situation = create_reader(client, cluster_target(site, cluster)).poll()
+    if reasons := describe_pending_changes(situation.poll.snapshot):
         cause = f"{cluster.namespace}/{cluster.name} is not at rest, and without the gate its machines could go at once"
         advice = f"finish or revert the change; see {cli_hint('explain', cluster.name, cluster.namespace)}"
         lines = "\n  ".join([f"{cause}:", *reasons])
-        raise Problem(Exit.REFUSED, f"{lines}\nNext: {advice}")
+        raise CommandError(Exit.REFUSED, f"{lines}\nNext: {advice}")
 
 
-def require_safe_apply(client: Client, facts: Facts) -> list[str]:
-    """Raise `Problem` if the config file could release a held machine. Return a warning for each gate that it ends."""
+def require_safe_apply(client: Client, facts: DoctorFacts) -> list[str]:
+    """Raise `CommandError` if the config file could release a held machine. Return a warning for each gate that it ends."""
     site = facts.site
-    gated_clusters = gated(client, site)
+    gated_clusters = find_gated_clusters(client, site)
     warnings = []
     for cluster in site.clusters:
         if (cluster.namespace, cluster.name) not in gated_clusters:
@@ -104,32 +106,34 @@ def require_safe_apply(client: Client, facts: Facts) -> list[str]:
         if site.enforces(cluster):
             _require_held_control_plane(client, facts, cluster)
         else:
-            require_rest(client, site, cluster)
+            require_no_pending_changes(client, site, cluster)
             warnings.append(f"warning: {cluster.namespace}/{cluster.name} is gated now, and will no longer be")
     return warnings
 
 
-def _require_held_control_plane(client: Client, facts: Facts, cluster: Cluster) -> None:
-    """Raise `Problem` if the config file would by mistake release a control plane that has a pending change.
+def _require_held_control_plane(client: Client, facts: DoctorFacts, cluster: Cluster) -> None:
+    """Raise `CommandError` if the config file would by mistake release a control plane that has a pending change.
 
     For example, with a wrong `controlPlaneServiceAccount` the policy would no longer match the provider's requests.
     """
     try:
-        gap = control_plane_gap(facts, cluster, applied=False)
+        gap = find_control_plane_gap(facts, cluster, applied=False)
     except KubeError:  # the summary of the config file already tells the operator that this is unknown
         return
     if gap is None or not gap.is_fault:
         return
 
-    situation = reader(client, target(facts.site, cluster)).poll()
+    situation = create_reader(client, cluster_target(facts.site, cluster)).poll()
     is_ungated_already = any(existing.pool.scope is gap.pool.scope for existing in situation.gaps)
     if is_ungated_already:
         return
-    if reasons := held_changes(situation.poll.snapshot):
+    if reasons := describe_pending_changes(situation.poll.snapshot):
         cause = f"with this config file, {gap}. {cluster.namespace}/{cluster.name} is not at rest"
         lines = "\n  ".join([f"{cause}, so its machines could go at once:", *reasons])
-        raise Problem(Exit.REFUSED, f"{lines}\nNothing was changed. Next: {gap.fix}")
+        raise CommandError(Exit.REFUSED, f"{lines}\nNothing was changed. Next: {gap.fix}")
 
 
-def target(site: Site, cluster: Cluster) -> Target:
-    return resolve(site, None, {"clusterName": cluster.name, "clusterNamespace": cluster.namespace, "scope": "all"})
+def cluster_target(site: Site, cluster: Cluster) -> Target:
+    return build_target(
+        site, None, {"clusterName": cluster.name, "clusterNamespace": cluster.namespace, "scope": "all"}
+    )

@@ -5,13 +5,13 @@ removed the gate then, the control plane and every worker pool could each lose a
 """
 
 from guards.core.model import Snapshot
-from guards.core.rollout.tracking.completion import unfinished
+from guards.core.rollout.tracking.completion import describe_unfinished
 
 
-def held_changes(snapshot: Snapshot) -> list[str]:
+def describe_pending_changes(snapshot: Snapshot) -> list[str]:
     """Return why machines might be removed once the gate is gone. Empty only if the cluster is known to be at rest."""
     scopes = sorted({pool.scope for pool in snapshot.pools})
-    reasons = unfinished(snapshot, scopes)
+    reasons = describe_unfinished(snapshot, scopes)
     if not snapshot.pools:
         reasons.append("no pool was found")
 

@@ -15,29 +15,29 @@ from guards.kube.api.client import Client
 from guards.kube.errors import Conflict, NotFound, NotServed
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import attention_lease_name, drill_metadata, lease_name, permit_name
-from workflows.doctor.kinds import BINDING, CRD, CRON_WORKFLOW, EVERYWHERE, POLICY
+from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, CRD, CRON_WORKFLOW, POLICY
 from workflows.init import management
 from workflows.install import access, gates, objects, sync_period
-from workflows.install.objects import Reference
-from workflows.install.steps import Step
-from workflows.live.polling import labels_of
+from workflows.install.objects import ObjectReference
+from workflows.install.steps import InstallStep
+from workflows.live.polling import run_label_selector
 from workflows.manifests.admission import crd
-from workflows.manifests.metadata import BACKSTOP
+from workflows.manifests.metadata import BACKSTOP_NAME
 from workflows.site import Cluster, Site
-from workflows.terminal.problem import Problem
+from workflows.terminal.problem import CommandError
 
-ACTIVE = "workflows.argoproj.io/completed!=true"
+ACTIVE_SELECTOR = "workflows.argoproj.io/completed!=true"
 GATE_KINDS = (BINDING.name, POLICY.name, ROLLOUT_PERMIT.name, CRD.name)
 ROLE_BINDING = Kind("RoleBinding", "rbac.authorization.k8s.io", "rolebindings", ("v1",))
-TRIES = 5
-THE_CRD = Reference(f"{CRD.group}/v1", CRD.name, EVERYWHERE, crd.NAME)
-WARNINGS = (
+DELETE_ATTEMPTS = 5
+PERMIT_CRD = ObjectReference(f"{CRD.group}/v1", CRD.name, ALL_NAMESPACES, crd.NAME)
+GATE_REMOVAL_WARNINGS = (
     "From then on, nothing holds a rollout, and the next sync applies whatever `protect` has rejected.",
     "If Argo CD or Flux applies the orchestrator's folders, stop that first, or it restores them.",
 )
 
 
-def prepare(client: Client, site: Site, route: access.Route | None) -> list[Step]:
+def plan_uninstall(client: Client, site: Site, route: access.WorkloadRoute | None) -> list[InstallStep]:
     """Return the steps of `uninstall` without running them. Without a `route`, they change no workload cluster."""
     if route:
         route.require_one_cluster(site)
@@ -45,56 +45,66 @@ def prepare(client: Client, site: Site, route: access.Route | None) -> list[Step
 
     steps = []
     if backstop := _list_backstop_objects(client, site):
-        steps.append(Step("Stop the backstop", partial(_stop_backstop, client, site), _describe_deletions(backstop)))
+        steps.append(
+            InstallStep("Stop the backstop", partial(_stop_backstop, client, site), _describe_deletions(backstop))
+        )
 
     permits, foreign_permits = _partition_permits(client, site)
     if gate := _list_gate_objects(client, site, permits):
         remove = partial(_remove_gate, client, site, gate)
-        steps.append(Step("Remove the gate", remove, _describe_deletions(gate), warnings=WARNINGS))
+        steps.append(InstallStep("Remove the gate", remove, _describe_deletions(gate), warnings=GATE_REMOVAL_WARNINGS))
 
     other_objects = [reference for reference in _list_other_objects(client, site) if reference not in backstop]
     if other_objects:
         title = "Delete the orchestrator's other objects, with the records of its runs"
-        steps.append(Step(title, partial(_delete_other_objects, client, site), _describe_deletions(other_objects)))
+        steps.append(
+            InstallStep(title, partial(_delete_other_objects, client, site), _describe_deletions(other_objects))
+        )
 
     for cluster in site.clusters:
-        has_accounts = site.enforces(cluster) and gates.exists(client, cluster.namespace, cluster.name)
+        has_accounts = site.enforces(cluster) and gates.cluster_exists(client, cluster.namespace, cluster.name)
         store_only = route is None or not has_accounts
-        steps.append(access.disconnect_step(client, site, cluster, route or access.Route(), store_only=store_only))
+        steps.append(
+            access.disconnect_step(client, site, cluster, route or access.WorkloadRoute(), store_only=store_only)
+        )
 
     if not foreign_permits:  # installations share the CRD and the controllers
-        steps += sync_period.restore_steps(client, management.deployments(client))
-        if objects.get(client, THE_CRD):
-            steps.append(Step(f"Delete the CRD {crd.NAME}", partial(_delete_crd, client)))
+        steps += sync_period.plan_restoration(client, management.list_deployments(client))
+        if objects.get_if_exists(client, PERMIT_CRD):
+            steps.append(InstallStep(f"Delete the CRD {crd.NAME}", partial(_delete_crd, client)))
     return steps
 
 
 def _require_idle(client: Client, site: Site) -> None:
-    """Raise `Problem` unless the gate holds nothing, and no run is active."""
-    gated_clusters = gates.gated(client, site)
+    """Raise `CommandError` unless the gate holds nothing, and no run is active."""
+    gated_clusters = gates.find_gated_clusters(client, site)
     for cluster in site.clusters:
-        target = gates.target(site, cluster)
+        target = gates.cluster_target(site, cluster)
         name = f"{cluster.namespace}/{cluster.name}"
-        runs = objects.listed(client, WORKFLOW, target.namespace, f"{labels_of(target.parameters)},{ACTIVE}")
+        runs = objects.list_by_label(
+            client, WORKFLOW, target.namespace, f"{run_label_selector(target.parameters)},{ACTIVE_SELECTOR}"
+        )
         if runs:
             stop = cli_hint("stop", cluster.name, cluster.namespace)
-            raise Problem(Exit.REFUSED, f"{name} has the active run {runs[0].name}. Next: wait for it, or {stop}")
+            raise CommandError(Exit.REFUSED, f"{name} has the active run {runs[0].name}. Next: wait for it, or {stop}")
         if (cluster.namespace, cluster.name) in gated_clusters:
-            gates.require_rest(client, site, cluster)
+            gates.require_no_pending_changes(client, site, cluster)
 
 
-def _list_backstop_objects(client: Client, site: Site) -> list[Reference]:
+def _list_backstop_objects(client: Client, site: Site) -> list[ObjectReference]:
     """Return the backstop's CronWorkflow, RoleBindings and passes.
 
     Deleting the RoleBindings keeps a pod that is still running from writing anything. The objects are listed whatever
     the key `backstop` says, because it may have been turned off since they were applied.
     """
     run_namespace = site.argo.namespace
-    references = objects.listed(client, CRON_WORKFLOW, run_namespace, gates.OURS)
+    references = objects.list_by_label(client, CRON_WORKFLOW, run_namespace, gates.PART_OF_SELECTOR)
     for namespace in dict.fromkeys((run_namespace, *site.namespaces)):
-        references += objects.listed(client, ROLE_BINDING, namespace, gates.OURS)
-    passes = objects.listed(client, WORKFLOW, run_namespace, f"workflows.argoproj.io/cron-workflow={BACKSTOP}")
-    return [*(reference for reference in references if reference.name.startswith(BACKSTOP)), *passes]
+        references += objects.list_by_label(client, ROLE_BINDING, namespace, gates.PART_OF_SELECTOR)
+    passes = objects.list_by_label(
+        client, WORKFLOW, run_namespace, f"workflows.argoproj.io/cron-workflow={BACKSTOP_NAME}"
+    )
+    return [*(reference for reference in references if reference.name.startswith(BACKSTOP_NAME)), *passes]
 
 
 def _stop_backstop(client: Client, site: Site) -> None:
@@ -103,12 +113,12 @@ def _stop_backstop(client: Client, site: Site) -> None:
     _require_idle(client, site)  # the backstop's last pass may have started a run
 
 
-def _partition_permits(client: Client, site: Site) -> tuple[list[Reference], list[Reference]]:
+def _partition_permits(client: Client, site: Site) -> tuple[list[ObjectReference], list[ObjectReference]]:
     """Return the RolloutPermits of this installation, and those of others."""
     configured = {(cluster.namespace, permit_name(cluster.name)) for cluster in site.clusters}
     permits = []
     foreign_permits = []
-    for permit in objects.listed(client, ROLLOUT_PERMIT, EVERYWHERE, labels=""):
+    for permit in objects.list_by_label(client, ROLLOUT_PERMIT, ALL_NAMESPACES, labels=""):
         if (permit.namespace, permit.name) in configured:
             permits.append(permit)
         else:
@@ -116,14 +126,14 @@ def _partition_permits(client: Client, site: Site) -> tuple[list[Reference], lis
     return permits, foreign_permits
 
 
-def _list_gate_objects(client: Client, site: Site, permits: list[Reference]) -> list[Reference]:
+def _list_gate_objects(client: Client, site: Site, permits: list[ObjectReference]) -> list[ObjectReference]:
     """Return the objects of the gate, bindings first: without its RolloutPermit, a binding rejects every update."""
-    bindings = gates.policies_or_bindings(client, site, BINDING)
-    policies = gates.policies_or_bindings(client, site, POLICY)
+    bindings = gates.list_admission_objects(client, site, BINDING)
+    policies = gates.list_admission_objects(client, site, POLICY)
     return [*bindings, *policies, *permits]
 
 
-def _remove_gate(client: Client, site: Site, gate: list[Reference]) -> None:
+def _remove_gate(client: Client, site: Site, gate: list[ObjectReference]) -> None:
     _require_idle(client, site)  # a commit may have arrived while the operator was reading
     _delete_all(client, gate)
 
@@ -133,63 +143,67 @@ def _delete_other_objects(client: Client, site: Site) -> None:
     _delete_all(client, _list_other_objects(client, site))
 
 
-def _list_other_objects(client: Client, site: Site) -> list[Reference]:
+def _list_other_objects(client: Client, site: Site) -> list[ObjectReference]:
     """Return the installation's existing objects outside the gate, in the order in which to delete them.
 
     That is the reverse of the order in which they were applied, so the Sensor goes before the WorkflowTemplate and
     the Roles that its runs need.
     """
-    candidates = [reference for reference in reversed(objects.exported(site)) if reference.kind not in GATE_KINDS]
+    candidates = [reference for reference in reversed(objects.list_exported(site)) if reference.kind not in GATE_KINDS]
     runs = []
     for cluster in site.clusters:
         for name in (lease_name(cluster.name), attention_lease_name(cluster.name)):
-            candidates.append(Reference(f"{LEASE.group}/v1", LEASE.name, cluster.namespace, name))
+            candidates.append(ObjectReference(f"{LEASE.group}/v1", LEASE.name, cluster.namespace, name))
         runs += _runs_and_drills(client, site, cluster)
 
     existing = []
     for reference in candidates:
         with suppress(NotServed):
-            if objects.get(client, reference):
+            if objects.get_if_exists(client, reference):
                 existing.append(reference)
     return list(dict.fromkeys([*existing, *runs]))
 
 
-def _runs_and_drills(client: Client, site: Site, cluster: Cluster) -> list[Reference]:
+def _runs_and_drills(client: Client, site: Site, cluster: Cluster) -> list[ObjectReference]:
     namespace = site.argo.namespace
-    workflows = objects.listed(client, WORKFLOW, namespace, labels_of(gates.target(site, cluster).parameters))
+    workflows = objects.list_by_label(
+        client, WORKFLOW, namespace, run_label_selector(gates.cluster_target(site, cluster).parameters)
+    )
     for key, value in drill_metadata(cluster.name, cluster.namespace)["labels"].items():
-        workflows += objects.listed(client, WORKFLOW, namespace, f"{key}={value}")
+        workflows += objects.list_by_label(client, WORKFLOW, namespace, f"{key}={value}")
     return workflows
 
 
-def _describe_deletions(references: list[Reference]) -> tuple[str, ...]:
-    return tuple(f"delete {line}" for line in objects.by_kind(references))
+def _describe_deletions(references: list[ObjectReference]) -> tuple[str, ...]:
+    return tuple(f"delete {line}" for line in objects.summarize_by_kind(references))
 
 
-def _delete_all(client: Client, references: list[Reference]) -> None:
+def _delete_all(client: Client, references: list[ObjectReference]) -> None:
     for reference in references:
         _delete_with_retries(client, reference)
 
 
-def _delete_with_retries(client: Client, reference: Reference) -> None:
-    for _ in range(TRIES - 1):
+def _delete_with_retries(client: Client, reference: ObjectReference) -> None:
+    for _ in range(DELETE_ATTEMPTS - 1):
         with suppress(Conflict):  # Argo keeps writing the status of a CronWorkflow and of its passes
             _delete_once(client, reference)
             return
     _delete_once(client, reference)
 
 
-def _delete_once(client: Client, reference: Reference) -> None:
-    current = objects.get(client, reference)
+def _delete_once(client: Client, reference: ObjectReference) -> None:
+    current = objects.get_if_exists(client, reference)
     if not current:
         return
-    kind = objects.kind_of(client, reference)
+    kind = objects.discover_kind(client, reference)
     metadata = current["metadata"]
     with suppress(NotFound):
         client.delete(kind, reference.namespace, reference.name, metadata["uid"], metadata["resourceVersion"])
 
 
 def _delete_crd(client: Client) -> None:
-    if permits := objects.listed(client, ROLLOUT_PERMIT, EVERYWHERE, labels=""):  # deleting the CRD would delete them
-        raise Problem(Exit.REFUSED, f"the CRD is in use by RolloutPermit {permits[0]}, and stays")
-    _delete_all(client, [THE_CRD])
+    if permits := objects.list_by_label(
+        client, ROLLOUT_PERMIT, ALL_NAMESPACES, labels=""
+    ):  # deleting the CRD would delete them
+        raise CommandError(Exit.REFUSED, f"the CRD is in use by RolloutPermit {permits[0]}, and stays")
+    _delete_all(client, [PERMIT_CRD])

@@ -1,7 +1,7 @@
 """The steps of `install`, and the check of the result.
 
 The steps write the config file, export the manifests, connect the workload clusters, apply the manifests, and shorten
-the sync period. `prepare` looks for reasons to refuse before any of them runs.
+the sync period. `plan_install` looks for reasons to refuse before any of them runs.
 """
 
 from collections.abc import Sequence
@@ -13,68 +13,72 @@ from guards.exits import Exit
 from guards.kube.access import CLUSTER, WORKFLOW_TEMPLATE_KIND
 from guards.kube.api.client import Client
 from guards.kube.errors import NotFound
-from guards.kube.fields import label
+from guards.kube.fields import get_label
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.doctor import access as stored_access
 from workflows.doctor import prerequisites
-from workflows.doctor.catalogue import Check, examine
+from workflows.doctor.catalogue import DoctorCheck, run_checks
 from workflows.doctor.checks.programs import ARGO_RELEASES
-from workflows.doctor.collect import look, read
-from workflows.doctor.expected import namespaces
-from workflows.doctor.facts import Facts
-from workflows.doctor.rows import Mark, Row
-from workflows.doctor.table import distinct
-from workflows.holding.deployments import dotted
+from workflows.doctor.collect import collect_facts, collect_stored_objects
+from workflows.doctor.expected import expected_namespaces
+from workflows.doctor.facts import DoctorFacts
+from workflows.doctor.rows import ResultRow, Severity
+from workflows.doctor.table import merge_across_clusters
+from workflows.holding.deployments import format_version
 from workflows.init import event_bus, management
 from workflows.install import access, config, gates, manifests, sync_period, unconnected
-from workflows.install.steps import Step
-from workflows.manifests.metadata import PART_OF
+from workflows.install.steps import InstallStep
+from workflows.manifests.metadata import PART_OF_LABELS
 from workflows.site import Cluster, Site
 from workflows.template import build as build_template
 from workflows.terminal.notes import ClusterNote, Note
-from workflows.terminal.problem import Problem
+from workflows.terminal.problem import CommandError
 
-ARGO = f"https://github.com/argoproj/argo-workflows/releases/download/v{dotted(ARGO_RELEASES[-1])}/install.yaml"
-NO_ARGO = f"""\
+ARGO_MANIFEST_URL = (
+    f"https://github.com/argoproj/argo-workflows/releases/download/v{format_version(ARGO_RELEASES[-1])}/install.yaml"
+)
+NO_ARGO_MESSAGE = f"""\
 Argo Workflows is not installed. Nothing was changed. Next: install it, and repeat this command. For example:
   kubectl create namespace argo
-  kubectl apply --server-side -n argo -f {ARGO}"""
-NO_POLICIES = (
+  kubectl apply --server-side -n argo -f {ARGO_MANIFEST_URL}"""
+OLD_KUBERNETES_MESSAGE = (
     "enforce mode needs Kubernetes 1.30 or newer on the management cluster. Nothing was changed. "
     "Next: upgrade it, or turn off `enforce` in the config file"
 )
-STARTUP = timedelta(minutes=2)
+STARTUP_TIMEOUT = timedelta(minutes=2)
 """For how long to repeat the checks of an installation that is still starting."""
-PAUSE_SECONDS = 3
+POLL_INTERVAL_SECONDS = 3
 
 
 @dataclass(frozen=True, slots=True)
-class Setup:
+class InstallPlan:
     """What `install` is about to do, and the notes that the operator sees before agreeing."""
 
     site: Site
-    steps: list[Step]
+    steps: list[InstallStep]
     notes: list[Note]
-    to_connect: list[Cluster]
+    unconnected_clusters: list[Cluster]
     """The clusters that --no-connect leaves without the access that their runs need."""
 
 
-def prepare(client: Client, flags: config.Asked, route: access.Route | None, kubeconfig: str | None) -> Setup:
+def plan_install(
+    client: Client, flags: config.InstallFlags, route: access.WorkloadRoute | None, kubeconfig: str | None
+) -> InstallPlan:
     """Return the steps of `install` without running them. Without a `route`, they connect no workload cluster."""
     client.served_version(CLUSTER)  # raises if Cluster API is not installed
     if not management.has_argo(client):
-        raise Problem(Exit.REFUSED, NO_ARGO)
+        raise CommandError(Exit.REFUSED, NO_ARGO_MESSAGE)
 
-    controllers = management.deployments(client)
+    controllers = management.list_deployments(client)
     if flags.path.exists():
-        config_file = config.existing(client, controllers, flags)
+        config_file = config.load_existing(client, controllers, flags)
     else:
-        config_file = config.new(client, controllers, flags)
+        config_file = config.prepare_new(client, controllers, flags)
     site = config_file.site
     root = flags.path.parent
 
-    export_steps, export_notes = manifests.export_steps(site, flags.path, applies=flags.applies)
-    facts = read(client, site, build_template(site) if site.has_hooks else None)
+    export_steps, export_notes = manifests.export_steps(site, flags.path, applies=flags.applies_manifests)
+    facts = collect_stored_objects(client, site, build_template(site) if site.has_hooks else None)
     warnings = _require_installable(client, facts, flags, connects=route is not None)
 
     steps = [*config_file.steps, *export_steps]
@@ -86,22 +90,24 @@ def prepare(client: Client, flags: config.Asked, route: access.Route | None, kub
             step, storage_notes = access.connect_step(client, site, root, cluster, route)
             steps.append(step)
             notes += storage_notes
-    if flags.applies:
+    if flags.applies_manifests:
         steps.append(manifests.apply_step(client, facts, root, kubeconfig))
     if flags.shortens_sync_period:
-        steps += sync_period.shorten_steps(client, controllers, site)
+        steps += sync_period.plan_shortening(client, controllers, site)
 
-    to_connect = [] if route else stored_access.unconnected(client, site)
-    notes += (ClusterNote(name, unconnected.EFFECT) for name in unconnected.names(to_connect))
-    return Setup(site, steps, notes, to_connect)
+    to_connect = [] if route else stored_access.find_unconnected_clusters(client, site)
+    notes += (ClusterNote(name, unconnected.NO_ACCESS_NOTE) for name in unconnected.qualified_names(to_connect))
+    return InstallPlan(site, steps, notes, to_connect)
 
 
-def _require_installable(client: Client, facts: Facts, flags: config.Asked, *, connects: bool) -> list[str]:
-    """Raise `Problem` if the installation could not work, or would damage one that exists. Return the warnings."""
+def _require_installable(
+    client: Client, facts: DoctorFacts, flags: config.InstallFlags, *, connects: bool
+) -> list[str]:
+    """Raise `CommandError` if the installation could not work, or would damage one that exists. Return the warnings."""
     site = facts.site
-    version_warnings = _require_supported_versions(unconnected.postponed(facts, site.enforced), flags.path)
+    version_warnings = _require_supported_versions(unconnected.postpone_access_checks(facts, site.enforced), flags.path)
     if site.enforced and not management.can_gate(client):
-        raise Problem(Exit.REFUSED, NO_POLICIES)
+        raise CommandError(Exit.REFUSED, OLD_KUBERNETES_MESSAGE)
 
     gate_warnings = gates.require_safe_apply(client, facts)
     _require_namespaces(client, site, flags, connects=connects)
@@ -110,33 +116,35 @@ def _require_installable(client: Client, facts: Facts, flags: config.Asked, *, c
     return [*version_warnings, *template_warnings, *gate_warnings]
 
 
-def _require_namespaces(client: Client, site: Site, flags: config.Asked, *, connects: bool) -> None:
-    """Raise `Problem` if a required namespace is missing.
+def _require_namespaces(client: Client, site: Site, flags: config.InstallFlags, *, connects: bool) -> None:
+    """Raise `CommandError` if a required namespace is missing.
 
     kubectl would otherwise apply the gate but fail on the WorkflowTemplate, so no run could grant a permit.
     """
     required_namespaces = [site.argo.namespace] if connects and site.enforced else []
-    if flags.applies and not manifests.may_create_a_namespace(flags.path.parent):
-        required_namespaces = namespaces(site)
+    if flags.applies_manifests and not manifests.may_create_a_namespace(flags.path.parent):
+        required_namespaces = expected_namespaces(site)
     for name in required_namespaces:
-        if management.lacks_namespace(client, name):
+        if management.is_namespace_missing(client, name):
             cause = f"namespace {name} does not exist. Nothing was changed"
-            raise Problem(Exit.REFUSED, f"{cause}. Next: kubectl create namespace {name}")
+            raise CommandError(Exit.REFUSED, f"{cause}. Next: kubectl create namespace {name}")
 
 
-def _require_supported_versions(facts: Facts, path: Path) -> list[str]:
+def _require_supported_versions(facts: DoctorFacts, path: Path) -> list[str]:
     """Refuse a controller that is too old. Return a note for whatever else `doctor` can find beforehand."""
     site = facts.site
-    unmet = prerequisites.unmet(facts)
+    unmet = prerequisites.find_unmet_prerequisites(facts)
     if unmet.is_unsupported:
-        steps = prerequisites.in_order(site, unmet.upgrades, "Repeat this command.")
-        raise Problem(
+        steps = prerequisites.format_upgrade_steps(site, unmet.upgrades, "Repeat this command.")
+        raise CommandError(
             Exit.REFUSED, f"the management cluster's controllers are too old. Nothing was changed. Next, {steps}"
         )
 
     if not unmet.upgrades:
         return list(unmet.warnings)
-    steps = prerequisites.in_order(site, unmet.upgrades, f"Enable `enforce` in {path}, and repeat this command.")
+    steps = prerequisites.format_upgrade_steps(
+        site, unmet.upgrades, f"Enable `enforce` in {path}, and repeat this command."
+    )
     return [*unmet.warnings, f"To gate the clusters, {steps}"]
 
 
@@ -151,45 +159,49 @@ def _check_existing_template(client: Client, site: Site, path: Path) -> list[str
     except NotFound:
         return []
 
-    if any(label(template, key) != value for key, value in PART_OF.items()):
+    if any(get_label(template, key) != value for key, value in PART_OF_LABELS.items()):
         return [f"warning: {name} was not exported by capi-rollout, and will be replaced"]
     if not path.exists():
         cause = f"{name} is installed already, and a new {path} would drop its settings. Nothing was changed"
         advice = "pass its config file with --site; if that is lost, run `capi-rollout init` and restore its keys"
-        raise Problem(Exit.REFUSED, f"{cause}. Next: {advice}")
+        raise CommandError(Exit.REFUSED, f"{cause}. Next: {advice}")
     return []
 
 
 def _reject_foreign_sensor(client: Client, site: Site) -> None:
-    """Raise `Problem` if applying the manifests would overwrite the Sensor of another installation."""
+    """Raise `CommandError` if applying the manifests would overwrite the Sensor of another installation."""
     if not site.has_trigger:
         return
     namespace = site.trigger_namespace
-    if other_namespace := event_bus.other_installation(client, namespace, site.argo.namespace):
+    if other_namespace := event_bus.find_other_installation(client, namespace, site.argo.namespace):
         cause = (
             f"the Sensor in {namespace} starts the runs of the installation in {other_namespace}, and would be replaced"
         )
         advice = "set events.eventBus to a bus in another namespace, or uninstall the other installation"
-        raise Problem(Exit.REFUSED, f"{cause}. Nothing was changed. Next: {advice}")
+        raise CommandError(Exit.REFUSED, f"{cause}. Nothing was changed. Next: {advice}")
 
 
-def check(client: Client, site: Site, to_connect: Sequence[Cluster] = ()) -> list[tuple[Check, Row]]:
+def check_installation(
+    client: Client, site: Site, to_connect: Sequence[Cluster] = ()
+) -> list[tuple[DoctorCheck, ResultRow]]:
     """Return the results of `doctor`. Checks that fail while an installation starts are repeated for a while."""
-    deadline = client.now() + STARTUP
+    deadline = client.now() + STARTUP_TIMEOUT
     while True:
-        findings = list(examine(unconnected.postponed(look(client, site), to_connect)))
-        is_starting = any(check.settles and row.mark is Mark.BAD for check, row in findings)
+        findings = list(run_checks(unconnected.postpone_access_checks(collect_facts(client, site), to_connect)))
+        is_starting = any(check.may_need_time and row.mark is Severity.BAD for check, row in findings)
         if not is_starting or client.now() > deadline:
             return findings
-        client.wait(PAUSE_SECONDS)
+        client.wait(POLL_INTERVAL_SECONDS)
 
 
-def left_to_show(findings: list[tuple[Check, Row]], notes: Sequence[Note]) -> list[tuple[Check, Row]]:
+def select_rows_to_show(
+    findings: list[tuple[DoctorCheck, ResultRow]], notes: Sequence[Note]
+) -> list[tuple[DoctorCheck, ResultRow]]:
     """Return the failures, and the warnings that were not among the notes before the installation."""
     rows = []
-    for doctor_check, row in distinct(findings):
-        if row.mark is Mark.GOOD:
+    for doctor_check, row in merge_across_clusters(findings):
+        if row.mark is Severity.GOOD:
             continue
-        if row.mark is Mark.BAD or prerequisites.as_warning(doctor_check, row) not in notes:
+        if row.mark is Severity.BAD or prerequisites.format_warning(doctor_check, row) not in notes:
             rows.append((doctor_check, row))
     return rows

@@ -6,14 +6,14 @@ from textwrap import wrap
 
 from guards.kube.errors import KubeError
 from workflows.terminal.confirm import confirm
-from workflows.terminal.console import Problem, say
-from workflows.terminal.notes import Note, merged
+from workflows.terminal.console import CommandError, print_message
+from workflows.terminal.notes import Note, merge_notes
 
-WIDTH = 116
+DETAIL_WIDTH = 116
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class InstallStep:
     """One planned change: the text that describes it, and the function that makes it."""
 
     title: str
@@ -22,30 +22,30 @@ class Step:
     warnings: tuple[str, ...] = ()
 
 
-def carry_out(steps: Sequence[Step], notes: Iterable[Note], *, yes: bool) -> None:
+def confirm_and_run(steps: Sequence[InstallStep], notes: Iterable[Note], *, yes: bool) -> None:
     """Show the steps and the notes, ask for confirmation unless `yes` is set, and run the steps in order."""
-    say("\nThis will:")
+    print_message("\nThis will:")
     for number, step in enumerate(steps, 1):
-        say(f"{number}. {step.title}", bold=True)
+        print_message(f"{number}. {step.title}", bold=True)
         for detail in step.details:
             _print_indented(detail)
         for warning in step.warnings:
             _print_indented(f"warning: {warning}")
-    say("")
-    for note in merged(notes):
-        say(note)
+    print_message("")
+    for note in merge_notes(notes):
+        print_message(note)
 
     confirm(yes=yes)
 
     for number, step in enumerate(steps, 1):
-        say(f"[{number}/{len(steps)}] {step.title}")
+        print_message(f"[{number}/{len(steps)}] {step.title}")
         try:
             step.run()
-        except (Problem, KubeError):
-            say(f"Step {number} of {len(steps)} failed. Fix the cause below, and repeat the same command.")
+        except (CommandError, KubeError):
+            print_message(f"Step {number} of {len(steps)} failed. Fix the cause below, and repeat the same command.")
             raise
 
 
 def _print_indented(text: str) -> None:
-    lines = wrap(text, WIDTH, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False)
-    say("\n".join(f"   {line}" for line in lines))
+    lines = wrap(text, DETAIL_WIDTH, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False)
+    print_message("\n".join(f"   {line}" for line in lines))

@@ -15,36 +15,36 @@ from functools import partial
 
 from guards.kube.api.client import Client
 from guards.kube.capi.control_planes import registry
-from guards.kube.fields import annotation, mapping, text
+from guards.kube.fields import get_annotation, get_dict, get_str
 from guards.kube.ports import Object
 from guards.shared.durations import parse_duration
-from guards.shared.naming import MARK
+from guards.shared.naming import KEY_PREFIX
 from workflows.doctor.checks.sync_period import (
-    OPTION,
-    RECOMMENDED,
+    RECOMMENDED_PERIOD,
+    SYNC_PERIOD_FLAG,
+    api_group_of,
+    describe_how_to_persist,
+    find_controllers,
+    find_operator_owner,
     gated_providers,
-    group_of,
-    how_to_keep,
     is_slow,
-    operator_of,
-    running,
 )
-from workflows.doctor.kinds import DEPLOYMENT, Place
-from workflows.holding.deployments import container_of
-from workflows.install.steps import Step
+from workflows.doctor.kinds import DEPLOYMENT, ObjectKey
+from workflows.holding.deployments import find_container
+from workflows.install.steps import InstallStep
 from workflows.site import Site
 
-PREVIOUS = f"{MARK}previous-sync-period"
+PREVIOUS_PERIOD_ANNOTATION = f"{KEY_PREFIX}previous-sync-period"
 """The annotation that marks a changed holder. It has a provider object's earlier period, and is otherwise empty."""
-FLAG = f"{OPTION}={RECOMMENDED}"
-OPERATOR_SECONDS = 30
-Edit = Callable[[Object, str], Object]
+SHORT_PERIOD_FLAG = f"{SYNC_PERIOD_FLAG}={RECOMMENDED_PERIOD}"
+OPERATOR_WAIT_SECONDS = 30
+PeriodEdit = Callable[[Object, str], Object]
 """A function that takes a holder and the controller's image name, and returns the edited holder."""
 
 
-def shorten_steps(client: Client, controllers: list[Object], site: Site) -> list[Step]:
+def plan_shortening(client: Client, controllers: list[Object], site: Site) -> list[InstallStep]:
     """Return a step for each controller whose period is too long, unless the config file asks for a longer one."""
-    wants_longer_period = site.sync_period and parse_duration(site.sync_period) > parse_duration(RECOMMENDED)
+    wants_longer_period = site.sync_period and parse_duration(site.sync_period) > parse_duration(RECOMMENDED_PERIOD)
     if wants_longer_period or not site.enforced:
         return []
 
@@ -52,85 +52,92 @@ def shorten_steps(client: Client, controllers: list[Object], site: Site) -> list
         "The controller restarts, and then uses a permit within a minute. It reconciles more often, so watch its load."
     )
     steps = []
-    for deployment, image in running(controllers, gated_providers(site)):
+    for deployment, image in find_controllers(controllers, gated_providers(site)):
         if is_slow(deployment, image):
             kind, namespace, name = _find_holder(client, deployment)
             run = partial(_shorten, client, deployment, image)
-            details = (effect, how_to_keep(deployment, image))
-            steps.append(Step(f"Set the sync period of {kind.name} {namespace}/{name} to {RECOMMENDED}", run, details))
+            details = (effect, describe_how_to_persist(deployment, image))
+            steps.append(
+                InstallStep(
+                    f"Set the sync period of {kind.name} {namespace}/{name} to {RECOMMENDED_PERIOD}", run, details
+                )
+            )
     return steps
 
 
-def restore_steps(client: Client, controllers: list[Object]) -> list[Step]:
+def plan_restoration(client: Client, controllers: list[Object]) -> list[InstallStep]:
     """Return a step for each controller whose period `install` has changed."""
     steps = []
-    for deployment, image in running(controllers, registry.PROVIDERS):
+    for deployment, image in find_controllers(controllers, registry.PROVIDERS):
         kind, namespace, name = _find_holder(client, deployment)
-        if annotation(client.get(kind, namespace, name), PREVIOUS) is not None:
-            run = partial(_edit_holder, client, deployment, image, restored)
-            steps.append(Step(f"Restore the sync period of {kind.name} {namespace}/{name}", run))
+        if get_annotation(client.get(kind, namespace, name), PREVIOUS_PERIOD_ANNOTATION) is not None:
+            run = partial(_edit_holder, client, deployment, image, with_previous_period)
+            steps.append(InstallStep(f"Restore the sync period of {kind.name} {namespace}/{name}", run))
     return steps
 
 
-def _find_holder(client: Client, deployment: Object) -> Place:
+def _find_holder(client: Client, deployment: Object) -> ObjectKey:
     """Return the object that holds a controller's sync period."""
-    namespace = text(deployment, "metadata", "namespace")
-    if owner := operator_of(deployment):
-        kind = client.discovered(group_of(owner), text(owner, "kind"))
-        return Place(kind, namespace, text(owner, "name"))
-    return Place(DEPLOYMENT, namespace, text(deployment, "metadata", "name"))
+    namespace = get_str(deployment, "metadata", "namespace")
+    if owner := find_operator_owner(deployment):
+        kind = client.discovered(api_group_of(owner), get_str(owner, "kind"))
+        return ObjectKey(kind, namespace, get_str(owner, "name"))
+    return ObjectKey(DEPLOYMENT, namespace, get_str(deployment, "metadata", "name"))
 
 
 def _shorten(client: Client, deployment: Object, image: str) -> None:
     """Set the period, and wait for the Operator to pass it on. If it does not, the final checks report that."""
-    _edit_holder(client, deployment, image, shortened)
-    namespace = text(deployment, "metadata", "namespace")
-    name = text(deployment, "metadata", "name")
-    for _ in range(OPERATOR_SECONDS):
+    _edit_holder(client, deployment, image, with_short_period)
+    namespace = get_str(deployment, "metadata", "namespace")
+    name = get_str(deployment, "metadata", "name")
+    for _ in range(OPERATOR_WAIT_SECONDS):
         if not is_slow(client.get(DEPLOYMENT, namespace, name), image):
             return
         client.wait(1)
 
 
-def _edit_holder(client: Client, deployment: Object, image: str, edit: Edit) -> None:
+def _edit_holder(client: Client, deployment: Object, image: str, edit: PeriodEdit) -> None:
     kind, namespace, name = _find_holder(client, deployment)
     client.update(kind, namespace, edit(client.get(kind, namespace, name), image))
 
 
-def shortened(holder: Object, image: str) -> Object:
+def with_short_period(holder: Object, image: str) -> Object:
     """Return a copy of the Deployment or provider object with the recommended period."""
     updated = deepcopy(holder)
     annotations = updated["metadata"].setdefault("annotations", {})
-    if container := container_of(updated, image):
-        container["args"] = [*container.get("args", []), FLAG]  # the last of a repeated flag wins
-        annotations[PREVIOUS] = ""
+    if container := find_container(updated, image):
+        container["args"] = [*container.get("args", []), SHORT_PERIOD_FLAG]  # the last of a repeated flag wins
+        annotations[PREVIOUS_PERIOD_ANNOTATION] = ""
         return updated
 
     # The holder is a provider object. The Operator's chart can omit its whole spec.
-    manager = dict(mapping(updated, "spec", "manager"))
-    updated["spec"] = {**mapping(updated, "spec"), "manager": manager}
-    if period := text(manager, "additionalArgs", OPTION):
+    manager = dict(get_dict(updated, "spec", "manager"))
+    updated["spec"] = {**get_dict(updated, "spec"), "manager": manager}
+    if period := get_str(manager, "additionalArgs", SYNC_PERIOD_FLAG):
         # The Operator stops reconciling a provider that sets the flag in both places.
         manager.pop("syncPeriod", None)
-        annotations[PREVIOUS] = annotations.get(PREVIOUS) or period
-        manager["additionalArgs"][OPTION] = RECOMMENDED
+        annotations[PREVIOUS_PERIOD_ANNOTATION] = annotations.get(PREVIOUS_PERIOD_ANNOTATION) or period
+        manager["additionalArgs"][SYNC_PERIOD_FLAG] = RECOMMENDED_PERIOD
     else:
-        annotations.setdefault(PREVIOUS, manager.get("syncPeriod", ""))
-        manager["syncPeriod"] = RECOMMENDED
+        annotations.setdefault(PREVIOUS_PERIOD_ANNOTATION, manager.get("syncPeriod", ""))
+        manager["syncPeriod"] = RECOMMENDED_PERIOD
     return updated
 
 
-def restored(holder: Object, image: str) -> Object:
-    """Undo `shortened`. A period that somebody has set since then stays."""
+def with_previous_period(holder: Object, image: str) -> Object:
+    """Undo `with_short_period`. A period that somebody has set since then stays."""
     updated = deepcopy(holder)
-    previous = updated["metadata"].get("annotations", {}).pop(PREVIOUS, "")
+    previous = updated["metadata"].get("annotations", {}).pop(PREVIOUS_PERIOD_ANNOTATION, "")
     manager = updated.get("spec", {}).get("manager", {})
-    if container := container_of(updated, image):
-        container["args"] = [argument for argument in container.get("args", []) if argument != FLAG]
-    elif manager.get("syncPeriod") in (RECOMMENDED, f"{RECOMMENDED}0s"):  # Go writes a duration in the second form
+    if container := find_container(updated, image):
+        container["args"] = [argument for argument in container.get("args", []) if argument != SHORT_PERIOD_FLAG]
+    elif manager.get("syncPeriod") in (
+        RECOMMENDED_PERIOD,
+        f"{RECOMMENDED_PERIOD}0s",
+    ):  # Go writes a duration in the second form
         del manager["syncPeriod"]
         if previous:
             manager["syncPeriod"] = previous
-    elif previous and text(manager, "additionalArgs", OPTION) == RECOMMENDED:
-        manager["additionalArgs"][OPTION] = previous
+    elif previous and get_str(manager, "additionalArgs", SYNC_PERIOD_FLAG) == RECOMMENDED_PERIOD:
+        manager["additionalArgs"][SYNC_PERIOD_FLAG] = previous
     return updated

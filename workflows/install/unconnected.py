@@ -8,28 +8,28 @@ run could erase a volume that it cannot see.
 from collections.abc import Sequence
 from dataclasses import replace
 
-from workflows.connect.accounts import accounts_of
-from workflows.doctor.facts import Facts
+from workflows.connect.accounts import required_accounts
+from workflows.doctor.facts import DoctorFacts
 from workflows.site import Cluster
 
-EFFECT = "runs lack access, so no rollout can finish until you run `capi-rollout connect`"
+NO_ACCESS_NOTE = "runs lack access, so no rollout can finish until you run `capi-rollout connect`"
 
 
-def names(clusters: Sequence[Cluster]) -> list[str]:
+def qualified_names(clusters: Sequence[Cluster]) -> list[str]:
     return [f"{cluster.namespace}/{cluster.name}" for cluster in clusters]
 
 
-def postponed(facts: Facts, clusters: Sequence[Cluster]) -> Facts:
+def postpone_access_checks(facts: DoctorFacts, clusters: Sequence[Cluster]) -> DoctorFacts:
     """Return a copy of the `doctor` facts without the results that need access to these clusters."""
-    unconnected_names = names(clusters)
+    unconnected_names = qualified_names(clusters)
     secrets: set[str] = set()
     for cluster in clusters:
-        secrets.update(account.secret for account in accounts_of(facts.site, cluster))
+        secrets.update(account.secret for account in required_accounts(facts.site, cluster))
 
     accesses = []
     for access in facts.access:
         if access.cluster in clusters:
-            accesses.append(replace(access, reviews=(), unknown="it awaits `connect`"))
+            accesses.append(replace(access, reviews=(), read_error="it awaits `connect`"))
         else:
             accesses.append(access)
 

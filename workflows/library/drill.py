@@ -7,8 +7,8 @@ from datetime import timedelta
 from typing import TYPE_CHECKING
 
 from guards.drill.rows import DrillRow
-from workflows.drills.workflow import perform
-from workflows.library.runs import connector, limit_of, public_errors, target_of
+from workflows.drills.workflow import submit_and_await_drill
+from workflows.library.runs import make_connector, parse_timeout, resolve_target, translate_errors
 from workflows.site import Site
 
 if TYPE_CHECKING:
@@ -43,10 +43,10 @@ def drill(  # noqa: PLR0913 - the flags of the command
     Raises:
         RunError: The drill could not be submitted or read, or the timeout expired (exit code 124).
     """
-    target = target_of(site, cluster, parameters=None, namespace=namespace)
-    limit = limit_of(timeout)
-    with public_errors():
-        open_backend = connector(kubeconfig, context, service)
+    target = resolve_target(site, cluster, parameters=None, namespace=namespace)
+    limit = parse_timeout(timeout)
+    with translate_errors():
+        open_backend = make_connector(kubeconfig, context, service)
         with closing(open_backend()) as backend:
-            name, rows = perform(backend, target, limit, lambda _message: None)
+            name, rows = submit_and_await_drill(backend, target, limit, lambda _message: None)
     return DrillResult(name, tuple(rows))

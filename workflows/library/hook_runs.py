@@ -16,15 +16,15 @@ from pathlib import Path
 
 from guards.library.arguments import PhaseName, Unchecked
 from guards.shared.hooks import Phase
-from guards.shared.text import described
+from guards.shared.text import short_repr
 from workflows.manifests import step_image
-from workflows.manifests.hook_source import VARIABLE
-from workflows.manifests.hook_template import ENCODED
-from workflows.manifests.hook_values import SAMPLES, is_always_empty
-from workflows.manifests.hooks import template_of
+from workflows.manifests.hook_source import VALUES_ENV_VAR
+from workflows.manifests.hook_template import ENCODED_VALUES_INPUT
+from workflows.manifests.hook_values import SAMPLE_VALUES_BY_PHASE, is_always_empty
+from workflows.manifests.hooks import load_hook_template
 from workflows.manifests.metadata import Manifest
 from workflows.site import Hook, Site, SiteError
-from workflows.site.hook_levels import as_hook, in_order
+from workflows.site.hook_levels import as_hook, merge_phase_hooks
 from workflows.site.model import as_site
 
 _INPUT_TAG = re.compile(r"\{\{ *inputs\.parameters\.([\w-]+) *\}\}")
@@ -80,12 +80,12 @@ def run_hook(
     # The entries of `with` are part of the exported template, whereas the run's values are its inputs.
     constants = {key: overrides.pop(key, text) for key, text in hook.with_.items()}
     hook_under_test = hook.model_copy(update={"with_": constants})
-    script = template_of(site, Phase(phase), hook_under_test).get("script", {})
+    script = load_hook_template(site, Phase(phase), hook_under_test).get("script", {})
 
-    inputs = dict.fromkeys(hook.values, "") | SAMPLES[Phase(phase)] | overrides
+    inputs = dict.fromkeys(hook.values, "") | SAMPLE_VALUES_BY_PHASE[Phase(phase)] | overrides
     encoded_inputs = base64.b64encode(json.dumps(inputs).encode()).decode()
-    variables = _resolve_environment(script, inputs | constants | {ENCODED: encoded_inputs})
-    if VARIABLE not in variables:
+    variables = _resolve_environment(script, inputs | constants | {ENCODED_VALUES_INPUT: encoded_inputs})
+    if VALUES_ENV_VAR not in variables:
         raise SiteError(f"{phase} hook {hook.name} is not a @script function, so only a pod can run it")
 
     hidden_packages = _packages_missing_from_image() if script["image"] == site.image.reference else []
@@ -100,7 +100,7 @@ def _require_settable(hook: Hook, phase: Phase, values: Mapping[str, str]) -> No
         if key not in settable:
             raise SiteError(f"{phase} hook {hook.name} never gets {key}; it gets {', '.join(settable)}")
         if not isinstance(value, str):
-            raise SiteError(f"{phase} hook {hook.name} gets only strings; pass {key} as {described(str(value))}")
+            raise SiteError(f"{phase} hook {hook.name} gets only strings; pass {key} as {short_repr(str(value))}")
 
 
 def _resolve_environment(script: Manifest, inputs: Mapping[str, str]) -> dict[str, str]:
@@ -139,10 +139,10 @@ def _find_hook(site: Site, phase: str, selector: str | Callable[..., object] | H
     if isinstance(selector, str):
         return _hook_named(site, phase, selector)
     if phase not in set(Phase):
-        raise SiteError(f"phase is {described(phase)}, expected one of {', '.join(Phase)}")
+        raise SiteError(f"phase is {short_repr(phase)}, expected one of {', '.join(Phase)}")
 
     # Prefer the config's entry for this function, because the entry has the hook's `with` and its other settings.
-    entries = [hook for hook in in_order(site, Phase(phase)) if _runs_function(site, hook, selector)]
+    entries = [hook for hook in merge_phase_hooks(site, Phase(phase)) if _runs_function(site, hook, selector)]
     if len(entries) > 1:
         names = ", ".join(hook.name for hook in entries)
         raise SiteError(f"the {phase} hooks {names} all run that function. Next: pass one of these names")
@@ -155,7 +155,7 @@ def _find_hook(site: Site, phase: str, selector: str | Callable[..., object] | H
 def _hook_named(site: Site, phase: str, name: str) -> Hook:
     known = []
     for hook_phase in Phase:
-        for hook in in_order(site, hook_phase):
+        for hook in merge_phase_hooks(site, hook_phase):
             if (hook_phase.value, hook.name) == (phase, name):
                 return hook
             known.append(f"{hook_phase} {hook.name}")
@@ -177,4 +177,4 @@ def _runs_function(site: Site, hook: Hook, function: object) -> bool:
 def _packages_missing_from_image() -> list[str]:
     """Return the installed packages that the step image lacks."""
     installed = (name for name in ("workflows", *packages_distributions()) if re.fullmatch(r"[A-Za-z]\w*", name))
-    return sorted({name for name in installed if not (step_image.may_have(name) or name.endswith("__mypyc"))})
+    return sorted({name for name in installed if not (step_image.may_have_module(name) or name.endswith("__mypyc"))})

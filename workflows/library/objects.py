@@ -6,14 +6,14 @@ from typing import Literal, TypeVar, cast
 from hera.workflows import CronWorkflow, Workflow, WorkflowsService, WorkflowTemplate, models
 
 from guards.library.arguments import RunParameters, Unchecked
-from guards.shared.text import described, did_you_mean
+from guards.shared.text import did_you_mean, short_repr
 from workflows import template
-from workflows.library.runs import target_of
+from workflows.library.runs import resolve_target
 from workflows.manifests import backstop, isolated
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site, SiteError
 from workflows.site.model import as_site
-from workflows.submission.workflow import anonymous
+from workflows.submission.workflow import build_run_manifest
 
 W = TypeVar("W", bound=Workflow)
 StepName = Literal["rollout", "preflight", "control-plane", "workers", "report"]
@@ -37,7 +37,7 @@ def step(workflow_template: WorkflowTemplate, name: StepName | Unchecked) -> mod
         SiteError: The WorkflowTemplate has no such step.
     """
     if not isinstance(workflow_template, WorkflowTemplate):
-        raise SiteError(f"workflow_template is {described(workflow_template)}, expected a Hera WorkflowTemplate")
+        raise SiteError(f"workflow_template is {short_repr(workflow_template)}, expected a Hera WorkflowTemplate")
 
     by_name = {}
     for candidate in workflow_template.templates:
@@ -45,7 +45,7 @@ def step(workflow_template: WorkflowTemplate, name: StepName | Unchecked) -> mod
             by_name[str(candidate.name)] = candidate
     if name not in by_name:
         hint = did_you_mean(str(name), by_name) or f"; the steps: {', '.join(by_name)}"
-        raise SiteError(f"the WorkflowTemplate has no step {described(name)}{hint}")
+        raise SiteError(f"the WorkflowTemplate has no step {short_repr(name)}{hint}")
     return by_name[name]
 
 
@@ -76,8 +76,8 @@ def hera_workflow(
     Raises:
         RunError: The cluster is ambiguous, or a parameter is unknown or invalid.
     """
-    target = target_of(site, cluster, parameters, namespace)
-    return _to_hera_object(Workflow, anonymous(target))
+    target = resolve_target(site, cluster, parameters, namespace)
+    return _to_hera_object(Workflow, build_run_manifest(target))
 
 
 def _to_hera_object(kind: type[W], manifest: Manifest) -> W:

@@ -12,10 +12,10 @@ from pydantic.alias_generators import to_camel
 
 from guards.flags import find_cluster, read_parameters
 from guards.library.arguments import RunParameters
-from guards.parameters import ASKED
-from guards.shared.naming import INSTANCE_LABEL, LOCK_NAMESPACE, SUBMITTER, instance_labels
-from guards.shared.text import described
-from workflows.library.runs import RunError, public_errors, texts_of
+from guards.parameters import USER_PARAMETER_SPECS
+from guards.shared.naming import INSTANCE_LABEL, LOCK_NAMESPACE, SUBMITTER_ACCOUNT, instance_labels
+from guards.shared.text import short_repr
+from workflows.library.runs import RunError, parameters_as_text, translate_errors
 from workflows.manifests import steps, submit_step
 from workflows.site import Site
 from workflows.site.clusters import Cluster
@@ -59,7 +59,7 @@ def rollout(
     Raises:
         RunError: An argument is invalid, or the enclosing Workflow could never run the step.
     """
-    with public_errors():
+    with translate_errors():
         site = as_site(site)
         workflow, block = _enclosing_blocks()
         _require_runnable(site, workflow)
@@ -77,7 +77,7 @@ def rollout(
         warnings.warn(warning, stacklevel=2)
 
     step_class: Callable[..., Task | Step] = Task if isinstance(block, DAG) else Step
-    return step_class(name=name, template=submit_step.template(site), arguments=arguments, **options)
+    return step_class(name=name, template=submit_step.build_submit_template(site), arguments=arguments, **options)
 
 
 def mutex(site: Site | str | os.PathLike[str], cluster: str) -> models.Synchronization:
@@ -90,7 +90,7 @@ def mutex(site: Site | str | os.PathLike[str], cluster: str) -> models.Synchroni
     Raises:
         RunError: The cluster is unknown, or in watch mode, where Cluster API replaces machines without a run.
     """
-    with public_errors():
+    with translate_errors():
         site = as_site(site)
         key = _cluster_arguments(site, cluster)["cluster"]
     if _is_expression(cluster):
@@ -109,8 +109,8 @@ def pod_settings(site: Site | str | os.PathLike[str]) -> dict[str, Any]:
     Args:
         site: The configuration, or the path of its file.
     """
-    with public_errors():
-        settings = steps.pod(as_site(site))
+    with translate_errors():
+        settings = steps.shared_pod_settings(as_site(site))
     return {name: value for name, value in settings.items() if value is not None}
 
 
@@ -148,12 +148,12 @@ def _require_runnable(site: Site, workflow: Workflow) -> None:
     """Raise RunError unless the submitter's ServiceAccount is exported, in the Workflow's namespace."""
     if "submitter" not in site.service_accounts:
         raise RunError(
-            f"the step needs the ServiceAccount {SUBMITTER}. Next: add `serviceAccounts: [submitter]` to the config "
+            f"the step needs the ServiceAccount {SUBMITTER_ACCOUNT}. Next: add `serviceAccounts: [submitter]` to the config "
             "file, then capi-rollout export, and apply the overlay"
         )
     if workflow.namespace not in (None, site.argo.namespace):
         raise RunError(
-            f"the Workflow is in namespace {workflow.namespace}, but runs and {SUBMITTER} are in "
+            f"the Workflow is in namespace {workflow.namespace}, but runs and {SUBMITTER_ACCOUNT} are in "
             f"{site.argo.namespace}. Next: pass namespace=site.argo.namespace to the Workflow"
         )
 
@@ -199,7 +199,7 @@ def _find_warnings(site: Site, workflow: Workflow, targets: list[Cluster]) -> It
 def _cluster_arguments(site: Site, cluster: str) -> dict[str, str]:
     """Return the step's inputs that select the cluster. The pod looks an expression's value up in `clusters`."""
     if not isinstance(cluster, str):
-        raise RunError(f"cluster is {described(cluster)}, expected NAME or NAMESPACE/NAME")
+        raise RunError(f"cluster is {short_repr(cluster)}, expected NAME or NAMESPACE/NAME")
     cluster_keys = [f"{entry.namespace}/{entry.name}" for entry in site.clusters]
     if _is_expression(cluster):
         return {"cluster": cluster, "clusters": ",".join(cluster_keys)}
@@ -209,8 +209,8 @@ def _cluster_arguments(site: Site, cluster: str) -> dict[str, str]:
 
 def _run_arguments(parameters: RunParameters | None) -> dict[str, str]:
     """Return the run parameters as text. The pod validates what only Argo can evaluate."""
-    texts = texts_of(parameters)
-    for name in submit_step.OF_THE_CLUSTER:
+    texts = parameters_as_text(parameters)
+    for name in submit_step.CLUSTER_PARAMETERS:
         if name in texts:
             raise RunError(f"the parameter {name} repeats the cluster. Next: pass NAMESPACE/NAME as the cluster")
     literal_values = {name: text for name, text in texts.items() if text and not _is_expression(text)}
@@ -221,7 +221,7 @@ def _run_arguments(parameters: RunParameters | None) -> dict[str, str]:
 def _validate_options(options: Mapping[str, object]) -> None:
     """Raise RunError for an option that is really a run parameter, or that `rollout` sets itself."""
     for key in options:
-        if to_camel(key) in (spec.name for spec in ASKED):
+        if to_camel(key) in (spec.name for spec in USER_PARAMETER_SPECS):
             raise RunError(f'{key} is a run parameter. Next: pass {{"{to_camel(key)}": ...}} as the third argument')
         if key in ("arguments", "template", "template_ref", "inline"):
             raise RunError(f"rollout() sets the step's {key} itself. Next: pass run parameters as the third argument")
@@ -247,5 +247,5 @@ def _step_name(name: str | None, cluster: str) -> str:
         return "rollout"
     name = name or cluster.rpartition("/")[2].replace(".", "-")
     if not (isinstance(name, str) and re.fullmatch(r"[a-zA-Z0-9][-a-zA-Z0-9]*", name)):
-        raise RunError(f"the step's name is {described(name)}. Next: pass a name of letters, digits and hyphens")
+        raise RunError(f"the step's name is {short_repr(name)}. Next: pass a name of letters, digits and hyphens")
     return name

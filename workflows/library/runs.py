@@ -15,23 +15,23 @@ from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.errors import KubeError, NotConfigured
 from guards.library.arguments import RunParameters
-from guards.library.results import Finding, public_findings
-from guards.parameters import as_texts
-from guards.runner.follower import Unfinished
-from guards.shared.cli_hints import in_python_terms
-from guards.shared.text import described
-from workflows.connect.request import Request, workload_access
+from guards.library.results import Finding, to_public_findings
+from guards.parameters import format_parameters
+from guards.runner.follower import UnfinishedResult
+from guards.shared.cli_hints import reword_for_python_api
+from guards.shared.text import short_repr
+from workflows.connect.request import ConnectRequest, resolve_workload_access
 from workflows.site import Site, SiteError
 from workflows.site.model import as_site
 from workflows.submission import workflow
-from workflows.submission.backend import Backend, argo_server
-from workflows.terminal.problem import Problem
-from workflows.terminal.target import ARGO_NAMESPACE, Hints, Target, checked, resolve
+from workflows.submission.backend import ArgoBackend, select_argo_server
+from workflows.terminal.problem import CommandError
+from workflows.terminal.target import ARGO_NAMESPACE, ErrorHints, Target, build_target, parse_run_parameters
 
 if TYPE_CHECKING:
     from hera.workflows import WorkflowsService
 
-_HINTS = Hints('pass cluster="{}"', "correct the arguments")
+_HINTS = ErrorHints('pass cluster="{}"', "correct the arguments")
 
 
 class RunError(Exception):
@@ -68,7 +68,7 @@ class Run:
     """Whether the server only validated the Workflow."""
     manifest: dict[str, Any] = field(repr=False, compare=False)
     """The Workflow as the server returned it."""
-    _connect: Callable[[], Backend] = field(repr=False, compare=False)
+    _connect: Callable[[], ArgoBackend] = field(repr=False, compare=False)
 
 
 @dataclass(frozen=True)
@@ -120,11 +120,11 @@ def submit(  # noqa: PLR0913 - the flags of the command
         MaybeSubmitted: It is unknown whether the Workflow was created.
         RunError: Any other failure. No Workflow was created.
     """
-    target = target_of(site, cluster, parameters, namespace)
-    with public_errors():
-        open_backend = connector(kubeconfig, context, service)
+    target = resolve_target(site, cluster, parameters, namespace)
+    with translate_errors():
+        open_backend = make_connector(kubeconfig, context, service)
         with closing(open_backend()) as backend:
-            created = workflow.submit(backend, target, workflow.submission(target), dry_run=dry_run)
+            created = workflow.submit(backend, target, workflow.build_submission(target), dry_run=dry_run)
     name = created["metadata"]["name"]
     return Run(
         name=name,
@@ -162,32 +162,32 @@ def wait(  # noqa: PLR0913
         StillRunning: The timeout expired (exit code 124), or the server was unreachable for 15 minutes (69).
         RunError: The arguments are invalid, or the Workflow cannot be read.
     """
-    limit = limit_of(timeout)
+    limit = parse_timeout(timeout)
     if not isinstance(run, Run | str):
-        raise RunError(f"run is {described(run)}, expected the result of submit or the name of a Workflow")
+        raise RunError(f"run is {short_repr(run)}, expected the result of submit or the name of a Workflow")
     if isinstance(run, Run) and (namespace or kubeconfig or context or service):
         raise RunError(f"{run.name} was submitted to {run.server}. Next: pass only the run and the timeout")
     if isinstance(run, Run) and run.dry_run:
         raise RunError(f"{run.name} was a dry run, so there is nothing to wait for. Next: submit without dry_run")
 
-    with public_errors():
+    with translate_errors():
         if isinstance(run, Run):
             with closing(run._connect()) as backend:
                 outcome = workflow.wait(backend, run.manifest, limit)
         else:
             namespace = namespace or ARGO_NAMESPACE
-            checked({"clusterName": "any", "workflowNamespace": namespace, "workflowName": run}, _HINTS)
-            open_backend = connector(kubeconfig, context, service)
+            parse_run_parameters({"clusterName": "any", "workflowNamespace": namespace, "workflowName": run}, _HINTS)
+            open_backend = make_connector(kubeconfig, context, service)
             with closing(open_backend()) as backend:
                 outcome = workflow.wait(backend, backend.get(WORKFLOW, namespace, run), limit)
 
-    if isinstance(outcome, Unfinished):
+    if isinstance(outcome, UnfinishedResult):
         raise StillRunning(outcome.sentence, outcome.exit)
     return RunResult(
         exit_code=int(outcome.exit),
         message=outcome.reason,
         pause_commands=outcome.commands,
-        findings=public_findings(outcome),
+        findings=to_public_findings(outcome),
     )
 
 
@@ -216,16 +216,18 @@ def connect_cluster(  # noqa: PLR0913 - the flags of the command
             raise RunError(f"{'; '.join(warnings)}. Next: pass yes=True")
         messages.extend(f"warning: {warning}" for warning in warnings)
 
-    with public_errors():
+    with translate_errors():
         site = as_site(site)
-        request = Request.of(site, target_of(site, cluster, parameters=None, namespace=None), undo=False)
-        access = workload_access(kubeconfig, workload_kubeconfig, workload_context)
+        request = ConnectRequest.for_target(
+            site, resolve_target(site, cluster, parameters=None, namespace=None), undo=False
+        )
+        access = resolve_workload_access(kubeconfig, workload_kubeconfig, workload_context)
         with closing(Client(connect(kubeconfig, context))) as client:
             request.run(client, access, server, store_only=False, agree=agree, tell=messages.append)
     return messages
 
 
-def target_of(
+def resolve_target(
     site: Site | str | os.PathLike[str],
     cluster: str | None,
     parameters: RunParameters | None,
@@ -233,53 +235,53 @@ def target_of(
 ) -> Target:
     """Return the namespace and parameters of the run to submit. Raise RunError if an argument is invalid."""
     if not isinstance(cluster, str | None):
-        raise RunError(f"cluster is {described(cluster)}, expected NAME or NAMESPACE/NAME")
+        raise RunError(f"cluster is {short_repr(cluster)}, expected NAME or NAMESPACE/NAME")
     if not isinstance(namespace, str | None):
-        raise RunError(f"namespace is {described(namespace)}, expected a name")
+        raise RunError(f"namespace is {short_repr(namespace)}, expected a name")
 
     values = {} if cluster is None else {"clusterName": cluster}
-    for name, text in texts_of(parameters).items():
+    for name, text in parameters_as_text(parameters).items():
         if values.setdefault(name, text) != text:
             raise RunError(f"cluster is {cluster!r}, but the parameter {name} is {text!r}. Next: pass only one")
-    with public_errors():
-        return resolve(as_site(site), namespace, values, _HINTS)
+    with translate_errors():
+        return build_target(as_site(site), namespace, values, _HINTS)
 
 
-def texts_of(parameters: RunParameters | None) -> dict[str, str]:
+def parameters_as_text(parameters: RunParameters | None) -> dict[str, str]:
     """Return the parameters as the strings that a Workflow takes. Raises RunError."""
     try:
-        return as_texts(parameters)
+        return format_parameters(parameters)
     except ValueError as error:
         raise RunError(str(error)) from error
 
 
-def limit_of(timeout: float | timedelta | None) -> timedelta | None:
+def parse_timeout(timeout: float | timedelta | None) -> timedelta | None:
     """Return the timeout as a timedelta, or None for no limit. Raise RunError if it has another type."""
     if not isinstance(timeout, int | float | timedelta | None):
-        raise RunError(f"timeout is {described(timeout)}, expected seconds or a timedelta")
+        raise RunError(f"timeout is {short_repr(timeout)}, expected seconds or a timedelta")
     if timeout is None or isinstance(timeout, timedelta):
         return timeout
     return timedelta(seconds=timeout)
 
 
-def connector(
+def make_connector(
     kubeconfig: str | os.PathLike[str] | None, context: str | None, service: "WorkflowsService | None"
-) -> Callable[[], Backend]:
+) -> Callable[[], ArgoBackend]:
     """Return a function that connects to the chosen server.
 
     The choice is made once, so that a later change of the environment or kubeconfig cannot redirect `wait`.
     """
     file = None if kubeconfig is None else os.fspath(kubeconfig)
-    if server := argo_server(file, context, service):
+    if server := select_argo_server(file, context, service):
         return lambda: server
     try:
         return partial(Client, connect(file, context))
     except NotConfigured as error:
-        raise Problem(Exit.USAGE, str(error)) from error
+        raise CommandError(Exit.USAGE, str(error)) from error
 
 
 @contextmanager
-def public_errors() -> Iterator[None]:
+def translate_errors() -> Iterator[None]:
     """Turn the errors of the command line's code into RunError, with advice for a Python caller."""
     try:
         yield
@@ -287,5 +289,5 @@ def public_errors() -> Iterator[None]:
         raise MaybeSubmitted(str(error), error.exit) from error
     except SiteError as error:
         raise RunError(str(error)) from error
-    except (Problem, KubeError, BadInput) as error:
-        raise RunError(in_python_terms(str(error)), error.exit) from error
+    except (CommandError, KubeError, BadInput) as error:
+        raise RunError(reword_for_python_api(str(error)), error.exit) from error

@@ -6,22 +6,22 @@ holds a rotation like any other rollout, so the certificates can expire unless a
 
 from collections.abc import Iterator
 
-from guards.core.explain.certificates import held_rotation, rotation_finding
+from guards.core.explain.certificates import find_held_rotation, rotation_finding
 from guards.core.rollout.tracking.attention import endangers_certificates
-from workflows.live.insight import Insight, Level, notice
-from workflows.live.next_run import for_advice
+from workflows.live.insight import Insight, Level, notice_from_finding
+from workflows.live.next_run import with_acknowledge_flag
 from workflows.live.situation import Situation
 
 
-def expiring_certificates(situation: Situation) -> Iterator[Insight]:
+def certificate_notices(situation: Situation) -> Iterator[Insight]:
     """Yield a notice if the gate holds a rotation. Its level rises as the expiry comes closer."""
-    rotation = held_rotation(situation.in_run_scope)
+    rotation = find_held_rotation(situation.scoped_poll)
     if rotation is None:
         return
 
-    poll = for_advice(situation, situation.in_run_scope)
-    run = situation.live
-    is_not_progressing = run is None or run.suspended_in_argo or bool(run.in_queue)
+    poll = with_acknowledge_flag(situation, situation.scoped_poll)
+    run = situation.active_run
+    is_not_progressing = run is None or run.suspended_in_argo or bool(run.queued_since)
     if rotation.is_late:
         level = Level.ERROR
     elif endangers_certificates(poll, rotation) or (rotation.is_due and is_not_progressing):
@@ -31,4 +31,4 @@ def expiring_certificates(situation: Situation) -> Iterator[Insight]:
 
     impact = "" if level is Level.INFO else "With expired certificates, a machine's API server and etcd member fail."
     finding = rotation_finding(poll, rotation, active=bool(run))
-    yield notice(level, finding, impact=impact, headline=rotation.text)
+    yield notice_from_finding(level, finding, impact=impact, headline=rotation.text)

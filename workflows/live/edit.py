@@ -7,14 +7,14 @@ from guards.kube.access import Kind
 from guards.kube.errors import Conflict
 from guards.kube.ports import ManagementCluster, Object
 
-TRIES = 5
+MAX_WRITE_ATTEMPTS = 5
 """The maximum number of attempts to update an object when the API server reports a conflict.
 
 A few are enough, because controllers update an object at most every few seconds.
 """
 
 
-def edit(
+def update_with_retry(
     cluster: ManagementCluster, kind: Kind, namespace: str, name: str, change: Callable[[Object], Object | None]
 ) -> bool:
     """Fetch a Kubernetes object, pass it to the function `change`, and write back what that returns.
@@ -28,7 +28,7 @@ def edit(
         try:
             cluster.update(kind, namespace, changed)
         except Conflict:
-            if attempt == TRIES:
+            if attempt == MAX_WRITE_ATTEMPTS:
                 raise
         else:
             break

@@ -12,52 +12,52 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from guards.core.model import Snapshot
-from guards.kube.access import CAPI, MACHINE, MACHINE_DEPLOYMENT
+from guards.kube.access import CAPI_GROUP, MACHINE, MACHINE_DEPLOYMENT
 from guards.kube.capi.control_planes import registry
 from guards.kube.errors import KubeError, NotFound, NotServed
-from guards.kube.fields import text
+from guards.kube.fields import get_str
 from guards.kube.ports import ManagementCluster
 from guards.parameters import Parameters, Scope
 from guards.shared.naming import CLUSTER_LABEL, policy_name
-from workflows.holding.deployments import SERVICE_ACCOUNT, controller_of, provider_deployments
-from workflows.holding.gaps import Evidence, Gap, Subject, annotations_of, gap_of
+from workflows.holding.deployments import SERVICE_ACCOUNT, find_provider_deployments, read_controller
+from workflows.holding.gaps import Gap, GatedPool, GateEvidence, collect_annotation_keys, find_gap
 from workflows.holding.policy import POLICY, read_policy
 from workflows.live.feature_gates import DEPLOYMENT
-from workflows.live.gate import exempt_deployments, is_in_effect
+from workflows.live.gate import exempt_deployments, is_gate_active
 
 MACHINE_POOL = "MachinePool"
-EVIDENCE_LASTS = timedelta(minutes=5)
+EVIDENCE_TTL = timedelta(minutes=5)
 """How long `watch` keeps evidence that shows no fault."""
 
 
 @dataclass
 class GapReader:
-    """Reads the evidence for `gap_of` from the management cluster, and keeps it between polls."""
+    """Reads the evidence for `find_gap` from the management cluster, and keeps it between polls."""
 
     cluster: ManagementCluster
     parameters: Parameters
-    are_installed: bool
+    has_installed_parameters: bool
     """Whether the parameters are those of the WorkflowTemplate, and not local ones or defaults."""
-    unread: tuple[str, ...] = ()
+    unreadable_sources: tuple[str, ...] = ()
     """The evidence that could not be read."""
-    _evidence: Evidence | None = None
+    _evidence: GateEvidence | None = None
     _machine_pools: tuple[str, ...] = ()
     _read_at: datetime | None = None
 
-    def gaps(self, snapshot: Snapshot) -> tuple[Gap, ...]:
+    def find_gaps(self, snapshot: Snapshot) -> tuple[Gap, ...]:
         """Return the pools that the gate does not hold. The caller must have checked that the policy is active."""
-        is_fresh = self._read_at is not None and snapshot.taken_at - self._read_at < EVIDENCE_LASTS
+        is_fresh = self._read_at is not None and snapshot.taken_at - self._read_at < EVIDENCE_TTL
         if self._evidence is None or not is_fresh:
             self._evidence = self._read_evidence(snapshot)
             self._read_at = snapshot.taken_at
 
         refusals = {}
-        if self._evidence.configured:
+        if self._evidence.configured_providers:
             refusals = {(pool.kind, pool.name): pool.ungated for pool in snapshot.pools}
 
         gaps = []
         for pool in self._all_pools(snapshot):
-            if gap := gap_of(pool, self._evidence):
+            if gap := find_gap(pool, self._evidence):
                 gaps.append(gap)
             elif refusal := refusals.get((pool.kind, pool.name)):  # the snapshot is newer than the evidence
                 gaps.append(Gap(pool, refusal, "see docs/providers.md"))
@@ -66,49 +66,51 @@ class GapReader:
             self._read_at = None  # so that the next poll sees a correction
         return tuple(gaps)
 
-    def _all_pools(self, snapshot: Snapshot) -> Iterator[Subject]:
+    def _all_pools(self, snapshot: Snapshot) -> Iterator[GatedPool]:
         """Yield every pool of the Cluster, including the unsupported and exempt ones that the snapshot omits."""
         reference = snapshot.cluster.control_plane_ref
         if reference and not snapshot.pools_of(Scope.CONTROL_PLANE):
-            providers = dict.fromkeys(adapter.provider for adapter in registry.of_kind(reference.kind))
-            yield Subject(reference.kind, reference.name, Scope.CONTROL_PLANE, tuple(providers))
+            providers = dict.fromkeys(adapter.provider for adapter in registry.adapters_for_kind(reference.kind))
+            yield GatedPool(reference.kind, reference.name, Scope.CONTROL_PLANE, tuple(providers))
         for pool in snapshot.pools:
-            yield Subject(pool.kind, pool.name, pool.scope, (pool.provider,) if pool.provider else ())
+            yield GatedPool(pool.kind, pool.name, pool.scope, (pool.provider,) if pool.provider else ())
         for name in exempt_deployments(self.parameters):
-            yield Subject(MACHINE_DEPLOYMENT.name, name, Scope.WORKERS)
+            yield GatedPool(MACHINE_DEPLOYMENT.name, name, Scope.WORKERS)
         for name in self._machine_pools:
-            yield Subject(MACHINE_POOL, name, Scope.WORKERS)
+            yield GatedPool(MACHINE_POOL, name, Scope.WORKERS)
 
-    def _read_evidence(self, snapshot: Snapshot) -> Evidence:
+    def _read_evidence(self, snapshot: Snapshot) -> GateEvidence:
         """Read the policy, the Machines and the provider's controller. A part that cannot be read is left out."""
         name, namespace = snapshot.cluster.name, snapshot.cluster.namespace
         provider = self.parameters.control_plane_provider
         labels = f"{CLUSTER_LABEL}={name}"
-        evidence = Evidence(configured=(provider,), exempt=self.parameters.exempt)
-        self.unread = ()
+        evidence = GateEvidence(configured_providers=(provider,), exempt=self.parameters.exempt)
+        self.unreadable_sources = ()
 
         with self._tolerate_read_errors("the admission policy"):
             policy = self.cluster.get(POLICY, "", policy_name(namespace))
             evidence = replace(evidence, policy=read_policy(policy, name))
-            if not self.are_installed:  # local parameters may differ from those that the policy was exported with
-                evidence = Evidence(policy=evidence.policy)
+            if (
+                not self.has_installed_parameters
+            ):  # local parameters may differ from those that the policy was exported with
+                evidence = GateEvidence(policy=evidence.policy)
                 provider = next((pool.provider for pool in snapshot.pools if pool.provider), provider)
 
         with self._tolerate_read_errors("MachinePools"):
-            kind = self.cluster.discovered(CAPI, MACHINE_POOL)
-            pools = self.cluster.list(kind, namespace, labels, lambda pool: text(pool, "metadata", "name"))
+            kind = self.cluster.discovered(CAPI_GROUP, MACHINE_POOL)
+            pools = self.cluster.list(kind, namespace, labels, lambda pool: get_str(pool, "metadata", "name"))
             self._machine_pools = tuple(pools)
 
-        adapter = registry.of_provider(provider)
+        adapter = registry.adapter_for_provider(provider)
         if adapter is None:
             return evidence
 
         with self._tolerate_read_errors("Machines"):
             machines = self.cluster.list(MACHINE, namespace, labels, dict)
-            evidence = replace(evidence, annotations=annotations_of(machines))
+            evidence = replace(evidence, annotations=collect_annotation_keys(machines))
         with self._tolerate_read_errors("the provider's Deployment"):
-            deployments = provider_deployments(adapter, self.cluster.list(DEPLOYMENT, "", "", dict), namespace)
-            evidence = replace(evidence, controllers=tuple(controller_of(item, adapter) for item in deployments))
+            deployments = find_provider_deployments(adapter, self.cluster.list(DEPLOYMENT, "", "", dict), namespace)
+            evidence = replace(evidence, controllers=tuple(read_controller(item, adapter) for item in deployments))
 
         if evidence.policy and evidence.policy.account and not evidence.controllers:
             with self._tolerate_read_errors("the provider's ServiceAccount"):
@@ -125,18 +127,18 @@ class GapReader:
 
     @contextmanager
     def _tolerate_read_errors(self, source: str) -> Iterator[None]:
-        """Suppress the API errors of the block. Add `source` to `unread`, unless the object just does not exist."""
+        """Suppress the API errors of the block. Add `source` to `unreadable_sources`, unless the object just does not exist."""
         try:
             yield
         except (NotFound, NotServed):
             pass  # MachinePools are optional, and the probe reports a missing policy
         except KubeError:  # `brake` and `gate open` must work without this evidence
-            self.unread += (source,)
+            self.unreadable_sources += (source,)
 
 
-def with_gaps(snapshot: Snapshot, gaps: tuple[Gap, ...]) -> Snapshot:
+def mark_ungated_pools(snapshot: Snapshot, gaps: tuple[Gap, ...]) -> Snapshot:
     """Mark the pools that escape the gate, so that no rule counts on their being held, and the brake covers them."""
-    if not is_in_effect(snapshot):
+    if not is_gate_active(snapshot):
         return snapshot
     causes = {(gap.pool.kind, gap.pool.name): gap.cause for gap in gaps if gap.is_fault}
     pools = (replace(pool, ungated=causes.get((pool.kind, pool.name), "")) for pool in snapshot.pools)

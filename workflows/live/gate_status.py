@@ -6,9 +6,9 @@ from guards.core.gate.plan import Turn, plan
 from guards.core.poll import Poll
 from workflows.holding.gaps import Gap
 from workflows.live.base_document import Document
-from workflows.live.gate import Admission, active_overrides, admission, is_in_effect
+from workflows.live.gate import Admission, active_overrides, admission_state, is_gate_active
 from workflows.live.mode import Liveness
-from workflows.live.replacements import replacements_of
+from workflows.live.replacements import known_open_replacements
 from workflows.live.situation import Situation
 
 
@@ -97,19 +97,19 @@ class GateStatus(Document):
     ungated: tuple[UngatedPool, ...] = ()
 
 
-def gate_status(situation: Situation, poll: Poll) -> GateStatus | None:
+def build_gate_status(situation: Situation, poll: Poll) -> GateStatus | None:
     """Return the gate's status, or None in watch mode.
 
     `poll` must be limited to the scope (control plane, workers or both) of the run being described.
     """
-    if situation.proof is None:
+    if situation.policy_test is None:
         return None
-    turns = plan(poll) if is_in_effect(poll.snapshot) else ()
+    turns = plan(poll) if is_gate_active(poll.snapshot) else ()
     overrides = active_overrides(poll.snapshot)
-    records = replacements_of(situation)
+    records = known_open_replacements(situation)
     return GateStatus(
-        state=Liveness.DOWN if situation.faults else situation.proof.state,
-        reason="; ".join(map(str, situation.faults)) or situation.proof.reason,
+        state=Liveness.DOWN if situation.gate_faults else situation.policy_test.state,
+        reason="; ".join(map(str, situation.gate_faults)) or situation.policy_test.reason,
         ungated=tuple(_ungated_pool(gap) for gap in situation.gaps),
         pending=tuple(_next_removal(poll, turn) for turn in turns),
         overrides=tuple(OverrideStatus.model_validate(override, from_attributes=True) for override in overrides),
@@ -130,7 +130,7 @@ def _next_removal(poll: Poll, turn: Turn) -> NextRemoval:
         kind=turn.pool.kind,
         pool=turn.pool.name,
         machines=tuple(names),
-        state=admission(poll.snapshot, turn.pool),
+        state=admission_state(poll.snapshot, turn.pool),
         rule=hold.rule if hold else "",
-        reason=hold.advised if hold else "",
+        reason=hold.text_with_remedies if hold else "",
     )

@@ -7,18 +7,18 @@ condition does. A cluster is connected once the `connect` command has stored a k
 from dataclasses import dataclass
 from datetime import datetime
 
-from guards.checks.heartbeats import UNREADABLE, list_leases
-from guards.checks.outcome import SEEN_LIMIT
+from guards.checks.heartbeats import LEASE_READ_ERRORS, list_leases
+from guards.checks.outcome import MAX_OUTCOME_LENGTH
 from guards.checks.session import WorkloadCluster
-from guards.core.heartbeats import GAP, Heartbeats, estimated
+from guards.core.heartbeats import MAX_READ_GAP, Heartbeats, estimate_heartbeats
 from guards.core.model import Snapshot
 from guards.kube.access import SECRET
 from guards.kube.errors import KubeError
-from guards.kube.fields import mapping
+from guards.kube.fields import get_dict
 from guards.kube.ports import ManagementCluster
 from guards.shared.text import printable
-from guards.shared.workload_access import KUBECONFIGS, connected_key
-from workflows.live.checks import secrets_in
+from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_key
+from workflows.live.checks import make_secret_reader
 
 
 @dataclass
@@ -31,12 +31,12 @@ class HeartbeatReader:
     _read_at: datetime | None = None
     _latest: Heartbeats | None = None
 
-    def at(self, snapshot: Snapshot) -> Heartbeats | None:
+    def read(self, snapshot: Snapshot) -> Heartbeats | None:
         """Return the heartbeats at the time of the snapshot.
 
         Return None if the cluster is not connected, or if the Secret with the kubeconfigs cannot be read.
         """
-        if self._read_at is None or snapshot.taken_at - self._read_at > GAP:
+        if self._read_at is None or snapshot.taken_at - self._read_at > MAX_READ_GAP:
             self._latest = self._fetch(snapshot)
             self._read_at = snapshot.taken_at
         return self._latest
@@ -44,14 +44,14 @@ class HeartbeatReader:
     def _fetch(self, snapshot: Snapshot) -> Heartbeats | None:
         namespace, name = snapshot.cluster.namespace, snapshot.cluster.name
         try:
-            kubeconfigs = mapping(self.cluster.get(SECRET, self.namespace, KUBECONFIGS), "data")
+            kubeconfigs = get_dict(self.cluster.get(SECRET, self.namespace, KUBECONFIGS_SECRET), "data")
         except KubeError:
             return None
 
         if connected_key(namespace, name) not in kubeconfigs:
             return None
         try:
-            leases = list_leases(WorkloadCluster(namespace, name, secrets_in(self.cluster, self.namespace)))
-        except UNREADABLE as error:
-            return Heartbeats(error=printable(str(error), SEEN_LIMIT))
-        return estimated(leases, snapshot.taken_at)
+            leases = list_leases(WorkloadCluster(namespace, name, make_secret_reader(self.cluster, self.namespace)))
+        except LEASE_READ_ERRORS as error:
+            return Heartbeats(error=printable(str(error), MAX_OUTCOME_LENGTH))
+        return estimate_heartbeats(leases, snapshot.taken_at)

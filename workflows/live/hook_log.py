@@ -8,23 +8,23 @@ from urllib.parse import quote, urlencode
 
 from guards.kube.argo.unstarted import Lister
 from guards.kube.errors import KubeError
-from guards.kube.fields import annotation, items, mapping, text
+from guards.kube.fields import get_annotation, get_dict, get_list, get_str
 from guards.kube.ports import Object
-from guards.shared.log_tail import LINES, last_lines
+from guards.shared.log_tail import MAX_LOG_LINES, tail_hook_log
 from guards.shared.text import printable
 from guards.storage.volumes import POD
 from workflows.live.base_document import Document
 from workflows.live.run import Run
 
-NODE_ID = "workflows.argoproj.io/node-id"
-_TAIL_QUERY = {"tailLines": 10 * LINES, "limitBytes": 1 << 20}
+NODE_ID_ANNOTATION = "workflows.argoproj.io/node-id"
+_TAIL_QUERY = {"tailLines": 10 * MAX_LOG_LINES, "limitBytes": 1 << 20}
 """The request asks for more lines than are shown, because blank lines and those of Argo's executor are dropped."""
 
 
 class LogSource(Lister, Protocol):
     """An API client that can list pods and fetch their logs."""
 
-    def raw(self, path: str) -> bytes: ...
+    def get_raw(self, path: str) -> bytes: ...
 
 
 class HookLog(Document):
@@ -61,15 +61,15 @@ def hook_log(cluster: LogSource, namespace: str, run: Run | None) -> HookLog | N
 
         path = f"/api/v1/namespaces/{quote(namespace, safe='')}/pods/{quote(pod.name, safe='')}/log"
         query = urlencode({"container": pod.container, **_TAIL_QUERY})
-        log = cluster.raw(f"{path}?{query}")
+        log = cluster.get_raw(f"{path}?{query}")
     except KubeError as error:
         return HookLog(hook=hook, unread=printable(str(error), 400))
 
-    lines = last_lines(log.decode(errors="replace"))
+    lines = tail_hook_log(log.decode(errors="replace"))
     return HookLog(hook=hook, lines=lines) if lines else None
 
 
-def log_lines(log: HookLog | None) -> list[str]:
+def format_hook_log(log: HookLog | None) -> list[str]:
     """Return the lines to print. Each log line gets a `|` prefix, so that it cannot pass for this tool's own advice."""
     if log is None:
         return []
@@ -80,15 +80,17 @@ def log_lines(log: HookLog | None) -> list[str]:
 
 def _read_pod(pod: Object) -> _StepPod:
     return _StepPod(
-        name=text(pod, "metadata", "name"), node_id=annotation(pod, NODE_ID) or "", container=_failed_container(pod)
+        name=get_str(pod, "metadata", "name"),
+        node_id=get_annotation(pod, NODE_ID_ANNOTATION) or "",
+        container=_failed_container(pod),
     )
 
 
 def _failed_container(pod: Object) -> str:
     """Return the container whose log to show: `main` if it has failed, else the first that has, else ""."""
     failed = []
-    for status in (*items(pod, "status", "initContainerStatuses"), *items(pod, "status", "containerStatuses")):
-        name = text(status, "name")
+    for status in (*get_list(pod, "status", "initContainerStatuses"), *get_list(pod, "status", "containerStatuses")):
+        name = get_str(status, "name")
         is_argo_sidecar = name in ("wait", "supervisor")
         if not is_argo_sidecar and _has_not_succeeded(status):
             failed.append(name)
@@ -100,4 +102,4 @@ def _failed_container(pod: Object) -> str:
 
 def _has_not_succeeded(status: Object) -> bool:
     """Return whether the container has failed, or is still shown as running, as it can be after a timeout."""
-    return bool(mapping(status, "state", "terminated").get("exitCode") or mapping(status, "state", "running"))
+    return bool(get_dict(status, "state", "terminated").get("exitCode") or get_dict(status, "state", "running"))

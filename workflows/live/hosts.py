@@ -5,13 +5,13 @@ a reboot. A run records such hosts in its Lease, so they are still known after t
 """
 
 from guards.core.freed import FreedHost
-from guards.core.hosts.tracking import reads_servers
+from guards.core.hosts.tracking import can_read_servers
 from guards.core.model import Machine
-from workflows.live.progress import Phase, phase
+from workflows.live.progress import Phase, machine_phase
 from workflows.live.situation import Situation
 
 
-def freed_hosts(situation: Situation) -> list[FreedHost]:
+def unclaimed_freed_hosts(situation: Situation) -> list[FreedHost]:
     """Return the recorded hosts that no other Machine has taken since."""
     progress = situation.lease_state.progress
     if progress is None:
@@ -28,10 +28,10 @@ def freed_hosts(situation: Situation) -> list[FreedHost]:
 
 def awaits_a_freed_host(situation: Situation, machine: Machine) -> bool:
     """Return whether this new machine has no host yet, while a freed Sidero host has not been taken again."""
-    is_without_host = phase(machine) is Phase.INSTALLING and not machine.has_host
-    return is_without_host and reads_servers(situation.poll) and bool(freed_hosts(situation))
+    is_without_host = machine_phase(machine) is Phase.INSTALLING and not machine.has_host
+    return is_without_host and can_read_servers(situation.poll) and bool(unclaimed_freed_hosts(situation))
 
 
-def state_of(situation: Situation, machine: Machine) -> str:
+def describe_machine_state(situation: Situation, machine: Machine) -> str:
     """Return the machine's phase in words. Nothing is being installed while a freed host awaits its reboot."""
-    return "waiting for a host" if awaits_a_freed_host(situation, machine) else phase(machine).value
+    return "waiting for a host" if awaits_a_freed_host(situation, machine) else machine_phase(machine).value

@@ -1,72 +1,72 @@
 """The notices that explain why a rollout stands still.
 
-- `deadlocked`: a rule holds the next machine, and nothing in progress could end that hold.
-- `failed_run`: the last run has failed, and the cause still applies.
-- `refused`: preflight, the first step of a run, would refuse to start.
-- `needs_a_run`: work is pending, but no run is active.
+- `deadlock_notices`: a rule holds the next machine, and nothing in progress could end that hold.
+- `failed_run_notices`: the last run has failed, and the cause still applies.
+- `refusal_notices`: preflight, the first step of a run, would refuse to start.
+- `pending_work_notices`: work is pending, but no run is active.
 """
 
 from collections.abc import Iterable, Iterator
 
-from guards.core.explain.remedies import remedies
-from guards.core.gate.commands import DOCTOR
-from guards.core.gate.conditions.hooks import successor_of
-from guards.core.gate.conditions.records import only_a_run_closes
+from guards.core.explain.remedies import suggest_remedies
+from guards.core.gate.commands import DOCTOR_COMMAND
+from guards.core.gate.conditions.hooks import find_successor
+from guards.core.gate.conditions.records import needs_run_to_complete
 from guards.core.gate.plan import Turn, plan
 from guards.core.poll import Poll, is_available
-from guards.core.rollout.rules.budget import violations
-from guards.core.rollout.rules.deadlock import IDLE
-from guards.core.rollout.rules.outlook import has_work_left, next_scope
-from guards.core.rollout.rules.requirements import configuration
+from guards.core.rollout.rules.budget import find_budget_violations
+from guards.core.rollout.rules.deadlock import STEP_IS_IDLE
+from guards.core.rollout.rules.outlook import has_work_left, scope_for_next_run
+from guards.core.rollout.rules.requirements import check_configuration
 from guards.core.rollout.rules.waiting import maintenance_waits
 from guards.core.verdict import Decision, Finding
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.exits import Exit
-from guards.shared.remedies import Purpose, Remedy, Risk, inspection, rerun, safe
-from guards.shared.rules import traits
+from guards.shared.remedies import Purpose, Remedy, Risk, inspection_remedy, safe_remedy, suggest_rerun
+from guards.shared.rules import look_up_rule
 from guards.shared.text import printable
-from workflows.live.gate import Admission, admission, is_gated
-from workflows.live.insight import Insight, Level, cluster_command, notice, subject_and_cause
-from workflows.live.last_failure import Failure, can_submit, last_failure
+from workflows.live.gate import Admission, admission_state, is_gated
+from workflows.live.insight import Insight, Level, cluster_command, notice_from_finding, subject_and_cause
+from workflows.live.last_failure import RunFailure, can_submit, last_failure
 from workflows.live.left_open import (
-    left_open,
+    open_replacement_notice,
 )
-from workflows.live.next_run import next_refusals, runs_command, submit_command, unacknowledged
-from workflows.live.replacements import replacements_of
+from workflows.live.next_run import cli_command, predict_refusals, submit_command, unacknowledged_failures
+from workflows.live.replacements import known_open_replacements
 from workflows.live.situation import Situation
 
-NOT_YET = "Do not submit an ordinary run before the cause is fixed: it would be refused."
+DO_NOT_SUBMIT_YET = "Do not submit an ordinary run before the cause is fixed: it would be refused."
 
 
-def not_yet(situation: Situation, offered_remedies: Iterable[Remedy] = ()) -> tuple[str, ...]:
+def warn_against_new_run(situation: Situation, offered_remedies: Iterable[Remedy] = ()) -> tuple[str, ...]:
     """Return the advice not to submit a run yet. Empty if a run is active, or if a remedy is simply to start one."""
-    if situation.live or any(remedy.ends_with_a_run and not remedy.first for remedy in offered_remedies):
+    if situation.active_run or any(remedy.ends_with_a_run and not remedy.first for remedy in offered_remedies):
         return ()
-    return (NOT_YET,)
+    return (DO_NOT_SUBMIT_YET,)
 
 
-def deadlocked(situation: Situation) -> Iterator[Insight]:
+def deadlock_notices(situation: Situation) -> Iterator[Insight]:
     """Warn of the deadlock that the active run reports, or that a new run would."""
     poll = situation.poll
     reported_deadlocks = [wait for wait in poll.run_state.waits if wait.rule == "deadlock"]
     if reported_deadlocks:
         reason = reported_deadlocks[0].reason
-    elif situation.live is None and _would_deadlock(situation):
+    elif situation.active_run is None and _would_deadlock(situation):
         reason = "nothing is in progress that could end its hold"
     else:
         return
 
-    offered_remedies = list(remedies(situation.in_run_scope, active=bool(situation.live)))
+    offered_remedies = list(suggest_remedies(situation.scoped_poll, active=bool(situation.active_run)))
     for wait in reported_deadlocks:
         offered_remedies += wait.remedies
     if not offered_remedies:
-        offered_remedies.append(inspection("look for the cause", cluster_command("status", poll.snapshot)))
+        offered_remedies.append(inspection_remedy("look for the cause", cluster_command("status", poll.snapshot)))
     yield Insight(
         level=Level.WARNING,
         rule="deadlock",
         what=f"The rollout is deadlocked: {reason}",
         impact="Waiting does not end this. To list the remedies:",
-        commands=(runs_command("explain", situation),),
+        commands=(cli_command("explain", situation),),
         headline=f"The rollout is deadlocked{_unavailable_clause(poll) or ' and needs an operator'}",
         remedies=tuple(offered_remedies),
         avoid=("Do not wait for it to end by itself.",),
@@ -77,14 +77,14 @@ def _would_deadlock(situation: Situation) -> bool:
     """Return whether a new run would pass preflight, and then have nothing to permit or to wait for."""
     poll = situation.poll
     for pool in poll.snapshot.pools:
-        if pool.changed_at and poll.snapshot.server_time - pool.changed_at < IDLE.period:
+        if pool.changed_at and poll.snapshot.server_time - pool.changed_at < STEP_IS_IDLE.period:
             return False  # its controller may not have reacted yet
 
     if not _awaits_a_run(situation) or _can_progress(poll):
         return False
     if any(maintenance_waits(poll, scope) for scope in poll.scopes):
         return False
-    return any(IDLE.seen(poll)) and not next_refusals(situation)
+    return any(STEP_IS_IDLE.find_groups(poll)) and not predict_refusals(situation)
 
 
 def _can_progress(poll: Poll) -> bool:
@@ -92,7 +92,7 @@ def _can_progress(poll: Poll) -> bool:
     return any(turn.allowed or turn.waits for turn in plan(poll))
 
 
-def failed_run(situation: Situation) -> Iterator[Insight]:
+def failed_run_notices(situation: Situation) -> Iterator[Insight]:
     """Yield why the last run was refused or failed, while that still applies."""
     failure = last_failure(situation)
     if failure is None:
@@ -104,7 +104,7 @@ def failed_run(situation: Situation) -> Iterator[Insight]:
     causes = tuple(printable(cause, 500) for cause in failure.causes[:3])
 
     rule = "last-run"
-    if failure.rules and (failure.needs_commit or not unacknowledged(situation)):
+    if failure.rules and (failure.needs_commit or not unacknowledged_failures(situation)):
         rule = failure.rules[0]
 
     if was_stopped and len(failure.result.causes) == 1:  # `stopped_rollout` reports the details of a stop
@@ -117,24 +117,24 @@ def failed_run(situation: Situation) -> Iterator[Insight]:
         impact=_failure_impact(situation, failure),
         commands=(_diagnosis_command(situation, failure),),
         headline=f"The last run {verb}{_headline_suffix(situation.poll, failure)}",
-        details=(f"Run {failure.run} {verb} at {failure.at:%Y-%m-%d %H:%M} UTC", *causes),
+        details=(f"Run {failure.run} {verb} at {failure.failed_at:%Y-%m-%d %H:%M} UTC", *causes),
         remedies=() if is_harmless else _failure_remedies(situation, failure),
-        avoid=(NOT_YET,) if failure.needs_commit else (),
+        avoid=(DO_NOT_SUBMIT_YET,) if failure.needs_commit else (),
     )
 
 
-def _failure_verb(failure: Failure) -> str:
+def _failure_verb(failure: RunFailure) -> str:
     if failure.exit is Exit.INTERRUPTED:
         return "was interrupted"
     return "was refused" if failure.result.label == Decision.REFUSED else "failed"
 
 
-def _headline_suffix(poll: Poll, failure: Failure) -> str:
+def _headline_suffix(poll: Poll, failure: RunFailure) -> str:
     """Return what follows "The last run failed" in the headline."""
     if "hook" in failure.rules:
         return ": a hook did not succeed"
     for rule in failure.rules:
-        if headline := traits(rule).headline:
+        if headline := look_up_rule(rule).headline:
             return f": {headline[0].lower()}{headline[1:]}"
     if clause := _unavailable_clause(poll):
         return clause
@@ -148,47 +148,51 @@ def _unavailable_clause(poll: Poll) -> str:
     if not down:
         return ""
     verb = "is" if len(down) == 1 else "are"
-    return f", and {few(down, 2)} {verb} not available"
+    return f", and {join_truncated(down, 2)} {verb} not available"
 
 
-def _failure_impact(situation: Situation, failure: Failure) -> str:
+def _failure_impact(situation: Situation, failure: RunFailure) -> str:
     if failure.needs_commit:
         return "Correct or revert the change in git. Until then, preflight refuses every run."
-    return "The next run needs --acknowledge." if unacknowledged(situation) else "The specs have not changed since."
+    return (
+        "The next run needs --acknowledge."
+        if unacknowledged_failures(situation)
+        else "The specs have not changed since."
+    )
 
 
-def _diagnosis_command(situation: Situation, failure: Failure) -> str:
+def _diagnosis_command(situation: Situation, failure: RunFailure) -> str:
     """Return the command that shows more about this kind of failure."""
     if failure.needs_commit:
-        return runs_command("plan", situation)
+        return cli_command("plan", situation)
     if failure.exit in (Exit.FORBIDDEN, Exit.CONTRACT):
-        return DOCTOR
-    return f"argo logs -n {situation.namespace} {failure.run}" if situation.run else runs_command("runs", situation)
+        return DOCTOR_COMMAND
+    return f"argo logs -n {situation.namespace} {failure.run}" if situation.run else cli_command("runs", situation)
 
 
-def _failure_remedies(situation: Situation, failure: Failure) -> tuple[Remedy, ...]:
+def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy, ...]:
     """Return the remedies for a failed run.
 
     Those for the machines' current state come first, followed by those that the run stored when it failed. A run of an
     earlier release has stored none.
     """
-    stored_remedies = failure.remedies(situation.poll)
+    stored_remedies = failure.applicable_remedies(situation.poll)
     command = _diagnosis_command(situation, failure)
     if not can_submit(situation):
         stored_remedies = tuple(remedy for remedy in stored_remedies if remedy.purpose is not Purpose.RERUN)
     if failure.needs_commit:
         check = Remedy("check that a run can start", command, Risk.NOTHING, purpose=Purpose.RERUN)
-        return (*(stored_remedies or [safe("correct or revert the change in git, and sync it")]), check)
+        return (*(stored_remedies or [safe_remedy("correct or revert the change in git, and sync it")]), check)
     if "hook" in failure.rules or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
-        return stored_remedies or (inspection("find the cause and fix it", command),)
+        return stored_remedies or (inspection_remedy("find the cause and fix it", command),)
 
-    current_remedies = list(remedies(situation.poll))
+    current_remedies = list(suggest_remedies(situation.poll))
     if _can_progress(situation.poll):  # another run could make progress, so a risky remedy is not justified
         current_remedies = [remedy for remedy in current_remedies if remedy.loss is Risk.NOTHING]
     return (*current_remedies, *stored_remedies)
 
 
-def refused(situation: Situation) -> Iterator[Insight]:
+def refusal_notices(situation: Situation) -> Iterator[Insight]:
     """Yield each problem that would make preflight refuse a new run, or that blocks the active run."""
     poll = situation.poll
     if not has_work_left(poll):
@@ -196,10 +200,10 @@ def refused(situation: Situation) -> Iterator[Insight]:
 
     findings: list[Finding] = []
     # With an unsupported control plane, the advised run covers only the workers.
-    if situation.live or not poll.snapshot.unsupported_control_plane:
-        findings += configuration(poll)
-    if not situation.live:
-        findings += next_refusals(situation)
+    if situation.active_run or not poll.snapshot.unsupported_control_plane:
+        findings += check_configuration(poll)
+    if not situation.active_run:
+        findings += predict_refusals(situation)
 
     already_reported = _rules_with_other_notices(situation)
     for finding in dict.fromkeys(findings):
@@ -210,10 +214,10 @@ def refused(situation: Situation) -> Iterator[Insight]:
 def _rules_with_other_notices(situation: Situation) -> set[str]:
     """Return the IDs of the rules that `status` already reports, as a budget violation or as a hold of the gate."""
     poll = situation.poll
-    rules: set[str] = {violation.rule for violation in violations(poll)}
+    rules: set[str] = {violation.rule for violation in find_budget_violations(poll)}
     if is_gated(poll.snapshot):
-        rules.update(turn.hold.rule for turn in plan(poll) if turn.hold and turn.final)
-    if situation.faults:
+        rules.update(turn.hold.rule for turn in plan(poll) if turn.hold and turn.ends_run)
+    if situation.gate_faults:
         rules.add("provider")  # `gate_health` has the cause and its remedy
     return rules
 
@@ -221,27 +225,27 @@ def _rules_with_other_notices(situation: Situation) -> set[str]:
 def _refusal_notice(situation: Situation, finding: Finding) -> Insight:
     """Return the warning for one reason to refuse a run. A pause and a used-up budget have their own wording."""
     impact = "Preflight will refuse a run."
-    avoid = not_yet(situation, finding.remedies)
+    avoid = warn_against_new_run(situation, finding.remedies)
     if finding.rule == "paused":
-        return notice(Level.WARNING, finding, impact="No machine is replaced.", avoid=avoid)
+        return notice_from_finding(Level.WARNING, finding, impact="No machine is replaced.", avoid=avoid)
     if finding.rule != "budget-left":
-        headline = traits(finding.rule).headline or f"A run cannot start: {subject_and_cause(finding)}"
-        return notice(Level.WARNING, finding, impact=impact, headline=headline, avoid=avoid)
-    return notice(
+        headline = look_up_rule(finding.rule).headline or f"A run cannot start: {subject_and_cause(finding)}"
+        return notice_from_finding(Level.WARNING, finding, impact=impact, headline=headline, avoid=avoid)
+    return notice_from_finding(
         Level.WARNING,
         finding,
         what=subject_and_cause(finding),
         impact=f"{impact} To list the remedies:",
-        commands=(runs_command("explain", situation),),
+        commands=(cli_command("explain", situation),),
         headline="A run cannot start while a failed machine uses up the budget",
         details=(subject_and_cause(finding.brief),),  # the lines about the machines give their conditions
         avoid=avoid,
     )
 
 
-def needs_a_run(situation: Situation) -> Iterator[Insight]:
+def pending_work_notices(situation: Situation) -> Iterator[Insight]:
     """Yield the removals and the open replacements that wait for a run, and advise one unless it would be refused."""
-    if situation.live:
+    if situation.active_run:
         return
 
     submit_remedies: tuple[Remedy, ...] = ()
@@ -252,18 +256,18 @@ def needs_a_run(situation: Situation) -> Iterator[Insight]:
     if held_turns and submit_remedies:
         yield _held_rollout_notice(held_turns, submit_remedies)
         submit_remedies = ()  # the same run closes the replacements
-    for record in replacements_of(situation):
+    for record in known_open_replacements(situation):
         if record.departed_at:
-            yield left_open(situation, record, submit_remedies)
+            yield open_replacement_notice(situation, record, submit_remedies)
 
 
 def _held_turns(poll: Poll) -> list[Turn]:
     """Return the pending removals of each pool that the gate is blocking now."""
-    return [turn for turn in plan(poll) if admission(poll.snapshot, turn.pool) is Admission.HELD]
+    return [turn for turn in plan(poll) if admission_state(poll.snapshot, turn.pool) is Admission.HELD]
 
 
 def _held_rollout_notice(held_turns: list[Turn], submit_remedies: tuple[Remedy, ...]) -> Insight:
-    message = f"The rollout of {few(turn.pool.name for turn in held_turns)} is held: no run is active"
+    message = f"The rollout of {join_truncated(turn.pool.name for turn in held_turns)} is held: no run is active"
     details = [message]
     allowed = [turn.allowed[0] for turn in held_turns if turn.allowed]
     if allowed:
@@ -276,15 +280,15 @@ def _held_rollout_notice(held_turns: list[Turn], submit_remedies: tuple[Remedy, 
 
 def _start_remedies(situation: Situation) -> tuple[Remedy, ...]:
     """Return the remedy that submits the next run."""
-    text = "acknowledge the failure and start a run" if unacknowledged(situation) else "start a run"
-    for record in replacements_of(situation):
-        successor = successor_of(situation.poll, record)
+    text = "acknowledge the failure and start a run" if unacknowledged_failures(situation) else "start a run"
+    for record in known_open_replacements(situation):
+        successor = find_successor(situation.poll, record)
         # The operator may expect a newer commit to replace a successor on which a hook has failed. The run does not
         # do that, so the remedy says so.
         if successor and successor.outdated and record.pending:
             text += f", which keeps {successor.name} until the afterMachine hooks have succeeded on it"
             break
-    return (rerun(submit_command(situation, next_scope(situation.poll)), text),)
+    return (suggest_rerun(submit_command(situation, scope_for_next_run(situation.poll)), text),)
 
 
 def _awaits_a_run(situation: Situation) -> bool:
@@ -292,8 +296,8 @@ def _awaits_a_run(situation: Situation) -> bool:
     poll = situation.poll
     if not is_gated(poll.snapshot):
         return False
-    for record in replacements_of(situation):
+    for record in known_open_replacements(situation):
         # Without the WorkflowTemplate, any pool may have a soak time, a check or a hook.
-        if record.departed_at and (only_a_run_closes(poll, record) or not situation.mode.from_template):
+        if record.departed_at and (needs_run_to_complete(poll, record) or not situation.mode.has_template):
             return True
     return bool(_held_turns(poll))

@@ -7,13 +7,13 @@ from typing import Annotated, Any
 
 from pydantic import BaseModel, ConfigDict, Field, PlainSerializer, TypeAdapter, model_validator
 
-from guards.core.gate.conditions.checks import ROUTINE
+from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
 from guards.core.model import Snapshot
 from guards.core.verdict import Finding
 from guards.shared import sentences
 from guards.shared.cli_hints import cli_hint
-from guards.shared.remedies import Remedy, Risk, as_json, by_loss
-from guards.shared.text import clauses
+from guards.shared.remedies import Remedy, Risk, remedy_to_json, sort_by_risk
+from guards.shared.text import split_clauses
 from workflows.live.base_document import Document
 
 
@@ -43,7 +43,7 @@ class RemedyDocument(Document):
 
 
 def _as_documents(remedies: tuple[Remedy, ...]) -> tuple[RemedyDocument, ...]:
-    return tuple(RemedyDocument.model_validate(as_json(remedy)) for remedy in remedies)
+    return tuple(RemedyDocument.model_validate(remedy_to_json(remedy)) for remedy in remedies)
 
 
 Remedies = Annotated[tuple[Remedy, ...], PlainSerializer(_as_documents)]
@@ -91,7 +91,7 @@ class Insight(BaseModel):
     @classmethod
     def _with_commands(cls, fields: dict[str, Any]) -> dict[str, Any]:
         """Sort the remedies, and make their commands the default of `commands`."""
-        remedies = by_loss(_REMEDIES.validate_python(fields.get("remedies", ())))
+        remedies = sort_by_risk(_REMEDIES.validate_python(fields.get("remedies", ())))
         commands: list[str] = []
         for remedy in remedies:
             commands += remedy.commands
@@ -101,27 +101,27 @@ class Insight(BaseModel):
 _REMEDIES = TypeAdapter(tuple[Remedy, ...])
 
 
-def notice(level: Level, finding: Finding, **overrides: Any) -> Insight:
+def notice_from_finding(level: Level, finding: Finding, **overrides: Any) -> Insight:
     """Convert a rule's finding to a notice. `overrides` sets further fields, or replaces the default text.
 
     The notice's text refers to its commands, which `status` prints below it.
     """
-    message, commands = sentences.referring(finding)
+    message, commands = sentences.separate_commands(finding)
     cause = f"{finding.machine} {finding.text}" if finding.machine else subject_and_cause(finding)
     fields = {
         "what": message,
         "commands": commands,
         "headline": cause,
-        "details": tuple(clauses(cause)),
+        "details": tuple(split_clauses(cause)),
         **overrides,
         "cause": cause,
         "key": f"{finding.subject} {finding.key}",
-        "routine": finding.key == ROUTINE,
+        "routine": finding.key == ROUTINE_WAIT_KEY,
     }
     return Insight(level=level, rule=finding.rule, remedies=finding.remedies, **fields)
 
 
-def worst_first(insights: Iterable[Insight]) -> tuple[Insight, ...]:
+def sort_by_severity(insights: Iterable[Insight]) -> tuple[Insight, ...]:
     return tuple(sorted(insights, key=lambda insight: list(Level).index(insight.level)))
 
 

@@ -8,33 +8,33 @@ a rule needs a result that the CLI lacks, the wait says that the result is unkno
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.core.gate.conditions.checks import ROUTINE
-from guards.core.gate.conditions.preconditions import RULES_OF
-from guards.core.gate.machines.accounting import outstanding
-from guards.core.gate.machines.removals import Removal, removals
-from guards.core.gate.waits import waits
-from guards.core.lease_state import LeaseState, is_under_way
+from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
+from guards.core.gate.conditions.preconditions import RULES_BY_PROBE
+from guards.core.gate.machines.accounting import outstanding_permits
+from guards.core.gate.machines.removals import Removal, predict_removals
+from guards.core.gate.waits import find_waits
+from guards.core.lease_state import LeaseState, is_run_under_way
 from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
 from guards.shared.preconditions import parse_probes
 from workflows.live.run import Run
 
-UNKNOWN = "unknown until a run evaluates it"
+UNKNOWN_UNTIL_RUN = "unknown until a run evaluates it"
 
 
 def with_known_waits(poll: Poll, lease_state: LeaseState, run: Run | None) -> Poll:
     """Return the poll with `run_state.waits` filled in, so that the gate's plan is the one that a run would make."""
-    active_run = run if run and run.live else None
+    active_run = run if run and run.is_active else None
     stored_waits: list[Wait] = []
     permitted_uids: set[str] = set()
-    if active_run and is_under_way(lease_state, active_run.uid) and lease_state.progress:
+    if active_run and is_run_under_way(lease_state, active_run.uid) and lease_state.progress:
         # The Workflow is the better source for an `argo suspend`. A run stores that wait late, and not at all while
         # it has no pod.
         stored_waits = [wait for wait in lease_state.progress.waits if wait.rule != "suspended"]
-        permitted_uids = {permit.uid for permit in outstanding(poll.snapshot)}
+        permitted_uids = {permit.uid for permit in outstanding_permits(poll.snapshot)}
 
-    workflow = replace(poll.run_state.workflow, approved=active_run.approved if active_run else frozenset())
+    workflow = replace(poll.run_state.workflow, approved=active_run.approval_ids if active_run else frozenset())
     poll = replace(poll, run_state=replace(poll.run_state, workflow=workflow, observes=True, waits=()))
 
     suspension = active_run.suspension if active_run else None
@@ -58,11 +58,11 @@ def _unstored_waits(
 
     decided_removals = {(wait.pool, wait.before) for wait in stored_waits if _delays_removal(wait)}
     for pool in poll.snapshot.pools:
-        for removal in removals(poll, pool):
+        for removal in predict_removals(poll, pool):
             if active_run and active_run.suspended_in_argo:
                 yield Wait("suspended", "the Workflow is suspended in Argo", pool=pool.reference, before=removal.key)
             if (pool.reference, removal.key) not in decided_removals and removal.permit.uid not in permitted_uids:
-                yield from predicted(poll, pool, removal)
+                yield from predict_waits(poll, pool, removal)
 
 
 def _delays_removal(wait: Wait) -> bool:
@@ -70,11 +70,11 @@ def _delays_removal(wait: Wait) -> bool:
     return wait.rule != "deadlock"
 
 
-def predicted(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
+def predict_waits(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
     """Return what a run would wait for before this removal. Waits that the CLI cannot evaluate come last."""
     known: list[Wait] = []
     unknown: list[Wait] = []
-    for wait in waits(poll.once(_poll_as_seen_by_run), pool, removal):
+    for wait in find_waits(poll.memoize(_poll_as_seen_by_run), pool, removal):
         # A run reads a Node's baseline within a moment, so that wait is not worth showing.
         if wait.rule == "baseline":
             continue
@@ -99,20 +99,22 @@ def _reword_if_unknown(poll: Poll, wait: Wait) -> Wait | None:
     not conclude that the check is failing.
     """
     if wait.rule == "check":
-        return replace(wait, reason=f"whether {wait.about} passes is {UNKNOWN}", remedies=())
+        return replace(wait, reason=f"whether {wait.about} passes is {UNKNOWN_UNTIL_RUN}", remedies=())
     if wait.rule == "workload":
-        return replace(wait, reason=f"whether {wait.about} work again is {UNKNOWN}")
+        return replace(wait, reason=f"whether {wait.about} work again is {UNKNOWN_UNTIL_RUN}")
     if wait.rule == "downtime":
-        return replace(wait, reason=f"whether {wait.about} is {UNKNOWN}", until=None, key=ROUTINE)
+        return replace(wait, reason=f"whether {wait.about} is {UNKNOWN_UNTIL_RUN}", until=None, key=ROUTINE_WAIT_KEY)
 
     heartbeats = poll.snapshot.heartbeats
     if wait.rule == "heartbeat" and heartbeats and heartbeats.error:
-        reason = f"whether the heartbeats are fresh is {UNKNOWN}"
-        return replace(wait, reason=reason, seen=f"from this machine: {heartbeats.error}", key=ROUTINE, remedies=())
+        reason = f"whether the heartbeats are fresh is {UNKNOWN_UNTIL_RUN}"
+        return replace(
+            wait, reason=reason, seen=f"from this machine: {heartbeats.error}", key=ROUTINE_WAIT_KEY, remedies=()
+        )
 
     probes = parse_probes(poll.parameters.preconditions)
     unprobed = [probe for probe in probes if probe not in poll.snapshot.probed.outcomes]
-    if any(wait.rule in RULES_OF[probe] for probe in unprobed):
-        reason = f"whether the preconditions ({', '.join(unprobed)}) are met is {UNKNOWN}"
-        return Wait("unknown", reason, key=ROUTINE, pool=wait.pool, before=wait.before)
+    if any(wait.rule in RULES_BY_PROBE[probe] for probe in unprobed):
+        reason = f"whether the preconditions ({', '.join(unprobed)}) are met is {UNKNOWN_UNTIL_RUN}"
+        return Wait("unknown", reason, key=ROUTINE_WAIT_KEY, pool=wait.pool, before=wait.before)
     return None

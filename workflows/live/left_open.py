@@ -8,34 +8,38 @@ then said to finish the revert.
 
 from collections.abc import Iterator
 
-from guards.core.explain.retry_runs import NO_FAILING_CHECK, retry_runs
-from guards.core.explain.skipping import as_stored, closing
+from guards.core.explain.retry_runs import NO_FAILING_CHECK, suggest_retries
+from guards.core.explain.skipping import find_stored_record, skip_or_close_remedies
 from guards.core.freed import FreedHost
-from guards.core.gate.conditions.checks import checks_of, is_failing
-from guards.core.gate.conditions.comparisons import REVERTING, accepting_the_loss, owes_workloads
-from guards.core.gate.conditions.hooks import successor_of
-from guards.core.gate.conditions.records import only_a_run_closes
-from guards.core.hosts.tracking import is_any_host_awaited, reads_servers
+from guards.core.gate.conditions.checks import checks_for_pools, is_failing_check
+from guards.core.gate.conditions.comparisons import (
+    REVERT_COMMIT_REMEDY,
+    needs_workload_comparison,
+    skip_workloads_remedy,
+)
+from guards.core.gate.conditions.hooks import find_successor
+from guards.core.gate.conditions.records import needs_run_to_complete
+from guards.core.hosts.tracking import can_read_servers, is_any_host_awaited
 from guards.core.replacements import Replacement
 from guards.core.verdict import Finding, Wait
 from guards.shared.hooks import Phase
-from guards.shared.remedies import Purpose, Remedy, without_the_lead
-from guards.shared.rules import PRECONDITIONS
-from guards.shared.text import clauses
-from workflows.live.insight import Insight, Level, notice
+from guards.shared.remedies import Purpose, Remedy, drop_revert_priority
+from guards.shared.rules import PRECONDITION_RULES
+from guards.shared.text import split_clauses
+from workflows.live.insight import Insight, Level, notice_from_finding
 from workflows.live.last_failure import can_submit, last_failure
-from workflows.live.quorum import lost_quorum
-from workflows.live.replacements import describe, replacements_of
+from workflows.live.quorum import lost_quorum_notices
+from workflows.live.replacements import describe_replacement, known_open_replacements
 from workflows.live.situation import Situation
 
 
-def left_open(situation: Situation, record: Replacement, submit_remedies: tuple[Remedy, ...]) -> Insight:
+def open_replacement_notice(situation: Situation, record: Replacement, submit_remedies: tuple[Remedy, ...]) -> Insight:
     """Return the notice for an open replacement.
 
     `submit_remedies` holds the remedy that submits a run. It is empty if this notice should not advise a run.
     """
     poll = situation.poll
-    message = describe(record)
+    message = describe_replacement(record)
     if host := _awaited_host(situation, record):
         reboot = f"Sidero wipes {host} only after a reboot. Without a BMC, a run reboots it or asks you to."
         caution = "Before you reset that host yourself, check that its data exists elsewhere."
@@ -48,7 +52,7 @@ def left_open(situation: Situation, record: Replacement, submit_remedies: tuple[
             details=(message, reboot, caution),
         )
 
-    if situation.mode.from_template and not only_a_run_closes(poll, record):
+    if situation.mode.has_template and not needs_run_to_complete(poll, record):
         impact = "The pool has no soak time, check or hook, so no run is needed to finish this."
         return Insight(level=Level.INFO, rule="replacement", what=message, impact=impact, details=(message,))
     return _awaiting_run_notice(situation, record, submit_remedies)
@@ -56,7 +60,9 @@ def left_open(situation: Situation, record: Replacement, submit_remedies: tuple[
 
 def _awaited_host(situation: Situation, record: Replacement) -> FreedHost | None:
     """Return the host that this replacement has freed, if no run has seen its wipe and a Machine waits for a host."""
-    if not (situation.lease_state.progress and reads_servers(situation.poll) and is_any_host_awaited(situation.poll)):
+    if not (
+        situation.lease_state.progress and can_read_servers(situation.poll) and is_any_host_awaited(situation.poll)
+    ):
         return None
     hosts = situation.lease_state.progress.freed_hosts.values()
     return next((host for host in hosts if host.machine in (record.departed, record.name)), None)
@@ -64,9 +70,9 @@ def _awaited_host(situation: Situation, record: Replacement) -> FreedHost | None
 
 def _awaiting_run_notice(situation: Situation, record: Replacement, submit_remedies: tuple[Remedy, ...]) -> Insight:
     """Return the warning for a replacement that only a run, or `gate skip`, can close."""
-    details = [describe(record)]
+    details = [describe_replacement(record)]
     impact = "No run is active, and a run closes it only after that."
-    stored = as_stored(situation.poll, record)
+    stored = find_stored_record(situation.poll, record)
     if stored and stored.available_at and stored.waiting_for != record.waiting_for:
         last_wait = f"The last run waited for {stored.waiting_for}."
         details.append(last_wait)
@@ -74,25 +80,27 @@ def _awaiting_run_notice(situation: Situation, record: Replacement, submit_remed
 
     fixes: list[Remedy] = []
     if wait := _last_workload_wait(situation, record):
-        details += clauses(f"At its end, {wait.text}")
-        fixes += [remedy for remedy in wait.remedies if remedy.purpose is Purpose.INSPECT or remedy == REVERTING]
+        details += split_clauses(f"At its end, {wait.text}")
+        fixes += [
+            remedy for remedy in wait.remedies if remedy.purpose is Purpose.INSPECT or remedy == REVERT_COMMIT_REMEDY
+        ]
 
     commands: list[str] = []
     for remedy in submit_remedies:
         commands += remedy.commands
-    manual_closing = () if any(lost_quorum(situation)) else closing(situation.poll, record)
+    manual_closing = () if any(lost_quorum_notices(situation)) else skip_or_close_remedies(situation.poll, record)
     if manual_closing and record.awaits_only_workloads:
-        commands += accepting_the_loss(situation.poll, record).commands
+        commands += skip_workloads_remedy(situation.poll, record).commands
     elif manual_closing:
-        impact += f" Closing it by hand discards {record.closing_discards}."
+        impact += f" Closing it by hand discards {record.discarded_by_closing}."
         commands += manual_closing[-1].commands
 
-    # `unfinished_revert` offers the other retries.
+    # `unfinished_revert_notices` offers the other retries.
     retries = [retry for retry in _retry_remedies(situation, record) if not retry.finishes_a_revert]
     return Insight(
         level=Level.WARNING,
         rule="replacement",
-        what=describe(record),
+        what=describe_replacement(record),
         impact=impact,
         commands=tuple(commands),
         headline="A replacement is still open, and no run is active",
@@ -104,40 +112,42 @@ def _awaiting_run_notice(situation: Situation, record: Replacement, submit_remed
 def _last_workload_wait(situation: Situation, record: Replacement) -> Wait | None:
     """Return what the last run reported about the replacement's workloads, if they did not work."""
     progress = situation.lease_state.progress
-    if progress is None or not owes_workloads(situation.poll, record):
+    if progress is None or not needs_workload_comparison(situation.poll, record):
         return None
     return next((wait for wait in progress.waits if wait.rule == "workload" and wait.key == record.name), None)
 
 
-def unfinished_revert(situation: Situation) -> Iterator[Insight]:
+def unfinished_revert_notices(situation: Situation) -> Iterator[Insight]:
     """Warn of each successor that only a retry can take back to the earlier spec.
 
     Yield nothing while a run is active, because the run offers the retry itself.
     """
-    if situation.live:
+    if situation.active_run:
         return
-    for record in replacements_of(situation):
+    for record in known_open_replacements(situation):
         for retry in _retry_remedies(situation, record):
             if retry.finishes_a_revert:
                 text = f"The revert is not finished until {record.successor} is replaced"
-                yield notice(Level.WARNING, Finding("retry", text, remedies=(retry,), key=record.name), details=())
+                yield notice_from_finding(
+                    Level.WARNING, Finding("retry", text, remedies=(retry,), key=record.name), details=()
+                )
 
 
 def _retry_remedies(situation: Situation, record: Replacement) -> tuple[Remedy, ...]:
     """Return the retries to offer. They lead the advice only if nothing else is worth trying or fixing first."""
     if not _may_need_a_retry(situation, record):
         return ()
-    retries = retry_runs(situation.poll, [record])
+    retries = suggest_retries(situation.poll, [record])
 
     # A wait for workloads does not keep a run from replacing the successor itself. So if the retry needs no step
     # before its run, an ordinary run does the same.
     ordinary_run_suffices = record.awaits_only_workloads and all(len(retry.steps) == 1 for retry in retries)
     if ordinary_run_suffices or not can_submit(situation):
-        return tuple(without_the_lead(retry) for retry in retries)
+        return tuple(drop_revert_priority(retry) for retry in retries)
 
     if not _has_unrelated_failure(situation) and not _successor_seemed_healthy(situation, record):
         return retries
-    return tuple(without_the_lead(retry) for retry in retries)
+    return tuple(drop_revert_priority(retry) for retry in retries)
 
 
 def _has_unrelated_failure(situation: Situation) -> bool:
@@ -149,7 +159,7 @@ def _has_unrelated_failure(situation: Situation) -> bool:
     if failure is None:
         return False
     for cause in failure.refusals:
-        if cause.rule in PRECONDITIONS or (cause.rule == "hook" and cause.key != Phase.AFTER_MACHINE):
+        if cause.rule in PRECONDITION_RULES or (cause.rule == "hook" and cause.key != Phase.AFTER_MACHINE):
             return True
     return False
 
@@ -162,16 +172,16 @@ def _successor_seemed_healthy(situation: Situation, record: Replacement) -> bool
     if outcome and any(cause.key == NO_FAILING_CHECK for cause in outcome.result.causes):
         return True
     waits = situation.lease_state.progress.waits if situation.lease_state.progress else ()
-    return any(wait.until for wait in waits) and not any(map(is_failing, waits))
+    return any(wait.until for wait in waits) and not any(map(is_failing_check, waits))
 
 
 def _may_need_a_retry(situation: Situation, record: Replacement) -> bool:
     """Return whether a hook or a check has failed on the successor, or a commit has outdated it before they passed."""
     poll = situation.poll
-    successor = successor_of(poll, record)
-    checks = checks_of(poll, [record.pool])
+    successor = find_successor(poll, record)
+    checks = checks_for_pools(poll, [record.pool])
     if successor and successor.outdated:
-        return bool(record.pending or checks) or owes_workloads(poll, record)
+        return bool(record.pending or checks) or needs_workload_comparison(poll, record)
 
     for check in checks:
         reading = poll.snapshot.readings.get(check)

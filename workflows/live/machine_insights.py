@@ -4,33 +4,40 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from guards.core.explain.deletions import deletion_findings
-from guards.core.explain.remedies import remedies
+from guards.core.explain.remedies import suggest_remedies
 from guards.core.gate.commands import describe_machines
-from guards.core.gate.conditions.maintenance import marked
+from guards.core.gate.conditions.maintenance import machines_in_maintenance
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.model import Machine, Ready
 from guards.core.poll import is_available
-from guards.core.rollout.tracking.completion import waits_for
+from guards.core.rollout.tracking.completion import describe_machine_wait
 from guards.core.verdict import Finding
-from guards.core.wording import are
+from guards.core.wording import names_with_verb
 from guards.shared.durations import format_duration
-from guards.shared.remedies import Remedy, inspection
-from workflows.live.hosts import awaits_a_freed_host, state_of
-from workflows.live.insight import Insight, Level, notice
-from workflows.live.next_run import runs_command, unacknowledged
-from workflows.live.progress import Delay, Phase, delay, phase, since, usual_time
+from guards.shared.remedies import Remedy, inspection_remedy
+from workflows.live.hosts import awaits_a_freed_host, describe_machine_state
+from workflows.live.insight import Insight, Level, notice_from_finding
+from workflows.live.next_run import cli_command, unacknowledged_failures
+from workflows.live.progress import (
+    Delay,
+    Phase,
+    classify_delay,
+    machine_phase,
+    phase_started_at,
+    typical_phase_duration,
+)
 from workflows.live.situation import Situation
-from workflows.live.stopped import stopped_rollout
+from workflows.live.stopped import stop_notices
 
 
-def held_deletions(situation: Situation) -> list[Finding]:
+def find_blocked_deletions(situation: Situation) -> list[Finding]:
     """Return the findings about Machine deletions that an operator can do something about."""
     return [finding for finding in deletion_findings(situation.poll) if finding.remedies]
 
 
-def stuck_deletions(situation: Situation) -> Iterator[Insight]:
+def stuck_deletion_notices(situation: Situation) -> Iterator[Insight]:
     """Warn about each Machine whose deletion is blocked, with the ways to unblock it."""
-    for finding in held_deletions(situation):
+    for finding in find_blocked_deletions(situation):
         impact = "The rollout cannot continue until that is resolved."
         avoid = "Do not remove the Machine's own finalizer, or the pre-terminate hook that removes an etcd member."
         extra_fields: dict[str, object] = {}
@@ -38,42 +45,44 @@ def stuck_deletions(situation: Situation) -> Iterator[Insight]:
             machines = {machine.name: machine for machine in situation.poll.snapshot.machines}
             extra_fields["headline"] = f"The deletion of {finding.machine} does not end"
             extra_fields["since"] = machines[finding.machine].deleting_since
-        yield notice(Level.WARNING, finding, machine=finding.machine, impact=impact, avoid=(avoid,), **extra_fields)
+        yield notice_from_finding(
+            Level.WARNING, finding, machine=finding.machine, impact=impact, avoid=(avoid,), **extra_fields
+        )
 
 
-def last_copies(situation: Situation) -> Iterator[Insight]:
+def last_copy_notices(situation: Situation) -> Iterator[Insight]:
     """Warn of the machines that are down and may hold the last copy of some data.
 
     A run removes such a machine only if the operator names it.
     """
     down = [machine for machine in recorded_last_copies(situation.poll) if not is_available(machine)]
-    if down and not situation.live:
+    if down and not situation.active_run:
         yield Insight(
             level=Level.WARNING,
             rule="repair",
-            what=f"{are(down)} down, and may hold the last copy of some data",
+            what=f"{names_with_verb(down)} down, and may hold the last copy of some data",
             impact="No run removes such a machine unless you name it.",
-            commands=(runs_command("explain", situation),),
-            remedies=remedies(situation.poll),
+            commands=(cli_command("explain", situation),),
+            remedies=suggest_remedies(situation.poll),
         )
 
 
-def late_machines(situation: Situation) -> Iterator[Insight]:
+def late_machine_notices(situation: Situation) -> Iterator[Insight]:
     """Yield a warning for each machine that is much slower than usual or has stalled."""
-    already_reported = {finding.machine for finding in held_deletions(situation)}
+    already_reported = {finding.machine for finding in find_blocked_deletions(situation)}
     if situation.poll.parameters.enforce:  # the rule `maintenance` reports them
-        already_reported.update(machine.name for machine in marked(situation.poll.machines))
+        already_reported.update(machine.name for machine in machines_in_maintenance(situation.poll.machines))
 
     # After a stop, a new machine may wait for a host that nobody has rebooted. The notice about the stop says so.
-    if any(stopped_rollout(situation)) and not situation.live and not unacknowledged(situation):
+    if any(stop_notices(situation)) and not situation.active_run and not unacknowledged_failures(situation):
         for machine in situation.poll.machines:
             if awaits_a_freed_host(situation, machine):
                 already_reported.add(machine.name)
 
     for pool in situation.poll.pools:
         for machine in situation.poll.snapshot.machines_in(pool):
-            typical_duration = usual_time(situation.usual, machine)
-            lateness = delay(machine, situation.poll, typical_duration)
+            typical_duration = typical_phase_duration(situation.pool_timings, machine)
+            lateness = classify_delay(machine, situation.poll, typical_duration)
             if lateness is not Delay.NONE and machine.name not in already_reported:
                 yield _delay_notice(situation, machine, lateness, typical_duration)
 
@@ -85,30 +94,30 @@ def _delay_notice(
     poll = situation.poll
     # A machine that ran before and is now not Ready has failed. Calling it slow to start would mislead.
     was_running = machine.outdated or machine.node_ready is Ready.UNKNOWN
-    if lateness is Delay.SLOW and was_running and phase(machine) is Phase.NOT_READY:
+    if lateness is Delay.SLOW and was_running and machine_phase(machine) is Phase.NOT_READY:
         summary = headline = f"{machine.name} is {Phase.NOT_READY}"
     else:
         comparison = f", usually {format_duration(typical_duration)}" if typical_duration else ""
         summary = f"{machine.name} is {lateness}"
-        headline = f"{summary} ({state_of(situation, machine)}{comparison})"
+        headline = f"{summary} ({describe_machine_state(situation, machine)}{comparison})"
 
     impact = "The remaining machines are waiting for it."
     offered_remedies: tuple[Remedy, ...] = ()
     if lateness is Delay.STALLED:
         impact = f"It has made no progress for {format_duration(poll.parameters.stuck_after)}. {impact}"
-        offered_remedies = remedies(poll, active=bool(situation.live))
+        offered_remedies = suggest_remedies(poll, active=bool(situation.active_run))
 
-    check = inspection(f"check {machine.name}", describe_machines(poll, machine))
+    check = inspection_remedy(f"check {machine.name}", describe_machines(poll, machine))
     commands = check.commands
     if offered_remedies:  # only `explain` says under which conditions they apply
-        commands = (check.command, runs_command("explain", situation))
+        commands = (check.command, cli_command("explain", situation))
 
-    reason = waits_for(machine)
+    reason = describe_machine_wait(machine)
     return Insight(
         level=Level.WARNING,
         machine=machine.name,
         what=f"{headline}: {reason}" if reason else headline,
-        since=since(machine),
+        since=phase_started_at(machine),
         impact=impact,
         headline=headline,
         details=(summary,),

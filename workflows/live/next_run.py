@@ -8,9 +8,9 @@ if preflight, its first step, would refuse it.
 from dataclasses import replace
 
 from guards.core.poll import Poll
-from guards.core.rollout.preflight import preflight, refusals
-from guards.core.rollout.rules.last_run import last_run
-from guards.core.rollout.rules.outlook import next_scope, scopes_with_work
+from guards.core.rollout.preflight import find_refusals, preflight
+from guards.core.rollout.rules.last_run import check_last_run
+from guards.core.rollout.rules.outlook import scope_for_next_run, scopes_with_work
 from guards.core.verdict import Decision, Finding
 from guards.exits import Exit
 from guards.parameters import Scope
@@ -19,7 +19,7 @@ from workflows.live.situation import Situation
 from workflows.terminal.options import ARGO_NAMESPACE
 
 
-def runs_command(verb: str, situation: Situation, *flags: str) -> str:
+def cli_command(verb: str, situation: Situation, *flags: str) -> str:
     """Return a `capi-rollout VERB` command for this Cluster that works without a config file.
 
     Unlike `cluster_command`, it also names the namespace of the runs if that is not the default.
@@ -33,9 +33,9 @@ def submit_command(situation: Situation, scope: Scope = Scope.ALL) -> str:
     flags = []
     if scope is not Scope.ALL:
         flags.append(f"--scope {scope}")
-    if unacknowledged(situation):
+    if unacknowledged_failures(situation):
         flags.append("--acknowledge")
-    return runs_command("submit", situation, *flags, "--watch")
+    return cli_command("submit", situation, *flags, "--watch")
 
 
 def continue_command(situation: Situation) -> str:
@@ -43,36 +43,36 @@ def continue_command(situation: Situation) -> str:
 
     If only the control plane was requested and it is unfinished, the command does not add the workers.
     """
-    request = situation.record.request
+    request = situation.request_record.request
     requested_only_control_plane = request is not None and request.asked_scope is Scope.CONTROL_PLANE
     if requested_only_control_plane and Scope.CONTROL_PLANE in scopes_with_work(situation.poll):
         return submit_command(situation, Scope.CONTROL_PLANE)
-    return submit_command(situation, next_scope(situation.poll))
+    return submit_command(situation, scope_for_next_run(situation.poll))
 
 
-def unacknowledged(situation: Situation) -> list[Finding]:
+def unacknowledged_failures(situation: Situation) -> list[Finding]:
     """Return the earlier run's failures that would block a new run unless it is submitted with `--acknowledge`."""
     poll = _with_parameters(situation.poll, acknowledge=False)
-    return list(last_run(poll, situation.lease_state))
+    return list(check_last_run(poll, situation.lease_state))
 
 
-def for_advice(situation: Situation, poll: Poll) -> Poll:
+def with_acknowledge_flag(situation: Situation, poll: Poll) -> Poll:
     """Return the poll with `acknowledge` set, if an earlier failure has not been acknowledged yet.
 
     The rules build their `submit` commands from the poll's parameters, so those commands then include the flag.
     """
-    return _with_parameters(poll, acknowledge=True) if unacknowledged(situation) else poll
+    return _with_parameters(poll, acknowledge=True) if unacknowledged_failures(situation) else poll
 
 
-def next_refusals(situation: Situation) -> list[Finding]:
+def predict_refusals(situation: Situation) -> list[Finding]:
     """Return why preflight would refuse the run that `submit_command` starts. Empty if it would not."""
-    poll = _with_parameters(situation.poll, acknowledge=True, scope=next_scope(situation.poll))
+    poll = _with_parameters(situation.poll, acknowledge=True, scope=scope_for_next_run(situation.poll))
     result = preflight(poll, situation.lease_state, newer_run=None, holder=None)
     if result.exit is Exit.DONE:
         return []
 
     if result.decision is Decision.REFUSED:
-        findings = refusals(poll, situation.lease_state, holder=None)
+        findings = find_refusals(poll, situation.lease_state, holder=None)
         if findings:
             return findings
 

@@ -1,6 +1,6 @@
 """Poll everything that the CLI reports on: the cluster, its Lease and its latest run.
 
-A command creates one `Reader`. Each call of its `poll` returns a `Situation`, from which the output is derived. The
+A command creates one `SituationReader`. Each call of its `poll` returns a `Situation`, from which the output is derived. The
 reader evaluates the same rules as a run, but stores nothing in the cluster.
 """
 
@@ -13,45 +13,45 @@ from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.errors import Forbidden, KubeError, Malformed, NotFound, NotServed
-from guards.kube.fields import instant, text
-from guards.kube.lease.annotations import lease_state_of, request_record_of
-from guards.kube.lease.lock import DURATION
+from guards.kube.fields import get_str, get_time
+from guards.kube.lease.annotations import parse_lease_state, parse_request_record
+from guards.kube.lease.lock import LEASE_DURATION
 from guards.kube.ports import ManagementCluster
-from guards.kube.rate_limit import FOR_A_PERSON, Pace
+from guards.kube.rate_limit import INTERACTIVE_RATE, RateLimiter
 from guards.parameters import Parameters
 from guards.runner.poller import Poller
 from guards.runner.requests import with_missed_ending
 from guards.shared.naming import lease_name
-from workflows.live.gaps import GapReader, with_gaps
-from workflows.live.gate import is_in_effect
+from workflows.live.gaps import GapReader, mark_ungated_pools
+from workflows.live.gate import is_gate_active
 from workflows.live.heartbeats import HeartbeatReader
 from workflows.live.known_waits import with_known_waits
-from workflows.live.mode import Liveness, Mode, Proof, prove
+from workflows.live.mode import Liveness, Mode, PolicyTestResult, check_policy
 from workflows.live.run import Run, read_run
 from workflows.live.run_view import (
-    initial_state,
-    run_parameters,
-    with_baselines,
-    with_templates,
+    initial_run_state,
+    merge_run_parameters,
+    with_pinned_pools,
+    with_pinned_templates,
     with_timers,
 )
-from workflows.live.situation import Situation, Watcher
+from workflows.live.situation import LeaseHolder, Situation
 
-PROOF_LASTS = timedelta(seconds=30)
+POLICY_TEST_TTL = timedelta(seconds=30)
 """How long `watch` trusts a dry run that has shown the admission policy to be active."""
 
 
-def labels_of(parameters: Parameters) -> str:
+def run_label_selector(parameters: Parameters) -> str:
     """Return the label selector for the Cluster's runs."""
     return f"capi-rollout/cluster={parameters.cluster_name},capi-rollout/namespace={parameters.cluster_namespace}"
 
 
 @dataclass
-class Reader:
+class SituationReader:
     """Polls one cluster, its Lease and its runs for the CLI. Like a run, it keeps state from one poll to the next.
 
     Its methods raise the errors of guards.kube.errors.
@@ -65,9 +65,9 @@ class Reader:
     """
     namespace: str
     """The namespace of the Workflows."""
-    name: str = ""
+    run_name: str = ""
     """The name of the Workflow to report on. If empty, the Cluster's latest run is used."""
-    limits: tuple[Pace, ...] = ()
+    rate_limiters: tuple[RateLimiter, ...] = ()
     """The rate limiters that apply to this reader's requests."""
     mode: Mode = field(default_factory=Mode)
     _policy_verified_at: datetime | None = None
@@ -82,57 +82,61 @@ class Reader:
     def poll(self) -> Situation:
         """Read the cluster, its runs and its Lease once, and test the gate."""
         snapshot = self.poller.poll()
-        runs = self.poller.reachable(self._read_runs)
-        run = foremost(runs)
-        queued = tuple(other for other in runs if other.live and other is not run)
-        lease_state, holder = self.poller.reachable(self.lease)
-        if holder and any(holder.is_run(other) for other in runs if not other.live):
+        runs = self.poller.call_with_retries(self._read_runs)
+        run = select_current_run(runs)
+        queued = tuple(other for other in runs if other.is_active and other is not run)
+        lease_state, holder = self.poller.call_with_retries(self.read_lease)
+        if holder and any(holder.is_run(other) for other in runs if not other.is_active):
             holder = None  # a run that is terminated leaves its Lease behind
 
         last_ended_at = lease_state.outcome.at if lease_state.outcome else None
         snapshot, proof = self._probe_gate(snapshot, holder, last_ended_at)
-        gaps = self._gap_reader.gaps(snapshot) if is_in_effect(snapshot) else ()
-        snapshot = self.with_heartbeats(with_gaps(snapshot, gaps))
+        gaps = self._gap_reader.find_gaps(snapshot) if is_gate_active(snapshot) else ()
+        snapshot = self.with_heartbeats(mark_ungated_pools(snapshot, gaps))
         return Situation(
             poll=self._advance(snapshot, lease_state, holder, run),
             lease_state=lease_state,
-            watcher=holder,
+            lease_holder=holder,
             run=run,
             namespace=self.namespace,
-            unread=tuple(self._read_errors.values()),
-            queued=queued,
+            read_errors=tuple(self._read_errors.values()),
+            queued_runs=queued,
             mode=self.mode,
-            proof=proof,
+            policy_test=proof,
             gaps=gaps,
-            unread_evidence=self._gap_reader.unread,
-            record=self._request_record if run and run.live else self.ended_record(lease_state, holder),
+            unreadable_evidence=self._gap_reader.unreadable_sources,
+            request_record=self._request_record
+            if run and run.is_active
+            else self.request_record_with_ending(lease_state, holder),
         )
 
-    def _advance(self, snapshot: Snapshot, lease_state: LeaseState, holder: Watcher | None, run: Run | None) -> Poll:
+    def _advance(
+        self, snapshot: Snapshot, lease_state: LeaseState, holder: LeaseHolder | None, run: Run | None
+    ) -> Poll:
         """Return the poll as the active run, or else the next one, would see it. Keep its state for the next poll."""
         # The next run does not inherit an ended run's arguments, so they count only if it was selected by name.
-        followed_run = run if run and (run.live or self.name) else None
-        parameters = run_parameters(self.parameters, followed_run)
+        followed_run = run if run and (run.is_active or self.run_name) else None
+        parameters = merge_run_parameters(self.parameters, followed_run)
         parameters = parameters.model_copy(update={"workflow_namespace": self.namespace})
 
-        renewed_at = holder.looked_at if holder else None
-        run_state = self._run_state or initial_state(snapshot, lease_state, renewed_at, run)
-        run_state = with_baselines(run_state, snapshot, parameters, is_first_poll=self._run_state is None)
-        run_state = with_templates(run_state, snapshot, lease_state, run)
+        renewed_at = holder.renewed_at if holder else None
+        run_state = self._run_state or initial_run_state(snapshot, lease_state, renewed_at, run)
+        run_state = with_pinned_pools(run_state, snapshot, parameters, is_first_poll=self._run_state is None)
+        run_state = with_pinned_templates(run_state, snapshot, lease_state, run)
 
-        poll = advance(with_timers(run_state, lease_state, run), snapshot, parameters)
+        poll = build_poll(with_timers(run_state, lease_state, run), snapshot, parameters)
         poll = with_known_waits(poll, lease_state, run)
         self._run_state = poll.run_state
 
         # The rate limits only throttle the polling of a rollout that stands still, so progress resets them.
         if poll.run_state.progress != run_state.progress:
-            for limiter in self.limits:
-                limiter.forgive()
+            for limiter in self.rate_limiters:
+                limiter.reset()
         return poll
 
-    def ended_record(self, lease_state: LeaseState, holder: Watcher | None) -> RequestRecord:
+    def request_record_with_ending(self, lease_state: LeaseState, holder: LeaseHolder | None) -> RequestRecord:
         """Return the record that `lease` has read, with the ending of a run that was terminated or deleted."""
-        if holder and not holder.run.startswith(f"{self.namespace}/"):
+        if holder and not holder.identity.startswith(f"{self.namespace}/"):
             return self._request_record  # its Workflow is not gone, but in another namespace
         parameters = self.parameters.model_copy(update={"workflow_namespace": self.namespace})
         try:
@@ -142,7 +146,7 @@ class Reader:
 
     @cached_property
     def _gap_reader(self) -> GapReader:
-        return GapReader(self.cluster, self.parameters, self.mode.from_template)
+        return GapReader(self.cluster, self.parameters, self.mode.has_template)
 
     @cached_property
     def _heartbeat_reader(self) -> HeartbeatReader:
@@ -152,27 +156,27 @@ class Reader:
         """Add the heartbeats in enforce mode, while a rollout is pending."""
         if snapshot.gate is None or not any(machine.outdated for machine in snapshot.machines):
             return snapshot
-        return replace(snapshot, heartbeats=self._heartbeat_reader.at(snapshot))
+        return replace(snapshot, heartbeats=self._heartbeat_reader.read(snapshot))
 
     def _probe_gate(
-        self, snapshot: Snapshot, holder: Watcher | None, ended_at: datetime | None
-    ) -> tuple[Snapshot, Proof | None]:
+        self, snapshot: Snapshot, holder: LeaseHolder | None, ended_at: datetime | None
+    ) -> tuple[Snapshot, PolicyTestResult | None]:
         """Test the admission policy. If it is down, the returned snapshot marks the gate as missing."""
         if snapshot.gate is None:
             return snapshot, None
         if snapshot.gate.missing:
-            return snapshot, Proof(Liveness.DOWN, snapshot.gate.missing)
-        if self._policy_verified_at and snapshot.taken_at - self._policy_verified_at < PROOF_LASTS:
-            return snapshot, Proof(Liveness.LIVE)
+            return snapshot, PolicyTestResult(Liveness.DOWN, snapshot.gate.missing)
+        if self._policy_verified_at and snapshot.taken_at - self._policy_verified_at < POLICY_TEST_TTL:
+            return snapshot, PolicyTestResult(Liveness.LIVE)
 
-        test_result = prove(self.cluster, snapshot.cluster.namespace, snapshot.cluster.name)
-        write_times = (holder.looked_at if holder else None, ended_at)
+        test_result = check_policy(self.cluster, snapshot.cluster.namespace, snapshot.cluster.name)
+        write_times = (holder.renewed_at if holder else None, ended_at)
         was_just_written = any(
-            written_at and snapshot.server_time - written_at < DURATION for written_at in write_times
+            written_at and snapshot.server_time - written_at < LEASE_DURATION for written_at in write_times
         )
-        if test_result.lags and was_just_written:
+        if test_result.is_lagging and was_just_written:
             # The policy's cache is expected to lag just after a run has written, so this is no sign of a broken gate.
-            test_result = Proof(Liveness.UNVERIFIED, test_result.reason)
+            test_result = PolicyTestResult(Liveness.UNVERIFIED, test_result.reason)
 
         self._policy_verified_at = snapshot.taken_at if test_result.state is Liveness.LIVE else None
         if test_result.state is Liveness.DOWN:
@@ -184,33 +188,33 @@ class Reader:
 
         Also switch to the API rate limits for interactive commands.
         """
-        for limit in self.limits:
-            limit.allow(*FOR_A_PERSON)
+        for limit in self.rate_limiters:
+            limit.allow(*INTERACTIVE_RATE)
         if WORKFLOW.name not in self._read_errors:
-            self.cluster.watch([WORKFLOW], self.namespace, labels_of(self.parameters))
+            self.cluster.watch([WORKFLOW], self.namespace, run_label_selector(self.parameters))
 
     def _read_runs(self) -> list[Run]:
         """Return the selected run, or else all runs of the Cluster. A failure to list them is recorded, not raised."""
-        if self.name:
-            return [read_run(self.cluster.get(WORKFLOW, self.namespace, self.name))]
+        if self.run_name:
+            return [read_run(self.cluster.get(WORKFLOW, self.namespace, self.run_name))]
         try:
-            runs = self.cluster.list(WORKFLOW, self.namespace, labels_of(self.parameters), read_run)
+            runs = self.cluster.list(WORKFLOW, self.namespace, run_label_selector(self.parameters), read_run)
         except (Forbidden, NotServed, Malformed) as error:
             self._read_errors[WORKFLOW.name] = f"the runs in namespace {self.namespace}: {error}"
             return []
         self._read_errors.pop(WORKFLOW.name, None)
         return runs
 
-    def lease(self) -> tuple[LeaseState, Watcher | None]:
+    def read_lease(self) -> tuple[LeaseState, LeaseHolder | None]:
         """Read the Lease, and return its state and its holder."""
         name = lease_name(self.parameters.cluster_name)
         self._request_record = RequestRecord()
         try:
             lease = self.cluster.get(LEASE, self.parameters.cluster_namespace, name)
-            self._request_record = request_record_of(lease)
-            identity = text(lease, "spec", "holderIdentity")
-            lease_state = lease_state_of(lease)
-            holder = Watcher(identity, instant(lease, "spec", "renewTime")) if identity else None
+            self._request_record = parse_request_record(lease)
+            identity = get_str(lease, "spec", "holderIdentity")
+            lease_state = parse_lease_state(lease)
+            holder = LeaseHolder(identity, get_time(lease, "spec", "renewTime")) if identity else None
         except NotFound:
             lease_state = LeaseState()
             holder = None
@@ -221,17 +225,17 @@ class Reader:
         return lease_state, holder
 
 
-def foremost(runs: Sequence[Run]) -> Run | None:
+def select_current_run(runs: Sequence[Run]) -> Run | None:
     """Return the running run, else the next queued one, else the latest."""
-    active_runs = [run for run in runs if run.live]
+    active_runs = [run for run in runs if run.is_active]
     if active_runs:
         return min(active_runs, key=lambda run: (run.phase == "Pending", bool(run.shutdown), run.created_at))
-    return latest(runs)
+    return select_latest_run(runs)
 
 
-def latest(runs: Sequence[Run]) -> Run | None:
+def select_latest_run(runs: Sequence[Run]) -> Run | None:
     """Return the newest run that did something, or else the newest of all.
 
     A run that was stopped in the queue or superseded at once would hide how the rollout really ended.
     """
-    return max(runs, key=lambda run: (not run.is_void, run.created_at), default=None)
+    return max(runs, key=lambda run: (not run.is_no_op, run.created_at), default=None)

@@ -9,25 +9,25 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from guards.core.gate.commands import describe_machines
-from guards.core.gate.machines.health import unchanged_for
+from guards.core.gate.machines.health import ready_condition_age
 from guards.core.model import Machine, Ready
 from guards.core.poll import Poll, is_hidden, may_be_starting
-from guards.core.remediation.quorum import quorum
+from guards.core.remediation.quorum import quorum_size
 from guards.core.rollout.tracking.connectivity import counts_as_down, is_unreachable
-from guards.core.wording import names
+from guards.core.wording import join_machine_names
 from guards.parameters import Scope
-from guards.shared.remedies import inspection, safe
+from guards.shared.remedies import inspection_remedy, safe_remedy
 from workflows.live.insight import Insight, Level
 from workflows.live.situation import Situation
 
-BLIP = timedelta(seconds=60)
+UNKNOWN_HEALTH_GRACE = timedelta(seconds=60)
 """How long a member's health may be unknown before the member counts as down.
 
 After one failed connection to etcd, the kubeadm provider reports the health of every member as unknown.
 """
 
 
-def lost_quorum(situation: Situation) -> Iterator[Insight]:
+def lost_quorum_notices(situation: Situation) -> Iterator[Insight]:
     """Yield an error if most etcd members are down, or if the API went away while etcd could not spare a member."""
     poll = situation.poll
     members = _voting_members(poll)
@@ -36,7 +36,7 @@ def lost_quorum(situation: Situation) -> Iterator[Insight]:
 
     down = [machine for machine in members if _is_member_down(machine, poll)]
     alive = len(members) - len(down)
-    failure_tolerance = alive - quorum(len(members))  # how many more members can fail
+    failure_tolerance = alive - quorum_size(len(members))  # how many more members can fail
     if any(pool.etcd_healthy for pool in poll.snapshot.pools) and not is_unreachable(poll.snapshot):
         # A kubelet that reports NotReady is running, and the provider says that its etcd member is too.
         for machine in down:
@@ -45,7 +45,7 @@ def lost_quorum(situation: Situation) -> Iterator[Insight]:
 
     if failure_tolerance < 0:
         suspects = down
-        reason = f"{len(down)} of {len(members)} etcd members are down or unknown ({names(down)})"
+        reason = f"{len(down)} of {len(members)} etcd members are down or unknown ({join_machine_names(down)})"
     elif failure_tolerance == 0 and is_unreachable(poll.snapshot) and alive < _desired_replicas(poll):
         suspects = members
         reason = "the workload cluster's API went away while etcd could not spare another member"
@@ -62,8 +62,10 @@ def lost_quorum(situation: Situation) -> Iterator[Insight]:
         headline="etcd has probably lost quorum: bring a control-plane node back, and delete nothing",
         details=(reason,),
         remedies=(
-            inspection(f"check the power, console and network of {names(suspects)}", describe_command),
-            safe("power on or restart a node that is down, and keep its disk"),
+            inspection_remedy(
+                f"check the power, console and network of {join_machine_names(suspects)}", describe_command
+            ),
+            safe_remedy("power on or restart a node that is down, and keep its disk"),
         ),
         avoid=(
             "Do not delete, reset or reinstall a control-plane machine: its disk holds etcd's data.",
@@ -94,7 +96,7 @@ def _is_member_down(machine: Machine, poll: Poll) -> bool:
     if not counts_as_down(machine, poll):
         return False
     if is_hidden(machine):
-        return is_unreachable(poll.snapshot) or unchanged_for(machine, poll) >= BLIP
+        return is_unreachable(poll.snapshot) or ready_condition_age(machine, poll) >= UNKNOWN_HEALTH_GRACE
     if is_unreachable(poll.snapshot):
         return machine.node_ready is not Ready.TRUE or _reports_etcd_problem(machine) or bool(machine.updating)
     if may_be_starting(machine, poll) and machine.node_ready is Ready.FALSE and not _reports_etcd_problem(machine):

@@ -4,35 +4,37 @@ import sys
 from typing import TYPE_CHECKING
 
 from guards.kube.access import CLUSTER
-from guards.parameters import ASKED
+from guards.parameters import USER_PARAMETER_SPECS
 
 if TYPE_CHECKING:
     from guards.kube.api.client import Client
-    from workflows.live.polling import Reader
+    from workflows.live.polling import SituationReader
     from workflows.terminal.options import Target
 
-OF_A_RUN = tuple(spec.name for spec in ASKED if spec.name not in ("clusterName", "clusterNamespace"))
+RUN_ONLY_PARAMETERS = tuple(
+    spec.name for spec in USER_PARAMETER_SPECS if spec.name not in ("clusterName", "clusterNamespace")
+)
 """Names of all run parameters except those that select the Cluster."""
 
 
-def reader(client: "Client", target: "Target", name: str = "") -> "Reader":
+def create_reader(client: "Client", target: "Target", name: str = "") -> "SituationReader":
     """Return a Reader for the target cluster. `name` selects one run; if it is empty, the latest is used."""
     # These imports are deferred, so that `--help` and the offline commands start quickly.
     from guards.kube.capi.observe import Observer
     from guards.output.journal import Journal
     from guards.runner.poller import Poller
-    from workflows.live.mode import detect
-    from workflows.live.polling import Reader
+    from workflows.live.mode import detect_mode
+    from workflows.live.polling import SituationReader
 
     client.served_version(CLUSTER)  # fail at once if the API is unreachable, instead of retrying
-    mode = detect(client, target.namespace, target.parameters)
-    parameters = mode.applied_to(target.parameters, target.given)
+    mode = detect_mode(client, target.namespace, target.parameters)
+    parameters = mode.resolve_parameters(target.parameters, target.arguments)
     poller = Poller(Observer(client, client, parameters), client, Journal(sys.stderr))
-    return Reader(
+    return SituationReader(
         cluster=client,
         poller=poller,
         namespace=target.namespace,
-        name=name,
-        limits=(client.reads, poller.observer.pace),
+        run_name=name,
+        rate_limiters=(client.read_limiter, poller.observer.rate_limiter),
         mode=mode,
     )

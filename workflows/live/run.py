@@ -9,32 +9,32 @@ from enum import StrEnum
 from guards.core.request_record import Origin
 from guards.core.verdict import Decision, Result
 from guards.kube.argo import suspensions
-from guards.kube.argo.attempts import awaits_retry, has_failed_for_good
-from guards.kube.argo.history import replaced, updated
-from guards.kube.argo.mutex import awaited_holder
-from guards.kube.argo.nodes import STEPS, Step, nodes_by_id, nodes_of, read_steps
-from guards.kube.argo.queue import waiting_since
-from guards.kube.argo.rounds import PHASES, first_failed_hook
+from guards.kube.argo.attempts import awaits_retry, has_failed_permanently
+from guards.kube.argo.history import count_replaced_machines, count_updated_machines
+from guards.kube.argo.mutex import find_blocking_workflow
+from guards.kube.argo.nodes import STEP_NAMES, StepResult, list_argo_nodes, nodes_by_id, read_steps
+from guards.kube.argo.queue import in_queue_since
+from guards.kube.argo.rounds import PHASES_BY_TEMPLATE, first_failed_hook
 from guards.kube.argo.run_status import is_suspended, stops_after_machine
-from guards.kube.argo.submissions import origin_of
-from guards.kube.fields import annotation, created, instant, items, label, required, text
+from guards.kube.argo.submissions import read_origin
+from guards.kube.fields import creation_time, get_annotation, get_label, get_list, get_str, get_time, require_str
 from guards.kube.ports import Object
-from guards.runner.follower import REPORT, result_of
-from guards.shared.naming import BY_THE_BACKSTOP, SUBMITTED_BY
-from guards.shared.semaphore import QUEUE, QUEUES
-from guards.shared.stages import CONCLUDE
+from guards.runner.follower import REPORT_TEMPLATE, read_run_result
+from guards.shared.naming import BACKSTOP_SUBMITTER, SUBMITTED_BY
+from guards.shared.semaphore import QUEUE_TEMPLATE, QUEUE_TEMPLATES
+from guards.shared.stages import CONCLUDE_STEP
 from guards.shared.text import printable
 
-STARTING = ("ContainerCreating", "PodInitializing")
+POD_STARTUP_REASONS = ("ContainerCreating", "PodInitializing")
 """Pod waiting reasons that are normal for a second or two while a step starts."""
-ESSENTIAL = (*STEPS, CONCLUDE, REPORT)
+ESSENTIAL_STEPS = (*STEP_NAMES, CONCLUDE_STEP, REPORT_TEMPLATE)
 """The names of the Workflow's built-in steps that every run needs.
 
 If the pod of such a step cannot start, the exit handler's pod probably cannot start either.
 """
-HOOK = re.compile(rf"\]\.({'|'.join(PHASES)})\[\d+\]\.([a-z0-9-]+)")
+HOOK_NODE_PATTERN = re.compile(rf"\]\.({'|'.join(PHASES_BY_TEMPLATE)})\[\d+\]\.([a-z0-9-]+)")
 """Regex that extracts a hook's phase and name from the full name of a node in an Argo Workflow's status."""
-CREATOR = tuple(f"workflows.argoproj.io/creator{by}" for by in ("-preferred-username", "-email", ""))
+CREATOR_LABELS = tuple(f"workflows.argoproj.io/creator{by}" for by in ("-preferred-username", "-email", ""))
 """Labels in which the Argo Server records the submitting user, most readable first."""
 _TIMESTAMP_KEYS = ("startedAt", "finishedAt")
 
@@ -67,7 +67,7 @@ class Run:
     """The Workflow's Argo phase. It is also "Pending" if Argo has not processed it yet."""
     step: str
     """The step that is running or waiting for its pod. Empty if there is none."""
-    waits: str
+    blocked_reason: str
     """Argo's message on why the run is blocked, such as the lock, the image or scheduling. Empty if it is not."""
     result: Result | None
     """The run's result, or None if it has not ended."""
@@ -79,7 +79,7 @@ class Run:
     """The number of machines that were updated in place."""
     suspension: suspensions.Suspension | None = None
     """The wait for an approval, a window or a check for which the run has suspended itself, or None."""
-    in_queue: datetime | None = None
+    queued_since: datetime | None = None
     """The time when the run began waiting for the `maxConcurrentClusters` semaphore, or None."""
     suspended_in_argo: bool = False
     """True if `spec.suspend` is set. This is independent of `suspension`, a wait that the run itself requested."""
@@ -90,26 +90,26 @@ class Run:
 
     Hook pods and the pods that only show a machine's progress are not essential.
     """
-    approved: frozenset[str] = frozenset()
+    approval_ids: frozenset[str] = frozenset()
     """The IDs of the approvals that operators have given."""
-    judged_at: datetime | None = None
+    last_step_at: datetime | None = None
     """When the run's last step ended, or else began. None if it has no step."""
-    behind: str = ""
+    mutex_holder: str = ""
     """The Workflow that holds the mutex for which this run waits, as NAMESPACE/NAME. Empty if it does not wait."""
     failed_hook: tuple[str, str] | None = None
     """The hook that failed, and the ID of its pod's Argo node. None unless the run has failed."""
-    failed_step: Step | None = None
+    failed_step: StepResult | None = None
     """The step that has failed, and that Argo will not retry. The Workflow may still be running."""
-    lost_step: Step | None = None
+    lost_step: StepResult | None = None
     """The step that has lost its pod, until Argo creates the next."""
     origin: Origin = Origin.PERSON
     stops_after_machine: bool = False
     """True if `stop --after-machine` has asked the run to finish its current machine and take no other."""
-    is_void: bool = False
+    is_no_op: bool = False
     """True if the run did nothing, because it was stopped in the queue or superseded by a newer run at once."""
 
     @property
-    def live(self) -> bool:
+    def is_active(self) -> bool:
         """Whether the run is queued or running."""
         return self.result is None
 
@@ -136,100 +136,106 @@ class Run:
 
 def read_run(workflow: Object) -> Run:
     """Parse a Workflow into a Run. Raises Malformed."""
-    phase = text(workflow, "status", "phase") or "Pending"
+    phase = get_str(workflow, "status", "phase") or "Pending"
     steps = read_steps(workflow)
     # A blocked step that every run needs explains more than a blocked hook.
     blocked_essential = [
-        node for node in nodes_of(workflow) if _is_blocked(node) and text(node, "templateName") in ESSENTIAL
+        node
+        for node in list_argo_nodes(workflow)
+        if _is_blocked(node) and get_str(node, "templateName") in ESSENTIAL_STEPS
     ]
     blocked_nodes = blocked_essential or list(filter(_is_blocked, nodes_by_id(workflow).values()))
 
     parameters = dict(_parameters(workflow))
-    result = result_of(workflow)
+    result = read_run_result(workflow)
     suspension = None
     queued_since = None
     if result is None:  # a run that has ended waits for nothing, whatever its nodes still show
-        suspension = suspensions.active(workflow)
-        queued_since = waiting_since(workflow)
+        suspension = suspensions.find_active_suspension(workflow)
+        queued_since = in_queue_since(workflow)
 
     return Run(
-        name=required(workflow, "metadata", "name"),
-        uid=required(workflow, "metadata", "uid"),
-        scope=label(workflow, "capi-rollout/scope") or "",
+        name=require_str(workflow, "metadata", "name"),
+        uid=require_str(workflow, "metadata", "uid"),
+        scope=get_label(workflow, "capi-rollout/scope") or "",
         generation=parameters.get("tcpGeneration", ""),
         creator=_creator(workflow),
-        created_at=created(workflow),
-        began_at=instant(workflow, "status", "startedAt"),
-        ended_at=instant(workflow, "status", "finishedAt"),
+        created_at=creation_time(workflow),
+        began_at=get_time(workflow, "status", "startedAt"),
+        ended_at=get_time(workflow, "status", "finishedAt"),
         phase=phase,
         step=_current_step(steps, suspension, queued_since),
-        waits=_blocking_message(workflow, phase, blocked_nodes),
+        blocked_reason=_blocking_message(workflow, phase, blocked_nodes),
         result=result,
-        replaced=replaced(workflow) if result else None,
+        replaced=count_replaced_machines(workflow) if result else None,
         parameters=parameters,
-        updated=updated(workflow),
+        updated=count_updated_machines(workflow),
         suspension=suspension,
-        in_queue=queued_since,
+        queued_since=queued_since,
         suspended_in_argo=result is None and is_suspended(workflow),
-        shutdown=text(workflow, "spec", "shutdown"),
-        origin=origin_of(workflow, parameters.get("tcpGeneration", "")),
+        shutdown=get_str(workflow, "spec", "shutdown"),
+        origin=read_origin(workflow, parameters.get("tcpGeneration", "")),
         stops_after_machine=stops_after_machine(workflow),
-        is_void=_did_nothing(workflow, steps),
+        is_no_op=_did_nothing(workflow, steps),
         cannot_start=bool(blocked_essential),
-        approved=frozenset() if result else suspensions.approved(workflow),
-        judged_at=_last_activity(steps),
-        behind=awaited_holder(workflow, parameters.get("clusterNamespace", ""), parameters.get("clusterName", "")),
+        approval_ids=frozenset() if result else suspensions.read_given_approvals(workflow),
+        last_step_at=_last_activity(steps),
+        mutex_holder=find_blocking_workflow(
+            workflow, parameters.get("clusterNamespace", ""), parameters.get("clusterName", "")
+        ),
         failed_hook=first_failed_hook(nodes_by_id(workflow)) if result and result.exit else None,
-        failed_step=next(filter(has_failed_for_good, steps), None),
+        failed_step=next(filter(has_failed_permanently, steps), None),
         lost_step=next(filter(awaits_retry, steps), None),
     )
 
 
-def _did_nothing(workflow: Object, steps: list[Step]) -> bool:
+def _did_nothing(workflow: Object, steps: list[StepResult]) -> bool:
     """Return whether the run did nothing, because it was stopped before its first step or superseded in it."""
     if not steps:
-        return bool(text(workflow, "spec", "shutdown"))
+        return bool(get_str(workflow, "spec", "shutdown"))
     return [step.decision for step in steps if step.phase == "Succeeded"] == [Decision.SUPERSEDED]
 
 
-def _current_step(steps: list[Step], suspension: suspensions.Suspension | None, queued_since: datetime | None) -> str:
+def _current_step(
+    steps: list[StepResult], suspension: suspensions.Suspension | None, queued_since: datetime | None
+) -> str:
     """Return the name of the step in which the run is suspended, running or queued, or "" if there is none."""
     if suspension:
         return suspension.step
     for step in reversed(steps):
         if step.phase in ("Running", "Pending"):
             return step.name
-    return QUEUE if queued_since else ""
+    return QUEUE_TEMPLATE if queued_since else ""
 
 
 def _blocking_message(workflow: Object, phase: str, blocked_nodes: list[Object]) -> str:
     if blocked_nodes:
         return _node_message(blocked_nodes[-1])
     if phase == "Pending":  # such as a Workflow that waits for its mutex
-        return text(workflow, "status", "message")
+        return get_str(workflow, "status", "message")
     return ""
 
 
-def _last_activity(steps: list[Step]) -> datetime | None:
+def _last_activity(steps: list[StepResult]) -> datetime | None:
     times = []
     for step in steps:
         for key in _TIMESTAMP_KEYS:
-            if time := instant(step.node, key):
+            if time := get_time(step.node, key):
                 times.append(time)
     return max(times, default=None)
 
 
 def _is_blocked(node: Object) -> bool:
     """Return whether an Argo node is Pending for another reason than a queue or the normal start of its pod."""
-    pending = text(node, "phase") == "Pending" and text(node, "templateName") not in QUEUES
-    return pending and text(node, "message") not in ("", *STARTING)
+    pending = get_str(node, "phase") == "Pending" and get_str(node, "templateName") not in QUEUE_TEMPLATES
+    return pending and get_str(node, "message") not in ("", *POD_STARTUP_REASONS)
 
 
 def _node_message(node: Object) -> str:
     """Return the node's message, after the name of its hook if it belongs to one."""
-    hook = HOOK.search(text(node, "name"))
-    message = text(node, "message")
-    return f"{PHASES[hook[1]]} hook {hook[2]}: {message}" if hook else message
+    hook = HOOK_NODE_PATTERN.search(get_str(node, "name"))
+    message = get_str(node, "message")
+    return f"{PHASES_BY_TEMPLATE[hook[1]]} hook {hook[2]}: {message}" if hook else message
 
 
 def _creator(workflow: Object) -> str:
@@ -238,15 +244,15 @@ def _creator(workflow: Object) -> str:
     The Argo Server's creator labels take precedence over the CLI's annotation, because a run resubmitted in Argo keeps
     the original annotation.
     """
-    submitter = annotation(workflow, SUBMITTED_BY)
-    if submitter == BY_THE_BACKSTOP and origin_of(workflow, "") is not Origin.BACKSTOP:
+    submitter = get_annotation(workflow, SUBMITTED_BY)
+    if submitter == BACKSTOP_SUBMITTER and read_origin(workflow, "") is not Origin.BACKSTOP:
         submitter = ""  # a person has resubmitted the backstop's run
-    candidates = (*(label(workflow, key) for key in CREATOR), submitter)
+    candidates = (*(get_label(workflow, key) for key in CREATOR_LABELS), submitter)
     return printable(next(filter(None, candidates), ""), 63)
 
 
 def _parameters(workflow: Object) -> Iterator[tuple[str, str]]:
     """Yield the template's defaults and then the run's arguments, so that the arguments win in a dict."""
     for root in (("status", "storedWorkflowTemplateSpec"), ("spec",)):
-        for row in items(workflow, *root, "arguments", "parameters"):
-            yield text(row, "name"), text(row, "value")
+        for row in get_list(workflow, *root, "arguments", "parameters"):
+            yield get_str(row, "name"), get_str(row, "value")

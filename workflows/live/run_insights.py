@@ -4,54 +4,54 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.rollout.rules.pause_commands import moving
-from guards.core.wording import few
-from guards.kube.argo.queue import Queued
-from guards.shared.remedies import inspection, rerun
+from guards.core.rollout.rules.pause_commands import unpaused_rolling_pools
+from guards.core.wording import join_truncated
+from guards.kube.argo.queue import QueuePeriod
+from guards.shared.remedies import inspection_remedy, suggest_rerun
 from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import can_submit
-from workflows.live.mutex import holder_of_queued_run
+from workflows.live.mutex import queued_run_mutex_notices
 from workflows.live.next_run import submit_command
 from workflows.live.run import Run
 from workflows.live.situation import Situation
-from workflows.live.unsupervised import unsupervised
+from workflows.live.unsupervised import failed_step_notices
 
-UNWATCHED = timedelta(minutes=2)
+MAX_POLL_GAP = timedelta(minutes=2)
 """How long a run may go without renewing its Lease before `status` reports that it has stopped polling.
 
 A run renews the Lease every 15 s. The rest of the time allows for a pod restart.
 """
 
 
-def unwatched(situation: Situation) -> Iterator[Insight]:
+def unmonitored_rollout_notices(situation: Situation) -> Iterator[Insight]:
     """Warn if machines are being replaced while no run is polling."""
-    run = situation.live
+    run = situation.active_run
     snapshot = situation.poll.snapshot
     is_idle_in_enforce_mode = run is None and situation.poll.parameters.enforce
-    if not moving(snapshot) or is_idle_in_enforce_mode:
+    if not unpaused_rolling_pools(snapshot) or is_idle_in_enforce_mode:
         return
 
-    polled_at = situation.watcher.looked_at if situation.watcher else None
+    polled_at = situation.lease_holder.renewed_at if situation.lease_holder else None
     if run is None:
         yield Insight(
             level=Level.WARNING,
             what="Machines are being replaced and no run is monitoring them",
             since=_unwatched_since(situation),
             impact="A second machine failure would go unreported.",
-            remedies=(rerun(submit_command(situation)),) if can_submit(situation) else (),
+            remedies=(suggest_rerun(submit_command(situation)),) if can_submit(situation) else (),
         )
     elif run.suspended_in_argo:
         return  # no poll is expected, because Argo starts no pod while the run is suspended
-    elif any(unsupervised(situation)):
+    elif any(failed_step_notices(situation)):
         return  # the notice about the failed step or the lost pod already explains it
-    elif polled_at and snapshot.server_time - polled_at > UNWATCHED:
+    elif polled_at and snapshot.server_time - polled_at > MAX_POLL_GAP:
         get_pods = _pods_command("get", situation, run)
         yield Insight(
             level=Level.WARNING,
             what=f"Run {run.name} has stopped polling",
             since=polled_at,
             impact="Its pod may be waiting for a node, or for its image.",
-            remedies=(inspection("check whether its pod waits for a node or an image", get_pods),),
+            remedies=(inspection_remedy("check whether its pod waits for a node or an image", get_pods),),
         )
 
 
@@ -62,7 +62,7 @@ def _unwatched_since(situation: Situation) -> datetime | None:
     creation that is still visible.
     """
     activity_times = []
-    for pool in moving(situation.poll.snapshot):
+    for pool in unpaused_rolling_pools(situation.poll.snapshot):
         machines = situation.poll.snapshot.machines_in(pool)
         activity_times += [machine.deleting_since for machine in machines if machine.deleting_since]
         # A machine that is newer than every outdated one was created by this rollout.
@@ -76,49 +76,49 @@ def _unwatched_since(situation: Situation) -> datetime | None:
     return began
 
 
-def in_the_queue(situation: Situation) -> Iterator[Insight]:
+def queue_notices(situation: Situation) -> Iterator[Insight]:
     """Yield a notice for each reason why a run has not started: the fleet's limit, the mutex, or another run."""
-    run = situation.live
+    run = situation.active_run
     if run is None:
         return
 
-    if run.in_queue:
+    if run.queued_since:
         impact = "No timeout runs, and the gate holds the rollout."
-        if situation.faults or gate_of(situation.poll.snapshot).missing:
+        if situation.gate_faults or gate_of(situation.poll.snapshot).missing:
             impact = "No timeout runs."
         yield Insight(
             level=Level.INFO,
-            what=f"Run {run.name} {Queued(run.in_queue, None)}",
-            since=run.in_queue,
+            what=f"Run {run.name} {QueuePeriod(run.queued_since, None)}",
+            since=run.queued_since,
             impact=impact,
-            remedies=(inspection("Wait. To see the other clusters", "capi-rollout status --all"),),
+            remedies=(inspection_remedy("Wait. To see the other clusters", "capi-rollout status --all"),),
         )
 
-    if holders := list(holder_of_queued_run(situation)):
+    if holders := list(queued_run_mutex_notices(situation)):
         yield from holders
-    elif run.phase == "Pending" and run.waits:
-        yield Insight(level=Level.INFO, what=f"Run {run.name} is waiting: {run.waits}", since=run.created_at)
+    elif run.phase == "Pending" and run.blocked_reason:
+        yield Insight(level=Level.INFO, what=f"Run {run.name} is waiting: {run.blocked_reason}", since=run.created_at)
 
-    if situation.queued:
+    if situation.queued_runs:
         yield Insight(
             level=Level.INFO,
-            what=f"Queued behind {run.name}: {few(queued.name for queued in situation.queued)}",
-            since=min(queued.created_at for queued in situation.queued),
+            what=f"Queued behind {run.name}: {join_truncated(queued.name for queued in situation.queued_runs)}",
+            since=min(queued.created_at for queued in situation.queued_runs),
             impact="A cluster has one run at a time.",
         )
 
 
-def without_pod(situation: Situation) -> Iterator[Insight]:
+def pending_pod_notices(situation: Situation) -> Iterator[Insight]:
     """Warn if the run has started but its pod cannot, for example because of the image or a lack of Node capacity."""
-    run = situation.live
-    if run is None or run.phase == "Pending" or not run.waits:
+    run = situation.active_run
+    if run is None or run.phase == "Pending" or not run.blocked_reason:
         return
     yield Insight(
         level=Level.WARNING,
-        what=f"Run {run.name} is waiting: {run.waits}",
+        what=f"Run {run.name} is waiting: {run.blocked_reason}",
         since=run.created_at,
         headline=f"A pod of run {run.name} cannot start",
-        remedies=(inspection("check the run's pods", _pods_command("describe", situation, run)),),
+        remedies=(inspection_remedy("check the run's pods", _pods_command("describe", situation, run)),),
     )
 
 

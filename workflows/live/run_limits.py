@@ -8,14 +8,14 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.lease_state import with_history
-from guards.core.rollout.messages.forecast import fills_the_workflow, past_the_deadline
+from guards.core.rollout.messages.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.verdict import Finding
 from workflows.live.insight import Insight, Level
-from workflows.live.progress import time_left
+from workflows.live.progress import estimate_time_left
 from workflows.live.situation import Situation
 
 
-def run_limits(situation: Situation, deadline: timedelta | None = None) -> Iterator[Insight]:
+def run_limit_notices(situation: Situation, deadline: timedelta | None = None) -> Iterator[Insight]:
     """Warn if the rollout will outlast the run's deadline, or outgrow its Workflow."""
     for finding in _exceeded_limits(situation, deadline):
         impact = " ".join(f"{_capitalize_first(remedy.text)}." for remedy in finding.remedies)
@@ -30,9 +30,9 @@ def _exceeded_limits(situation: Situation, deadline: timedelta | None = None) ->
     of the installed WorkflowTemplate.
     """
     run_state = with_history(situation.poll.run_state, situation.lease_state)
-    poll = replace(situation.in_run_scope, run_state=run_state)
+    poll = replace(situation.scoped_poll, run_state=run_state)
     snapshot = poll.snapshot
-    run = situation.live
+    run = situation.active_run
     progress = situation.lease_state.progress
 
     time_used = snapshot.server_time - run.began_at if run and run.began_at else timedelta(0)
@@ -43,10 +43,10 @@ def _exceeded_limits(situation: Situation, deadline: timedelta | None = None) ->
             time_used -= snapshot.taken_at - progress.waiting_since
         machines_replaced = progress.replaced
 
-    estimate = time_left(situation.in_run_scope, situation.usual)
+    estimate = estimate_time_left(situation.scoped_poll, situation.pool_timings)
     time_limit = poll.parameters.deadline or deadline or situation.mode.deadline
-    yield from past_the_deadline(poll, time_limit, time_used, estimate.time if estimate else None)
-    yield from fills_the_workflow(poll, machines_replaced)
+    yield from deadline_warnings(poll, time_limit, time_used, estimate.remaining if estimate else None)
+    yield from workflow_size_warnings(poll, machines_replaced)
 
 
 def _capitalize_first(text: str) -> str:

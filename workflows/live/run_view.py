@@ -8,36 +8,38 @@ state from the Lease where possible, and otherwise from the current snapshot.
 from dataclasses import replace
 from datetime import datetime
 
-from guards.core.checkpoint import resumed
-from guards.core.lease_state import LeaseState, is_under_way, with_history
+from guards.core.checkpoint import restore_run_state
+from guards.core.lease_state import LeaseState, is_run_under_way, with_history
 from guards.core.model import Pool, Snapshot
 from guards.core.poll import is_ready
-from guards.core.rollout.advance import advance
-from guards.core.rollout.tracking.pools import pin
+from guards.core.rollout.advance import build_poll
+from guards.core.rollout.tracking.pools import create_pin
 from guards.core.run_state import RunState
 from guards.flags import BadInput, read_parameters
-from guards.parameters import ASKED, Parameters
-from workflows.live.mode import SETTINGS
+from guards.parameters import USER_PARAMETER_SPECS, Parameters
+from workflows.live.mode import FIXED_PARAMETERS
 from workflows.live.run import Run
 
 
-def initial_state(
+def initial_run_state(
     snapshot: Snapshot, lease_state: LeaseState, renewed_at: datetime | None, run: Run | None
 ) -> RunState:
     """Return the run state that the active run stored in the Lease.
 
     If there is none, return a new state that starts at this poll.
     """
-    if run is None or lease_state.progress is None or renewed_at is None or not is_under_way(lease_state, run.uid):
+    if run is None or lease_state.progress is None or renewed_at is None or not is_run_under_way(lease_state, run.uid):
         return with_history(RunState(started_at=snapshot.taken_at), lease_state)
 
-    run_state = resumed(lease_state.progress, renewed_at, snapshot.taken_at)
+    run_state = restore_run_state(lease_state.progress, renewed_at, snapshot.taken_at)
     # After a long gap between polls, a resumed step measures anew how long each machine has been stable. The CLI may
     # poll only once, and would see every machine as unstable, so it keeps the run's stored starting point.
     return replace(run_state, ages_since=lease_state.progress.ages_since) if snapshot.gate else run_state
 
 
-def with_baselines(run_state: RunState, snapshot: Snapshot, parameters: Parameters, *, is_first_poll: bool) -> RunState:
+def with_pinned_pools(
+    run_state: RunState, snapshot: Snapshot, parameters: Parameters, *, is_first_poll: bool
+) -> RunState:
     """Return the run state with each pool pinned to its current spec.
 
     This lets the CLI keep watching after a pool is added or scaled up, which a run does not do. A pin is updated only
@@ -47,11 +49,13 @@ def with_baselines(run_state: RunState, snapshot: Snapshot, parameters: Paramete
     would appear newly added.
     """
     if is_first_poll:
-        pins = advance(RunState(started_at=snapshot.taken_at), snapshot, parameters).run_state.pinned
+        pins = build_poll(RunState(started_at=snapshot.taken_at), snapshot, parameters).run_state.pinned
         return replace(run_state, pinned={**pins, **run_state.pinned})
 
     new_pins = {
-        pool.uid: replace(pin(pool), idle=True) for pool in snapshot.pools if _are_all_replicas_ready(pool, snapshot)
+        pool.uid: replace(create_pin(pool), idle=True)
+        for pool in snapshot.pools
+        if _are_all_replicas_ready(pool, snapshot)
     }
     return replace(run_state, pinned={**run_state.pinned, **new_pins})
 
@@ -60,7 +64,9 @@ def _are_all_replicas_ready(pool: Pool, snapshot: Snapshot) -> bool:
     return sum(map(is_ready, snapshot.machines_in(pool))) == pool.replicas
 
 
-def with_templates(run_state: RunState, snapshot: Snapshot, lease_state: LeaseState, run: Run | None) -> RunState:
+def with_pinned_templates(
+    run_state: RunState, snapshot: Snapshot, lease_state: LeaseState, run: Run | None
+) -> RunState:
     """Return the run state, updated with the machine template that each pool had when the active run started.
 
     If no run has started, the pools' current templates are used.
@@ -69,7 +75,7 @@ def with_templates(run_state: RunState, snapshot: Snapshot, lease_state: LeaseSt
         return run_state
 
     templates = {pool.uid: pool.template for pool in snapshot.pools}
-    if run and run.live and lease_state.progress and is_under_way(lease_state, run.uid):
+    if run and run.is_active and lease_state.progress and is_run_under_way(lease_state, run.uid):
         templates |= {uid: pool_pin.template for uid, pool_pin in lease_state.progress.pinned.items()}
     pins = {uid: replace(pool_pin, template=templates.get(uid, "")) for uid, pool_pin in run_state.pinned.items()}
     return replace(run_state, pinned=pins)
@@ -78,7 +84,7 @@ def with_templates(run_state: RunState, snapshot: Snapshot, lease_state: LeaseSt
 def with_timers(run_state: RunState, lease_state: LeaseState, run: Run | None) -> RunState:
     """Return the run state with the times since which the active run has been waiting, from the Lease."""
     stored = lease_state.progress
-    if run and run.live and stored and is_under_way(lease_state, run.uid):
+    if run and run.is_active and stored and is_run_under_way(lease_state, run.uid):
         if stored.waited != run_state.waited:
             run_state = replace(run_state, waited=stored.waited, progress={**run_state.progress, **stored.progress})
         return replace(
@@ -87,7 +93,7 @@ def with_timers(run_state: RunState, lease_state: LeaseState, run: Run | None) -
     return replace(run_state, waiting_since=None, held_since=None)
 
 
-def run_parameters(local: Parameters, run: Run | None) -> Parameters:
+def merge_run_parameters(local: Parameters, run: Run | None) -> Parameters:
     """Combine the parameters given to the CLI (`local`) with the arguments of the run's Workflow.
 
     The run's arguments, such as budgets and timeouts, take precedence where they are set. The Cluster and the scope
@@ -97,8 +103,8 @@ def run_parameters(local: Parameters, run: Run | None) -> Parameters:
         return local
 
     arguments = {}
-    inherited = {field: getattr(local, field) for field in SETTINGS.values()}
-    for spec in ASKED:
+    inherited = {field: getattr(local, field) for field in FIXED_PARAMETERS.values()}
+    for spec in USER_PARAMETER_SPECS:
         if value := run.parameters.get(spec.name):
             arguments[spec.name] = value
         else:

@@ -8,20 +8,20 @@ finding whose remedies are the lines that the user could add to the file.
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.core.gate.conditions.preconditions import is_ignored, pools_to_replace
+from guards.core.gate.conditions.preconditions import is_outcome_waived, pools_to_replace
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.outcomes import Outcome, Status
 from guards.core.verdict import Finding
 from guards.kube.capi.control_planes import registry
-from guards.kube.fields import label
+from guards.kube.fields import get_label
 from guards.kube.ports import ManagementCluster
 from guards.parameters import Parameters
 from guards.shared.preconditions import Probe, parse_probes
-from guards.shared.remedies import safe
+from guards.shared.remedies import safe_remedy
 from guards.shared.storage import parse_storage
-from guards.shared.strict import STEP_LABEL
+from guards.shared.strict import SCALE_DOWN_STEP_LABEL
 from workflows.live.base_document import Document
-from workflows.live.insight import Insight, Level, notice
+from workflows.live.insight import Insight, Level, notice_from_finding
 from workflows.live.situation import Situation
 from workflows.manifests.admission.protection import BUDGET_LABEL
 
@@ -35,7 +35,7 @@ class Safeguards(Document):
     """The `storage` entries, such as `rook (disks wiped)`."""
 
 
-def safeguards(situation: Situation) -> Safeguards | None:
+def summarize_safeguards(situation: Situation) -> Safeguards | None:
     """Return the safeguards that are off and the storage entries, or None if the WorkflowTemplate is unreadable."""
     installed = situation.mode.installed
     if installed is None:
@@ -45,8 +45,8 @@ def safeguards(situation: Situation) -> Safeguards | None:
 
     disabled_keys = []
     permit = dict(gate_of(situation.poll.snapshot).stored)
-    if permit and label(permit, STEP_LABEL) is None:
-        disabled_keys.append("protect" if label(permit, BUDGET_LABEL) is None else "protect: strict")
+    if permit and get_label(permit, SCALE_DOWN_STEP_LABEL) is None:
+        disabled_keys.append("protect" if get_label(permit, BUDGET_LABEL) is None else "protect: strict")
     if installed.hooks and not situation.mode.tries_hooks:
         disabled_keys.append("tryHooks")
     disabled_keys += _disabled_preconditions(installed)
@@ -62,7 +62,7 @@ def _disabled_preconditions(installed: Parameters) -> list[str]:
         return ["preconditions"]
 
     probes = [Probe.REFERENCES, Probe.HOSTS, Probe.IMAGES, Probe.LOCAL_VOLUMES]
-    adapter = registry.of_provider(installed.control_plane_provider)
+    adapter = registry.adapter_for_provider(installed.control_plane_provider)
     if adapter and adapter.uses_talos:
         probes.append(Probe.TALOSCTL)
 
@@ -74,16 +74,16 @@ def _disabled_preconditions(installed: Parameters) -> list[str]:
     return keys
 
 
-def unaccounted_volumes(cluster: ManagementCluster, situation: Situation) -> Iterator[Insight]:
+def unaccounted_volume_notices(cluster: ManagementCluster, situation: Situation) -> Iterator[Insight]:
     """Yield the questions about volumes that the next run would ask. An active run reports its own."""
     for outcome in _volume_outcomes(cluster, situation, every_pool=True):
         if outcome.status is Status.UNKNOWN:
             yield Insight(level=Level.INFO, what=f"Whether every volume is accounted for is unknown: {outcome.text}")
         elif outcome.rule == "unguarded-volume":
-            yield volume_question(Level.WARNING, outcome)
+            yield unguarded_volume_notice(Level.WARNING, outcome)
 
 
-def holding_volumes(cluster: ManagementCluster, situation: Situation) -> list[Insight]:
+def blocking_volume_notices(cluster: ManagementCluster, situation: Situation) -> list[Insight]:
     """Return the questions at which the next run would wait. `explain` must not advise that run before them."""
     questions = []
     # A pending rollout does not wait for the node-local volumes of other machines.
@@ -91,15 +91,15 @@ def holding_volumes(cluster: ManagementCluster, situation: Situation) -> list[In
         if outcome.rule == "unguarded-volume" and outcome.status is Status.FAILED:
             questions.append(outcome)
     if questions:
-        apply = safe("once rollout.yaml has your answer, apply it", "capi-rollout install")
+        apply = safe_remedy("once rollout.yaml has your answer, apply it", "capi-rollout install")
         questions[-1] = replace(questions[-1], remedies=(*questions[-1].remedies, apply))
-    return [volume_question(Level.WARNING, question) for question in questions]
+    return [unguarded_volume_notice(Level.WARNING, question) for question in questions]
 
 
-def volume_question(level: Level, outcome: Outcome) -> Insight:
+def unguarded_volume_notice(level: Level, outcome: Outcome) -> Insight:
     """Return the notice that asks how to treat some volumes, with the possible lines of rollout.yaml as choices."""
     effect = "Runs wait before the first machine" if outcome.status is Status.FAILED else "Runs do not wait for that"
-    return notice(
+    return notice_from_finding(
         level,
         Finding(outcome.rule, outcome.text, remedies=outcome.remedies, key=outcome.name),
         headline="Nothing in rollout.yaml accounts for some volumes",
@@ -113,19 +113,19 @@ def _volume_outcomes(cluster: ManagementCluster, situation: Situation, *, every_
 
     `every_pool` includes the pools that have no pending rollout.
     """
-    from guards.probes.context import Tools
+    from guards.probes.context import ProbeTools
     from guards.probes.prober import Prober
-    from workflows.live.checks import secrets_in
+    from workflows.live.checks import make_secret_reader
 
     poll = situation.poll
     is_enabled = poll.parameters.enforce and Probe.LOCAL_VOLUMES in parse_probes(poll.parameters.preconditions)
-    if situation.live or not situation.mode.from_template or not is_enabled:
+    if situation.active_run or not situation.mode.has_template or not is_enabled:
         return
 
-    tools = Tools(secrets=secrets_in(cluster, situation.namespace))
+    tools = ProbeTools(secrets=make_secret_reader(cluster, situation.namespace))
     prober = Prober(cluster, poll.parameters, (Probe.LOCAL_VOLUMES,), tools, every_pool=every_pool)
     outcomes = prober.with_results(poll.snapshot).probed.outcomes[Probe.LOCAL_VOLUMES]
 
     # Every pool reports the same volumes, so outcomes with the same text are merged.
-    distinct = {outcome.text: outcome for outcome in outcomes if not is_ignored(poll, outcome)}
+    distinct = {outcome.text: outcome for outcome in outcomes if not is_outcome_waived(poll, outcome)}
     yield from distinct.values()

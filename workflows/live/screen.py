@@ -4,36 +4,36 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
 from guards.core.request_record import Origin
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.shared.durations import format_duration
-from guards.shared.suspension import WAIT
+from guards.shared.suspension import WAIT_STEP
 from guards.shared.text import printable
 from workflows.live.document import MachineStatus, PoolStatus, RunStatus, Status
 from workflows.live.gate_status import GateStatus
 from workflows.live.insight import Insight, Level
-from workflows.live.progress import AT_REST, Phase
+from workflows.live.progress import STEADY_PHASES, Phase
 from workflows.live.run import SuspendedFor
-from workflows.terminal.layout import table, wrapped
-from workflows.terminal.program import as_typed
+from workflows.terminal.layout import format_table_rows, wrap_text
+from workflows.terminal.program import with_invoked_name
 
-Styled = tuple[str, str]
+StyledLine = tuple[str, str]
 """A line, and its style on a terminal."""
 
-COMMAND = "cyan"
+COMMAND_STYLE = "cyan"
 """The terminal style of a command line."""
-QUEUED = 3
+MAX_QUEUED_ROWS = 3
 """Maximum number of not-yet-started machines that `status` lists; the rest are only counted."""
-MARKS = {Level.ERROR: ("✖", "bold red"), Level.WARNING: ("⚠", "yellow"), Level.INFO: ("•", "")}
+LEVEL_MARKS = {Level.ERROR: ("✖", "bold red"), Level.WARNING: ("⚠", "yellow"), Level.INFO: ("•", "")}
 """The symbol and the terminal style of each notice level."""
 
 
-def screen(status: Status, width: int, *, wide: bool = False) -> Iterator[Styled]:
+def render_status(status: Status, width: int, *, wide: bool = False) -> Iterator[StyledLine]:
     """Yield the status lines, wrapped to `width` except for commands, which must stay copyable.
 
     `wide` lists every machine.
     """
     for text, style in _header(status):
-        yield from _styled(wrapped(text, width), style)
+        yield from _styled(wrap_text(text, width), style)
     yield from _pool_table(status, width)
     yield from _machine_table(status, width, wide)
     yield from _replacement_table(status, width)
@@ -42,11 +42,11 @@ def screen(status: Status, width: int, *, wide: bool = False) -> Iterator[Styled
         yield from insight_lines(insight, status.looked_at, width)
 
 
-def _styled(lines: Sequence[str], style: str = "") -> list[Styled]:
+def _styled(lines: Sequence[str], style: str = "") -> list[StyledLine]:
     return [(line, style) for line in lines]
 
 
-def _header(status: Status) -> Iterator[Styled]:
+def _header(status: Status) -> Iterator[StyledLine]:
     """Yield the title, the line about the latest run, and the lines about storage and disabled safeguards."""
     version_lists = [", ".join(versions) for versions in (status.version_from, status.version_to) if versions]
     title = [f"{status.namespace}/{status.cluster}"]
@@ -55,7 +55,7 @@ def _header(status: Status) -> Iterator[Styled]:
     if status.gate:
         title.append(_gate_label(status.gate))
     if status.left:
-        left = about(timedelta(seconds=status.left.seconds))
+        left = format_rough_duration(timedelta(seconds=status.left.seconds))
         title.append(f"about {left} left, based on {status.left.source.label}")
     yield "   ".join(title), "bold"
 
@@ -68,20 +68,20 @@ def _header(status: Status) -> Iterator[Styled]:
 
 def _gate_label(gate: GateStatus) -> str:
     if ungated_pools := [entry.pool for entry in gate.ungated if not entry.intended]:
-        return f"gate {gate.state} for {few(ungated_pools)}"
-    exceptions = f", except for {few(entry.pool for entry in gate.ungated)}" if gate.ungated else ""
+        return f"gate {gate.state} for {join_truncated(ungated_pools)}"
+    exceptions = f", except for {join_truncated(entry.pool for entry in gate.ungated)}" if gate.ungated else ""
     return f"gate {gate.state}{exceptions}"
 
 
 def _run_line(run: RunStatus, now: datetime) -> str:
     if run.exit is not None:
-        ago = about(now - (run.ended_at or now))
+        ago = format_rough_duration(now - (run.ended_at or now))
         return f"run {run.name} ended {ago} ago with exit code {run.exit}: {run.gist}"
-    last_poll = f"; holds the lock, polled {about(now - run.looked_at)} ago" if run.looked_at else ""
-    return f"run {run.name}: {activity(run)}, started by {starter(run)} {about(now - run.created_at)} ago{last_poll}"
+    last_poll = f"; holds the lock, polled {format_rough_duration(now - run.looked_at)} ago" if run.looked_at else ""
+    return f"run {run.name}: {describe_activity(run)}, started by {describe_initiator(run)} {format_rough_duration(now - run.created_at)} ago{last_poll}"
 
 
-def activity(run: RunStatus) -> str:
+def describe_activity(run: RunStatus) -> str:
     """Return a label for the run's current activity: its suspension, its step or its phase."""
     if run.suspended_for is SuspendedFor.MANUAL:  # such a run cannot even stop
         return "suspended in Argo"
@@ -89,12 +89,12 @@ def activity(run: RunStatus) -> str:
         return "stopping"
     if run.suspended_for is SuspendedFor.CHECK:
         return "suspended for a check"
-    if run.suspended_for is SuspendedFor.WINDOW and run.step == WAIT:
+    if run.suspended_for is SuspendedFor.WINDOW and run.step == WAIT_STEP:
         return "suspended for a window"
     return run.step or run.phase.lower()
 
 
-def starter(run: RunStatus) -> str:
+def describe_initiator(run: RunStatus) -> str:
     """Return the words that follow "started by"."""
     if run.origin is Origin.BACKSTOP:
         return "the backstop"
@@ -103,7 +103,7 @@ def starter(run: RunStatus) -> str:
     return run.creator or "hand"
 
 
-def about(duration: timedelta) -> str:
+def format_rough_duration(duration: timedelta) -> str:
     """Format a duration, rounded down to whole minutes from ten minutes up."""
     seconds = max(0.0, duration.total_seconds())
     if seconds >= 10 * 60:
@@ -111,7 +111,7 @@ def about(duration: timedelta) -> str:
     return format_duration(timedelta(seconds=seconds))
 
 
-def _pool_table(status: Status, width: int) -> Iterator[Styled]:
+def _pool_table(status: Status, width: int) -> Iterator[StyledLine]:
     pending = status.gate.pending if status.gate else ()
     admissions = {(removal.kind, removal.pool): removal.state.value for removal in pending}
     rows: list[tuple[str, ...]] = [("POOL", "READY", "UPDATED", "DELETING", "DOWN", "GATE")]
@@ -127,30 +127,30 @@ def _pool_row(pool: PoolStatus) -> tuple[str, ...]:
     return pool.name, ready, updated, str(pool.deleting), f"{pool.down} ({pool.allowed} allowed)"
 
 
-def _machine_table(status: Status, width: int, wide: bool) -> Iterator[Styled]:
+def _machine_table(status: Status, width: int, wide: bool) -> Iterator[StyledLine]:
     """Yield a row for each machine in transition and for the next few to be replaced, and a count of the rest."""
-    in_transition = [machine for machine in status.machines if machine.phase not in AT_REST]
+    in_transition = [machine for machine in status.machines if machine.phase not in STEADY_PHASES]
     queued = [machine for machine in status.machines if machine.phase is Phase.OUTDATED]
     done = [machine for machine in status.machines if machine.phase is Phase.DONE]
-    shown = [*in_transition, *queued, *done] if wide else [*in_transition, *queued[:QUEUED]]
+    shown = [*in_transition, *queued, *done] if wide else [*in_transition, *queued[:MAX_QUEUED_ROWS]]
 
     if shown:
         heading = ("MACHINE", "STATE", "FOR", "USUALLY", "VERSION", "POOL", "REASON")
         rows = [heading, *(_machine_row(machine, status.looked_at, wide) for machine in shown)]
-        yield from _table(rows, ["dim" if machine.phase in AT_REST else "" for machine in shown], width)
-    if len(queued) > QUEUED and not wide:
-        yield f"and {len(queued) - QUEUED} more to be replaced", "dim"
+        yield from _table(rows, ["dim" if machine.phase in STEADY_PHASES else "" for machine in shown], width)
+    if len(queued) > MAX_QUEUED_ROWS and not wide:
+        yield f"and {len(queued) - MAX_QUEUED_ROWS} more to be replaced", "dim"
 
 
 def _machine_row(machine: MachineStatus, now: datetime, wide: bool) -> tuple[str, ...]:
-    elapsed = about(now - machine.since) if machine.since else ""
-    typical_duration = about(timedelta(seconds=machine.usual_seconds)) if machine.usual_seconds else ""
+    elapsed = format_rough_duration(now - machine.since) if machine.since else ""
+    typical_duration = format_rough_duration(timedelta(seconds=machine.usual_seconds)) if machine.usual_seconds else ""
     state = ", ".join(filter(None, (machine.state or machine.phase, machine.delay)))
     wide_cells = (machine.version, machine.pool) if wide else ("", "")
     return machine.name, state, elapsed, typical_duration, *wide_cells, printable(machine.waits_for, 1_000)
 
 
-def _replacement_table(status: Status, width: int) -> Iterator[Styled]:
+def _replacement_table(status: Status, width: int) -> Iterator[StyledLine]:
     if not status.gate or not status.gate.replacements:
         return
     heading = ("OPEN REPLACEMENT", "SUCCESSOR", "FOR", "WAITS FOR")
@@ -158,30 +158,30 @@ def _replacement_table(status: Status, width: int) -> Iterator[Styled]:
     for record in status.gate.replacements:
         name = printable(record.name, 253)
         successor = printable(record.successor, 253)
-        age = about(status.looked_at - record.opened_at)
+        age = format_rough_duration(status.looked_at - record.opened_at)
         rows.append((name, successor, age, printable(record.waiting_for, 1_000)))
     yield from _table([heading, *rows], [""] * len(rows), width)
 
 
-def _table(rows: Sequence[tuple[str, ...]], styles: Sequence[str], width: int) -> Iterator[Styled]:
+def _table(rows: Sequence[tuple[str, ...]], styles: Sequence[str], width: int) -> Iterator[StyledLine]:
     """Yield a blank line and a table. The first row is the heading, and `styles` has a style for each other row."""
     yield "", ""
-    for lines, style in zip(table(rows, width), ["bold", *styles], strict=True):
+    for lines, style in zip(format_table_rows(rows, width), ["bold", *styles], strict=True):
         yield from _styled(lines, style)
 
 
-def insight_lines(insight: Insight, now: datetime | None, width: int) -> Iterator[Styled]:
+def insight_lines(insight: Insight, now: datetime | None, width: int) -> Iterator[StyledLine]:
     """Yield a notice's message, impact, choices and commands. With `now`, the message says how long it has lasted."""
-    mark, style = MARKS[insight.level]
+    mark, style = LEVEL_MARKS[insight.level]
     message = printable(insight.cause if insight.choices else insight.what, 1_000)
     if insight.since and now:
-        message += f" (for {about(now - insight.since)})"
+        message += f" (for {format_rough_duration(now - insight.since)})"
     if insight.rule:
         message += f" [{insight.rule}]"
 
-    yield from _styled(wrapped(f"{mark} {message}", width), style)
-    yield from _styled(wrapped(f"  {insight.impact}", width))
+    yield from _styled(wrap_text(f"{mark} {message}", width), style)
+    yield from _styled(wrap_text(f"  {insight.impact}", width))
     for choice in insight.choices:
-        yield from _styled(wrapped(f"  - {printable(choice, 1_000)}", width, " " * 4))
+        yield from _styled(wrap_text(f"  - {printable(choice, 1_000)}", width, " " * 4))
     for command in insight.commands:
-        yield f"    {as_typed(command)}", COMMAND
+        yield f"    {with_invoked_name(command)}", COMMAND_STYLE

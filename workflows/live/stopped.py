@@ -13,24 +13,29 @@ from guards.core.gate.machines.roster import is_departing
 from guards.core.replacements import Replacement
 from guards.core.request_record import Ending
 from guards.core.rollout.rules.outlook import has_work_left
-from guards.core.undone import CONTINUE, FINISH, undone_steps, unused_preparations
+from guards.core.undone import (
+    CONTINUE_ROLLOUT_TEXT,
+    FINISH_MACHINE_TEXT,
+    describe_undone_steps,
+    describe_unused_preparations,
+)
 from guards.exits import Exit
-from guards.shared.naming import name_prefix
-from guards.shared.remedies import Remedy, new_run, safe
+from guards.shared.naming import run_name_prefix
+from guards.shared.remedies import Remedy, new_run_remedy, safe_remedy
 from workflows.live.gate import is_gated
-from workflows.live.hosts import freed_hosts
+from workflows.live.hosts import unclaimed_freed_hosts
 from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import can_submit, last_failure
-from workflows.live.next_run import continue_command, runs_command, unacknowledged
-from workflows.live.replacements import replacements_of
+from workflows.live.next_run import cli_command, continue_command, unacknowledged_failures
+from workflows.live.replacements import known_open_replacements
 from workflows.live.situation import Situation
 
 
-def stopped_rollout(situation: Situation) -> Iterator[Insight]:
+def stop_notices(situation: Situation) -> Iterator[Insight]:
     """Yield a notice if the active run stops after its current machine, or if a stop has left work unfinished."""
-    if situation.live:
-        if situation.live.stops_after_machine and not situation.live.shutdown:
-            message = f"Run {situation.live.name} stops after the current machine"
+    if situation.active_run:
+        if situation.active_run.stops_after_machine and not situation.active_run.shutdown:
+            message = f"Run {situation.active_run.name} stops after the current machine"
             yield Insight(level=Level.INFO, rule="stopped", what=message, impact="It grants no further permit.")
         return
 
@@ -38,7 +43,7 @@ def stopped_rollout(situation: Situation) -> Iterator[Insight]:
     if stopped_at is None or not has_work_left(situation.poll):
         return
 
-    pending_steps = left_undone(situation)
+    pending_steps = list_undone_steps(situation)
     has_newer_spec = any(pool.changed_at and pool.changed_at > stopped_at for pool in situation.poll.snapshot.pools)
     if has_newer_spec and not pending_steps:
         return  # the pending work comes from a later commit, not from the stop
@@ -50,11 +55,13 @@ def _stop_notice(situation: Situation, stopped_at: datetime, pending_steps: list
     subject = "The rollout" if is_held else "The last run"  # without the gate, the rollout goes on
     details = (f"{subject} was stopped at {stopped_at:%Y-%m-%d %H:%M} UTC", *pending_steps)
     headline = "The rollout was stopped"
-    if to_finish(situation):
+    if finishable_replacements(situation):
         headline += " in the middle of a machine"
 
     failure = last_failure(situation)
-    remedies = ways_on(situation) if failure is None or failure.result.is_stop else ()  # a failure has its own
+    remedies = (
+        remedies_after_stop(situation) if failure is None or failure.result.is_stop else ()
+    )  # a failure has its own
     choices = ", or to ".join(remedy.text for remedy in remedies)
     return Insight(
         level=Level.WARNING if is_held else Level.INFO,
@@ -75,35 +82,37 @@ def _stopped_at(situation: Situation) -> datetime | None:
     """
     run = situation.run
     stopped_run = run if run and run.result and run.result.is_stop else None
-    stopped_at = situation.record.stopped_at
-    if situation.record.ending is not Ending.STOPPED or stopped_at is None:
+    stopped_at = situation.request_record.stopped_at
+    if situation.request_record.ending is not Ending.STOPPED or stopped_at is None:
         return (stopped_run.ended_at or stopped_run.created_at) if stopped_run else None
     last_outcome = situation.lease_state.outcome
     if last_outcome and last_outcome.at > stopped_at:
-        is_superseded = last_outcome.exit == Exit.DONE or not knows_stops(situation)
+        is_superseded = last_outcome.exit == Exit.DONE or not supports_stop_after_machine(situation)
         if is_superseded and not stopped_run:
             return None
     return stopped_at
 
 
-def to_finish(situation: Situation) -> list[Replacement]:
+def finishable_replacements(situation: Situation) -> list[Replacement]:
     """Return the open replacements that can close although no further machine goes.
 
     Unlike a run's `replacements_to_finish`, this includes stored records that the CLI cannot infer.
     """
-    return [record for record in replacements_of(situation) if not awaits_control_plane(situation.poll, record)]
+    return [record for record in known_open_replacements(situation) if not awaits_control_plane(situation.poll, record)]
 
 
-def left_undone(situation: Situation) -> list[str]:
+def list_undone_steps(situation: Situation) -> list[str]:
     """Return the steps that a stop has left out, and the preparations of machines that did not go."""
     staying = {machine.name for machine in situation.poll.snapshot.machines if not is_departing(machine)}
     preparations = situation.lease_state.progress.preparations if situation.lease_state.progress else {}
     unused = {machine: preparation for machine, preparation in preparations.items() if machine in staying}
-    steps = undone_steps(situation.poll.parameters, replacements_of(situation), freed_hosts(situation))
-    return [*steps, *unused_preparations(unused)]
+    steps = describe_undone_steps(
+        situation.poll.parameters, known_open_replacements(situation), unclaimed_freed_hosts(situation)
+    )
+    return [*steps, *describe_unused_preparations(unused)]
 
 
-def ways_on(situation: Situation) -> tuple[Remedy, ...]:
+def remedies_after_stop(situation: Situation) -> tuple[Remedy, ...]:
     """Return the ways to go on after a stop: repair, finish the current machine, or continue the whole rollout.
 
     Each of them starts a run, so there are none if preflight would refuse it.
@@ -111,44 +120,52 @@ def ways_on(situation: Situation) -> tuple[Remedy, ...]:
     if not can_submit(situation):
         return ()
 
-    text = f"acknowledge the failure and {CONTINUE}" if unacknowledged(situation) else CONTINUE
-    whole_rollout = new_run(continue_command(situation), text=text)
+    text = (
+        f"acknowledge the failure and {CONTINUE_ROLLOUT_TEXT}"
+        if unacknowledged_failures(situation)
+        else CONTINUE_ROLLOUT_TEXT
+    )
+    whole_rollout = new_run_remedy(continue_command(situation), text=text)
 
     # The operator may have stopped the run for a repair, and an ordinary run would only wait for that again.
     repair_runs = offered_repair_runs(situation.poll) if is_gated(situation.poll.snapshot) else []
     repairs = [repair for repair in repair_runs if not repair.is_last_resort]
 
-    if can_finish(situation):
-        return *repairs, safe(FINISH, runs_command("stop", situation, "--after-machine")), whole_rollout
+    if can_finish_machine(situation):
+        return (
+            *repairs,
+            safe_remedy(FINISH_MACHINE_TEXT, cli_command("stop", situation, "--after-machine")),
+            whole_rollout,
+        )
     return *repairs, whole_rollout
 
 
-def can_finish(situation: Situation) -> bool:
+def can_finish_machine(situation: Situation) -> bool:
     """Return whether `stop --after-machine` has a machine to finish, and can start a run for it."""
     return (
         is_gated(situation.poll.snapshot)
-        and bool(to_finish(situation))
-        and knows_stops(situation)
-        and not unacknowledged(situation)
+        and bool(finishable_replacements(situation))
+        and supports_stop_after_machine(situation)
+        and not unacknowledged_failures(situation)
     )
 
 
-def finishing_prefix(situation: Situation) -> str:
+def finishing_run_prefix(situation: Situation) -> str:
     """Return the name prefix of the runs that `stop --after-machine` starts."""
-    return f"{name_prefix(situation.poll.snapshot.cluster.name)}stop-"
+    return f"{run_name_prefix(situation.poll.snapshot.cluster.name)}stop-"
 
 
-def knows_stops(situation: Situation) -> bool:
+def supports_stop_after_machine(situation: Situation) -> bool:
     """Return whether the last run's release supports `stop --after-machine`.
 
     An earlier release would ignore the request and replace every machine. Its runs can be recognized because they
     record no request in the Lease.
     """
-    request = situation.record.request
+    request = situation.request_record.request
     last_outcome = situation.lease_state.outcome
     if request is None:
         return False
     if last_outcome is None or last_outcome.run == request.submission.uid or last_outcome.at <= request.began_at:
         return True
     # A run that only finishes a machine records no request. Any other run without one means a downgrade.
-    return last_outcome.workflow.startswith(finishing_prefix(situation))
+    return last_outcome.workflow.startswith(finishing_run_prefix(situation))

@@ -2,37 +2,37 @@
 
 from collections.abc import Iterator
 
-from guards.checks.outcome import SEEN_LIMIT, TIMEOUT, Unusable
+from guards.checks.outcome import CHECK_TIMEOUT_SECONDS, MAX_OUTCOME_LENGTH, UnusableCredential
 from guards.checks.session import WorkloadCluster
 from guards.kube.errors import KubeError
 from guards.kube.ports import ManagementCluster
 from guards.shared.remedies import in_workload_cluster
 from guards.shared.storage import Entry, parse_storage
 from guards.shared.text import printable
-from guards.shared.workload_access import KUBECONFIGS
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.copies import Shortage, copies_of
-from workflows.live.checks import secrets_in
+from workflows.live.checks import make_secret_reader
 from workflows.live.insight import Insight, Level
 from workflows.live.situation import Situation
 
-MAX_LISTED = 5
+MAX_LISTED_SHORTAGES = 5
 """The number of objects that are named for one storage system."""
 
 
-def missing_copies(cluster: ManagementCluster, situation: Situation) -> Iterator[Insight]:
+def missing_copy_notices(cluster: ManagementCluster, situation: Situation) -> Iterator[Insight]:
     """Warn about each storage system that has fewer copies of some data than configured.
 
     A system that cannot be read gets a note. This works without a run, because copies can still be missing after a
     run has failed.
     """
     target = situation.poll.snapshot.cluster
-    workload = WorkloadCluster(target.namespace, target.name, secrets_in(cluster, situation.namespace))
+    workload = WorkloadCluster(target.namespace, target.name, make_secret_reader(cluster, situation.namespace))
     for entry in parse_storage(situation.poll.parameters.storage):
         try:
-            with workload.session(KUBECONFIGS, TIMEOUT) as client:
+            with workload.session(KUBECONFIGS_SECRET, CHECK_TIMEOUT_SECONDS) as client:
                 missing = copies_of(entry, client).missing
-        except (KubeError, OSError, Unusable, ValueError) as error:
-            message = f"Whether {entry.name} has all its copies is unknown: {printable(str(error), SEEN_LIMIT)}"
+        except (KubeError, OSError, UnusableCredential, ValueError) as error:
+            message = f"Whether {entry.name} has all its copies is unknown: {printable(str(error), MAX_OUTCOME_LENGTH)}"
             yield Insight(level=Level.INFO, what=message, details=(message,))
             continue
         if missing:
@@ -40,9 +40,9 @@ def missing_copies(cluster: ManagementCluster, situation: Situation) -> Iterator
 
 
 def _shortage_warning(entry: Entry, missing: tuple[Shortage, ...]) -> Insight:
-    details = [shortage.text for shortage in missing[:MAX_LISTED]]
-    if len(missing) > MAX_LISTED:
-        details.append(f"{len(missing) - MAX_LISTED} more objects of {entry.name} lack copies")
+    details = [shortage.text for shortage in missing[:MAX_LISTED_SHORTAGES]]
+    if len(missing) > MAX_LISTED_SHORTAGES:
+        details.append(f"{len(missing) - MAX_LISTED_SHORTAGES} more objects of {entry.name} lack copies")
     return Insight(
         level=Level.WARNING,
         what=f"Fewer copies are alive than configured: {missing[0].text}",

@@ -97,10 +97,10 @@ return health("Healthy", "as reported by the provider; capi-rollout-orchestrator
 It ignores status.observedGeneration, which lags behind while the gate holds a rollout.
 """
 
-CHECKS = {MACHINE_DEPLOYMENT: MACHINE_DEPLOYMENT_HEALTH, TALOS_CONTROL_PLANE: TALOS_CONTROL_PLANE_HEALTH}
+DEFAULT_HEALTH_CHECKS = {MACHINE_DEPLOYMENT: MACHINE_DEPLOYMENT_HEALTH, TALOS_CONTROL_PLANE: TALOS_CONTROL_PLANE_HEALTH}
 
 
-def health_patch(checks: Mapping[Kind, str] = CHECKS) -> Manifest:
+def health_patch(checks: Mapping[Kind, str] = DEFAULT_HEALTH_CHECKS) -> Manifest:
     """Return a patch that adds the Lua health checks to Argo CD's `argocd-cm` ConfigMap.
 
     The patch sets no namespace, because it must match the ConfigMap in Argo CD's install.yaml, which has none.
@@ -117,7 +117,7 @@ def _health_check_key(kind: Kind) -> str:
     return f"resource.customizations.health.{kind.group}_{kind.name}"
 
 
-def sync_windows(windows: Iterable[str]) -> Manifest:
+def sync_windows_patch(windows: Iterable[str]) -> Manifest:
     """Return a merge patch that replaces an Argo CD AppProject's sync windows with the given maintenance windows.
 
     The windows apply to every Application in the project, so it should contain only those that deploy the clusters.
@@ -131,7 +131,7 @@ def _sync_window(window: Window) -> Manifest:
     return {
         "kind": "allow",
         "schedule": f"{window.start.minute} {window.start.hour} * * {days}",
-        "duration": format_duration(window.lasts),
+        "duration": format_duration(window.duration),
         "timeZone": window.zone,
         "applications": ["*"],
         "manualSync": True,

@@ -5,14 +5,14 @@ from typing import Any
 from hera.workflows import models
 from hera.workflows.parameter import Parameter
 
-from guards.parameters import ASKED, ParameterSpec
-from workflows.manifests.run_defaults import default_of, varies_by_cluster
+from guards.parameters import USER_PARAMETER_SPECS, ParameterSpec
+from workflows.manifests.run_defaults import parameter_default, varies_by_cluster
 from workflows.site import Site
 
 
-def arguments(site: Site) -> list[Parameter]:
+def build_run_arguments(site: Site) -> list[Parameter]:
     """Return an argument for each run parameter that a submitter can set."""
-    return [_build_argument(spec, site) for spec in ASKED]
+    return [_build_argument(spec, site) for spec in USER_PARAMETER_SPECS]
 
 
 def _build_argument(spec: ParameterSpec, site: Site) -> Parameter:
@@ -22,7 +22,7 @@ def _build_argument(spec: ParameterSpec, site: Site) -> Parameter:
     submitter gives a value. Leaving out both `value` and `valueFrom` would not work: `argo lint` and Argo Server would
     reject the template's `onExit`.
     """
-    value = default_of(site, spec)
+    value = parameter_default(site, spec)
     description = spec.help
     choices = spec.choices
     if varies_by_cluster(site, spec):

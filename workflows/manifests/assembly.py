@@ -3,14 +3,14 @@
 from datetime import timedelta
 
 from workflows.manifests.isolated import WorkflowTemplate
-from workflows.manifests.key_order import in_reading_order
+from workflows.manifests.key_order import sort_for_reading
 from workflows.manifests.metadata import Manifest
-from workflows.manifests.pinning import pinned
+from workflows.manifests.pinning import pin_workflow_defaults
 from workflows.manifests.talosctl import with_talosctl
 from workflows.site import Site
 
 
-def assemble(
+def assemble_manifest(
     site: Site,
     generated: WorkflowTemplate,
     *,
@@ -27,8 +27,8 @@ def assemble(
         spec_overrides: Fields of the spec that replace the generated values.
     """
     manifest = with_talosctl(site, generated.to_dict())
-    manifest = pinned(manifest, retention)
+    manifest = pin_workflow_defaults(manifest, retention)
 
     templates = [*manifest["spec"]["templates"], *extra_templates]
     spec = manifest["spec"] | {"templates": templates} | spec_overrides
-    return in_reading_order(manifest | {"spec": spec})
+    return sort_for_reading(manifest | {"spec": spec})

@@ -16,25 +16,31 @@ from hera.workflows import models
 from hera.workflows.parameter import Parameter
 
 from guards.kube.access import TALOS_CONTROL_PLANE
-from guards.parameters import CONTRACT, MAY_PING, NO_CONTROL_PLANES, BackstopStarts
+from guards.parameters import CONTRACT, MAY_PING_OUTPUT, NO_CONTROL_PLANES, BackstopStarts
 from guards.shared.check_specs import ObjectCheck
 from guards.shared.naming import instance_labels
-from guards.shared.workload_access import KUBECONFIGS
-from workflows.manifests.isolated import CronWorkflow, Script, Step, Steps, WorkflowTemplate, isolated
-from workflows.manifests.key_order import in_reading_order, names_first
-from workflows.manifests.metadata import BACKSTOP, PART_OF, Manifest
-from workflows.manifests.pinning import pinned
-from workflows.manifests.settings import MOUNTED_SECRETS
-from workflows.manifests.sizes import ANNOTATION, excess, numbered, packed
-from workflows.manifests.steps import backstop_volumes, output, pod, script, summary
+from guards.shared.workload_access import KUBECONFIGS_SECRET
+from workflows.manifests.isolated import CronWorkflow, Script, Step, Steps, WorkflowTemplate, isolate_hera_context
+from workflows.manifests.key_order import move_name_keys_first, sort_for_reading
+from workflows.manifests.metadata import BACKSTOP_NAME, PART_OF_LABELS, Manifest
+from workflows.manifests.pinning import pin_workflow_defaults
+from workflows.manifests.settings import MAX_MOUNTED_SECRETS
+from workflows.manifests.sizes import MAX_OBJECT_BYTES, describe_exceeded_limit, name_batches, split_by_size
+from workflows.manifests.steps import (
+    backstop_volumes,
+    build_guards_script,
+    file_output,
+    shared_pod_settings,
+    summary_output,
+)
 from workflows.site import Cluster, Site
-from workflows.site.check_levels import checks_of
+from workflows.site.check_levels import collect_cluster_checks
 
-DAY = 24 * 60 * 60
+RETENTION_SECONDS = 24 * 60 * 60
 """How long the Workflow of a finished pass is retained."""
 
-VERB = "backstop"
-PING = "backstop-ping"
+BACKSTOP_COMMAND = "backstop"
+PING_STEP = "backstop-ping"
 CLUSTERS_PER_STEP = 100
 """The most clusters that one step checks.
 
@@ -42,28 +48,28 @@ Their names must fit into the environment variable with the step's inputs, and t
 """
 
 
-@isolated
+@isolate_hera_context
 def workflow_template(site: Site) -> Manifest:
     """Return the backstop's WorkflowTemplate. It has one step, or parallel ones for a large fleet."""
     cluster_batches = _clusters_by_step(site)
     with WorkflowTemplate(
-        name=BACKSTOP,
+        name=BACKSTOP_NAME,
         namespace=site.argo.namespace,
-        labels=PART_OF | instance_labels(site.argo.instance_id),
+        labels=PART_OF_LABELS | instance_labels(site.argo.instance_id),
         annotations={
             "workflows.argoproj.io/title": "CAPI rollout backstop",
             "workflows.argoproj.io/description": "Starts the runs that are due, and announces what waits.",
         },
-        entrypoint=VERB if len(cluster_batches) == 1 else "all",
-        service_account_name=BACKSTOP,
+        entrypoint=BACKSTOP_COMMAND if len(cluster_batches) == 1 else "all",
+        service_account_name=BACKSTOP_NAME,
         active_deadline_seconds=10 * 60,
-        **pod(site),
+        **shared_pod_settings(site),
     ) as template:
         if len(cluster_batches) == 1:  # constructing a Script in this context adds it to the template
-            _build_step(site, VERB, cluster_batches[0], site.backstop_ping)
+            _build_step(site, BACKSTOP_COMMAND, cluster_batches[0], site.backstop_ping)
         else:
             _add_parallel_steps(site, cluster_batches)
-    return in_reading_order(pinned(template.to_dict(), timedelta(seconds=DAY)))
+    return sort_for_reading(pin_workflow_defaults(template.to_dict(), timedelta(seconds=RETENTION_SECONDS)))
 
 
 def exported_templates(site: Site) -> list[Manifest]:
@@ -73,7 +79,7 @@ def exported_templates(site: Site) -> list[Manifest]:
     the entrypoint, which calls the steps in additional WorkflowTemplates through `templateRef`.
     """
     unsplit = workflow_template(site)
-    if not excess(unsplit):
+    if not describe_exceeded_limit(unsplit):
         return [unsplit]
 
     (entrypoint,) = (template for template in unsplit["spec"]["templates"] if "steps" in template)
@@ -81,7 +87,7 @@ def exported_templates(site: Site) -> list[Manifest]:
     scripts = [(template, template) for template in unsplit["spec"]["templates"] if template is not entrypoint]
 
     manifests = [unsplit | {"spec": unsplit["spec"] | {"templates": [entrypoint]}}]
-    for name, templates in numbered(f"{BACKSTOP}-steps", packed(scripts, ANNOTATION)):
+    for name, templates in name_batches(f"{BACKSTOP_NAME}-steps", split_by_size(scripts, MAX_OBJECT_BYTES)):
         metadata = unsplit["metadata"] | {"name": name}
         manifests.append(unsplit | {"metadata": metadata, "spec": {"templates": templates}})
         for template in templates:
@@ -97,16 +103,16 @@ def cron_workflow(site: Site) -> Manifest:
     cannot start a run twice, because both would give its Workflow the same name.
     """
     cron = CronWorkflow(
-        name=BACKSTOP,
+        name=BACKSTOP_NAME,
         namespace=site.argo.namespace,
-        labels=PART_OF | instance_labels(site.argo.instance_id),
+        labels=PART_OF_LABELS | instance_labels(site.argo.instance_id),
         schedules=["*/10 * * * *"],
         concurrency_policy="Replace",
         successful_jobs_history_limit=1,
         failed_jobs_history_limit=3,
-        workflow_template_ref=models.WorkflowTemplateRef(name=BACKSTOP),
+        workflow_template_ref=models.WorkflowTemplateRef(name=BACKSTOP_NAME),
     )
-    manifest: Manifest = names_first(cron.to_dict())
+    manifest: Manifest = move_name_keys_first(cron.to_dict())
     return manifest
 
 
@@ -122,8 +128,8 @@ def kubeconfig_secrets(site: Site, cluster: Cluster) -> set[str]:
     """
     if not site.enforces(cluster):
         return set()
-    secrets = {KUBECONFIGS}
-    for check in checks_of(site, cluster):
+    secrets = {KUBECONFIGS_SECRET}
+    for check in collect_cluster_checks(site, cluster):
         if isinstance(check.source, ObjectCheck) and check.source.secret:
             secrets.add(check.source.secret)
     if budgets := site.preconditions.disruption_budgets:
@@ -146,7 +152,7 @@ def _clusters_by_step(site: Site) -> list[list[Cluster]]:
         fits_last_step = (
             cluster_batches
             and len(cluster_batches[-1]) < CLUSTERS_PER_STEP
-            and len(mounted_secrets | secrets) <= MOUNTED_SECRETS
+            and len(mounted_secrets | secrets) <= MAX_MOUNTED_SECRETS
         )
         if not fits_last_step:
             cluster_batches.append([])
@@ -159,17 +165,17 @@ def _clusters_by_step(site: Site) -> list[list[Cluster]]:
 def _add_parallel_steps(site: Site, cluster_batches: list[list[Cluster]]) -> None:
     """Add an entrypoint to the open Hera context that checks the batches in parallel, and then pings."""
     scripts = {}
-    for name, clusters in numbered(VERB, cluster_batches):
+    for name, clusters in name_batches(BACKSTOP_COMMAND, cluster_batches):
         scripts[name] = _build_step(site, name, clusters, ping_secret=None)
-    ping = _build_step(site, PING, clusters=[], ping_secret=site.backstop_ping) if site.backstop_ping else None
+    ping = _build_step(site, PING_STEP, clusters=[], ping_secret=site.backstop_ping) if site.backstop_ping else None
 
     with Steps(name="all") as steps:
         with steps.parallel():
             for name, template in scripts.items():
                 Step(name=name, template=template)
         if ping:  # Argo does not get here after a failure
-            conditions = [f"{{{{steps.{name}.outputs.parameters.{MAY_PING}}}}} == 1" for name in scripts]
-            Step(name=PING, template=ping, when=" && ".join(conditions))
+            conditions = [f"{{{{steps.{name}.outputs.parameters.{MAY_PING_OUTPUT}}}}} == 1" for name in scripts]
+            Step(name=PING_STEP, template=ping, when=" && ".join(conditions))
 
 
 def _build_step(site: Site, name: str, clusters: Sequence[Cluster], ping_secret: str | None) -> Script:
@@ -181,7 +187,14 @@ def _build_step(site: Site, name: str, clusters: Sequence[Cluster], ping_secret:
     volumes = backstop_volumes(url_secrets, sorted(kubeconfigs), talos_secrets(site) if clusters else [])
 
     inputs = _build_inputs(site, clusters, ping_secret)
-    return script(site, VERB, inputs, name=name, outputs=[summary(), output(MAY_PING, default="0")], volumes=volumes)
+    return build_guards_script(
+        site,
+        BACKSTOP_COMMAND,
+        inputs,
+        name=name,
+        outputs=[summary_output(), file_output(MAY_PING_OUTPUT, default="0")],
+        volumes=volumes,
+    )
 
 
 def _build_inputs(site: Site, clusters: Sequence[Cluster], ping_secret: str | None) -> list[Parameter]:

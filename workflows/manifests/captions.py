@@ -6,24 +6,24 @@ There are three kinds: the title and description that the Argo UI shows, the YAM
 
 import json
 
-from guards.shared.hooks import PREFIX, Phase
-from guards.shared.stages import ROUNDS
-from guards.shared.trials import TRIALS, TRY
+from guards.shared.hooks import HOOK_TEMPLATE_PREFIX, Phase
+from guards.shared.stages import ROUNDS_TEMPLATE
+from guards.shared.trials import TRIALS_TEMPLATE, TRY_TEMPLATE
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
 
-WATCH_MODE = (
+WATCH_MODE_DESCRIPTION = (
     "Watches while Cluster API replaces the machines of a cluster that has none to spare. Cluster API moves control "
     "plane and workers as soon as both are applied; a run holds nothing back. When more machines are down than "
     "allowed, it ends red and hands you the commands that stop the controllers."
 )
-ENFORCE_MODE = (
+ENFORCE_MODE_DESCRIPTION = (
     "Rolls out a cluster that has no spare machine: control plane first, then workers, one machine at a time. "
     "Each machine is held until a run permits its removal, so stopping the run stops the rollout after the current "
     "machine. After a change to workers alone, submit a run with scope=workers."
 )
 
-NAMED = 20
+MAX_NAMED_CLUSTERS = 20
 """The maximum number of enforced clusters listed in the template's description."""
 
 
@@ -38,17 +38,17 @@ DRILL_ANNOTATIONS = _ui_annotations(
 )
 
 
-def of_runs(site: Site) -> dict[str, str]:
+def run_annotations(site: Site) -> dict[str, str]:
     """Return the annotations with the title and description that the Argo UI shows."""
     if not site.enforced:
-        return _ui_annotations("CAPI rollout: watches, and says when to stop", WATCH_MODE)
+        return _ui_annotations("CAPI rollout: watches, and says when to stop", WATCH_MODE_DESCRIPTION)
     if site.enforced == site.clusters:
-        return _ui_annotations("CAPI rollout: control plane first, one machine at a time", ENFORCE_MODE)
+        return _ui_annotations("CAPI rollout: control plane first, one machine at a time", ENFORCE_MODE_DESCRIPTION)
 
-    names = ", ".join(f"{cluster.namespace}/{cluster.name}" for cluster in site.enforced[:NAMED])
-    if len(site.enforced) > NAMED:
-        names += f" and {len(site.enforced) - NAMED} more"
-    description = f"{names}: {ENFORCE_MODE} Other clusters: {WATCH_MODE}"
+    names = ", ".join(f"{cluster.namespace}/{cluster.name}" for cluster in site.enforced[:MAX_NAMED_CLUSTERS])
+    if len(site.enforced) > MAX_NAMED_CLUSTERS:
+        names += f" and {len(site.enforced) - MAX_NAMED_CLUSTERS} more"
+    description = f"{names}: {ENFORCE_MODE_DESCRIPTION} Other clusters: {WATCH_MODE_DESCRIPTION}"
     return _ui_annotations("CAPI rollout: enforces or watches, by cluster", description)
 
 
@@ -118,17 +118,17 @@ _LEGEND_BY_MARKER = {
 def template_comments(manifest: Manifest) -> dict[str, str]:
     """Return the comment above each template of an exported WorkflowTemplate, by name."""
     names = [template["name"] for template in manifest["spec"]["templates"]]
-    is_enforcing = ROUNDS in names  # only enforce mode has rounds
+    is_enforcing = ROUNDS_TEMPLATE in names  # only enforce mode has rounds
     comments = _COMMENTS if is_enforcing else _WATCH_MODE_COMMENTS
     return {name: _comment_for(name, comments) for name in names}
 
 
 def _comment_for(name: str, comments: dict[str, str]) -> str:
     for phase in Phase:
-        hook_prefix = f"{PREFIX}{phase.template}-"
+        hook_prefix = f"{HOOK_TEMPLATE_PREFIX}{phase.template}-"
         if name.startswith(hook_prefix):
             return f"The {phase} hook {name.removeprefix(hook_prefix)}."
-        trial_prefix = f"{TRY}-{phase.template}-"
+        trial_prefix = f"{TRY_TEMPLATE}-{phase.template}-"
         if name.startswith(trial_prefix):
             return f"The trial of the {phase} hook {name.removeprefix(trial_prefix)}."
 
@@ -136,12 +136,12 @@ def _comment_for(name: str, comments: dict[str, str]) -> str:
     return comments.get(base_name, _CUSTOM_COMMENT)
 
 
-def is_generated(name: str) -> bool:
+def is_reserved_template_name(name: str) -> bool:
     """Return whether some config generates a template of this name."""
     return _comment_for(name, _COMMENTS) != _CUSTOM_COMMENT
 
 
-def legend(manifest: Manifest) -> list[str]:
+def legend_lines(manifest: Manifest) -> list[str]:
     """Return the lines of the comment at the top of an exported WorkflowTemplate."""
     names = {template["name"] for template in manifest["spec"]["templates"]}
     lines = [
@@ -150,7 +150,7 @@ def legend(manifest: Manifest) -> list[str]:
         "Limits of one year (8760h, 31536000), and fields that seem redundant, override the Argo controller's",
         "workflowDefaults. `contract` is the version of a step's inputs; an image that lacks it refuses to run.",
     ]
-    if names & {TRIALS, *(phase.template for phase in Phase)}:
+    if names & {TRIALS_TEMPLATE, *(phase.template for phase in Phase)}:
         lines.append("`call` is set during a run: base64 of JSON with the hooks or trials to run, and their values.")
 
     text = json.dumps(manifest)

@@ -8,14 +8,14 @@ one first.
 import hashlib
 import json
 
-from guards.kube.access import BOOTSTRAP, MACHINE_DEPLOYMENT, TALOS_CONFIG_TEMPLATE, Kind
+from guards.kube.access import BOOTSTRAP_GROUP, MACHINE_DEPLOYMENT, TALOS_CONFIG_TEMPLATE, Kind
 from guards.kube.capi.control_planes.talos import TALOS, Talos
 from guards.shared.naming import CLUSTER_LABEL
-from workflows.manifests.metadata import SYNC_WAVE, Manifest, manifest
+from workflows.manifests.metadata import SYNC_WAVE, Manifest, build_manifest
 from workflows.site import Cluster, ControlPlane, Pool
 
 DEPLOYMENT_LABEL = "cluster.x-k8s.io/deployment-name"
-ARGOCD = "argocd.argoproj.io"
+ARGOCD_PREFIX = "argocd.argoproj.io"
 
 
 def talos_config_template(cluster: Cluster, pool: Pool, adapter: Talos = TALOS) -> Manifest:
@@ -24,14 +24,17 @@ def talos_config_template(cluster: Cluster, pool: Pool, adapter: Talos = TALOS) 
     It is immutable, so its name includes a content hash, and old ones are not pruned because MachineSets may refer to
     them.
     """
-    return manifest(
+    return build_manifest(
         _api_version(adapter.bootstrap_template),
         TALOS_CONFIG_TEMPLATE.name,
         _metadata(
             cluster,
             _config_name(pool),
             wave="-2",
-            annotations={f"{ARGOCD}/sync-options": "Prune=false", f"{ARGOCD}/compare-options": "IgnoreExtraneous"},
+            annotations={
+                f"{ARGOCD_PREFIX}/sync-options": "Prune=false",
+                f"{ARGOCD_PREFIX}/compare-options": "IgnoreExtraneous",
+            },
         ),
         spec={"template": {"spec": _config("worker", pool)}},
     )
@@ -40,7 +43,7 @@ def talos_config_template(cluster: Cluster, pool: Pool, adapter: Talos = TALOS) 
 def machine_deployment(cluster: Cluster, pool: Pool) -> Manifest:
     """Return a worker pool's MachineDeployment, in sync wave -1."""
     labels = {CLUSTER_LABEL: cluster.name, DEPLOYMENT_LABEL: pool.name}
-    return manifest(
+    return build_manifest(
         _api_version(MACHINE_DEPLOYMENT),
         MACHINE_DEPLOYMENT.name,
         _metadata(cluster, pool.name, wave="-1"),
@@ -56,7 +59,7 @@ def machine_deployment(cluster: Cluster, pool: Pool) -> Manifest:
                     "version": pool.version,
                     "bootstrap": {
                         "configRef": {
-                            "apiGroup": BOOTSTRAP,
+                            "apiGroup": BOOTSTRAP_GROUP,
                             "kind": TALOS_CONFIG_TEMPLATE.name,
                             "name": _config_name(pool),
                         }
@@ -77,7 +80,7 @@ def talos_control_plane(cluster: Cluster, pool: ControlPlane, adapter: Talos = T
 
     Its sync wave (0) comes after the workers', because changing it starts the run.
     """
-    return manifest(
+    return build_manifest(
         _api_version(adapter.kind),
         adapter.kind.name,
         _metadata(cluster, pool.name, wave="0"),

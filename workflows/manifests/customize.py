@@ -7,17 +7,17 @@ WorkflowTemplate, and must pass the safety rules in `customize_rules`.
 import warnings
 from typing import cast
 
-from guards.shared.text import described, did_you_mean, printable
-from workflows.manifests.customize_rules import differences, unsafe_changes
-from workflows.manifests.hook_source import Unusable
+from guards.shared.text import did_you_mean, printable, short_repr
+from workflows.manifests.customize_rules import find_differing_paths, find_unsafe_changes
+from workflows.manifests.hook_source import UserCodeError
 from workflows.manifests.isolated import WorkflowTemplate
-from workflows.manifests.key_order import in_order_of
+from workflows.manifests.key_order import copy_key_order
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.user_code import UserFiles
 from workflows.site import Site, SiteError
 
 
-def customized(site: Site, generated: Manifest) -> Manifest:
+def apply_customize(site: Site, generated: Manifest) -> Manifest:
     """Return the WorkflowTemplate as the config file's `customize` function leaves it. Raises SiteError."""
     if site.customize is None or not site.hook_files.importable:
         return generated
@@ -26,13 +26,13 @@ def customized(site: Site, generated: Manifest) -> Manifest:
         files = UserFiles(site.hook_files.folder, site.image.reference)
         manifest_after = _call_customize(files, site.customize, generated)
         needs_run_history = bool(site.backstop) or "submitter" in site.service_accounts
-        if violations := unsafe_changes(generated, manifest_after, needs_run_history=needs_run_history):
+        if violations := find_unsafe_changes(generated, manifest_after, needs_run_history=needs_run_history):
             advice = "undo that; docs/python.md#change-the-exported-template lists what may change"
-            raise Unusable(f"it {'; it '.join(violations)}", advice)
-    except Unusable as error:
+            raise UserCodeError(f"it {'; it '.join(violations)}", advice)
+    except UserCodeError as error:
         raise SiteError(f"customize ({site.customize}): {error}") from error
 
-    ordered: Manifest = in_order_of(generated, manifest_after)
+    ordered: Manifest = copy_key_order(generated, manifest_after)
     return ordered
 
 
@@ -42,14 +42,14 @@ def _call_customize(files: UserFiles, location: str, generated: Manifest) -> Man
     known_attributes = set(vars(template))
     return_value = files.call(location, template)
     if return_value is not None and return_value is not template:
-        raise Unusable(
-            f"it returns {described(return_value)}", "change the template that it is given, and return nothing"
+        raise UserCodeError(
+            f"it returns {short_repr(return_value)}", "change the template that it is given, and return nothing"
         )
 
     # A misspelt assignment, such as `template.lables = ...`, adds an attribute that Hera would silently ignore.
     for name in vars(template).keys() - known_attributes:
         cause = f"a WorkflowTemplate has no {name}{did_you_mean(name, known_attributes)}".rstrip("?")
-        raise Unusable(cause, "correct it")
+        raise UserCodeError(cause, "correct it")
     return _to_valid_manifest(template)
 
 
@@ -62,10 +62,10 @@ def _to_valid_manifest(template: WorkflowTemplate) -> Manifest:
             manifest: Manifest = template.to_dict()
         reloaded: Manifest = _to_hera(manifest).to_dict()
     except Exception as error:
-        raise Unusable(f"the template is invalid ({printable(str(error), 400)})", advice) from error
+        raise UserCodeError(f"the template is invalid ({printable(str(error), 400)})", advice) from error
 
-    for path in differences(manifest, reloaded):
-        raise Unusable(f"Argo has no such field or value: {path}", advice)
+    for path in find_differing_paths(manifest, reloaded):
+        raise UserCodeError(f"Argo has no such field or value: {path}", advice)
     return reloaded  # without the nulls that Hera writes for its own Step
 
 

@@ -15,7 +15,7 @@ from typing import Any
 import yaml
 
 from workflows.manifests import captions
-from workflows.manifests.metadata import RUNNER, Manifest
+from workflows.manifests.metadata import RUNNER_ACCOUNT, Manifest
 
 _FIXED_SPEC_FIELDS = {
     "entrypoint": "the entrypoint",
@@ -51,7 +51,7 @@ _ANY_TEMPLATE_REF = "(templateRef)"
 """Stands for any `templateRef` among the names of the called templates."""
 
 
-def unsafe_changes(before: Manifest, after: Manifest, *, needs_run_history: bool) -> list[str]:
+def find_unsafe_changes(before: Manifest, after: Manifest, *, needs_run_history: bool) -> list[str]:
     """Return a phrase for each change that is refused.
 
     `needs_run_history` says that the retention of finished runs must not change, because the backstop or a rollout
@@ -142,10 +142,10 @@ def _added_steps(old_groups: list[Any], new_groups: list[Any]) -> Iterator[Manif
 
 
 def _check_added_template(name: str, template: Manifest) -> Iterator[str]:
-    if captions.is_generated(name):  # a run's result is read from the nodes of such templates
+    if captions.is_reserved_template_name(name):  # a run's result is read from the nodes of such templates
         yield f"adds a template {name}, whose name is reserved"
     runs_a_pod = template.keys() & {"container", "containerSet", "script", "resource"}
-    if runs_a_pod and template.get("serviceAccountName", RUNNER) == RUNNER:
+    if runs_a_pod and template.get("serviceAccountName", RUNNER_ACCOUNT) == RUNNER_ACCOUNT:
         yield f"adds a template {name} without a ServiceAccount of its own, so it could write permits"
 
 
@@ -248,13 +248,13 @@ def _keeps_entries(old: list[Any], new: list[Any] | None) -> bool:
     return all(entry in new for entry in old) and not reuses_a_name
 
 
-def differences(left: Any, right: Any, path: str = "") -> Iterator[str]:
+def find_differing_paths(left: Any, right: Any, path: str = "") -> Iterator[str]:
     """Yield the path of each value in which two manifests differ."""
     if isinstance(left, dict) and isinstance(right, dict):
         for key in {**left, **right}:
-            yield from differences(left.get(key), right.get(key), f"{path}.{key}".lstrip("."))
+            yield from find_differing_paths(left.get(key), right.get(key), f"{path}.{key}".lstrip("."))
     elif isinstance(left, list) and isinstance(right, list) and len(left) == len(right):
         for index, (left_item, right_item) in enumerate(zip(left, right, strict=True)):
-            yield from differences(left_item, right_item, f"{path}[{index}]")
+            yield from find_differing_paths(left_item, right_item, f"{path}[{index}]")
     elif left != right:
         yield path

@@ -10,13 +10,13 @@ from pydantic import BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
 from workflows.manifests.metadata import Manifest
-from workflows.manifests.pod_security import container_context, pod_context
+from workflows.manifests.pod_security import restricted_container_context, restricted_pod_context
 
 
 class _Part(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid", strict=True, alias_generator=to_camel, populate_by_name=True)
 
-    def written(self) -> Manifest:
+    def to_manifest(self) -> Manifest:
         """Return the model as a manifest, in field order and without fields that are None."""
         return self.model_dump(by_alias=True, exclude_none=True)
 
@@ -26,21 +26,21 @@ class _Object(_Part):
 
 
 class Container(_Part):
-    security_context: Manifest = Field(default_factory=container_context)
+    security_context: Manifest = Field(default_factory=restricted_container_context)
 
 
-class Account(_Part):
+class PodTemplate(_Part):
     """The template of the pod that Argo Events creates."""
 
     service_account_name: str
-    security_context: Manifest = Field(default_factory=pod_context)
+    security_context: Manifest = Field(default_factory=restricted_pod_context)
     container: Container = Container()
 
 
 # EventSource
 
 
-class ControlPlaneGeneration(_Part):
+class ResourceWatch(_Part):
     """An Argo Events EventSource entry that watches one control-plane kind in one namespace.
 
     It deliberately has no `filter`. With the filter `afterStart`, Argo Events would drop the events that are replayed
@@ -57,8 +57,8 @@ class ControlPlaneGeneration(_Part):
 class EventSourceSpec(_Part):
     event_bus_name: str
     replicas: Literal[1] = 1
-    template: Account
-    resource: dict[str, ControlPlaneGeneration]
+    template: PodTemplate
+    resource: dict[str, ResourceWatch]
     """The Kubernetes resources to watch, keyed by event name."""
 
 
@@ -85,7 +85,7 @@ class Dependency(_Part):
     filters: Filters
 
 
-class Origin(_Part):
+class ParameterSource(_Part):
     """The source of a trigger parameter: a path in the event, or a Go template over the event."""
 
     dependency_name: str
@@ -93,32 +93,32 @@ class Origin(_Part):
     data_key: str | None = None
 
 
-class Fill(_Part):
+class TriggerParameter(_Part):
     """Copies a value from the event to the path `dest` in the created object. A list item is addressed by index."""
 
-    src: Origin
+    src: ParameterSource
     dest: str
 
 
-class Source(_Part):
+class ResourceSource(_Part):
     resource: Manifest
 
 
-class Creation(_Part):
+class CreateOperation(_Part):
     """The action of a trigger: create the object in `source`, after filling in `parameters`."""
 
     operation: Literal["create"] = "create"
-    source: Source
-    parameters: list[Fill]
+    source: ResourceSource
+    parameters: list[TriggerParameter]
 
 
 class TriggerTemplate(_Part):
     name: str
     conditions: str
-    k8s: Creation = Field(alias="k8s")  # to_camel would make it k8S
+    k8s: CreateOperation = Field(alias="k8s")  # to_camel would make it k8S
 
 
-class Retry(_Part):
+class RetryStrategy(_Part):
     steps: int
     duration: str
     factor: int
@@ -133,14 +133,14 @@ class Trigger(_Part):
 
     at_least_once: Literal[True] = True
     """Always true, because Argo Events otherwise ignores the retry strategy."""
-    retry_strategy: Retry
+    retry_strategy: RetryStrategy
     template: TriggerTemplate
 
 
 class SensorSpec(_Part):
     event_bus_name: str
     replicas: Literal[1] = 1
-    template: Account
+    template: PodTemplate
     dependencies: list[Dependency]
     triggers: list[Trigger]
 
@@ -168,7 +168,7 @@ class JetStream(_Part):
 class RestrictedJetStream(JetStream):
     """A JetStream bus whose pods meet the `restricted` Pod Security Standard."""
 
-    security_context: Manifest = Field(default_factory=pod_context)
+    security_context: Manifest = Field(default_factory=restricted_pod_context)
     container_template: Container = Container()
     reloader_container_template: Container = Container()
     metrics_container_template: Container = Container()

@@ -3,16 +3,16 @@
 from hera.workflows import models
 from hera.workflows.parameter import Parameter
 
-TOLERATED = models.ContinueOn(failed=True, error=True)
+CONTINUE_ON_FAILURE = models.ContinueOn(failed=True, error=True)
 """The `continue_on` value that lets the following steps run after a step has failed or lost its pod."""
 
 
-def as_tag(expression: str) -> str:
+def expression_tag(expression: str) -> str:
     """Return `{{=EXPRESSION}}`, which Argo replaces with the expression's value."""
     return f"{{{{={expression}}}}}"
 
 
-def output_of(step: str, name: str, default: str = "") -> str:
+def step_output(step: str, name: str, default: str = "") -> str:
     """Return an Argo expression for a step's output parameter.
 
     The expression gives `default` if the step was skipped or lost its pod. A plain reference to an output that does
@@ -21,7 +21,7 @@ def output_of(step: str, name: str, default: str = "") -> str:
     return f"steps['{step}'].outputs?.parameters?.['{name}'] ?? '{default}'"
 
 
-def has_not_failed(step: str) -> str:
+def not_failed_condition(step: str) -> str:
     """Return the `when` condition that an earlier step has succeeded or was not needed."""
     return f"'{{{{steps.{step}.status}}}}' in ('Succeeded', 'Skipped')"
 
@@ -31,17 +31,17 @@ def all_of(*conditions: str | None) -> str:
     return " && ".join(filter(None, conditions))
 
 
-def inputs(*names: str) -> list[Parameter]:
+def required_inputs(*names: str) -> list[Parameter]:
     """Return a required Argo template input parameter for each name."""
     return [Parameter(name=name) for name in names]
 
 
-def forwarded(*names: str) -> dict[str, str]:
+def forward_inputs(*names: str) -> dict[str, str]:
     """Return step arguments that forward the named input parameters."""
     return {name: f"{{{{inputs.parameters.{name}}}}}" for name in names}
 
 
-def outputs(**expressions: str) -> list[Parameter]:
+def expression_outputs(**expressions: str) -> list[Parameter]:
     """Return the output parameters of a Steps template."""
     sources = {name: models.ValueFrom(expression=expression, default="") for name, expression in expressions.items()}
     return [Parameter(name=name, value_from=source) for name, source in sources.items()]

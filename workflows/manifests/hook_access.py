@@ -5,16 +5,16 @@ stores its kubeconfig in the hook's Secret under the key NAMESPACE.CLUSTER. This
 """
 
 from guards.shared.hooks import Phase
-from workflows.manifests.hook_source import Unusable
+from workflows.manifests.hook_source import UserCodeError
 from workflows.manifests.metadata import Manifest
 from workflows.site.hooks import Hook
 
-VOLUME = "workload-kubeconfig"
-FOLDER = "/var/run/capi-rollout/workload"
+KUBECONFIG_VOLUME = "workload-kubeconfig"
+KUBECONFIG_FOLDER = "/var/run/capi-rollout/workload"
 _CLUSTER_KEY = "{{workflow.parameters.clusterNamespace}}.{{workflow.parameters.clusterName}}"
 
 
-def secret_of(phase: Phase, hook: Hook) -> str:
+def hook_kubeconfig_secret(phase: Phase, hook: Hook) -> str:
     """Return the Secret in which `connect` stores a hook's kubeconfig for each cluster."""
     return f"capi-rollout-{phase.template_of(hook.name)}"
 
@@ -36,19 +36,21 @@ def with_kubeconfig(phase: Phase, hook: Hook, template: Manifest) -> Manifest:
             "containers": list(map(_mount_kubeconfig, container_set["containers"]))
         }
     if not container_fields:
-        raise Unusable("it has workloadRules, but no container of its own", "use a Script, Container or ContainerSet")
+        raise UserCodeError(
+            "it has workloadRules, but no container of its own", "use a Script, Container or ContainerSet"
+        )
 
-    secret = {"secretName": secret_of(phase, hook), "items": [{"key": _CLUSTER_KEY, "path": "kubeconfig"}]}
-    volumes = [*template.get("volumes", []), {"name": VOLUME, "secret": secret}]
+    secret = {"secretName": hook_kubeconfig_secret(phase, hook), "items": [{"key": _CLUSTER_KEY, "path": "kubeconfig"}]}
+    volumes = [*template.get("volumes", []), {"name": KUBECONFIG_VOLUME, "secret": secret}]
     return template | container_fields | {"volumes": volumes}
 
 
 def _mount_kubeconfig(container: Manifest) -> Manifest:
     env = container.get("env", [])
     if any(variable["name"] == "KUBECONFIG" for variable in env):
-        raise Unusable("it sets KUBECONFIG, which workloadRules provides", "remove one of them")
-    mount = {"name": VOLUME, "mountPath": FOLDER, "readOnly": True}
+        raise UserCodeError("it sets KUBECONFIG, which workloadRules provides", "remove one of them")
+    mount = {"name": KUBECONFIG_VOLUME, "mountPath": KUBECONFIG_FOLDER, "readOnly": True}
     return container | {
-        "env": [*env, {"name": "KUBECONFIG", "value": f"{FOLDER}/kubeconfig"}],
+        "env": [*env, {"name": "KUBECONFIG", "value": f"{KUBECONFIG_FOLDER}/kubeconfig"}],
         "volumeMounts": [*container.get("volumeMounts", []), mount],
     }

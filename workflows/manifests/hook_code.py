@@ -21,8 +21,8 @@ from hera.workflows import Artifact, InlineScriptConstructor, Parameter, RunnerS
 from hera.workflows.io._io_mixins import InputMixin, OutputMixin
 
 from workflows.manifests.hook_imports import require_importable
-from workflows.manifests.hook_source import Unusable, program, resolve_annotation
-from workflows.manifests.isolated import isolated
+from workflows.manifests.hook_source import UserCodeError, build_hook_program, resolve_annotation
+from workflows.manifests.isolated import isolate_hera_context
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.user_code import UserFiles
 from workflows.site.hooks import Hook
@@ -32,7 +32,7 @@ _STANDARD_STEP_IMAGE = re.compile(r"/guards:\d+\.\d+\.\d+(@|$)")
 """The step image under the name and tag that the installation guide gives it."""
 
 
-class Loader:
+class PythonHookLoader:
     """A builder of `python` hook templates that imports each file only once.
 
     `image` is the default for hooks that set none.
@@ -42,14 +42,14 @@ class Loader:
         self._files = UserFiles(folder, image)
         self._image = image
 
-    @isolated
+    @isolate_hera_context
     def load(self, hook: Hook) -> tuple[Manifest, Any]:
-        """Return the Argo template of a `python` hook and the hook's function. Raises `Unusable`.
+        """Return the Argo template of a `python` hook and the hook's function. Raises `UserCodeError`.
 
         The second value is None if the hook is not a Python function.
         """
         from_file = isinstance(hook.python, str)
-        definition = _unwrap_script(self._files.attribute(hook.python) if from_file else hook.python)
+        definition = _unwrap_script(self._files.load_attribute(hook.python) if from_file else hook.python)
         if not (isinstance(definition, Script) and callable(definition.source)):
             template = _build_manifest(definition)
             self._require_imports(template, has_explicit_image=False)
@@ -67,7 +67,7 @@ class Loader:
         return template, function
 
     def _require_imports(self, template: Manifest, *, has_explicit_image: bool) -> None:
-        """Raise `Unusable` if the template's script is certain to fail on an import.
+        """Raise `UserCodeError` if the template's script is certain to fail on an import.
 
         Only the modules of the standard step image are known. If the hook's author has set an image in the decorator
         (`has_explicit_image`), or the step image has an unusual name or tag, it may have further packages.
@@ -78,15 +78,15 @@ class Loader:
 
 
 def _as_inline_script(definition: Script, function: Callable[..., Any], hook: Hook) -> Script:
-    """Return a copy of a Script whose source is a standalone program that calls the function. Raises `Unusable`."""
+    """Return a copy of a Script whose source is a standalone program that calls the function. Raises `UserCodeError`."""
     script = copy(definition)
     is_for_runner = isinstance(script.constructor, RunnerScriptConstructor)
     try:
         _require_plain_signature(function)
-        script.source = program(function, hook.with_, hook.values)
-    except Unusable as error:
+        script.source = build_hook_program(function, hook.with_, hook.values)
+    except UserCodeError as error:
         if is_for_runner:
-            raise Unusable(f"{_NO_RUNNER_MESSAGE}; {error.cause}", error.advice) from error
+            raise UserCodeError(f"{_NO_RUNNER_MESSAGE}; {error.cause}", error.advice) from error
         raise
     if is_for_runner:
         script.args = None  # Hera has set them to start its runner
@@ -105,30 +105,36 @@ def _unwrap_script(definition: Any) -> Any:
     for cell in definition.__closure__ or ():
         if isinstance(cell.cell_contents, Script):
             return cell.cell_contents
-    raise Unusable("it has a decorator besides @script, which would not be exported", "remove that decorator")
+    raise UserCodeError("it has a decorator besides @script, which would not be exported", "remove that decorator")
 
 
 def _require_plain_signature(function: Callable[..., Any]) -> None:
-    """Raise `Unusable` for an annotation that only Hera's runner would act on, and that would silently do nothing."""
+    """Raise `UserCodeError` for an annotation that only Hera's runner would act on, and that would silently do nothing."""
     advice = "use plain `str` parameters that are named after the run's values, and return the result"
     function = inspect.unwrap(function)
     for name, raw_annotation in inspect.get_annotations(function).items():
         annotation = resolve_annotation(raw_annotation, function.__globals__)
         subject = "its return value" if name == "return" else f"its parameter {name}"
         if inspect.isclass(annotation) and issubclass(annotation, InputMixin | OutputMixin):
-            raise Unusable(f"{subject} is a Hera Input or Output", advice)
+            raise UserCodeError(f"{subject} is a Hera Input or Output", advice)
 
         markers = get_args(annotation)[1:] if get_origin(annotation) is Annotated else ()
         for marker in markers:
             if isinstance(marker, Artifact):
-                raise Unusable(f"{subject} is annotated as an Artifact, which would not be read or written", advice)
+                raise UserCodeError(
+                    f"{subject} is annotated as an Artifact, which would not be read or written", advice
+                )
             if not isinstance(marker, Parameter):
                 continue
             is_renamed = marker.name not in (None, name)
             if name != "return" and (marker.output or is_renamed):
-                raise Unusable(f"{subject} is annotated as the Parameter {marker.name}, which it would not get", advice)
+                raise UserCodeError(
+                    f"{subject} is annotated as the Parameter {marker.name}, which it would not get", advice
+                )
             if marker.loads or marker.dumps:
-                raise Unusable(f"{subject} has a Parameter with `loads` or `dumps`, which would not be called", advice)
+                raise UserCodeError(
+                    f"{subject} has a Parameter with `loads` or `dumps`, which would not be called", advice
+                )
 
 
 def _has_default_image(script: Script) -> bool:
@@ -155,15 +161,15 @@ def _is_hera_template(definition: Any) -> bool:
 
 
 def _build_manifest(definition: Any) -> Manifest:
-    """Return the manifest of a Hera template. Raise `Unusable` if the object is no template, or cannot be a hook."""
+    """Return the manifest of a Hera template. Raise `UserCodeError` if the object is no template, or cannot be a hook."""
     if not _is_hera_template(definition):
         advice = "decorate a function with @script(), or name an object such as hera.workflows.Container"
-        raise Unusable(f"it is of type {type(definition).__name__}, not a Hera template", advice)
+        raise UserCodeError(f"it is of type {type(definition).__name__}, not a Hera template", advice)
     if hasattr(definition, "_build_persistent_volume_claims") and definition._build_persistent_volume_claims():
         advice = "create the claim yourself and use ExistingVolume, or use EphemeralVolume"
-        raise Unusable("its Volume would create a PersistentVolumeClaim for every run", advice)
+        raise UserCodeError("its Volume would create a PersistentVolumeClaim for every run", advice)
     try:
         template = definition if isinstance(definition, models.Template) else definition._build_template()
         return template.model_dump(mode="json", by_alias=True, exclude_none=True)
     except Exception as error:
-        raise Unusable(f"Hera cannot build it ({type(error).__name__}: {error})", "fix the template") from error
+        raise UserCodeError(f"Hera cannot build it ({type(error).__name__}: {error})", "fix the template") from error

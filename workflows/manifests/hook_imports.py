@@ -1,7 +1,7 @@
 """Find the modules that a hook's program imports, or forgets to, without running it.
 
 A missing module would fail the hook in the middle of a rollout, so `export` looks for it in the syntax tree. Each
-import gets a `Need` from its place in the code: an import in a branch is needed only sometimes, and an import under
+import gets a `ImportNeed` from its place in the code: an import in a branch is needed only sometimes, and an import under
 `try ... except ImportError: pass` is optional. Only a certain failure stops the export.
 """
 
@@ -14,11 +14,11 @@ from dataclasses import dataclass
 from enum import IntEnum
 
 from workflows.manifests import step_image
-from workflows.manifests.hook_source import Unusable
+from workflows.manifests.hook_source import UserCodeError
 from workflows.manifests.metadata import Manifest
 
-OWN_IMAGE = "name an image that has it with @script(image=...)"
-DEFINE = "add the import inside the function, or correct the name"
+CUSTOM_IMAGE_ADVICE = "name an image that has it with @script(image=...)"
+UNDEFINED_NAME_ADVICE = "add the import inside the function, or correct the name"
 _IMPORT_ERRORS = {"ImportError", "ModuleNotFoundError", "Exception", "BaseException"}
 _LOOPS = (ast.For, ast.While, ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp)
 _BRANCHES = (ast.If, ast.IfExp, ast.BoolOp, ast.Match, ast.ExceptHandler, ast.Lambda, *_LOOPS)
@@ -27,7 +27,7 @@ _DEFINES_NAMES_DYNAMICALLY = re.compile(r"import \*|\b(globals|vars|exec|builtin
 _POD_CHANGES_PATH = re.compile(r"PYTHON(PATH|HOME|USERBASE)|envFrom|/opt/capi-rollout|(site|dist)-packages")
 
 
-class Need(IntEnum):
+class ImportNeed(IntEnum):
     """How much a program depends on an import."""
 
     OPTIONAL = 0
@@ -41,10 +41,10 @@ class Need(IntEnum):
 class Import:
     module: str
     """The dotted name. That of a relative import starts with a dot."""
-    need: Need
+    need: ImportNeed
 
 
-def program_of(template: Manifest) -> ast.Module | None:
+def parse_script(template: Manifest) -> ast.Module | None:
     """Return the syntax tree of a template's Python script, or None if it has none that can be parsed."""
     script = template.get("script", {})
     command = script.get("command") or [""]
@@ -57,18 +57,18 @@ def program_of(template: Manifest) -> ast.Module | None:
         return None
 
 
-def imports_of(template: Manifest) -> list[Import]:
+def find_imports(template: Manifest) -> list[Import]:
     """Return what a template's Python script imports, with statements or with literal names in calls."""
-    if (program := program_of(template)) is None:
+    if (program := parse_script(template)) is None:
         return []
-    highest_need = Need.SOMETIMES if _may_add_modules(template, program) else Need.ALWAYS
+    highest_need = ImportNeed.SOMETIMES if _may_add_modules(template, program) else ImportNeed.ALWAYS
     needs = _collect_needs(program, highest_need, _imported_modules)
     return [Import(module, need) for module, need in needs.items()]
 
 
-def undefined_names(template: Manifest) -> dict[str, Need]:
+def find_undefined_names(template: Manifest) -> dict[str, ImportNeed]:
     """Return the names that a template's Python script reads, but neither imports nor defines."""
-    program = program_of(template)
+    program = parse_script(template)
     if program is None:
         return {}
 
@@ -89,29 +89,29 @@ def undefined_names(template: Manifest) -> dict[str, Need]:
 
     # `_run_hook` is the wrapper that `hook_source` appends to the user's function.
     user_code = [statement for statement in program.body if getattr(statement, "name", "") != "_run_hook"]
-    return _collect_needs(ast.Module(user_code, []), Need.ALWAYS, find_undefined)
+    return _collect_needs(ast.Module(user_code, []), ImportNeed.ALWAYS, find_undefined)
 
 
 def require_importable(template: Manifest, *, in_step_image: bool) -> None:
-    """Raise `Unusable` if a template's script is certain to fail on an import.
+    """Raise `UserCodeError` if a template's script is certain to fail on an import.
 
     `in_step_image` says that the script runs in the standard step image, whose modules are known.
     """
-    required_modules = [imported.module for imported in imports_of(template) if imported.need is Need.ALWAYS]
+    required_modules = [imported.module for imported in find_imports(template) if imported.need is ImportNeed.ALWAYS]
     if relative := [module for module in required_modules if module.startswith(".")]:
-        raise Unusable(
+        raise UserCodeError(
             f"it has a relative import ({relative[0]}), but only the function is exported",
-            f"move that code into the function, or import it by its full name and {OWN_IMAGE}",
+            f"move that code into the function, or import it by its full name and {CUSTOM_IMAGE_ADVICE}",
         )
 
-    if undefined := [name for name, need in undefined_names(template).items() if need is Need.ALWAYS]:
-        raise Unusable(f"it uses {', '.join(undefined)} without importing or defining it", DEFINE)
+    if undefined := [name for name, need in find_undefined_names(template).items() if need is ImportNeed.ALWAYS]:
+        raise UserCodeError(f"it uses {', '.join(undefined)} without importing or defining it", UNDEFINED_NAME_ADVICE)
 
-    missing = [module for module in required_modules if not step_image.may_have(module)]
+    missing = [module for module in required_modules if not step_image.may_have_module(module)]
     if in_step_image and missing:
-        raise Unusable(
+        raise UserCodeError(
             f"it imports {', '.join(missing)}, which the step image lacks; no file beside the hook is exported either",
-            f"{OWN_IMAGE}, or move the code into the function",
+            f"{CUSTOM_IMAGE_ADVICE}, or move the code into the function",
         )
 
 
@@ -127,7 +127,9 @@ def _global_symbols(scope: symtable.SymbolTable) -> Iterator[symtable.Symbol]:
         yield from _global_symbols(child)
 
 
-def _collect_needs(node: ast.AST, need: Need, find_names: Callable[[ast.AST], list[str]]) -> dict[str, Need]:
+def _collect_needs(
+    node: ast.AST, need: ImportNeed, find_names: Callable[[ast.AST], list[str]]
+) -> dict[str, ImportNeed]:
     """Return how much the code depends on each name that `find_names` sees in it.
 
     `need` is the need of `node` itself, which nothing inside it can exceed. A name that occurs several times gets its
@@ -148,7 +150,9 @@ def _imported_modules(node: ast.AST) -> list[str]:
             return [alias.name for alias in names]
         case ast.ImportFrom(module, names, level):
             package = "." * level + (module or "")
-            return [f"{package}.{alias.name}" for alias in names] if package in step_image.SHARED else [package]
+            return (
+                [f"{package}.{alias.name}" for alias in names] if package in step_image.PARTIAL_PACKAGES else [package]
+            )
         case ast.Call(ast.Name(called) | ast.Attribute(attr=called), arguments, keywords):
             if called not in ("import_module", "__import__", "run_module"):
                 return []
@@ -158,20 +162,20 @@ def _imported_modules(node: ast.AST) -> list[str]:
     return []
 
 
-def _need_of_child(parent: ast.AST, child: ast.AST) -> Need:
+def _need_of_child(parent: ast.AST, child: ast.AST) -> ImportNeed:
     """Return how much the code of `parent` depends on an import in `child`."""
     match parent:
         case ast.If(test, body) if child in body and re.search(r"TYPE_CHECKING|find_spec", ast.unparse(test)):
-            return Need.OPTIONAL
+            return ImportNeed.OPTIONAL
         case ast.Try(body, handlers) | ast.TryStar(body, handlers) if child in body:
             catchers = [handler for handler in handlers if not handler.type or _names_in(handler.type) & _IMPORT_ERRORS]
-            return _need_if_caught(catchers[0]) if catchers else Need.ALWAYS
+            return _need_if_caught(catchers[0]) if catchers else ImportNeed.ALWAYS
         case ast.With(items) if any(map(_suppresses_import_errors, items)):
-            return Need.OPTIONAL
+            return ImportNeed.OPTIONAL
 
     if isinstance(child, ast.FunctionDef | ast.AsyncFunctionDef):
-        return Need.ALWAYS if _calls_directly(parent, child.name) else Need.SOMETIMES
-    return Need.SOMETIMES if isinstance(parent, _BRANCHES) else Need.ALWAYS
+        return ImportNeed.ALWAYS if _calls_directly(parent, child.name) else ImportNeed.SOMETIMES
+    return ImportNeed.SOMETIMES if isinstance(parent, _BRANCHES) else ImportNeed.ALWAYS
 
 
 def _suppresses_import_errors(item: ast.withitem) -> bool:
@@ -195,10 +199,10 @@ def _called_functions(call: ast.Call) -> set[str]:
     return _names_in(call) if name == "_run_hook" else {name}
 
 
-def _need_if_caught(handler: ast.ExceptHandler) -> Need:
+def _need_if_caught(handler: ast.ExceptHandler) -> ImportNeed:
     """Return the need for an import whose failure is caught. It is optional unless the handler raises or exits."""
     ends_the_hook = any(isinstance(node, ast.Raise) for node in ast.walk(handler)) or "exit" in _names_in(handler)
-    return Need.SOMETIMES if ends_the_hook else Need.OPTIONAL
+    return ImportNeed.SOMETIMES if ends_the_hook else ImportNeed.OPTIONAL
 
 
 def _names_in(node: ast.AST) -> set[str]:

@@ -4,13 +4,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from guards.kube.access import CLAIM, SECRET, Kind
-from guards.kube.fields import flag, items, mapping, text
+from guards.kube.fields import get_bool, get_dict, get_list, get_str
 from guards.kube.ports import Object
-from workflows.manifests.hook_access import VOLUME
+from workflows.manifests.hook_access import KUBECONFIG_VOLUME
 
 
 @dataclass(frozen=True, slots=True)
-class Need:
+class PodDependency:
     """A PersistentVolumeClaim or a Secret that must exist. `key` is empty unless a specific key is required."""
 
     kind: Kind
@@ -18,10 +18,10 @@ class Need:
     key: str = ""
 
 
-def needs_of(template: Object) -> list[Need]:
+def find_pod_dependencies(template: Object) -> list[PodDependency]:
     """Return what an Argo template's pod requires, except for names that only a run can fill in."""
     dependencies = list(_volume_dependencies(template))
-    for container in containers_of(template):
+    for container in iter_containers(template):
         dependencies += _environment_dependencies(container)
 
     # A name or key with an Argo tag, such as `{{inputs.parameters.node}}`, is known only during a run.
@@ -29,37 +29,37 @@ def needs_of(template: Object) -> list[Need]:
     for dependency in dependencies:
         if dependency.name and "{{" not in dependency.name:
             key = "" if "{{" in dependency.key else dependency.key
-            static_dependencies.append(Need(dependency.kind, dependency.name, key))
+            static_dependencies.append(PodDependency(dependency.kind, dependency.name, key))
     return list(dict.fromkeys(static_dependencies))
 
 
-def containers_of(template: Object) -> Iterator[Object]:
+def iter_containers(template: Object) -> Iterator[Object]:
     """Yield every container of an Argo template's pod."""
-    yield from (template[kind] for kind in ("script", "container") if mapping(template, kind))
+    yield from (template[kind] for kind in ("script", "container") if get_dict(template, kind))
     for path in (("containerSet", "containers"), ("initContainers",), ("sidecars",)):
-        yield from items(template, *path)
+        yield from get_list(template, *path)
 
 
-def _volume_dependencies(template: Object) -> Iterator[Need]:
-    for volume in items(template, "volumes"):
-        if text(volume, "name") != VOLUME:  # `doctor` checks the hook's kubeconfig under `connection`
-            yield Need(CLAIM, text(volume, "persistentVolumeClaim", "claimName"))
-            for source in (volume, *items(volume, "projected", "sources")):
-                yield from _secret_dependencies(mapping(source, "secret"))
+def _volume_dependencies(template: Object) -> Iterator[PodDependency]:
+    for volume in get_list(template, "volumes"):
+        if get_str(volume, "name") != KUBECONFIG_VOLUME:  # `doctor` checks the hook's kubeconfig under `connection`
+            yield PodDependency(CLAIM, get_str(volume, "persistentVolumeClaim", "claimName"))
+            for source in (volume, *get_list(volume, "projected", "sources")):
+                yield from _secret_dependencies(get_dict(source, "secret"))
 
 
-def _environment_dependencies(container: Object) -> Iterator[Need]:
-    for variable in items(container, "env"):
-        yield from _secret_dependencies(mapping(variable, "valueFrom", "secretKeyRef"))
-    for source in items(container, "envFrom"):
-        yield from _secret_dependencies(mapping(source, "secretRef"))
+def _environment_dependencies(container: Object) -> Iterator[PodDependency]:
+    for variable in get_list(container, "env"):
+        yield from _secret_dependencies(get_dict(variable, "valueFrom", "secretKeyRef"))
+    for source in get_list(container, "envFrom"):
+        yield from _secret_dependencies(get_dict(source, "secretRef"))
 
 
-def _secret_dependencies(source: Object) -> Iterator[Need]:
+def _secret_dependencies(source: Object) -> Iterator[PodDependency]:
     """Yield what a Secret volume, a `secretKeyRef` or a `secretRef` requires, unless it is optional."""
-    if flag(source, "optional"):
+    if get_bool(source, "optional"):
         return
-    name = text(source, "secretName") or text(source, "name")
-    # A volume lists its keys under `items`, whereas a `secretKeyRef` has a single `key` itself.
-    for selection in items(source, "items") or [source]:
-        yield Need(SECRET, name, text(selection, "key"))
+    name = get_str(source, "secretName") or get_str(source, "name")
+    # A volume lists its keys under `get_list`, whereas a `secretKeyRef` has a single `key` itself.
+    for selection in get_list(source, "items") or [source]:
+        yield PodDependency(SECRET, name, get_str(selection, "key"))

@@ -14,10 +14,10 @@ from contextlib import suppress
 from types import CodeType, NoneType, UnionType
 from typing import Annotated, Any, Union, get_args, get_origin
 
-from guards.shared.hooks import DRY_RUN, VALUES
+from guards.shared.hooks import DRY_RUN_INPUT, HOOK_INPUTS
 from guards.shared.text import did_you_mean
 
-VARIABLE = "ROLLOUT_VALUES"
+VALUES_ENV_VAR = "ROLLOUT_VALUES"
 """The environment variable that passes a hook its input values (machine, pool and so on) as base64-encoded JSON."""
 
 _PROLOGUE = "from __future__ import annotations\n\n\n"
@@ -54,7 +54,7 @@ The value catches `prepard` (for `prepared`), but allows names such as `rook_nam
 """
 
 
-class Unusable(Exception):
+class UserCodeError(Exception):
     """The user's code cannot be exported."""
 
     def __init__(self, cause: str, advice: str) -> None:
@@ -63,8 +63,10 @@ class Unusable(Exception):
         self.advice = advice
 
 
-def require_known(parameters: Mapping[str, bool], constants: Collection[str], values: Collection[str] = VALUES) -> None:
-    """Raise `Unusable` if a hook function's parameters do not match the values that it would receive.
+def require_matching_parameters(
+    parameters: Mapping[str, bool], constants: Collection[str], values: Collection[str] = HOOK_INPUTS
+) -> None:
+    """Raise `UserCodeError` if a hook function's parameters do not match the values that it would receive.
 
     Each key under `with` in the hook's config must be a parameter of the function. A parameter that receives no value
     must have a default, and its name must not look like a misspelling of a value that the run provides.
@@ -75,25 +77,27 @@ def require_known(parameters: Mapping[str, bool], constants: Collection[str], va
     for key in constants:
         if key not in parameters:
             hint = did_you_mean(key, unsupplied_names).rstrip("?")
-            raise Unusable(f"it has no parameter {key}{hint}", "correct or remove the key in `with`")
+            raise UserCodeError(f"it has no parameter {key}{hint}", "correct or remove the key in `with`")
 
     for name in unsupplied_names:
-        undeclared_values = (value for value in VALUES if value not in parameters)
+        undeclared_values = (value for value in HOOK_INPUTS if value not in parameters)
         hint = did_you_mean(name, undeclared_values, _TYPO_SIMILARITY).rstrip("?")
         if parameters[name]:
-            raise Unusable(
+            raise UserCodeError(
                 f"its parameter {name} is not a value of the run, is not in `with`, and has no default{hint}",
-                f"add it to `with`, give it a default, or rename it to one of {', '.join(VALUES)}",
+                f"add it to `with`, give it a default, or rename it to one of {', '.join(HOOK_INPUTS)}",
             )
         if hint:
-            raise Unusable(
+            raise UserCodeError(
                 f"its parameter {name} is not a value of the run and would always keep its default{hint}",
                 "correct the name; if it is intended, set it in `with`",
             )
 
 
-def program(function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str] = VALUES) -> str:
-    """Return a Python program that calls the function and prints what it returns. Raises `Unusable`.
+def build_hook_program(
+    function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str] = HOOK_INPUTS
+) -> str:
+    """Return a Python program that calls the function and prints what it returns. Raises `UserCodeError`.
 
     `constants` is the hook's `with` mapping, which is written into the program. `values` names what a run passes to the
     hook, such as `machine` and `pool`.
@@ -103,7 +107,7 @@ def program(function: Callable[..., Any], constants: Mapping[str, str], values: 
     code = compile(_PROLOGUE + text, "<hook>", "exec")
     external_names = sorted(_find_external_names(function, code) - {node.name})
     if external_names:
-        raise Unusable(
+        raise UserCodeError(
             f"it uses {', '.join(external_names)} from outside the function, but only the function is exported",
             "move the imports and definitions into the function, or pass constants in `with`. "
             "A module that the step image lacks also needs @script(image=...)",
@@ -111,21 +115,21 @@ def program(function: Callable[..., Any], constants: Mapping[str, str], values: 
 
     lines = "".join(f"\n        {argument}," for argument in _format_arguments(function, constants, values))
     epilogue = _EPILOGUE.format(
-        variable=VARIABLE,
-        redirect=_REDIRECT_STDOUT if return_values(node) else "",
+        variable=VALUES_ENV_VAR,
+        redirect=_REDIRECT_STDOUT if find_return_values(node) else "",
         arguments=lines and f"{lines}\n    ",
         name=node.name,
     )
     return _escape_source(_PROLOGUE + text + epilogue)
 
 
-def accepts(function: Callable[..., Any], name: str) -> bool:
+def accepts_keyword(function: Callable[..., Any], name: str) -> bool:
     """Return whether the function takes this keyword argument, by name or through `**kwargs`."""
     parameters = inspect.signature(function).parameters
     return name in parameters or any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values())
 
 
-def parameters_of(function: Callable[..., Any]) -> dict[str, bool]:
+def inspect_parameters(function: Callable[..., Any]) -> dict[str, bool]:
     """Map the name of each of the function's parameters, except `**kwargs`, to whether it is required."""
     parameters = inspect.signature(function).parameters.values()
     named = [parameter for parameter in parameters if parameter.kind is not parameter.VAR_KEYWORD]
@@ -143,13 +147,13 @@ def _read_definition(function: Callable[..., Any]) -> tuple[str, ast.FunctionDef
         wrapper = ["if True:\n"] if lines[0][0].isspace() else []
         outer = ast.parse("".join(wrapper + lines)).body[0]
     except (OSError, TypeError, SyntaxError) as error:
-        raise Unusable(f"its source cannot be read ({error})", "define it with `def` in a file") from error
+        raise UserCodeError(f"its source cannot be read ({error})", "define it with `def` in a file") from error
 
     node = outer.body[0] if isinstance(outer, ast.If) else outer
     if not isinstance(node, ast.FunctionDef) or inspect.isgeneratorfunction(function):
-        raise Unusable("it is a lambda, a coroutine or a generator", "use an ordinary function")
+        raise UserCodeError("it is a lambda, a coroutine or a generator", "use an ordinary function")
     if len(node.decorator_list) > 1:
-        raise Unusable("it has a decorator besides @script, which would not be exported", "remove that decorator")
+        raise UserCodeError("it has a decorator besides @script, which would not be exported", "remove that decorator")
 
     text = "".join((wrapper + lines)[node.lineno - 1 :]).rstrip() + "\n"
     if not wrapper:
@@ -177,27 +181,27 @@ def _find_external_names(function: Callable[..., Any], code: CodeType) -> set[st
 def _format_arguments(
     function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str]
 ) -> Iterator[str]:
-    """Yield the source text of each keyword argument with which the program calls the function. Raises `Unusable`."""
+    """Yield the source text of each keyword argument with which the program calls the function. Raises `UserCodeError`."""
     parameters = inspect.signature(function).parameters
     for name, parameter in parameters.items():
         if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
-            raise Unusable(f"its parameter {name} is positional", "declare it so that it can be passed by keyword")
+            raise UserCodeError(f"its parameter {name} is positional", "declare it so that it can be passed by keyword")
         gets_a_value = name in (*values, *constants) or parameter.kind is parameter.VAR_KEYWORD
         if gets_a_value and not _is_string_annotation(parameter.annotation, function.__globals__):
             type_name = inspect.formatannotation(parameter.annotation)
-            raise Unusable(
+            raise UserCodeError(
                 f"its parameter {name} is annotated as {type_name}, but it receives text, "
                 'and even "false" or "0" is true',
                 "annotate it as str, and convert it inside the function",
             )
 
-    yield from (f'{name}=values["{name}"]' for name in VALUES if accepts(function, name))
-    if DRY_RUN in values:  # only a drill passes this value
-        yield f'{DRY_RUN}=values.get("{DRY_RUN}", "")'
+    yield from (f'{name}=values["{name}"]' for name in HOOK_INPUTS if accepts_keyword(function, name))
+    if DRY_RUN_INPUT in values:  # only a drill passes this value
+        yield f'{DRY_RUN_INPUT}=values.get("{DRY_RUN_INPUT}", "")'
     for name, text in constants.items():
         if name in parameters:
             yield f"{name}={text!a}"
-        elif accepts(function, name):  # through `**kwargs`; a key such as `max-wait` is not a valid keyword
+        elif accepts_keyword(function, name):  # through `**kwargs`; a key such as `max-wait` is not a valid keyword
             yield f"**{{{name!a}: {text!a}}}"
 
 
@@ -219,14 +223,14 @@ def _is_string_annotation(annotation: Any, names: dict[str, Any]) -> bool:
     return annotation in (inspect.Parameter.empty, str, Any, object)
 
 
-def return_values(node: ast.AST) -> list[ast.expr]:
+def find_return_values(node: ast.AST) -> list[ast.expr]:
     """Return the values that a function itself, not one nested in it, returns, except `None`."""
     if isinstance(node, ast.Return):
         return [node.value] if node.value and ast.unparse(node.value) != "None" else []
     values = []
     for child in ast.iter_child_nodes(node):
         if not isinstance(child, ast.FunctionDef | ast.AsyncFunctionDef):
-            values += return_values(child)
+            values += find_return_values(child)
     return values
 
 
@@ -244,7 +248,7 @@ def _escape_source(source: str) -> str:
         respelled = next((candidate for candidate in candidates if _parses_to(candidate, tree)), None)
         if respelled is None:
             line = source.splitlines()[source.count("\n", 0, match.start())].strip()
-            raise Unusable(f"Argo would rewrite {match[0]} in `{line}`", "write it without the doubled character")
+            raise UserCodeError(f"Argo would rewrite {match[0]} in `{line}`", "write it without the doubled character")
         source = respelled
     return source
 

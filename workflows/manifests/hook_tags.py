@@ -9,10 +9,10 @@ import json
 import re
 from collections.abc import Iterator
 
-from guards.kube.fields import items
-from guards.shared.hooks import CALL
+from guards.kube.fields import get_list
+from guards.shared.hooks import CALL_PARAMETER
 from guards.shared.text import did_you_mean
-from workflows.manifests.hook_source import Unusable
+from workflows.manifests.hook_source import UserCodeError
 from workflows.manifests.metadata import Manifest
 from workflows.site.hooks import Hook
 
@@ -22,8 +22,8 @@ _SUBSTITUTION = re.compile(r"\{\{.*?\}\}|\$\(\w+\)|\$\$", re.DOTALL)
 """Matches the text that Argo (`{{...}}`) or Kubernetes (`$(NAME)` and `$$`) may replace."""
 
 
-def require_declared(hook: Hook, template: Manifest) -> None:
-    """Raise `Unusable` if a tag refers to an input that is not declared."""
+def require_declared_inputs(hook: Hook, template: Manifest) -> None:
+    """Raise `UserCodeError` if a tag refers to an input that is not declared."""
     input_names = _declared_inputs(template)
     for name in _referenced_inputs(json.dumps(template)):
         if name in input_names:
@@ -35,15 +35,15 @@ def require_declared(hook: Hook, template: Manifest) -> None:
         else:
             advice = f"correct the name, or add {name} to its `inputs` and to `with`"
         hint = "" if name in hook.values else did_you_mean(name, [*input_names, *hook.values]).rstrip("?")
-        raise Unusable(f"it uses {{{{inputs.parameters.{name}}}}}, but has no input {name}{hint}", advice)
+        raise UserCodeError(f"it uses {{{{inputs.parameters.{name}}}}}, but has no input {name}{hint}", advice)
 
     # The calling step passes the `with` constants, and `call` is the only input that exists there.
     for key, text in _constants_passed_as_inputs(hook, template):
         for name in _referenced_inputs(text):
-            if name == CALL:
+            if name == CALL_PARAMETER:
                 continue
             cause = f"`with.{key}` uses {{{{inputs.parameters.{name}}}}}, but `with` cannot refer to an input"
-            raise Unusable(cause, "use that tag in the hook's own command or template instead")
+            raise UserCodeError(cause, "use that tag in the hook's own command or template instead")
 
 
 def tag_warnings(hook: Hook, template: Manifest) -> Iterator[str]:
@@ -66,7 +66,7 @@ def tag_warnings(hook: Hook, template: Manifest) -> Iterator[str]:
 
 
 def _declared_inputs(template: Manifest) -> list[str]:
-    return [parameter["name"] for parameter in items(template, "inputs", "parameters")]
+    return [parameter["name"] for parameter in get_list(template, "inputs", "parameters")]
 
 
 def _constants_passed_as_inputs(hook: Hook, template: Manifest) -> list[tuple[str, str]]:

@@ -9,18 +9,24 @@ import re
 from collections.abc import Collection, Iterator
 
 from guards.shared.durations import format_duration
-from guards.shared.hooks import DRY_RUN, Phase
-from guards.shared.stages import REFERENCED
+from guards.shared.hooks import DRY_RUN_INPUT, Phase
+from guards.shared.stages import TEMPLATE_REF_STEP
 from workflows.manifests import storage
 from workflows.manifests.hook_access import with_kubeconfig
-from workflows.manifests.hook_code import Loader
-from workflows.manifests.hook_needs import containers_of
-from workflows.manifests.hook_source import VARIABLE, Unusable, accepts, parameters_of, require_known
-from workflows.manifests.hook_tags import require_declared
-from workflows.manifests.hook_values import is_always_empty, phases_with
+from workflows.manifests.hook_code import PythonHookLoader
+from workflows.manifests.hook_needs import iter_containers
+from workflows.manifests.hook_source import (
+    VALUES_ENV_VAR,
+    UserCodeError,
+    accepts_keyword,
+    inspect_parameters,
+    require_matching_parameters,
+)
+from workflows.manifests.hook_tags import require_declared_inputs
+from workflows.manifests.hook_values import format_phases_with_value, is_always_empty
 from workflows.manifests.metadata import Manifest
-from workflows.manifests.pinning import UNLIMITED
-from workflows.manifests.pod_security import container_context
+from workflows.manifests.pinning import UNLIMITED_DURATION
+from workflows.manifests.pod_security import restricted_container_context
 from workflows.manifests.template_fields import (
     input_parameters,
     input_tag,
@@ -29,11 +35,11 @@ from workflows.manifests.template_fields import (
     result_output,
 )
 from workflows.site import Site, SiteError
-from workflows.site.hook_levels import phases_of, pools_without_prepared
+from workflows.site.hook_levels import find_hook_phases, pools_without_prepared
 from workflows.site.hooks import RESERVED_ACCOUNTS, Hook
 from workflows.site.storage_expansion import StorageHook
 
-ENCODED = "rollout-values"
+ENCODED_VALUES_INPUT = "rollout-values"
 """The name of the Argo input parameter that carries all of a hook's input values.
 
 The values are encoded as base64, so that Argo and Kubernetes do not substitute variables in them.
@@ -42,12 +48,12 @@ The values are encoded as base64, so that Argo and Kubernetes do not substitute 
 _POD_KINDS = ("script", "container", "containerSet", "resource", "data")
 
 
-def build_hook_template(site: Site, phase: Phase, hook: Hook, loader: Loader | None) -> Manifest:
+def build_hook_template(site: Site, phase: Phase, hook: Hook, loader: PythonHookLoader | None) -> Manifest:
     """Return the template of a hook of any kind. Without a loader, a `python` hook gets only its name."""
     name_field = {"name": phase.template_of(hook.name)}
     if isinstance(hook, StorageHook):
-        retry = _retry_strategy(hook) | {"expression": storage.NOT_AFTER_A_REFUSAL}
-        pod = storage.template(site, phase, hook, ENCODED) | {"retryStrategy": retry}
+        retry = _retry_strategy(hook) | {"expression": storage.RETRY_UNLESS_REFUSED}
+        pod = storage.step_template(site, phase, hook, ENCODED_VALUES_INPUT) | {"retryStrategy": retry}
         return name_field | _with_pod_settings(hook, pod)
     if loader is None and hook.python is not None:
         return name_field
@@ -56,14 +62,14 @@ def build_hook_template(site: Site, phase: Phase, hook: Hook, loader: Loader | N
         template, required = _build_user_template(phase, hook, loader)
         if loader:
             _require_supplied(site, phase, hook, required)
-            require_declared(hook, template)
+            require_declared_inputs(hook, template)
         return template | name_field
-    except Unusable as error:
+    except UserCodeError as error:
         where = f" ({hook.python})" if isinstance(hook.python, str) else ""
         raise SiteError(f"{phase} hook {hook.name}{where}: {error}") from error
 
 
-def _build_user_template(phase: Phase, hook: Hook, loader: Loader | None) -> tuple[Manifest, Collection[str]]:
+def _build_user_template(phase: Phase, hook: Hook, loader: PythonHookLoader | None) -> tuple[Manifest, Collection[str]]:
     """Return the unnamed template of a user's hook, and the names of the inputs that the hook requires."""
     if hook.template_ref:
         return _reference_template(phase, hook), hook.inputs
@@ -77,7 +83,7 @@ def _build_user_template(phase: Phase, hook: Hook, loader: Loader | None) -> tup
 
 
 def _require_supplied(site: Site, phase: Phase, hook: Hook, required: Collection[str]) -> None:
-    """Raise `Unusable` if a hook requires an input that is never set in its phase or for its pools.
+    """Raise `UserCodeError` if a hook requires an input that is never set in its phase or for its pools.
 
     Without this check at export time, the hook would fail only after a machine had been removed.
     """
@@ -85,19 +91,19 @@ def _require_supplied(site: Site, phase: Phase, hook: Hook, required: Collection
         # A function that is listed in several phases may require `machine` and still cope with an empty value in
         # afterRollout. `export` only warns about such a hook.
         is_set_before_machine = not is_always_empty(name, Phase.BEFORE_MACHINE)
-        is_shared = is_set_before_machine and any(other != phase for other in phases_of(site, hook))
+        is_shared = is_set_before_machine and any(other != phase for other in find_hook_phases(site, hook))
         if is_always_empty(name, phase) and not is_shared:
             alternative = f"remove {name} from `inputs`" if hook.template_ref else f"give {name} a default"
-            raise Unusable(
+            raise UserCodeError(
                 f"it requires {name}, which is always empty in {phase}",
-                f"move the hook to {phases_with(name)}, or {alternative}",
+                f"move the hook to {format_phases_with_value(name)}, or {alternative}",
             )
 
     if "prepared" not in required:
         return
     for pool, before_hooks in pools_without_prepared(site, hook.name):
         ambiguous = f"several beforeMachine hooks ({', '.join(before_hooks)}) and none of this name"
-        raise Unusable(
+        raise UserCodeError(
             f"it requires prepared, but {pool} has {ambiguous if before_hooks else 'no beforeMachine hook'}",
             f"add or rename a beforeMachine hook so that this pool has one named {hook.name}, "
             "or list both hooks only under the pools that need them",
@@ -111,11 +117,14 @@ def _reference_template(phase: Phase, hook: Hook) -> Manifest:
     """
     assert hook.template_ref
     names = list(dict.fromkeys((*hook.inputs, *hook.with_)))
-    step = {"name": REFERENCED, "templateRef": hook.template_ref.model_dump(by_alias=True, exclude_defaults=True)}
+    step = {
+        "name": TEMPLATE_REF_STEP,
+        "templateRef": hook.template_ref.model_dump(by_alias=True, exclude_defaults=True),
+    }
     if names:
         step["arguments"] = {"parameters": name_value_pairs({name: input_tag(name) for name in names})}
 
-    outputs = {"parameters": [result_output("result", REFERENCED)]}
+    outputs = {"parameters": [result_output("result", TEMPLATE_REF_STEP)]}
     return {
         **({"inputs": inputs_section(names)} if names else {}),
         **({"outputs": outputs} if phase is Phase.BEFORE_MACHINE else {}),
@@ -131,12 +140,12 @@ def _container_template(hook: Hook) -> Manifest:
     container = hook.container.model_dump(mode="json", by_alias=True, exclude_defaults=True)
     names = [*hook.values, *hook.with_]
     env = {f"ROLLOUT_{name.upper().replace('-', '_')}": input_tag(name) for name in names}
-    env[VARIABLE] = input_tag(ENCODED)
+    env[VALUES_ENV_VAR] = input_tag(ENCODED_VALUES_INPUT)
     container["env"] = [*name_value_pairs(env), *container.get("env", [])]
-    return {"inputs": inputs_section([*names, ENCODED]), "container": container}
+    return {"inputs": inputs_section([*names, ENCODED_VALUES_INPUT]), "container": container}
 
 
-def _python_template(hook: Hook, loader: Loader) -> tuple[Manifest, list[str]]:
+def _python_template(hook: Hook, loader: PythonHookLoader) -> tuple[Manifest, list[str]]:
     """Return a `python` hook's template and the names of its required parameters."""
     template, function = loader.load(hook)
     _require_pod(template)
@@ -147,22 +156,24 @@ def _python_template(hook: Hook, loader: Loader) -> tuple[Manifest, list[str]]:
         name: not entry.keys() & {"default", "value", "valueFrom"} for name, entry in declared_inputs.items()
     }
     if function:
-        is_required_by_name |= {name: False for name in hook.with_ if accepts(function, name)}
-        is_required_by_name |= parameters_of(function)
+        is_required_by_name |= {name: False for name in hook.with_ if accepts_keyword(function, name)}
+        is_required_by_name |= inspect_parameters(function)
 
-    if hook.drill and DRY_RUN not in is_required_by_name:
-        advice = f"add the parameter {DRY_RUN} and change nothing unless it is empty, or remove the key"
-        raise Unusable(f"it has `drill: true` but no parameter {DRY_RUN}, so a drill would do its real work", advice)
-    if is_required_by_name.get(DRY_RUN) and DRY_RUN not in (*hook.values, *hook.with_):
-        raise Unusable(f"it requires {DRY_RUN}, which only a hook with `drill: true` gets", "set that key")
-    require_known(is_required_by_name, hook.with_, hook.values)
+    if hook.drill and DRY_RUN_INPUT not in is_required_by_name:
+        advice = f"add the parameter {DRY_RUN_INPUT} and change nothing unless it is empty, or remove the key"
+        raise UserCodeError(
+            f"it has `drill: true` but no parameter {DRY_RUN_INPUT}, so a drill would do its real work", advice
+        )
+    if is_required_by_name.get(DRY_RUN_INPUT) and DRY_RUN_INPUT not in (*hook.values, *hook.with_):
+        raise UserCodeError(f"it requires {DRY_RUN_INPUT}, which only a hook with `drill: true` gets", "set that key")
+    require_matching_parameters(is_required_by_name, hook.with_, hook.values)
 
     if function:
         # The generated script reads all its values from one environment variable.
-        extra_inputs = [{"name": name} for name in ("machine", ENCODED) if name not in declared_inputs]
+        extra_inputs = [{"name": name} for name in ("machine", ENCODED_VALUES_INPUT) if name not in declared_inputs]
         template["inputs"] = template.get("inputs", {}) | {"parameters": [*extra_inputs, *declared_inputs.values()]}
         template["script"]["env"] = [
-            *name_value_pairs({VARIABLE: input_tag(ENCODED)}),
+            *name_value_pairs({VALUES_ENV_VAR: input_tag(ENCODED_VALUES_INPUT)}),
             *template["script"].get("env", []),
         ]
     return template, [name for name, required in is_required_by_name.items() if required]
@@ -170,18 +181,18 @@ def _python_template(hook: Hook, loader: Loader) -> tuple[Manifest, list[str]]:
 
 def _require_pod(template: Manifest) -> None:
     if template.keys() & {"steps", "dag"}:
-        raise Unusable(
+        raise UserCodeError(
             "it is a Steps or DAG template, whose sub-templates cannot be included",
             "list its steps as separate hooks, or install it as a WorkflowTemplate and use templateRef",
         )
     if not template.keys() & set(_POD_KINDS):
-        raise Unusable(
+        raise UserCodeError(
             "it runs no pod of its own, so the hook's ServiceAccount and timeout cannot apply",
             "use a Script, Container, ContainerSet, Resource or Data template",
         )
 
 
-def accounts_in(template: Manifest) -> Iterator[str]:
+def find_service_accounts(template: Manifest) -> Iterator[str]:
     """Yield the ServiceAccounts that a template names for its pod or its executor."""
     for owner in (template, template.get("executor") or {}):
         if account := owner.get("serviceAccountName"):
@@ -189,23 +200,23 @@ def accounts_in(template: Manifest) -> Iterator[str]:
     yield from re.findall(r"""serviceAccount(?:Name)?["']?\s*:\s*["']?([^\s"',}]+)""", template.get("podSpecPatch", ""))
 
 
-def images_in(template: Manifest) -> Iterator[str]:
+def find_container_images(template: Manifest) -> Iterator[str]:
     """Yield the images of a template's containers."""
-    yield from (container["image"] for container in containers_of(template) if "image" in container)
+    yield from (container["image"] for container in iter_containers(template) if "image" in container)
 
 
 def _require_account(hook: Hook, template: Manifest) -> None:
-    """Raise `Unusable` if a hook's template names a different ServiceAccount than the config file sets for that hook.
+    """Raise `UserCodeError` if a hook's template names a different ServiceAccount than the config file sets for that hook.
 
     The exported RBAC and the `doctor` command consider only the ServiceAccount in the config file.
     """
-    for account in accounts_in(template):
+    for account in find_service_accounts(template):
         if account in RESERVED_ACCOUNTS:
             advice = "create a ServiceAccount for the hook, and set it as the hook's serviceAccountName"
-            raise Unusable(f"it names the ServiceAccount {account}, which belongs to the orchestrator", advice)
+            raise UserCodeError(f"it names the ServiceAccount {account}, which belongs to the orchestrator", advice)
         if account != hook.account:
             advice = f"set the hook's serviceAccountName to {account}, or remove it from the template"
-            raise Unusable(f"it names the ServiceAccount {account}, but the hook has {hook.account}", advice)
+            raise UserCodeError(f"it names the ServiceAccount {account}, but the hook has {hook.account}", advice)
 
 
 def _with_pod_settings(hook: Hook, template: Manifest) -> Manifest:
@@ -223,10 +234,10 @@ def _with_pod_settings(hook: Hook, template: Manifest) -> Manifest:
         del limits["retryStrategy"]
 
     if "securityContext" not in template:  # an author who sets the pod's context also decides for its containers
-        for container in containers_of(template):
-            container.setdefault("securityContext", container_context())
+        for container in iter_containers(template):
+            container.setdefault("securityContext", restricted_container_context())
     if hook.log_in_message:  # the kubelet keeps the last 2 KiB, and Argo appends them to the message of the pod's node
-        for container in containers_of(template):
+        for container in iter_containers(template):
             container["terminationMessagePolicy"] = "FallbackToLogsOnError"
 
     defaults = {"serviceAccountName": hook.account, "automountServiceAccountToken": True, "daemon": False}
@@ -235,5 +246,5 @@ def _with_pod_settings(hook: Hook, template: Manifest) -> Manifest:
 
 
 def _retry_strategy(hook: Hook) -> Manifest:
-    backoff = {"duration": "5s", "factor": "2", "cap": "1m", "maxDuration": format_duration(UNLIMITED)}
+    backoff = {"duration": "5s", "factor": "2", "cap": "1m", "maxDuration": format_duration(UNLIMITED_DURATION)}
     return {"limit": str(hook.retries), "retryPolicy": "Always", "backoff": backoff}

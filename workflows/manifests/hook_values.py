@@ -4,7 +4,7 @@ Not every value exists in every phase. For example, `successor` is known only af
 so a `beforeMachine` hook always gets it as an empty string.
 """
 
-from guards.shared.hooks import VALUES, Phase
+from guards.shared.hooks import HOOK_INPUTS, Phase
 
 _RUN_VALUES = {"cluster": "homelab", "namespace": "default", "run": "capi-rollout-homelab-x7k2p"}
 _MACHINE_VALUES = _RUN_VALUES | {
@@ -15,7 +15,7 @@ _MACHINE_VALUES = _RUN_VALUES | {
     "old_version": "v1.35.4",
     "new_version": "v1.36.1",
 }
-SAMPLES = {
+SAMPLE_VALUES_BY_PHASE = {
     Phase.BEFORE_ROLLOUT: _MACHINE_VALUES,  # the first machine
     Phase.BEFORE_MACHINE: _MACHINE_VALUES,
     Phase.AFTER_MACHINE: _MACHINE_VALUES
@@ -27,9 +27,9 @@ SAMPLES = {
 
 def is_always_empty(name: str, phase: Phase) -> bool:
     """Return whether `name` is a hook value that a run never sets in this phase."""
-    return name in VALUES and name not in SAMPLES[phase]
+    return name in HOOK_INPUTS and name not in SAMPLE_VALUES_BY_PHASE[phase]
 
 
-def phases_with(name: str) -> str:
+def format_phases_with_value(name: str) -> str:
     """Return the phases in which a value is set, as text such as "beforeMachine or afterMachine"."""
-    return " or ".join(phase for phase in Phase if name in SAMPLES[phase])
+    return " or ".join(phase for phase in Phase if name in SAMPLE_VALUES_BY_PHASE[phase])

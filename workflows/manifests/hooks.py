@@ -13,22 +13,24 @@ import re
 from collections.abc import Collection, Iterable
 from itertools import chain
 
-from guards.shared.hooks import CALL, Phase
-from guards.shared.trials import TRIALS, TRY, VERDICT
-from workflows.manifests.hook_code import Loader
-from workflows.manifests.hook_template import ENCODED, build_hook_template
-from workflows.manifests.key_order import names_first
+from guards.shared.hooks import CALL_PARAMETER, Phase
+from guards.shared.trials import TRIALS_TEMPLATE, TRY_TEMPLATE, VERDICT_TEMPLATE
+from workflows.manifests.hook_code import PythonHookLoader
+from workflows.manifests.hook_template import ENCODED_VALUES_INPUT, build_hook_template
+from workflows.manifests.key_order import move_name_keys_first
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.template_fields import input_parameters, inputs_section, name_value_pairs, result_output
 from workflows.site import Site
 from workflows.site.hooks import HOOK_ACCOUNT, Hook
 
-CALLS = f"fromJSON(inputs.parameters.{CALL} == '' ? '{{}}' : fromBase64(inputs.parameters.{CALL}))"
+DECODED_CALL = (
+    f"fromJSON(inputs.parameters.{CALL_PARAMETER} == '' ? '{{}}' : fromBase64(inputs.parameters.{CALL_PARAMETER}))"
+)
 """Argo expression that decodes the input parameter listing the hooks to run and their values."""
-_TRIAL_TEMPLATE_NAME = re.compile(rf"{TRY}-|({TRY}|{TRIALS}|{VERDICT})$")
+_TRIAL_TEMPLATE_NAME = re.compile(rf"{TRY_TEMPLATE}-|({TRY_TEMPLATE}|{TRIALS_TEMPLATE}|{VERDICT_TEMPLATE})$")
 
 
-def templates(site: Site) -> list[Manifest]:
+def build_templates(site: Site) -> list[Manifest]:
     """Return the Argo templates that run the user's hooks.
 
     This imports the user's Python hook files, unless `site` disables that. Raises SiteError if a hook cannot be
@@ -36,18 +38,18 @@ def templates(site: Site) -> list[Manifest]:
 
     Add the templates to the WorkflowTemplate after `pinned()` has overridden Argo's `workflowDefaults` in it.
     """
-    loader = Loader(site.hook_files.folder, site.image.reference) if site.hook_files.importable else None
+    loader = PythonHookLoader(site.hook_files.folder, site.image.reference) if site.hook_files.importable else None
     manifests = []
     for phase in Phase:
         if hooks := site.hooks_in(phase):
             hook_templates = [build_hook_template(site, phase, hook, loader) for hook in hooks]
             manifests += [_phase_template(phase, zip(hooks, hook_templates, strict=True)), *hook_templates]
-    return [names_first(manifest) for manifest in manifests]
+    return [move_name_keys_first(manifest) for manifest in manifests]
 
 
-def template_of(site: Site, phase: Phase, hook: Hook) -> Manifest:
+def load_hook_template(site: Site, phase: Phase, hook: Hook) -> Manifest:
     """Return the template of one hook. This imports its file. Raises SiteError."""
-    return build_hook_template(site, phase, hook, Loader(site.hook_files.folder, site.image.reference))
+    return build_hook_template(site, phase, hook, PythonHookLoader(site.hook_files.folder, site.image.reference))
 
 
 def workflow_fields(site: Site) -> Manifest:
@@ -67,7 +69,7 @@ def workflow_fields(site: Site) -> Manifest:
     return fields
 
 
-def without_code(site: Site, template: Manifest) -> Manifest:
+def strip_python_hooks(site: Site, template: Manifest) -> Manifest:
     """Return the WorkflowTemplate with the templates and arguments of Python hooks emptied, and their trials removed.
 
     `doctor` can then compare two WorkflowTemplates without importing the hook files. The templates are sorted by name,
@@ -100,33 +102,33 @@ def _strip_hooks(template: Manifest, hook_names: Collection[str]) -> Manifest:
 
 def _phase_template(phase: Phase, hooks: Iterable[tuple[Hook, Manifest]]) -> Manifest:
     """Return the Steps template that runs a phase's hooks in order. `hooks` pairs each with its template."""
-    steps = [step_of(hook, template, hook.name) for hook, template in hooks]
+    steps = [build_hook_step(hook, template, hook.name) for hook, template in hooks]
     if phase is Phase.AFTER_ROLLOUT:
         steps = [step | {"continueOn": {"failed": True, "error": True}} for step in steps]
 
     results = [result_output(step["name"], step["name"]) for step in steps]
     return {
         "name": phase.template,
-        "inputs": inputs_section([CALL]),
+        "inputs": inputs_section([CALL_PARAMETER]),
         **({"outputs": {"parameters": results}} if phase is Phase.BEFORE_MACHINE else {}),
         "failFast": False,
         "steps": [[step] for step in steps],
     }
 
 
-def step_of(hook: Hook, template: Manifest, key: str, values: str = "") -> Manifest:
+def build_hook_step(hook: Hook, template: Manifest, key: str, values: str = "") -> Manifest:
     """Return the Argo step that runs a hook if the call has an entry named `key`.
 
     The hook gets the values of that entry, unless `values` gives another Argo expression for them. The arguments must
     be valid even if the hook is skipped, because Argo substitutes them before it evaluates `when`.
     """
-    values_expression = values or f"{CALLS}['{key}']"
+    values_expression = values or f"{DECODED_CALL}['{key}']"
     argument_values = {name: f"{{{{={values_expression}?.{name} ?? ''}}}}" for name in hook.values}
-    argument_values |= {ENCODED: f"{{{{=toBase64(toJson({values_expression}))}}}}"} | hook.with_
+    argument_values |= {ENCODED_VALUES_INPUT: f"{{{{=toBase64(toJson({values_expression}))}}}}"} | hook.with_
     declared = [parameter["name"] for parameter in input_parameters(template)]
     arguments = {name: argument_values[name] for name in declared if name in argument_values}
 
-    step = {"name": key, "template": template["name"], "when": f"{{{{='{key}' in {CALLS}}}}}"}
+    step = {"name": key, "template": template["name"], "when": f"{{{{='{key}' in {DECODED_CALL}}}}}"}
     if arguments:
         step["arguments"] = {"parameters": name_value_pairs(arguments)}
     return step

@@ -1,6 +1,6 @@
 """Build Hera objects that are unaffected by how the calling program uses Hera.
 
-The caller's open `with Workflow(...)` blocks live in context variables, which `isolated` hides. Defaults and pre-build
+The caller's open `with Workflow(...)` blocks live in context variables, which `isolate_hera_context` hides. Defaults and pre-build
 hooks in Hera's `global_config` apply only to an exact class, so this module uses subclasses. Nothing global is
 modified, so other threads are unaffected.
 """
@@ -18,7 +18,7 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
-def isolated(build: Callable[P, T]) -> Callable[P, T]:
+def isolate_hera_context(build: Callable[P, T]) -> Callable[P, T]:
     """Decorate a function so that its Hera objects are not added to a `with Workflow(...)` block of the caller.
 
     The same holds for the caller's `with Steps(...)` and `with DAG(...)` blocks.
@@ -31,7 +31,7 @@ def isolated(build: Callable[P, T]) -> Callable[P, T]:
     return run
 
 
-def display_name(title: str) -> dict[str, str]:
+def display_name_annotation(title: str) -> dict[str, str]:
     """Return the annotation that sets a node's display name in the Argo UI.
 
     Argo fails the node unless the name is 2 to 63 characters from [A-Za-z0-9.-].
@@ -58,7 +58,7 @@ class Steps(hera.Steps):
 
     def _build_template(self) -> models.Template:
         template = super()._build_template()
-        template.annotations = display_name(self.title) if self.title else None
+        template.annotations = display_name_annotation(self.title) if self.title else None
         return template
 
 

@@ -16,12 +16,12 @@ _TEMPLATE_KEYS = ("name", "annotations", "inputs", "steps", "dag", "suspend", "s
 _NAME_KEYS = ("name", "template", "when")
 
 
-def in_reading_order(workflow_template: Manifest) -> Manifest:
+def sort_for_reading(workflow_template: Manifest) -> Manifest:
     """Return a copy whose spec starts with the entrypoint and ends with the templates, in the order of a run."""
-    spec = _with_keys_first(_SPEC_KEYS, names_first(workflow_template["spec"]))
+    spec = _with_keys_first(_SPEC_KEYS, move_name_keys_first(workflow_template["spec"]))
     templates = [_with_keys_first(_TEMPLATE_KEYS, template) for template in spec.pop("templates")]
     spec["templates"] = _sort_by_first_call(templates, _root_template_names(spec))
-    return {**names_first(workflow_template), "spec": spec}
+    return {**move_name_keys_first(workflow_template), "spec": spec}
 
 
 def _root_template_names(spec: Manifest) -> list[str]:
@@ -37,7 +37,7 @@ def _sort_by_first_call(templates: list[Manifest], root_names: list[str]) -> lis
     return sorted(templates, key=lambda template: positions.get(template["name"], len(positions)))
 
 
-def in_order_of(original: Any, edited: Any) -> Any:
+def copy_key_order(original: Any, edited: Any) -> Any:
     """Return a copy of `edited` whose keys are in the same order as in `original`, followed by any new keys.
 
     The user's `customize` function edits a manifest through Hera, which sorts its keys again. Restoring their order
@@ -45,10 +45,10 @@ def in_order_of(original: Any, edited: Any) -> Any:
     """
     if isinstance(edited, dict) and isinstance(original, dict):
         keys = [key for key in original | edited if key in edited]
-        return {key: in_order_of(original.get(key), edited[key]) for key in keys}
+        return {key: copy_key_order(original.get(key), edited[key]) for key in keys}
     if isinstance(edited, list) and isinstance(original, list):
-        return [in_order_of(_find_original_item(item, original), item) for item in edited]
-    return names_first(edited)
+        return [copy_key_order(_find_original_item(item, original), item) for item in edited]
+    return move_name_keys_first(edited)
 
 
 def _find_original_item(item: Any, original_items: list[Any]) -> Any:
@@ -81,12 +81,12 @@ def _called_template_names(template: Manifest) -> Iterator[str]:
             yield hook.get("template", "")
 
 
-def names_first(value: Any) -> Any:
+def move_name_keys_first(value: Any) -> Any:
     """Return a copy in which `name`, `template` and `when` are the first keys of every mapping."""
     if isinstance(value, list):
-        return [names_first(item) for item in value]
+        return [move_name_keys_first(item) for item in value]
     if isinstance(value, dict):
-        children = {key: names_first(child) for key, child in value.items()}
+        children = {key: move_name_keys_first(child) for key, child in value.items()}
         return _with_keys_first(_NAME_KEYS, children)
     return value
 

@@ -10,36 +10,38 @@ from typing import Any
 from workflows.manifests import talosctl
 from workflows.manifests.metadata import Manifest
 from workflows.site import Image, Site
-from workflows.site.storage_expansion import entries_of
-from workflows.yamls.reading import documents
+from workflows.site.storage_expansion import cluster_storage_entries
+from workflows.yamls.reading import parse_documents
 
-CONFIGURATION = "capi-rollout-kustomizeconfig.yaml"
-SECRET_GENERATOR = "capi-rollout-secret-generator.yaml"  # noqa: S105 - a file name
+CONFIGURATION_FILE = "capi-rollout-kustomizeconfig.yaml"
+SECRET_GENERATOR_FILE = "capi-rollout-secret-generator.yaml"  # noqa: S105 - a file name
 
 FILE_NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 """The kustomization file names that kustomize accepts. It rejects a folder that has more than one."""
 
 _VERSION_FIELD = re.compile(r"""(newTag|digest): *("[^"]*"|'[^']*'|[^\s#,}]+)""")
 
-TRANSFORMERS: Manifest = {
+BASE_TRANSFORMER_CONFIG: Manifest = {
     "images": [{"group": "argoproj.io", "kind": "WorkflowTemplate", "path": "spec/templates[]/script/image"}]
 }
 """Kustomize configuration that lets `images:` find the image fields in a WorkflowTemplate."""
 
 
-def transformers(site: Site) -> Manifest:
+def transformer_config(site: Site) -> Manifest:
     """Return the kustomize configuration that lets `images:` rewrite the WorkflowTemplate's images.
 
     It covers the talosctl sidecar and the storage steps if they are configured. Kustomize finds init containers by
     itself.
     """
     container_keys = []
-    if talosctl.image(site):
+    if talosctl.sidecar_image(site):
         container_keys.append("sidecars[]")
-    if any(entries_of(site, cluster) for cluster in site.clusters):
+    if any(cluster_storage_entries(site, cluster) for cluster in site.clusters):
         container_keys.append("container")
-    extra_paths = (TRANSFORMERS["images"][0] | {"path": f"spec/templates[]/{key}/image"} for key in container_keys)
-    return {"images": [*TRANSFORMERS["images"], *extra_paths]}
+    extra_paths = (
+        BASE_TRANSFORMER_CONFIG["images"][0] | {"path": f"spec/templates[]/{key}/image"} for key in container_keys
+    )
+    return {"images": [*BASE_TRANSFORMER_CONFIG["images"], *extra_paths]}
 
 
 def kustomization(*resources: str, **extra_fields: object) -> Manifest:
@@ -51,7 +53,7 @@ def kustomization(*resources: str, **extra_fields: object) -> Manifest:
     }
 
 
-def bundle(*folders: str) -> Manifest:
+def bundle_kustomization(*folders: str) -> Manifest:
     """Return a kustomization that applies these folders with their objects in file order.
 
     Kustomize's default order would apply an admission policy binding before the RolloutPermit that it needs.
@@ -59,7 +61,7 @@ def bundle(*folders: str) -> Manifest:
     return kustomization(*folders, sortOptions={"order": "fifo"})
 
 
-def component(patch: str) -> Manifest:
+def patch_component(patch: str) -> Manifest:
     """Return a kustomize Component that applies the patch file `patch`, for use under `components:`.
 
     `kustomize build` fails if the patch matches no object.
@@ -69,8 +71,10 @@ def component(patch: str) -> Manifest:
 
 def template_kustomization(site: Site, *resources: str) -> Manifest:
     """Return the WorkflowTemplate's kustomization, which pins the image and decrypts any configured secrets."""
-    generators = {"generators": [SECRET_GENERATOR]} if site.secrets else {}
-    return kustomization(*resources, **generators, configurations=[CONFIGURATION], images=[pin(site.image)])
+    generators = {"generators": [SECRET_GENERATOR_FILE]} if site.secrets else {}
+    return kustomization(
+        *resources, **generators, configurations=[CONFIGURATION_FILE], images=[build_image_entry(site.image)]
+    )
 
 
 def secret_generator(site: Site) -> Manifest:
@@ -89,7 +93,7 @@ def secret_generator(site: Site) -> Manifest:
     }
 
 
-def pin(image: Image) -> Manifest:
+def build_image_entry(image: Image) -> Manifest:
     """Return the `images:` entry, with tag and digest both in `newTag`.
 
     Renovate's kustomize manager skips an entry that has both `newTag` and `digest`.
@@ -97,15 +101,15 @@ def pin(image: Image) -> Manifest:
     return {"name": image.name, "newTag": image.pin}
 
 
-def pinned(entry: Manifest) -> str:
+def pinned_version(entry: Manifest) -> str:
     """Return the version that an `images:` entry pins, as TAG, DIGEST or TAG@DIGEST. Empty if it pins none."""
     return "@".join(str(entry[key]) for key in ("newTag", "digest") if key in entry)
 
 
-def with_pin(text: str, image: Image) -> str:
+def replace_image_pin(text: str, image: Image) -> str:
     """Return the kustomization's text with this image pinned. Everything else, including comments, is preserved."""
     lines = text.splitlines(keepends=True)
-    for entry in next(documents(text, "")).items("images"):
+    for entry in next(parse_documents(text, "")).items("images"):
         if entry.text("name") != image.name:
             continue
         # The first of these keys gets the tag and the digest. If the entry has both keys, the second is removed.
@@ -146,7 +150,7 @@ def dangling_entries(actual: Manifest, files: Collection[str]) -> Manifest:
     )
 
 
-def pins(actual: Manifest, name: str) -> list[Manifest]:
+def find_image_entries(actual: Manifest, name: str) -> list[Manifest]:
     """Return the entries under the kustomization's `images:` that have this image name."""
     images = _list_fields(actual).get("images", [])
     return [image for image in images if isinstance(image, dict) and image.get("name") == name]

@@ -5,17 +5,17 @@ Argo prefixes each name with `argo_workflows_`. A metric on a retried step would
 
 from hera.workflows.metrics import Counter, Gauge, Label
 
-FIGURES = ("replaced", "down", "acts")
+METRIC_OUTPUTS = ("replaced", "down", "acts")
 """The `report` step's output parameters that feed the Prometheus metrics: machines replaced, most machines down at
 once, and remediation actions.
 """
 
-PREFIX = "capi_rollout"
-RUNS = f"{PREFIX}_runs_total"
-MACHINES = f"{PREFIX}_machines_total"
-SECONDS = f"{PREFIX}_seconds_total"
-ACTS = f"{PREFIX}_acts_total"
-DOWN = f"{PREFIX}_down"
+METRIC_PREFIX = "capi_rollout"
+RUNS_METRIC = f"{METRIC_PREFIX}_runs_total"
+MACHINES_METRIC = f"{METRIC_PREFIX}_machines_total"
+DURATION_METRIC = f"{METRIC_PREFIX}_seconds_total"
+REMEDIATIONS_METRIC = f"{METRIC_PREFIX}_acts_total"
+MACHINES_DOWN_METRIC = f"{METRIC_PREFIX}_down"
 
 _CLUSTER_LABELS = [
     Label(key="cluster", value="{{workflow.parameters.clusterName}}"),
@@ -33,24 +33,29 @@ def _output_tag(name: str) -> str:
 
 METRICS = [
     Counter(
-        name=RUNS,
+        name=RUNS_METRIC,
         help="Runs that have ended, by exit code.",
         labels=[*_CLUSTER_LABELS, Label(key="exit_code", value="{{exitCode}}")],
         value="1",
     ),
-    Counter(name=MACHINES, help="Machines that were replaced.", labels=_CLUSTER_LABELS, value=_output_tag("replaced")),
     Counter(
-        name=SECONDS,
+        name=MACHINES_METRIC, help="Machines that were replaced.", labels=_CLUSTER_LABELS, value=_output_tag("replaced")
+    ),
+    Counter(
+        name=DURATION_METRIC,
         help="Duration of the runs in which machines were replaced.",
         labels=_CLUSTER_LABELS,
         value="{{workflow.duration}}",
         when=f"{_output_tag('replaced')} > 0",
     ),
     Counter(
-        name=ACTS, help="Reboots and deletes of stuck machines.", labels=_CLUSTER_LABELS, value=_output_tag("acts")
+        name=REMEDIATIONS_METRIC,
+        help="Reboots and deletes of stuck machines.",
+        labels=_CLUSTER_LABELS,
+        value=_output_tag("acts"),
     ),
     Gauge(
-        name=DOWN,
+        name=MACHINES_DOWN_METRIC,
         help="The most machines of one budget that were down at once in the last run.",
         labels=_CLUSTER_LABELS,
         value=_output_tag("down"),

@@ -10,30 +10,42 @@ from typing import NamedTuple
 
 from guards.kube.capi.control_planes.kubeadm import KUBEADM
 from guards.parameters import Scope
-from guards.shared.naming import CERTIFICATE_NOTICE, PATIENCE, attention_lease_name, binding_name, lease_name
-from guards.shared.suspension import WAIT
+from guards.shared.naming import (
+    CERTIFICATE_NOTICE_PERIOD,
+    WAIT_OVERDUE_AFTER,
+    attention_lease_name,
+    binding_name,
+    lease_name,
+)
+from guards.shared.suspension import WAIT_STEP
 from workflows.manifests.admission.policy import submit_command
-from workflows.manifests.metadata import Manifest, manifest, metadata
-from workflows.manifests.metrics import ACTS, DOWN, MACHINES, RUNS, SECONDS
-from workflows.manifests.sizes import ANNOTATION, numbered, packed
+from workflows.manifests.metadata import Manifest, build_manifest, build_metadata
+from workflows.manifests.metrics import (
+    DURATION_METRIC,
+    MACHINES_DOWN_METRIC,
+    MACHINES_METRIC,
+    REMEDIATIONS_METRIC,
+    RUNS_METRIC,
+)
+from workflows.manifests.sizes import MAX_OBJECT_BYTES, name_batches, split_by_size
 from workflows.site import Cluster, Site
 
 NAME = "capi-rollout"
-OBJECT = f"{NAME}-monitoring"
-ARGO = "argo_workflows_"
-IN_TRANSITION = 'capi_machine_status_phase{phase=~"Pending|Provisioning|Provisioned|Deleting"} == 1'
+MONITORING_OBJECT_NAME = f"{NAME}-monitoring"
+ARGO_PREFIX = "argo_workflows_"
+MACHINES_IN_TRANSITION = 'capi_machine_status_phase{phase=~"Pending|Provisioning|Provisioned|Deleting"} == 1'
 """PromQL for the Machines that are being provisioned or deleted."""
 LEASE_AGE = f'time() - kube_lease_renew_time{{lease=~"{lease_name(".+")}"}}'
 """PromQL for the seconds since a run last renewed its Cluster's Lease, which it does every 15 s."""
-EXPIRY = "capi_machine_status_certificatesexpirydate"
+EXPIRY_METRIC = "capi_machine_status_certificatesexpirydate"
 """The metric for the time at which a Machine's certificates expire. It is zero if the Machine reports none."""
-FAILED = f'{ARGO}{RUNS}{{exit_code!="0"}}'
-REJECTIONS = "apiserver_validating_admission_policy_check_total"
+FAILED_RUNS = f'{ARGO_PREFIX}{RUNS_METRIC}{{exit_code!="0"}}'
+REJECTIONS_METRIC = "apiserver_validating_admission_policy_check_total"
 """The API server metric that counts the writes that an admission policy has rejected, by binding.
 
 It includes the dry-run writes that test the gate.
 """
-FORBIDDEN = 'apiserver_request_total{group="cluster.x-k8s.io",resource=~"machines|machinesets",code="403"}'
+FORBIDDEN_REQUESTS = 'apiserver_request_total{group="cluster.x-k8s.io",resource=~"machines|machinesets",code="403"}'
 """PromQL selector for Machine and MachineSet requests that the API server rejected with 403.
 
 It does not count the dry-run requests that test the admission gate. It cannot be limited to one workload cluster.
@@ -48,17 +60,19 @@ def build(site: Site) -> Iterator[Manifest]:
         alerts.append(_attention_alert())
     alerts += [_held_alert(site, cluster, unless_queued) for cluster in site.enforced]
 
-    alert_batches = packed(((alert, alert) for alert in alerts), ANNOTATION)
-    for name, rules in numbered(OBJECT, alert_batches):
+    alert_batches = split_by_size(((alert, alert) for alert in alerts), MAX_OBJECT_BYTES)
+    for name, rules in name_batches(MONITORING_OBJECT_NAME, alert_batches):
         spec = {"groups": [{"name": NAME, "rules": rules}]}
-        yield manifest("monitoring.coreos.com/v1", "PrometheusRule", metadata(name, site.argo.namespace), spec=spec)
+        yield build_manifest(
+            "monitoring.coreos.com/v1", "PrometheusRule", build_metadata(name, site.argo.namespace), spec=spec
+        )
 
     dashboard = {f"{NAME}.json": json.dumps(_dashboard(), indent=1) + "\n"}
-    yield manifest("v1", "ConfigMap", _metadata(site, grafana_dashboard="1"), data=dashboard)
+    yield build_manifest("v1", "ConfigMap", _metadata(site, grafana_dashboard="1"), data=dashboard)
 
 
 def _metadata(site: Site, **labels: str) -> Manifest:
-    common = metadata(OBJECT, site.argo.namespace)
+    common = build_metadata(MONITORING_OBJECT_NAME, site.argo.namespace)
     return common | {"labels": common["labels"] | labels}
 
 
@@ -67,7 +81,7 @@ def _general_alerts() -> Iterator[Manifest]:
     yield _alert(
         "CapiRolloutUnwatched",
         expression=(
-            f"count by (namespace, cluster_name) ({IN_TRANSITION})\nunless on (namespace, cluster_name)\n{active_runs}"
+            f"count by (namespace, cluster_name) ({MACHINES_IN_TRANSITION})\nunless on (namespace, cluster_name)\n{active_runs}"
         ),
         pending_for="10m",
         summary=(
@@ -77,7 +91,7 @@ def _general_alerts() -> Iterator[Manifest]:
     )
     yield _alert(
         "CapiMachineStuck",
-        expression=IN_TRANSITION,
+        expression=MACHINES_IN_TRANSITION,
         pending_for="1h",
         summary="Machine {{ $labels.namespace }}/{{ $labels.name }} has been {{ $labels.phase }} for an hour",
         next_command="capi-rollout explain --cluster {{ $labels.cluster_name }}",
@@ -87,7 +101,7 @@ def _general_alerts() -> Iterator[Manifest]:
     yield _alert(
         "CapiCertificatesExpiring",
         expression=(
-            f"min by (namespace, cluster_name) ({EXPIRY} > 0) < time() + {int(CERTIFICATE_NOTICE.total_seconds())}"
+            f"min by (namespace, cluster_name) ({EXPIRY_METRIC} > 0) < time() + {int(CERTIFICATE_NOTICE_PERIOD.total_seconds())}"
         ),
         pending_for="10m",
         summary=(
@@ -110,7 +124,7 @@ def _general_alerts() -> Iterator[Manifest]:
     )
     yield _alert(
         "CapiRolloutMetricsMissing",
-        expression=f'count(up) unless count({{__name__=~"{ARGO}.+"}})',
+        expression=f'count(up) unless count({{__name__=~"{ARGO_PREFIX}.+"}})',
         pending_for="30m",
         summary="Prometheus does not scrape Argo's workflow-controller, so CapiRolloutFailed cannot fire",
         next_command="add a ServiceMonitor or PodMonitor for its metrics port, which uses TLS by default",
@@ -123,14 +137,14 @@ def _recent_failures_query() -> str:
     `increase` alone would miss the first failure, because the counter first appears with the value 1. So the query also
     matches new counters, but not those that only reappear after a gap in scraping.
     """
-    recent = f"last_over_time({FAILED}[1h])"
-    earlier = f"last_over_time({FAILED}[7d] offset 1h)"
-    reset = f"(last_over_time({FAILED}[7d]) unless {FAILED}) and on (job, instance) up == 1"
+    recent = f"last_over_time({FAILED_RUNS}[1h])"
+    earlier = f"last_over_time({FAILED_RUNS}[7d] offset 1h)"
+    reset = f"(last_over_time({FAILED_RUNS}[7d]) unless {FAILED_RUNS}) and on (job, instance) up == 1"
     return "\nor\n".join(
         (
-            f"increase({FAILED}[1h]) > 0",
+            f"increase({FAILED_RUNS}[1h]) > 0",
             f"({recent} unless {recent} == {earlier})",  # new, or changed during a gap
-            f"({FAILED} and count_over_time(({reset})[1h:1m]))",  # back at its old value after a controller restart
+            f"({FAILED_RUNS} and count_over_time(({reset})[1h:1m]))",  # back at its old value after a controller restart
         )
     )
 
@@ -138,7 +152,7 @@ def _recent_failures_query() -> str:
 def _attention_alert() -> Manifest:
     """Return the alert for a run that has waited too long for a failing check or for a person."""
     waiting_since = f'kube_lease_renew_time{{lease=~"{attention_lease_name(".+")}"}}'
-    is_overdue = f"time() - {waiting_since} > {int(PATIENCE.total_seconds())}"
+    is_overdue = f"time() - {waiting_since} > {int(WAIT_OVERDUE_AFTER.total_seconds())}"
     return _alert(
         "CapiRolloutNeedsAttention",
         expression=(f'label_replace({is_overdue}, "cluster_name", "$1", "lease", "{attention_lease_name("(.+)")}")'),
@@ -161,7 +175,7 @@ def _held_alert(site: Site, cluster: Cluster, unless_queued: str) -> Manifest:
     """
     namespace = cluster.namespace
     name = cluster.name
-    rejections = f'{REJECTIONS}{{policy_binding="{binding_name(namespace, name)}",enforcement_action="deny"}}'
+    rejections = f'{REJECTIONS_METRIC}{{policy_binding="{binding_name(namespace, name)}",enforcement_action="deny"}}'
     renewal_time = f'kube_lease_renew_time{{namespace="{namespace}",lease="{lease_name(name)}"}}'
     expiry = _expiry_suffix(f'"{namespace}" "{name}"') if site.provider_of(cluster) == KUBEADM.provider else ""
 
@@ -169,7 +183,7 @@ def _held_alert(site: Site, cluster: Cluster, unless_queued: str) -> Manifest:
         "CapiRolloutHeld",
         expression=(
             f"sum(increase({rejections}[20m])) > 0\n"
-            f"and sum(increase({FORBIDDEN}[20m])) > 0\n"
+            f"and sum(increase({FORBIDDEN_REQUESTS}[20m])) > 0\n"
             f"unless on () time() - {renewal_time} < 300{unless_queued}"
         ),
         pending_for="25m",
@@ -184,7 +198,7 @@ def _expiry_suffix(cluster: str) -> str:
 
     `cluster` is Go template text for a namespace and a name, such as `"default" "homelab"`.
     """
-    query = f'printf "min({EXPIRY}{{namespace=%q,cluster_name=%q}} > 0)" {cluster} | query'
+    query = f'printf "min({EXPIRY_METRIC}{{namespace=%q,cluster_name=%q}} > 0)" {cluster} | query'
     return "{{ with " + query + " }}; its certificates expire at {{ . | first | value | humanizeTimestamp }}{{ end }}"
 
 
@@ -210,7 +224,7 @@ def _waiting_leases(site: Site) -> str:
     holder (NAMESPACE/WORKFLOW/UID) and the pod's name (WORKFLOW-TEMPLATE-HASH).
     """
     namespace = site.argo.namespace
-    pod = f"(.+)-{WAIT}-[0-9]+"
+    pod = f"(.+)-{WAIT_STEP}-[0-9]+"
     holders = f'kube_lease_owner{{lease=~"{lease_name(".+")}"}}'
     pods = f'kube_pod_status_phase{{namespace="{namespace}",pod=~"{pod}",phase="Running"}} == 1'
     return (
@@ -240,18 +254,23 @@ class _Panel(NamedTuple):
 PANELS = (
     _Panel(
         "Machines that come or go",
-        query=f"count by (cluster_name, phase) ({IN_TRANSITION})",
+        query=f"count by (cluster_name, phase) ({MACHINES_IN_TRANSITION})",
         legend="{{cluster_name}} {{phase}}",
     ),
     _Panel("Since a run has looked", query=LEASE_AGE, legend="{{lease}}", unit="s"),
     _Panel(
         "Runs by exit code",
-        query=f"sum by (cluster, exit_code) ({ARGO}{RUNS})",
+        query=f"sum by (cluster, exit_code) ({ARGO_PREFIX}{RUNS_METRIC})",
         legend="{{cluster}} exit {{exit_code}}",
     ),
-    _Panel("Time for one machine", query=f"{ARGO}{SECONDS} / ({ARGO}{MACHINES} > 0)", legend="{{cluster}}", unit="s"),
-    _Panel("Most machines down at once", query=f"{ARGO}{DOWN}", legend="{{cluster}}"),
-    _Panel("Reboots and deletes", query=f"{ARGO}{ACTS}", legend="{{cluster}}"),
+    _Panel(
+        "Time for one machine",
+        query=f"{ARGO_PREFIX}{DURATION_METRIC} / ({ARGO_PREFIX}{MACHINES_METRIC} > 0)",
+        legend="{{cluster}}",
+        unit="s",
+    ),
+    _Panel("Most machines down at once", query=f"{ARGO_PREFIX}{MACHINES_DOWN_METRIC}", legend="{{cluster}}"),
+    _Panel("Reboots and deletes", query=f"{ARGO_PREFIX}{REMEDIATIONS_METRIC}", legend="{{cluster}}"),
 )
 
 

@@ -7,23 +7,23 @@ explicit value, even if that is Argo's own default. `doctor` reports the default
 from datetime import timedelta
 
 from guards.shared.durations import format_duration
-from guards.shared.naming import MARK
+from guards.shared.naming import KEY_PREFIX
 from workflows.manifests.metadata import Manifest
 
-UNLIMITED = timedelta(days=365)
+UNLIMITED_DURATION = timedelta(days=365)
 """A timeout that stands for "unlimited", which Argo cannot express.
 
 It equals the longest allowed `argo.deadline`, so the Workflow's own deadline always comes first.
 """
 
-NO_POD = {"matchLabels": {f"{MARK}pod-gc": "true"}}
+NO_POD_SELECTOR = {"matchLabels": {f"{KEY_PREFIX}pod-gc": "true"}}
 """A label selector that matches no pod of a run.
 
 It disables Argo's pod garbage collection, because `podGC.strategy` has no value for "never".
 """
 
 
-def pinned(template: Manifest, retention: timedelta) -> Manifest:
+def pin_workflow_defaults(template: Manifest, retention: timedelta) -> Manifest:
     """Return the WorkflowTemplate with explicit values for the fields that `workflowDefaults` could set.
 
     `retention` is how long a finished Workflow and its pods are retained.
@@ -32,9 +32,9 @@ def pinned(template: Manifest, retention: timedelta) -> Manifest:
     seconds = int(retention.total_seconds())
     explicit_fields: Manifest = {
         "ttlStrategy": {f"secondsAfter{phase}": seconds for phase in ("Completion", "Success", "Failure")},
-        "podGC": {"labelSelector": NO_POD},
+        "podGC": {"labelSelector": NO_POD_SELECTOR},
         "automountServiceAccountToken": True,
-        "templates": [pinned_step(step, spec["serviceAccountName"]) for step in spec["templates"]],
+        "templates": [pin_step_defaults(step, spec["serviceAccountName"]) for step in spec["templates"]],
     }
 
     if exit_hook := spec.get("hooks", {}).get("exit"):
@@ -44,7 +44,7 @@ def pinned(template: Manifest, retention: timedelta) -> Manifest:
     return template | {"spec": spec | explicit_fields}
 
 
-def pinned_step(step: Manifest, account: str) -> Manifest:
+def pin_step_defaults(step: Manifest, account: str) -> Manifest:
     """Return the Argo template with its timeouts, retries and similar fields set explicitly.
 
     Otherwise `templateDefaults` or a Workflow-level `retryStrategy` could fill in these fields and change how the step
@@ -62,7 +62,7 @@ def pinned_step(step: Manifest, account: str) -> Manifest:
         "serviceAccountName": step.get("serviceAccountName", account),
         "automountServiceAccountToken": True,
         "daemon": False,
-        "timeout": format_duration(UNLIMITED),
-        "activeDeadlineSeconds": str(int(UNLIMITED.total_seconds())),
-        "retryStrategy": retry | {"backoff": retry["backoff"] | {"maxDuration": format_duration(UNLIMITED)}},
+        "timeout": format_duration(UNLIMITED_DURATION),
+        "activeDeadlineSeconds": str(int(UNLIMITED_DURATION.total_seconds())),
+        "retryStrategy": retry | {"backoff": retry["backoff"] | {"maxDuration": format_duration(UNLIMITED_DURATION)}},
     }

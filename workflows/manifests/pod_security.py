@@ -2,15 +2,15 @@
 
 from workflows.manifests.metadata import Manifest
 
-USER = 65532
+NON_ROOT_UID = 65532
 """The user and group ID of our pods. The images of Argo's executor and of Argo Events do not set one."""
 
 
-def pod_context() -> Manifest:
-    user = {"runAsUser": USER, "runAsGroup": USER, "fsGroup": USER}
+def restricted_pod_context() -> Manifest:
+    user = {"runAsUser": NON_ROOT_UID, "runAsGroup": NON_ROOT_UID, "fsGroup": NON_ROOT_UID}
     return {"runAsNonRoot": True, **user, "seccompProfile": {"type": "RuntimeDefault"}}
 
 
-def container_context() -> Manifest:
+def restricted_container_context() -> Manifest:
     """Return the two settings that a container cannot inherit from its pod."""
     return {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}

@@ -10,38 +10,45 @@ from typing import NamedTuple
 
 from guards.kube.access import (
     BACKSTOP_RUN_RULES,
-    CAUSE_RULES,
     DRILL_RULES,
     EVENT_SOURCE_VERBS,
     GUARDS_RULES,
     HOOK_RULES,
     LEASE,
+    POD_EVENT_RULES,
     ROLLOUT_PERMIT,
     RUN_RULES,
     SENSOR_RULES,
     SUBMITTER_RULES,
     Kind,
-    Rule,
+    RbacRule,
     backstop_rules,
     cluster_rules,
-    read_only,
     rules_for,
+    select_read_only_rules,
 )
 from guards.kube.argo.applied import CONFIG_MAP
-from guards.shared.naming import GUARDS, SUBMITTER, attention_lease_name, lease_name, permit_name, settings_name
+from guards.shared.naming import (
+    GUARDS_ACCOUNT,
+    SUBMITTER_ACCOUNT,
+    attention_lease_name,
+    lease_name,
+    permit_name,
+    settings_name,
+)
 from workflows.manifests import checks, preconditions, settings, talosctl
 from workflows.manifests.metadata import (
-    BACKSTOP,
-    DRILLER,
-    EVENT_SOURCE,
-    REMEDIATOR,
-    RUNNER,
-    SENSOR,
+    BACKSTOP_NAME,
+    DRILL_ACCOUNT,
+    EVENT_SOURCE_ACCOUNT,
+    REMEDIATOR_ACCOUNT,
+    RUNNER_ACCOUNT,
+    SENSOR_ACCOUNT,
     Manifest,
-    manifest,
-    metadata,
+    build_manifest,
+    build_metadata,
 )
-from workflows.manifests.sizes import batches, numbered
+from workflows.manifests.sizes import name_batches, split_by_count
 from workflows.site import Site
 from workflows.site.hooks import HOOK_ACCOUNT
 
@@ -63,7 +70,7 @@ class BoundRole(NamedTuple):
     name: str
     namespace: str
     """Empty for a ClusterRole."""
-    rules: tuple[Rule, ...]
+    rules: tuple[RbacRule, ...]
     accounts: tuple[str, ...]
 
 
@@ -71,11 +78,11 @@ def build(site: Site) -> list[Manifest]:
     """Return the objects of rbac.yaml: the ServiceAccounts first, then the Roles and their bindings."""
     accounts: list[str] = []
     roles: list[Manifest] = []
-    for role in grants(site):
+    for role in list_bound_roles(site):
         accounts += role.accounts
         roles += _role_and_binding(site, role)
 
-    generated_accounts = [account for account in dict.fromkeys(accounts) if account not in users_accounts(site)]
+    generated_accounts = [account for account in dict.fromkeys(accounts) if account not in user_managed_accounts(site)]
     return [*(_service_account(site, account) for account in generated_accounts), *roles]
 
 
@@ -84,44 +91,46 @@ def _service_account(site: Site, name: str) -> Manifest:
 
     Kubernetes gives them to each of the account's pods that names none, such as a step of a user's Workflow.
     """
-    account = manifest("v1", "ServiceAccount", metadata(name, namespace_of(site, name)))
+    account = build_manifest("v1", "ServiceAccount", build_metadata(name, account_namespace(site, name)))
     secrets = site.pod_template.image_pull_secrets
-    if secrets and name not in (SENSOR, EVENT_SOURCE):  # those two run the image of Argo Events
+    if secrets and name not in (SENSOR_ACCOUNT, EVENT_SOURCE_ACCOUNT):  # those two run the image of Argo Events
         account["imagePullSecrets"] = [{"name": secret.name} for secret in secrets]
     return account
 
 
-def namespace_of(site: Site, account: str) -> str:
+def account_namespace(site: Site, account: str) -> str:
     """Return the namespace of a ServiceAccount, which is that of its pods."""
-    return site.trigger_namespace if account in (SENSOR, EVENT_SOURCE) else site.argo.namespace
+    return site.trigger_namespace if account in (SENSOR_ACCOUNT, EVENT_SOURCE_ACCOUNT) else site.argo.namespace
 
 
-def users_accounts(site: Site) -> tuple[str, ...]:
+def user_managed_accounts(site: Site) -> tuple[str, ...]:
     """Return the hook ServiceAccounts that the user must create. `export` generates only their RoleBinding."""
-    generated = (HOOK_ACCOUNT, GUARDS) if "guards" in site.service_accounts else (HOOK_ACCOUNT,)
+    generated = (HOOK_ACCOUNT, GUARDS_ACCOUNT) if "guards" in site.service_accounts else (HOOK_ACCOUNT,)
     return tuple(account for account in site.hook_accounts if account not in generated)
 
 
-def grants(site: Site) -> Iterator[BoundRole]:
+def list_bound_roles(site: Site) -> Iterator[BoundRole]:
     """Yield every exported Role with the ServiceAccounts bound to it."""
-    step_accounts = (RUNNER, REMEDIATOR) if site.remediation.enabled else (RUNNER,)
-    run_rules: tuple[Rule, ...] = RUN_RULES
-    if site.has_hooks or talosctl.image(site):
-        run_rules += CAUSE_RULES
+    step_accounts = (RUNNER_ACCOUNT, REMEDIATOR_ACCOUNT) if site.remediation.enabled else (RUNNER_ACCOUNT,)
+    run_rules: tuple[RbacRule, ...] = RUN_RULES
+    if site.has_hooks or talosctl.sidecar_image(site):
+        run_rules += POD_EVENT_RULES
     yield BoundRole(RUN_ROLE, site.argo.namespace, run_rules, accounts=step_accounts)
     if site.has_hooks:
-        yield BoundRole(HOOK_ACCOUNT, site.argo.namespace, HOOK_RULES, accounts=(HOOK_ACCOUNT, *users_accounts(site)))
+        yield BoundRole(
+            HOOK_ACCOUNT, site.argo.namespace, HOOK_RULES, accounts=(HOOK_ACCOUNT, *user_managed_accounts(site))
+        )
 
-    readers = (*step_accounts, DRILLER)
-    for namespace, rules in checks.rules(site).items():
-        yield BoundRole(checks.ROLE, namespace, rules, accounts=readers)
-    for namespace, rules in preconditions.rules(site).items():
-        yield BoundRole(preconditions.ROLE, namespace, rules, accounts=readers)
+    readers = (*step_accounts, DRILL_ACCOUNT)
+    for namespace, rules in checks.rbac_rules_by_namespace(site).items():
+        yield BoundRole(checks.ROLE_NAME, namespace, rules, accounts=readers)
+    for namespace, rules in preconditions.rbac_rules_by_namespace(site).items():
+        yield BoundRole(preconditions.ROLE_NAME, namespace, rules, accounts=readers)
 
     for namespace in site.namespaces:
         yield from _step_roles(site, namespace, step_accounts)
         yield from _trigger_roles(site, namespace)
-    yield BoundRole(f"{DRILLER}-run", site.argo.namespace, DRILL_RULES, accounts=(DRILLER,))
+    yield BoundRole(f"{DRILL_ACCOUNT}-run", site.argo.namespace, DRILL_RULES, accounts=(DRILL_ACCOUNT,))
     yield from _optional_account_roles(site)
 
 
@@ -133,8 +142,8 @@ def _step_roles(site: Site, namespace: str, accounts: tuple[str, ...]) -> Iterat
     machine_resources = tuple(dict.fromkeys((kind.group, kind.plural) for kind in site.infrastructure_in(namespace)))
 
     for account in accounts:
-        is_remediator = account == REMEDIATOR
-        for name, clusters in numbered(account, batches(site.clusters_in(namespace), CLUSTERS_PER_ROLE)):
+        is_remediator = account == REMEDIATOR_ACCOUNT
+        for name, clusters in name_batches(account, split_by_count(site.clusters_in(namespace), CLUSTERS_PER_ROLE)):
             enforced = [cluster for cluster in clusters if site.enforces(cluster)]
             leases = tuple(lease_name(cluster.name) for cluster in clusters)
             leases += tuple(attention_lease_name(cluster.name) for cluster in enforced)
@@ -144,10 +153,10 @@ def _step_roles(site: Site, namespace: str, accounts: tuple[str, ...]) -> Iterat
             )
             yield BoundRole(name, namespace, rules, accounts=(account,))
 
-    drill_rules = read_only(cluster_rules(machine_resources, (), providers=provider_kinds))
+    drill_rules = select_read_only_rules(cluster_rules(machine_resources, (), providers=provider_kinds))
     if any(map(site.enforces, site.clusters_in(namespace))):
         drill_rules += rules_for((ROLLOUT_PERMIT,), ("get",))
-    yield BoundRole(DRILLER, namespace, drill_rules, accounts=(DRILLER,))
+    yield BoundRole(DRILL_ACCOUNT, namespace, drill_rules, accounts=(DRILL_ACCOUNT,))
 
 
 def _trigger_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
@@ -155,7 +164,10 @@ def _trigger_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
     control_planes = tuple(adapter.kind for adapter in site.adapters_in(namespace))
     if control_planes and site.events.enabled:
         yield BoundRole(
-            EVENT_SOURCE, namespace, rules_for(control_planes, EVENT_SOURCE_VERBS), accounts=(EVENT_SOURCE,)
+            EVENT_SOURCE_ACCOUNT,
+            namespace,
+            rules_for(control_planes, EVENT_SOURCE_VERBS),
+            accounts=(EVENT_SOURCE_ACCOUNT,),
         )
     if site.backstop:
         yield from _backstop_roles(site, namespace)
@@ -168,57 +180,61 @@ def _backstop_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
         if adapter.compares_origins:
             provider_kinds += site.infrastructure_in(namespace)
 
-    for name, clusters in numbered(BACKSTOP, batches(site.clusters_in(namespace), CLUSTERS_PER_ROLE)):
+    for name, clusters in name_batches(BACKSTOP_NAME, split_by_count(site.clusters_in(namespace), CLUSTERS_PER_ROLE)):
         leases = tuple(lease_name(cluster.name) for cluster in clusters)
         permits = tuple(permit_name(cluster.name) for cluster in clusters if site.enforces(cluster))
-        yield BoundRole(name, namespace, backstop_rules(tuple(provider_kinds), leases, permits), accounts=(BACKSTOP,))
+        yield BoundRole(
+            name, namespace, backstop_rules(tuple(provider_kinds), leases, permits), accounts=(BACKSTOP_NAME,)
+        )
 
 
 def _optional_account_roles(site: Site) -> Iterator[BoundRole]:
     """Yield the Roles of the ServiceAccounts that exist only if the config file enables them."""
     if site.has_trigger:
-        yield BoundRole(SENSOR, site.argo.namespace, SENSOR_RULES, accounts=(SENSOR,))
+        yield BoundRole(SENSOR_ACCOUNT, site.argo.namespace, SENSOR_RULES, accounts=(SENSOR_ACCOUNT,))
     if site.backstop:
-        yield BoundRole(f"{BACKSTOP}-run", site.argo.namespace, BACKSTOP_RUN_RULES, accounts=(BACKSTOP,))
-        yield from _settings_roles(site, BACKSTOP)
+        yield BoundRole(f"{BACKSTOP_NAME}-run", site.argo.namespace, BACKSTOP_RUN_RULES, accounts=(BACKSTOP_NAME,))
+        yield from _settings_roles(site, BACKSTOP_NAME)
     if "submitter" in site.service_accounts:
-        yield BoundRole(SUBMITTER, site.argo.namespace, SUBMITTER_RULES, accounts=(SUBMITTER,))
+        yield BoundRole(SUBMITTER_ACCOUNT, site.argo.namespace, SUBMITTER_RULES, accounts=(SUBMITTER_ACCOUNT,))
     if "guards" in site.service_accounts:
         yield from _guard_roles(site)
 
 
 def _settings_roles(site: Site, account: str) -> Iterator[BoundRole]:
     """Yield the Roles that let an account read the clusters' settings ConfigMaps, if those are exported."""
-    if settings.are_separate(site):
-        for name, clusters in numbered(f"{account}-settings", batches(site.clusters, CLUSTERS_PER_ROLE)):
+    if settings.needs_config_maps(site):
+        for name, clusters in name_batches(f"{account}-settings", split_by_count(site.clusters, CLUSTERS_PER_ROLE)):
             names = tuple(settings_name(cluster.namespace, cluster.name) for cluster in clusters)
             yield BoundRole(
-                name, site.argo.namespace, (Rule("", (CONFIG_MAP.plural,), ("get",), names),), accounts=(account,)
+                name, site.argo.namespace, (RbacRule("", (CONFIG_MAP.plural,), ("get",), names),), accounts=(account,)
             )
 
 
 def _guard_roles(site: Site) -> Iterator[BoundRole]:
     """Yield the Roles of the account for the public guards. Its only write is the task result that every pod needs."""
-    yield BoundRole(f"{GUARDS}-run", site.argo.namespace, GUARDS_RULES, accounts=(GUARDS,))
-    yield from _settings_roles(site, GUARDS)
+    yield BoundRole(f"{GUARDS_ACCOUNT}-run", site.argo.namespace, GUARDS_RULES, accounts=(GUARDS_ACCOUNT,))
+    yield from _settings_roles(site, GUARDS_ACCOUNT)
     for namespace in site.namespaces:
         machine_resources = tuple(
             dict.fromkeys((kind.group, kind.plural) for kind in site.infrastructure_in(namespace))
         )
         provider_kinds = tuple(chain.from_iterable(adapter.granted for adapter in site.adapters_in(namespace)))
-        read_rules = read_only(cluster_rules(machine_resources, (), providers=provider_kinds))
+        read_rules = select_read_only_rules(cluster_rules(machine_resources, (), providers=provider_kinds))
 
-        for name, clusters in numbered(GUARDS, batches(site.clusters_in(namespace), CLUSTERS_PER_ROLE)):
+        for name, clusters in name_batches(
+            GUARDS_ACCOUNT, split_by_count(site.clusters_in(namespace), CLUSTERS_PER_ROLE)
+        ):
             rules = list(read_rules)
             leases = tuple(lease_name(cluster.name) for cluster in clusters)
-            rules.append(Rule(LEASE.group, (LEASE.plural,), ("get",), leases))
+            rules.append(RbacRule(LEASE.group, (LEASE.plural,), ("get",), leases))
             enforced = [cluster for cluster in clusters if site.enforces(cluster)]
             if permits := tuple(permit_name(cluster.name) for cluster in enforced):
-                rules.append(Rule(ROLLOUT_PERMIT.group, (ROLLOUT_PERMIT.plural,), ("get",), permits))
+                rules.append(RbacRule(ROLLOUT_PERMIT.group, (ROLLOUT_PERMIT.plural,), ("get",), permits))
             if site.preconditions.references:
                 for cluster in enforced:
                     rules += preconditions.template_rules(site, cluster)
-            yield BoundRole(name, namespace, tuple(dict.fromkeys(rules)), accounts=(GUARDS,))
+            yield BoundRole(name, namespace, tuple(dict.fromkeys(rules)), accounts=(GUARDS_ACCOUNT,))
 
 
 def _role_and_binding(site: Site, bound_role: BoundRole) -> tuple[Manifest, Manifest]:
@@ -228,22 +244,22 @@ def _role_and_binding(site: Site, bound_role: BoundRole) -> tuple[Manifest, Mani
         # Several installations can share a management cluster, so a ClusterRole's name includes the run namespace.
         name = f"{name}.{site.argo.namespace}"
 
-    role = manifest(
-        f"{_RBAC_GROUP}/v1", kind, metadata(name, namespace), rules=[_rule_manifest(rule) for rule in rules]
+    role = build_manifest(
+        f"{_RBAC_GROUP}/v1", kind, build_metadata(name, namespace), rules=[_rule_manifest(rule) for rule in rules]
     )
-    binding = manifest(
+    binding = build_manifest(
         f"{_RBAC_GROUP}/v1",
         f"{kind}Binding",
-        metadata(name, namespace),
+        build_metadata(name, namespace),
         roleRef={"apiGroup": _RBAC_GROUP, "kind": kind, "name": name},
         subjects=[
-            {"kind": "ServiceAccount", "name": subject, "namespace": namespace_of(site, subject)}
+            {"kind": "ServiceAccount", "name": subject, "namespace": account_namespace(site, subject)}
             for subject in accounts
         ],
     )
     return role, binding
 
 
-def _rule_manifest(rule: Rule) -> Manifest:
+def _rule_manifest(rule: RbacRule) -> Manifest:
     names = {"resourceNames": list(rule.names)} if rule.names else {}
     return {"apiGroups": [rule.group], "resources": list(rule.resources), **names, "verbs": list(rule.verbs)}

@@ -4,15 +4,15 @@ A value in the cluster's entry in rollout.yaml comes first, then a value at the 
 built-in default.
 """
 
-from guards.parameters import ASKED, DEFAULT_REMEDIATIONS, ParameterSpec
-from workflows.manifests.settings_text import as_yaml
+from guards.parameters import DEFAULT_REMEDIATIONS, USER_PARAMETER_SPECS, ParameterSpec
+from workflows.manifests.settings_text import format_settings
 from workflows.site import Notification, Site
 
 ALL_CLUSTERS = ""
 """The key of the values that apply to every cluster, in a mapping whose other keys are NAMESPACE/NAME."""
 
 
-def default_of(site: Site, spec: ParameterSpec) -> str | None:
+def parameter_default(site: Site, spec: ParameterSpec) -> str | None:
     """Return the parameter's default for clusters without their own value, or None if each run must supply it."""
     builtin_default = spec.default
     if spec.name == "maxRemediations" and site.remediation.enabled:
@@ -28,7 +28,7 @@ def varies_by_cluster(site: Site, spec: ParameterSpec) -> bool:
     return any(spec.name in site.asked_parameters(cluster) for cluster in site.clusters)
 
 
-def site_values(site: Site) -> str:
+def format_site_values(site: Site) -> str:
     """Return the run parameters that the config file sets, as YAML for the step input `siteValues`.
 
     The steps use these values for the parameters that a run leaves unset. The text is empty if there are none.
@@ -41,12 +41,14 @@ def site_values(site: Site) -> str:
     for cluster in site.clusters:
         if site.soak and not cluster.soak:
             clusters_with_site_soak.add(f"{cluster.namespace}/{cluster.name}")
-    return as_yaml(values, clusters_with_site_soak)
+    return format_settings(values, clusters_with_site_soak)
 
 
-def values_of_all(site: Site) -> dict[str, str]:
+def site_wide_values(site: Site) -> dict[str, str]:
     """Return the run parameter values that apply unless a cluster has its own."""
-    fallbacks = {spec.name: default_of(site, spec) or "" for spec in ASKED if varies_by_cluster(site, spec)}
+    fallbacks = {
+        spec.name: parameter_default(site, spec) or "" for spec in USER_PARAMETER_SPECS if varies_by_cluster(site, spec)
+    }
     defaults = fallbacks | _notify_parameters(site.notify) | site.windows_of_runs
     if site.waits:  # the steps then apply the deadline, because Argo would also count deliberate waits
         defaults["deadline"] = site.argo.deadline
@@ -58,7 +60,7 @@ def values_by_cluster(site: Site) -> dict[str, dict[str, str]]:
 
     The key ALL_CLUSTERS holds the defaults for all clusters.
     """
-    by_cluster = {ALL_CLUSTERS: values_of_all(site)}
+    by_cluster = {ALL_CLUSTERS: site_wide_values(site)}
     for cluster in site.clusters:
         if values := site.own_parameters(cluster) | _notify_parameters(cluster.notify):
             by_cluster[f"{cluster.namespace}/{cluster.name}"] = values

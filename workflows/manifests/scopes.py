@@ -12,35 +12,48 @@ from hera.workflows import models
 
 from guards.parameters import SCOPES
 from guards.shared import suspension
-from guards.shared.hooks import CALL
-from guards.shared.semaphore import ENFORCED, LIMIT, QUEUE, SEMAPHORE
-from guards.shared.stages import ROUNDS
+from guards.shared.hooks import CALL_PARAMETER
+from guards.shared.semaphore import ENFORCED_OUTPUT, QUEUE_TEMPLATE, SEMAPHORE_CONFIG_MAP, SEMAPHORE_KEY
+from guards.shared.stages import ROUNDS_TEMPLATE
 from guards.shared.suspension import (
-    APPROVAL,
-    CONTINUE,
+    APPROVAL_TEMPLATE,
+    CONTINUE_STEP,
     INDEFINITE,
-    KEY,
-    REASON,
-    RELEASED,
-    SUSPEND,
-    TITLE,
-    WAIT,
-    WAITING,
+    KEY_OUTPUT,
+    REASON_OUTPUT,
+    RELEASED_OUTPUT,
+    SUSPEND_OUTPUT,
+    TITLE_OUTPUT,
+    WAIT_STEP,
+    WAITING_TEMPLATE,
 )
-from workflows.manifests.expressions import all_of, as_tag, forwarded, inputs, output_of, outputs
+from workflows.manifests.expressions import (
+    all_of,
+    expression_outputs,
+    expression_tag,
+    forward_inputs,
+    required_inputs,
+    step_output,
+)
 from workflows.manifests.isolated import Script, Step, Steps, Suspend
-from workflows.manifests.rounds import rounds
-from workflows.manifests.steps import EXPECTS_MORE, output, step, summary, timeline
+from workflows.manifests.rounds import build_rounds_template
+from workflows.manifests.steps import (
+    INITIAL_PROGRESS,
+    build_step_template,
+    file_output,
+    summary_output,
+    timeline_output,
+)
 from workflows.site import Site
 
-AGAIN = "again"
+RESTARTED_INPUT = "again"
 """The input that is true if a scope's template restarts after a wait, such as for an approval."""
-DECISION = "decision"
+DECISION_OUTPUT = "decision"
 """The output that tells the Workflow whether to continue the rollout. The value `roll` means yes."""
 
 
 @dataclass(frozen=True)
-class Shared:
+class SharedTemplates:
     """The Argo templates that the control-plane rollout and the worker rollout both call."""
 
     preflight: Script
@@ -48,43 +61,47 @@ class Shared:
     waiting: Steps | None
 
 
-def preflight(site: Site, *, tries_hooks: bool) -> Script:
+def build_preflight(site: Site, *, tries_hooks: bool) -> Script:
     """Return the Argo template of the step that decides whether the run may start.
 
     With `tries_hooks`, the step also outputs which hooks get a trial before the first permit.
     """
-    results = [output(DECISION, default="unknown")]
+    results = [file_output(DECISION_OUTPUT, default="unknown")]
     if site.enforced:
-        results.append(output(ENFORCED, default="1"))
+        results.append(file_output(ENFORCED_OUTPUT, default="1"))
     if tries_hooks:
         # If the step image does not write this output, the non-empty default fails the trials instead of skipping them.
-        results.append(output(CALL, default="e30="))  # base64 of {}
-    return step(site, "preflight", *results, summary(), timeline(), notifies=False, **EXPECTS_MORE)
+        results.append(file_output(CALL_PARAMETER, default="e30="))  # base64 of {}
+    return build_step_template(
+        site, "preflight", *results, summary_output(), timeline_output(), notifies=False, **INITIAL_PROGRESS
+    )
 
 
-def supervised(site: Site, preflight_template: Script) -> Sequence[Script | Steps]:
+def build_scope_templates(site: Site, preflight_template: Script) -> Sequence[Script | Steps]:
     """Return the two Argo templates that roll out the control plane and the workers, in that order.
 
     Each is a single monitoring pod in watch mode. Enforce mode adds a group of steps for each replaced machine.
     """
 
     def build_supervisor(name: str) -> Script:
-        wait_outputs = [output(key, default="") for key in suspension.OUTPUTS if site.suspends]
-        return step(site, name, summary(), timeline(), *wait_outputs, may_remediate=True, **EXPECTS_MORE)
+        wait_outputs = [file_output(key, default="") for key in suspension.SUSPENSION_OUTPUTS if site.suspends]
+        return build_step_template(
+            site, name, summary_output(), timeline_output(), *wait_outputs, may_remediate=True, **INITIAL_PROGRESS
+        )
 
     supervisors = [build_supervisor(name) for name in SCOPES]
     if not site.enforced:
         return supervisors
 
-    shared = Shared(
+    shared = SharedTemplates(
         preflight=preflight_template,
-        rounds=rounds(site),
+        rounds=build_rounds_template(site),
         waiting=_build_wait_template(site) if site.suspends else None,
     )
     return [_build_scope_template(site, template, shared) for template in supervisors]
 
 
-def _build_scope_template(site: Site, supervisor: Script, shared: Shared) -> Steps:
+def _build_scope_template(site: Site, supervisor: Script, shared: SharedTemplates) -> Steps:
     """Return the Argo template that rolls out either the control plane or the workers.
 
     `supervisor` is the step that monitors that rollout and grants its permits. If the run is suspended, for example for
@@ -95,15 +112,21 @@ def _build_scope_template(site: Site, supervisor: Script, shared: Shared) -> Ste
         return supervision
 
     name = f"roll-{supervisor.name}"
-    work_step = QUEUE if site.max_concurrent_clusters else "roll"
-    decision = _decision_expression(CONTINUE, WAIT, work_step) if shared.waiting else _decision_expression(work_step)
+    work_step = QUEUE_TEMPLATE if site.max_concurrent_clusters else "roll"
+    decision = (
+        _decision_expression(CONTINUE_STEP, WAIT_STEP, work_step) if shared.waiting else _decision_expression(work_step)
+    )
 
-    with Steps(name=name, inputs=inputs(ENFORCED, AGAIN), outputs=outputs(decision=decision)) as roll:
+    with Steps(
+        name=name,
+        inputs=required_inputs(ENFORCED_OUTPUT, RESTARTED_INPUT),
+        outputs=expression_outputs(decision=decision),
+    ) as roll:
         with roll.parallel():
             Step(
                 name=work_step,
                 template=supervision,
-                arguments=forwarded(ENFORCED, AGAIN),
+                arguments=forward_inputs(ENFORCED_OUTPUT, RESTARTED_INPUT),
                 when=_mode_condition(site, enforced=True),
             )
             if site.max_concurrent_clusters:  # watch mode cannot hold a rollout, so it must not queue
@@ -111,18 +134,20 @@ def _build_scope_template(site: Site, supervisor: Script, shared: Shared) -> Ste
 
         # If the supervisor has asked for a wait, the run waits, and this template then calls itself.
         if shared.waiting:
-            request = {key: as_tag(output_of(work_step, key)) for key in suspension.OUTPUTS}
+            request = {key: expression_tag(step_output(work_step, key)) for key in suspension.SUSPENSION_OUTPUTS}
             Step(
-                name=WAIT,
+                name=WAIT_STEP,
                 template=shared.waiting,
                 arguments=request | {"id": f"{{{{steps.{work_step}.id}}}}"},
-                when=as_tag(f"({output_of(work_step, SUSPEND)}) != ''"),
+                when=expression_tag(f"({step_output(work_step, SUSPEND_OUTPUT)}) != ''"),
             )
             Step(
-                name=CONTINUE,
+                name=CONTINUE_STEP,
                 template=name,
-                arguments=forwarded(ENFORCED) | {AGAIN: "true"},
-                when=as_tag(f"steps.{WAIT}.status == 'Succeeded' && ({output_of(WAIT, DECISION)}) == 'roll'"),
+                arguments=forward_inputs(ENFORCED_OUTPUT) | {RESTARTED_INPUT: "true"},
+                when=expression_tag(
+                    f"steps.{WAIT_STEP}.status == 'Succeeded' && ({step_output(WAIT_STEP, DECISION_OUTPUT)}) == 'roll'"
+                ),
             )
     return roll
 
@@ -130,7 +155,7 @@ def _build_scope_template(site: Site, supervisor: Script, shared: Shared) -> Ste
 def _mode_condition(site: Site, *, enforced: bool) -> str | None:
     """Return the `when` condition for enforce mode or watch mode. Without a queue, both take the same step."""
     comparison = "!=" if enforced else "=="
-    return f"'{{{{inputs.parameters.{ENFORCED}}}}}' {comparison} '0'" if site.max_concurrent_clusters else None
+    return f"'{{{{inputs.parameters.{ENFORCED_OUTPUT}}}}}' {comparison} '0'" if site.max_concurrent_clusters else None
 
 
 def _decision_expression(*steps: str) -> str:
@@ -141,14 +166,14 @@ def _decision_expression(*steps: str) -> str:
     if not steps:
         return "'roll'"
     if len(steps) == 1:
-        return f"steps['{steps[0]}'].status == 'Succeeded' ? ({output_of(steps[0], DECISION)}) : 'roll'"
+        return f"steps['{steps[0]}'].status == 'Succeeded' ? ({step_output(steps[0], DECISION_OUTPUT)}) : 'roll'"
     return (
         f"let done = find({list(map(str, steps))}, steps[#].status == 'Succeeded');\n"
-        f"done == nil ? 'roll' : (steps[done].outputs?.parameters?.{DECISION} ?? '')"
+        f"done == nil ? 'roll' : (steps[done].outputs?.parameters?.{DECISION_OUTPUT} ?? '')"
     )
 
 
-def _build_supervision_template(site: Site, supervisor: Script, shared: Shared) -> Steps:
+def _build_supervision_template(site: Site, supervisor: Script, shared: SharedTemplates) -> Steps:
     """Return the Argo template that runs two things in parallel: the step that grants permits, and the steps that run
     each machine's hooks and display its progress.
 
@@ -159,32 +184,34 @@ def _build_supervision_template(site: Site, supervisor: Script, shared: Shared) 
     repeats_preflight = has_queue or shared.waiting is not None  # the cluster may have changed in the meantime
     decision = _decision_expression("preflight") if repeats_preflight else _decision_expression()
     may_roll = f"({decision}) == 'roll'" if repeats_preflight else None
-    wait_request = {name: output_of("supervise", name) for name in suspension.OUTPUTS if shared.waiting}
-    semaphore = models.SemaphoreRef(config_map_key_ref=models.ConfigMapKeySelector(name=SEMAPHORE, key=LIMIT))
+    wait_request = {name: step_output("supervise", name) for name in suspension.SUSPENSION_OUTPUTS if shared.waiting}
+    semaphore = models.SemaphoreRef(
+        config_map_key_ref=models.ConfigMapKeySelector(name=SEMAPHORE_CONFIG_MAP, key=SEMAPHORE_KEY)
+    )
 
     with Steps(
-        name=f"{QUEUE if has_queue else 'supervise'}-{supervisor.name}",
-        inputs=inputs(ENFORCED, AGAIN),
-        outputs=outputs(decision=decision, **wait_request),
+        name=f"{QUEUE_TEMPLATE if has_queue else 'supervise'}-{supervisor.name}",
+        inputs=required_inputs(ENFORCED_OUTPUT, RESTARTED_INPUT),
+        outputs=expression_outputs(decision=decision, **wait_request),
         synchronization=models.Synchronization(semaphores=[semaphore]) if has_queue else None,
     ) as supervision:
         if repeats_preflight:
             Step(
                 name="preflight",
                 template=shared.preflight,
-                when=None if has_queue else f"{{{{inputs.parameters.{AGAIN}}}}}",
+                when=None if has_queue else f"{{{{inputs.parameters.{RESTARTED_INPUT}}}}}",
             )
 
         with supervision.parallel():
-            Step(name="supervise", template=supervisor, when=may_roll and as_tag(may_roll))
+            Step(name="supervise", template=supervisor, when=may_roll and expression_tag(may_roll))
             Step(
-                name=ROUNDS,
+                name=ROUNDS_TEMPLATE,
                 template=shared.rounds,
                 arguments={
                     "id": "{{steps.preflight.id}}" if repeats_preflight else str(supervisor.name),
                     "scope": supervisor.name,
                 },
-                when=as_tag(all_of(f"inputs.parameters.{ENFORCED} != '0'", may_roll)),
+                when=expression_tag(all_of(f"inputs.parameters.{ENFORCED_OUTPUT} != '0'", may_roll)),
             )
     return supervision
 
@@ -197,38 +224,38 @@ def _build_wait_template(site: Site) -> Steps:
     If the approval is no longer needed, the pod sets a global output that changes the Suspend step's `duration` to
     zero. It cannot resume that step directly, because pods may not modify the Workflow.
     """
-    release_output = output(RELEASED, default="")
-    release_output.global_name = RELEASED
-    watch = step(
+    release_output = file_output(RELEASED_OUTPUT, default="")
+    release_output.global_name = RELEASED_OUTPUT
+    watch = build_step_template(
         site,
-        WAIT,
-        output(DECISION, default="unknown"),
+        WAIT_STEP,
+        file_output(DECISION_OUTPUT, default="unknown"),
         release_output,
-        summary(),
-        timeline(),
+        summary_output(),
+        timeline_output(),
         runs_checks=True,
-        **EXPECTS_MORE,
+        **INITIAL_PROGRESS,
     )
     approval = Suspend(
-        name=APPROVAL,
-        inputs=inputs(REASON, KEY, "run", "id"),
-        duration=as_tag(f"workflow.outputs?.parameters?.{RELEASED} == inputs.parameters.id ? '0s' : ''"),
+        name=APPROVAL_TEMPLATE,
+        inputs=required_inputs(REASON_OUTPUT, KEY_OUTPUT, "run", "id"),
+        duration=expression_tag(f"workflow.outputs?.parameters?.{RELEASED_OUTPUT} == inputs.parameters.id ? '0s' : ''"),
     )
 
     with (
         Steps(
-            name=WAITING,
-            inputs=inputs(*suspension.OUTPUTS, "id"),
-            outputs=outputs(decision=output_of("watch", DECISION)),
-            title=f"{{{{inputs.parameters.{TITLE}}}}}",
+            name=WAITING_TEMPLATE,
+            inputs=required_inputs(*suspension.SUSPENSION_OUTPUTS, "id"),
+            outputs=expression_outputs(decision=step_output("watch", DECISION_OUTPUT)),
+            title=f"{{{{inputs.parameters.{TITLE_OUTPUT}}}}}",
         ) as wait,
         wait.parallel(),
     ):
         Step(name="watch", template=watch)
         Step(
-            name=APPROVAL,
+            name=APPROVAL_TEMPLATE,
             template=approval,
-            arguments=forwarded(REASON, KEY, "id") | {"run": "{{workflow.uid}}"},
-            when=f"'{{{{inputs.parameters.{SUSPEND}}}}}' == '{INDEFINITE}'",
+            arguments=forward_inputs(REASON_OUTPUT, KEY_OUTPUT, "id") | {"run": "{{workflow.uid}}"},
+            when=f"'{{{{inputs.parameters.{SUSPEND_OUTPUT}}}}}' == '{INDEFINITE}'",
         )
     return wait

@@ -8,46 +8,53 @@ every Workflow and pod.
 import json
 
 from guards.shared.naming import settings_name
-from guards.shared.semaphore import LIMIT, SEMAPHORE
-from workflows.manifests.metadata import PART_OF, Manifest, manifest, metadata
-from workflows.manifests.run_defaults import ALL_CLUSTERS, site_values, values_by_cluster, values_of_all
-from workflows.manifests.settings_text import as_yaml
-from workflows.manifests.sizes import KIB, size
+from guards.shared.semaphore import SEMAPHORE_CONFIG_MAP, SEMAPHORE_KEY
+from workflows.manifests.metadata import PART_OF_LABELS, Manifest, build_manifest, build_metadata
+from workflows.manifests.run_defaults import ALL_CLUSTERS, format_site_values, site_wide_values, values_by_cluster
+from workflows.manifests.settings_text import format_settings
+from workflows.manifests.sizes import KIB, json_size
 from workflows.site import Site
 
-INLINE = 16 * KIB
+MAX_INLINE_BYTES = 16 * KIB
 """Maximum size in bytes of the per-cluster settings (`siteValues`) that are embedded in the WorkflowTemplate.
 
 Larger ones go into ConfigMaps.
 """
-MOUNTED_SECRETS = 32
+MAX_MOUNTED_SECRETS = 32
 """The maximum number of notification Secrets that are mounted into a step's pod.
 
 If the config file names more, each pod mounts only the Secret of its own cluster.
 """
-NO_SECRET = "capi-rollout-notify"  # noqa: S105 - an optional volume needs a name even if nobody is notified
+PLACEHOLDER_SECRET = "capi-rollout-notify"  # noqa: S105 - an optional volume needs a name even if nobody is notified
 
 _ARGO_PARAMETER_LABEL = {"workflows.argoproj.io/configmap-type": "Parameter"}
 
 
-def are_separate(site: Site) -> bool:
+def needs_config_maps(site: Site) -> bool:
     """Return whether the clusters' run parameters go into ConfigMaps instead of into the WorkflowTemplate."""
-    if len(site.notify_secrets) > MOUNTED_SECRETS:
+    if len(site.notify_secrets) > MAX_MOUNTED_SECRETS:
         return True
     # Earlier releases measured only the JSON. It still counts, so that an upgrade does not remove a site's ConfigMaps.
-    return len(json.dumps(values_by_cluster(site))) > INLINE or size(site_values(site)) > INLINE
+    return (
+        len(json.dumps(values_by_cluster(site))) > MAX_INLINE_BYTES
+        or json_size(format_site_values(site)) > MAX_INLINE_BYTES
+    )
 
 
-def semaphore(site: Site) -> list[Manifest]:
+def semaphore_manifests(site: Site) -> list[Manifest]:
     """Return the semaphore's ConfigMap in a list, which is empty if `maxConcurrentClusters` is not set."""
     limit = site.max_concurrent_clusters
-    data = {LIMIT: str(limit)}
-    return [manifest("v1", "ConfigMap", metadata(SEMAPHORE, site.argo.namespace), data=data)] if limit else []
+    data = {SEMAPHORE_KEY: str(limit)}
+    return (
+        [build_manifest("v1", "ConfigMap", build_metadata(SEMAPHORE_CONFIG_MAP, site.argo.namespace), data=data)]
+        if limit
+        else []
+    )
 
 
 def config_maps(site: Site) -> list[Manifest]:
     """Return each cluster's settings ConfigMap. Empty if the settings fit into the WorkflowTemplate."""
-    if not are_separate(site):
+    if not needs_config_maps(site):
         return []
 
     by_cluster = values_by_cluster(site)
@@ -55,8 +62,8 @@ def config_maps(site: Site) -> list[Manifest]:
     for cluster in site.clusters:
         values = by_cluster[ALL_CLUSTERS] | by_cluster.get(f"{cluster.namespace}/{cluster.name}", {})
         name = settings_name(cluster.namespace, cluster.name)
-        object_metadata = metadata(name, site.argo.namespace, labels=PART_OF | _ARGO_PARAMETER_LABEL)
-        manifests.append(manifest("v1", "ConfigMap", object_metadata, data=_as_step_inputs(values)))
+        object_metadata = build_metadata(name, site.argo.namespace, labels=PART_OF_LABELS | _ARGO_PARAMETER_LABEL)
+        manifests.append(build_manifest("v1", "ConfigMap", object_metadata, data=_as_step_inputs(values)))
     return manifests
 
 
@@ -65,8 +72,11 @@ def fallback_inputs(site: Site) -> dict[str, str]:
 
     These are the config file's defaults, but with remediation turned off, because the missing parameters may forbid it.
     """
-    return _as_step_inputs(values_of_all(site) | {"maxRemediations": "0"})
+    return _as_step_inputs(site_wide_values(site) | {"maxRemediations": "0"})
 
 
 def _as_step_inputs(values: dict[str, str]) -> dict[str, str]:
-    return {"siteValues": as_yaml({ALL_CLUSTERS: values}), "notifySecret": values.get("notifySecret", NO_SECRET)}
+    return {
+        "siteValues": format_settings({ALL_CLUSTERS: values}),
+        "notifySecret": values.get("notifySecret", PLACEHOLDER_SECRET),
+    }

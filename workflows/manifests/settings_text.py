@@ -13,7 +13,7 @@ from typing import Any
 
 from pydantic.alias_generators import to_camel
 
-from guards.shared.site_values import ALL_POOLS, DEFAULTS
+from guards.shared.site_values import ALL_POOLS_KEY, DEFAULTS_KEY
 from workflows.yamls.plain import is_plain
 
 _UNSAFE_CHARACTER = r"\{(?=\{)|\$|[^\x20-\x7e]"
@@ -26,7 +26,7 @@ class _Verbatim(str):
     """A string that is written to the YAML output without quoting or escaping: an anchored scalar, or an alias."""
 
 
-def as_yaml(values: Mapping[str, Mapping[str, str]], same_soak: Collection[str] = ()) -> str:
+def format_settings(values: Mapping[str, Mapping[str, str]], same_soak: Collection[str] = ()) -> str:
     """Return the run parameters of all clusters as YAML.
 
     `values` maps each cluster's NAMESPACE/NAME to its parameters. The key "" holds the defaults. The clusters in
@@ -38,9 +38,9 @@ def as_yaml(values: Mapping[str, Mapping[str, str]], same_soak: Collection[str] 
         if not parameters and len(values) > 1:
             continue
         settings = {name: _parse_parameter(name, text) for name, text in parameters.items()}
-        document[cluster or DEFAULTS] = settings
+        document[cluster or DEFAULTS_KEY] = settings
         if cluster in same_soak and "canary" in settings:
-            sharing_soak.append(settings["canary"][DEFAULTS])
+            sharing_soak.append(settings["canary"][DEFAULTS_KEY])
 
     if len(sharing_soak) > 1:
         first, *remaining = sharing_soak
@@ -66,7 +66,7 @@ def _parse_parameter(name: str, text: str) -> Any:
     if name in ("checks", "storage", "volumes") and text:
         return json.loads(text, object_hook=lambda row: {_to_camel_case(key): value for key, value in row.items()})
     if name == "hooks" and text:
-        return {pool or ALL_POOLS: phases for pool, phases in json.loads(text).items()}
+        return {pool or ALL_POOLS_KEY: phases for pool, phases in json.loads(text).items()}
     return text
 
 
@@ -74,7 +74,7 @@ def _parse_canary(text: str) -> dict[str, Any]:
     """Return the soak and approval settings by pool. A pool lists only the values that differ from the defaults."""
     pools = json.loads(text)
     defaults = pools.pop("")
-    by_pool = {DEFAULTS: defaults}
+    by_pool = {DEFAULTS_KEY: defaults}
     for pool, settings in pools.items():
         by_pool[pool] = {key: value for key, value in settings.items() if defaults.get(key) != value}
     return by_pool

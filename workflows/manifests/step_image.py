@@ -6,7 +6,7 @@ tests/system/image/test_modules.py compares the lists with the image's recipe.
 
 import sys
 
-LIBRARIES = {
+MODULES_BY_DISTRIBUTION = {
     "aiohappyeyeballs": "aiohappyeyeballs",
     "aiohttp": "aiohttp",
     "aiohttp-retry": "aiohttp_retry",
@@ -45,7 +45,7 @@ LIBRARIES = {
     "yarl": "yarl",
 }
 """The modules of each distribution in ci/image/requirements.lock."""
-PYTHON = (3, 11)
+PYTHON_VERSION = (3, 11)
 _STANDARD_NAMES = """
 abc aifc antigravity argparse array ast asynchat asyncio asyncore atexit audioop base64 bdb binascii bisect builtins
 bz2 cProfile calendar cgi cgitb chunk cmath cmd code codecs codeop collections colorsys compileall concurrent
@@ -63,37 +63,39 @@ timeit tkinter token tokenize tomllib trace traceback tracemalloc tty turtle tur
 unittest urllib uu uuid venv warnings wave weakref webbrowser winreg winsound wsgiref xdrlib xml xmlrpc zipapp zipfile
 zipimport zlib zoneinfo
 """
-STANDARD = frozenset(_STANDARD_NAMES.split())
+STANDARD_MODULES = frozenset(_STANDARD_NAMES.split())
 """The public standard library of the image's Python, which may be older than the one that exports."""
-NOT_BUILT = frozenset("idlelib msilib msvcrt nt tkinter turtle turtledemo winreg winsound".split())  # noqa: SIM905
+UNAVAILABLE_STANDARD_MODULES = frozenset("idlelib msilib msvcrt nt tkinter turtle turtledemo winreg winsound".split())  # noqa: SIM905
 """Standard modules that need Windows or Tk."""
-LEFT_OUT = "cel_expr_python.ext"
-SHARED = ("google", "cel_expr_python")
+OMITTED_PACKAGE = "cel_expr_python.ext"
+PARTIAL_PACKAGES = ("google", "cel_expr_python")
 """The packages of which the image has only a part."""
-OF_SOME_BUILDS = frozenset({"distutils", "ensurepip", "lib2to3", "pip", "pkg_resources", "setuptools", "wheel"})
+BUILD_DEPENDENT_MODULES = frozenset(
+    {"distutils", "ensurepip", "lib2to3", "pip", "pkg_resources", "setuptools", "wheel"}
+)
 """The modules that the Containerfile's base image has, but Debian's Python, which scripts/image uses, lacks."""
 
-_INSTALLED_PACKAGES = ("guards", *" ".join(LIBRARIES.values()).split())
+_INSTALLED_PACKAGES = ("guards", *" ".join(MODULES_BY_DISTRIBUTION.values()).split())
 
 
-def is_standard(module: str) -> bool:
+def is_standard_module(module: str) -> bool:
     """Return whether a module, which may have a dotted name, comes with the image's Python."""
     top_level = module.partition(".")[0]
     return (
-        top_level in STANDARD - NOT_BUILT
+        top_level in STANDARD_MODULES - UNAVAILABLE_STANDARD_MODULES
         or top_level in ("__future__", "__main__")
         or _is_private_standard_module(top_level)
     )
 
 
-def may_have(module: str) -> bool:
+def may_have_module(module: str) -> bool:
     """Return whether some build of the step image has a module, judged by the package that it is in."""
-    if _is_in_package(module, LEFT_OUT):
+    if _is_in_package(module, OMITTED_PACKAGE):
         return False
     is_shipped = any(
         _is_in_package(module, package) or _is_in_package(package, module) for package in _INSTALLED_PACKAGES
     )
-    return is_shipped or is_standard(module) or module.partition(".")[0] in OF_SOME_BUILDS
+    return is_shipped or is_standard_module(module) or module.partition(".")[0] in BUILD_DEPENDENT_MODULES
 
 
 def _is_private_standard_module(name: str) -> bool:

@@ -14,20 +14,20 @@ from hera.workflows.script import Script as HeraScript
 from hera.workflows.script import ScriptConstructor
 
 from guards.exits import RETRIED_IN_A_FAILED_POD
-from guards.parameters import ASKED, CONTRACT, ENFORCING_CONTRACT, ENV_PREFIX, KNOBS
+from guards.parameters import CONTRACT, ENFORCING_CONTRACT, ENV_PREFIX, KNOBS, USER_PARAMETER_SPECS
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, settings_name
 from guards.shared.stages import MACHINE_WEIGHT
-from guards.shared.workload_access import KUBECONFIGS
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from workflows.manifests import checks, settings
-from workflows.manifests.isolated import Script, display_name
-from workflows.manifests.metadata import REMEDIATOR
-from workflows.manifests.pod_security import container_context, pod_context
-from workflows.manifests.run_defaults import site_values
+from workflows.manifests.isolated import Script, display_name_annotation
+from workflows.manifests.metadata import REMEDIATOR_ACCOUNT
+from workflows.manifests.pod_security import restricted_container_context, restricted_pod_context
+from workflows.manifests.run_defaults import format_site_values
 from workflows.site import Site
 
-OUTPUTS = "/tmp/outputs"  # noqa: S108 - in the pod, an emptyDir
-OWN = {
+OUTPUTS_FOLDER = "/tmp/outputs"  # noqa: S108 - in the pod, an emptyDir
+FIXED_STEP_INPUTS = {
     "contract": CONTRACT,
     "workflowName": "{{workflow.name}}",
     "workflowNamespace": "{{workflow.namespace}}",
@@ -40,7 +40,7 @@ The pod's Node name is not among them: it comes from the downward API.
 
 _RETRIED_EXIT_CODES = ", ".join(str(int(code)) for code in RETRIED_IN_A_FAILED_POD)
 
-RETRY = RetryStrategy(
+STEP_RETRY_STRATEGY = RetryStrategy(
     limit="50",  # without a limit Argo ignores the backoff
     retry_policy="Always",
     expression=f"lastRetry.status == 'Error' || asInt(lastRetry.exitCode) in [{_RETRIED_EXIT_CODES}]",
@@ -49,7 +49,7 @@ RETRY = RetryStrategy(
 """Argo's retry strategy for lost pods and interrupted steps. A step that deliberately fails is never retried."""
 
 
-EXPECTS_MORE: dict[str, Any] = {"annotations": {"workflows.argoproj.io/progress": f"0/{MACHINE_WEIGHT}"}}
+INITIAL_PROGRESS: dict[str, Any] = {"annotations": {"workflows.argoproj.io/progress": f"0/{MACHINE_WEIGHT}"}}
 """Arguments for a Script whose pod reports one machine still to do, until it publishes its real progress.
 
 Argo computes a Workflow's progress from the pods that exist so far. Every pod that may be the only running one
@@ -69,11 +69,11 @@ class _GuardsConstructor(ScriptConstructor):
     def transform_template_post_build(self, instance: HeraScript, template: models.Template) -> models.Template:
         title = getattr(instance, "title", "")
         if title is not None:  # without a name, the exit handler would be shown as `<workflow>.onExit`
-            template.annotations = display_name(title or str(instance.name))
+            template.annotations = display_name_annotation(title or str(instance.name))
         return template
 
 
-def step(  # noqa: PLR0913 - one switch for each kind of Secret
+def build_step_template(  # noqa: PLR0913 - one switch for each kind of Secret
     site: Site,
     verb: str,
     *outputs: Parameter | Artifact,
@@ -102,19 +102,19 @@ def step(  # noqa: PLR0913 - one switch for each kind of Secret
     if may_remediate or runs_checks or verb == "preflight":
         volumes += _check_volumes(site, verb)
 
-    return script(
+    return build_guards_script(
         site,
         verb,
         inputs=_build_inputs(site),
-        outputs=[*outputs, output("events", default="[]")],
+        outputs=[*outputs, file_output("events", default="[]")],
         volumes=volumes,
-        service_account_name=REMEDIATOR if remediates else None,
-        retry_strategy=RETRY if is_retried else None,
+        service_account_name=REMEDIATOR_ACCOUNT if remediates else None,
+        retry_strategy=STEP_RETRY_STRATEGY if is_retried else None,
         **script_options,
     )
 
 
-def script(site: Site, verb: str, inputs: list[Parameter], **script_options: Any) -> Script:
+def build_guards_script(site: Site, verb: str, inputs: list[Parameter], **script_options: Any) -> Script:
     """Return a Script that runs `python -m guards VERB` in an unprivileged, read-only container."""
     return Script(
         constructor=_GuardsConstructor(),
@@ -124,7 +124,9 @@ def script(site: Site, verb: str, inputs: list[Parameter], **script_options: Any
         image_pull_policy="IfNotPresent",
         env=[FieldEnv(name=f"{ENV_PREFIX}NODE_NAME", field_path="spec.nodeName")],
         resources=_resources(site),
-        security_context=models.SecurityContext.model_validate(container_context() | {"readOnlyRootFilesystem": True}),
+        security_context=models.SecurityContext.model_validate(
+            restricted_container_context() | {"readOnlyRootFilesystem": True}
+        ),
         **{"name": verb, "volumes": [_tmp_volume()], **script_options},
     )
 
@@ -137,7 +139,7 @@ def _resources(site: Site) -> Resources:
     )
 
 
-def pod(site: Site) -> dict[str, Any]:
+def shared_pod_settings(site: Site) -> dict[str, Any]:
     """Return the Hera arguments that all our pods share: scheduling, pull Secrets and a restricted security context."""
     pod_template = site.pod_template
     user_tolerations = [
@@ -147,7 +149,7 @@ def pod(site: Site) -> dict[str, Any]:
         "node_selector": pod_template.node_selector or None,
         "image_pull_secrets": [secret.name for secret in pod_template.image_pull_secrets] or None,
         "pod_priority_class_name": pod_template.priority_class_name,
-        "security_context": models.PodSecurityContext.model_validate(pod_context()),
+        "security_context": models.PodSecurityContext.model_validate(restricted_pod_context()),
         # A self-managed cluster may be replacing the Node that a step runs on, so leave a lost Node early.
         "tolerations": [_brief_toleration("not-ready"), _brief_toleration("unreachable"), *user_tolerations],
     }
@@ -166,24 +168,24 @@ def _tmp_volume() -> EmptyDirVolume:
     return EmptyDirVolume(name="tmp", mount_path="/tmp", medium="Memory", size_limit=models.Quantity(root="16Mi"))  # noqa: S108 - in the pod
 
 
-def output(name: str, default: str) -> Parameter:
+def file_output(name: str, default: str) -> Parameter:
     """Return an output parameter read from a file.
 
     `default` applies if the step did not write it, since Argo would otherwise fail a reference to it.
     """
-    return Parameter(name=name, value_from=models.ValueFrom(path=f"{OUTPUTS}/{name}", default=default))
+    return Parameter(name=name, value_from=models.ValueFrom(path=f"{OUTPUTS_FOLDER}/{name}", default=default))
 
 
-def summary() -> Parameter:
-    return output("summary", default="no summary: the step ended before it could write one")
+def summary_output() -> Parameter:
+    return file_output("summary", default="no summary: the step ended before it could write one")
 
 
-def timeline() -> Parameter:
-    """Return the `timeline` output parameter, which holds a shortened copy of the step's log.
+def timeline_output() -> Parameter:
+    """Return the `timeline_output` output parameter, which holds a shortened copy of the step's log.
 
     It is stored in the Workflow, so it survives the replacement of the machine that ran the pod.
     """
-    return output(
+    return file_output(
         "timeline", "no timeline: the step ended before it could write one, or its image is of an older release"
     )
 
@@ -197,12 +199,12 @@ def as_global_output(result: Parameter) -> Parameter:
     return result
 
 
-def stored_timeline() -> Artifact:
+def timeline_artifact() -> Artifact:
     """Return the Argo artifact that stores a run's timeline, so that it outlives the Workflow.
 
     It is stored as a plain file instead of a tarball, so that a browser can display it.
     """
-    return Artifact(name="report", path=f"{OUTPUTS}/timeline", archive=NoneArchiveStrategy(), optional=True)
+    return Artifact(name="report", path=f"{OUTPUTS_FOLDER}/timeline", archive=NoneArchiveStrategy(), optional=True)
 
 
 def _build_inputs(site: Site) -> list[Parameter]:
@@ -211,13 +213,13 @@ def _build_inputs(site: Site) -> list[Parameter]:
     Every parameter has its value set in the template, not by a calling step. This keeps the step safe if a user submits
     it directly as the Workflow's entrypoint.
     """
-    run_parameters = {spec.name: f"{{{{workflow.parameters.{spec.name}}}}}" for spec in ASKED}
-    values = run_parameters | OWN | ({"contract": ENFORCING_CONTRACT} if site.enforced else {})
+    run_parameters = {spec.name: f"{{{{workflow.parameters.{spec.name}}}}}" for spec in USER_PARAMETER_SPECS}
+    values = run_parameters | FIXED_STEP_INPUTS | ({"contract": ENFORCING_CONTRACT} if site.enforced else {})
     inputs = {name: Parameter(name=name, value=value) for name, value in values.items()}
 
-    if settings.are_separate(site):
+    if settings.needs_config_maps(site):
         inputs |= {name: _config_map_input(name, default) for name, default in settings.fallback_inputs(site).items()}
-    elif inline_settings := site_values(site):
+    elif inline_settings := format_site_values(site):
         inputs["siteValues"] = Parameter(name="siteValues", value=inline_settings)
     return [inputs[spec.name] for spec in KNOBS if spec.name in inputs]
 
@@ -235,7 +237,7 @@ def _notification_volumes(site: Site) -> list[SecretVolume]:
     They are optional: the step reports a missing one and keeps running.
     """
     secrets = site.notify_secrets
-    if len(secrets) > settings.MOUNTED_SECRETS:
+    if len(secrets) > settings.MAX_MOUNTED_SECRETS:
         secrets = ("{{inputs.parameters.notifySecret}}",)
     return _secret_volumes("notify", NOTIFY_FOLDER, secrets)
 
@@ -246,10 +248,10 @@ def _check_volumes(site: Site, verb: str) -> list[SecretVolume]:
     The volumes are optional, so the pod starts even if a Secret is missing. The affected check then fails and reports
     why, and the run can still replace a broken machine.
     """
-    names = checks.secrets(site, include_checks=verb != "preflight")
+    names = checks.required_secrets(site, include_checks=verb != "preflight")
     if site.enforced:
         # Mounted even if no check uses it, so that runs can read Node heartbeats after `connect` without a new export.
-        names = sorted({*names, KUBECONFIGS})
+        names = sorted({*names, KUBECONFIGS_SECRET})
     volumes = _secret_volumes("checks", SECRETS_FOLDER, names)
     if site.hosts.reboot_freed:  # the `hosts` precondition asks the hosts who they are
         volumes.append(_secret_volume("hosts", HOSTS_FOLDER, site.remediation.talos_secret))

@@ -8,15 +8,15 @@ from guards.exits import Exit
 from guards.shared import refusal
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.hooks import Phase
-from guards.shared.storage import ACCESS, TRIAL
-from guards.shared.workload_access import KUBECONFIGS, storage_secret
-from workflows.manifests.hook_source import VARIABLE
+from guards.shared.storage import ACCESS_ARGUMENT, TRIAL_ARGUMENT
+from guards.shared.workload_access import KUBECONFIGS_SECRET, storage_secret_name
+from workflows.manifests.hook_source import VALUES_ENV_VAR
 from workflows.manifests.metadata import Manifest
-from workflows.manifests.steps import OUTPUTS
+from workflows.manifests.steps import OUTPUTS_FOLDER
 from workflows.site import Site
 from workflows.site.storage_expansion import StorageHook
 
-NOT_AFTER_A_REFUSAL = f"lastRetry.status == 'Error' || asInt(lastRetry.exitCode) != {int(Exit.REFUSED)}"
+RETRY_UNLESS_REFUSED = f"lastRetry.status == 'Error' || asInt(lastRetry.exitCode) != {int(Exit.REFUSED)}"
 """The Argo expression that retries a storage step after any failure except the exit code REFUSED.
 
 A step refuses only after it has polled the storage system until its own timeout, so a retry would only repeat that
@@ -25,16 +25,16 @@ wait. Argo takes the exit code from the main container, so it does retry a refus
 _CLUSTER_KEY = "{{inputs.parameters.namespace}}.{{inputs.parameters.cluster}}"
 
 
-def template(site: Site, phase: Phase, hook: StorageHook, values_input: str) -> Manifest:
+def step_template(site: Site, phase: Phase, hook: StorageHook, values_input: str) -> Manifest:
     """Return the template of a storage step, whose values arrive in the input parameter `values_input`.
 
     Only a step that changes the storage gets the `changer` kubeconfig. If a later step will need it, the step before
     the machine verifies it in an init container, so that a broken kubeconfig is found while the machine still exists.
     """
     verifies_changer = phase is Phase.BEFORE_MACHINE and hook.later_changes
-    secrets = {"reader": KUBECONFIGS}
+    secrets = {"reader": KUBECONFIGS_SECRET}
     if hook.changes or verifies_changer:
-        secrets["changer"] = storage_secret(hook.kind)
+        secrets["changer"] = storage_secret_name(hook.kind)
 
     def build_container(verb: str, *volume_names: str) -> Manifest:
         mounts = [
@@ -44,7 +44,7 @@ def template(site: Site, phase: Phase, hook: StorageHook, values_input: str) -> 
             "image": site.image.reference,
             "imagePullPolicy": "IfNotPresent",
             "command": ["python", "-m", "guards.storage", verb],
-            "env": [{"name": VARIABLE, "value": f"{{{{inputs.parameters.{values_input}}}}}"}],
+            "env": [{"name": VALUES_ENV_VAR, "value": f"{{{{inputs.parameters.{values_input}}}}}"}],
             "resources": site.pod_template.resources.model_dump(mode="json", exclude_none=True),
             "securityContext": {
                 "allowPrivilegeEscalation": False,
@@ -65,25 +65,27 @@ def template(site: Site, phase: Phase, hook: StorageHook, values_input: str) -> 
     }
 
     if verifies_changer:
-        manifest["initContainers"] = [{"name": ACCESS, **build_container(ACCESS, "reader", "changer")}]
+        manifest["initContainers"] = [
+            {"name": ACCESS_ARGUMENT, **build_container(ACCESS_ARGUMENT, "reader", "changer")}
+        ]
     if phase is Phase.BEFORE_MACHINE:
         manifest["outputs"] = _outputs_section("result")
     if phase is Phase.AFTER_MACHINE:
-        manifest["outputs"] = _outputs_section(refusal.OUTPUT)
+        manifest["outputs"] = _outputs_section(refusal.REFUSAL_OUTPUT)
     return manifest
 
 
-def trial(site: Site, phase: Phase, hook: StorageHook, values_input: str) -> Manifest:
+def trial_template(site: Site, phase: Phase, hook: StorageHook, values_input: str) -> Manifest:
     """Return the template of a storage step's trial, which never has the kubeconfig that may change anything."""
     read_only_hook = hook.model_copy(update={"changes": False, "later_changes": False})
-    manifest = template(site, phase, read_only_hook, values_input)
-    manifest["container"]["command"].insert(-1, TRIAL)  # before the phase, which is the last argument
+    manifest = step_template(site, phase, read_only_hook, values_input)
+    manifest["container"]["command"].insert(-1, TRIAL_ARGUMENT)  # before the phase, which is the last argument
     account = {"serviceAccountName": hook.account, "automountServiceAccountToken": True}
     return manifest | {"outputs": _outputs_section("result")} | account
 
 
 def _outputs_section(name: str) -> Manifest:
-    return {"parameters": [{"name": name, "valueFrom": {"path": f"{OUTPUTS}/{name}", "default": ""}}]}
+    return {"parameters": [{"name": name, "valueFrom": {"path": f"{OUTPUTS_FOLDER}/{name}", "default": ""}}]}
 
 
 def _cluster_key_source(secret: str) -> Manifest:

@@ -8,44 +8,46 @@ import json
 from hera.workflows import Parameter
 
 from guards.exits import Exit
-from guards.parameters import ASKED
-from guards.shared.naming import SUBMITTER
-from guards.shared.submit_step import EXIT_CODE, FINDINGS, RUN, SUBMIT
+from guards.parameters import USER_PARAMETER_SPECS
+from guards.shared.naming import SUBMITTER_ACCOUNT
+from guards.shared.submit_step import EXIT_CODE_OUTPUT, FINDINGS_OUTPUT, RUN_OUTPUT, SUBMIT_VERB
 from workflows.manifests import steps
-from workflows.manifests.isolated import Script, isolated
+from workflows.manifests.isolated import Script, isolate_hera_context
 from workflows.site import Site
 
-TEMPLATE = "capi-rollout"
-OF_THE_CLUSTER = ("clusterName", "clusterNamespace")
+TEMPLATE_NAME = "capi-rollout"
+CLUSTER_PARAMETERS = ("clusterName", "clusterNamespace")
 """The run parameters that follow from the step's input `cluster`."""
 
 
-@isolated
-def template(site: Site) -> Script:
+@isolate_hera_context
+def build_submit_template(site: Site) -> Script:
     """Return the template that all rollout steps of a Workflow share."""
     inputs = [Parameter(name="cluster"), Parameter(name="clusters")]
-    inputs += [Parameter(name=spec.name, default="") for spec in ASKED if spec.name not in OF_THE_CLUSTER]
-    fixed_inputs = steps.OWN | {"node": "{{node.name}}"}
+    inputs += [
+        Parameter(name=spec.name, default="") for spec in USER_PARAMETER_SPECS if spec.name not in CLUSTER_PARAMETERS
+    ]
+    fixed_inputs = steps.FIXED_STEP_INPUTS | {"node": "{{node.name}}"}
     inputs += [Parameter(name=name, value=value) for name, value in fixed_inputs.items()]
 
     outputs = [
-        steps.output(RUN, default=""),
-        steps.output(EXIT_CODE, default=str(int(Exit.BUG))),
-        steps.output(FINDINGS, default="[]"),
+        steps.file_output(RUN_OUTPUT, default=""),
+        steps.file_output(EXIT_CODE_OUTPUT, default=str(int(Exit.BUG))),
+        steps.file_output(FINDINGS_OUTPUT, default="[]"),
     ]
 
     # The user's Workflow does not have the pod settings of a run, so they are set on the template.
-    pod = steps.pod(site)
+    pod = steps.shared_pod_settings(site)
     pull_secrets = [{"name": name} for name in pod["image_pull_secrets"] or ()]
-    return steps.script(
+    return steps.build_guards_script(
         site,
-        SUBMIT,
+        SUBMIT_VERB,
         inputs,
-        name=TEMPLATE,
+        name=TEMPLATE_NAME,
         title=None,  # the Argo UI shows the name of the user's step
         outputs=outputs,
-        retry_strategy=steps.RETRY,
-        service_account_name=SUBMITTER,
+        retry_strategy=steps.STEP_RETRY_STRATEGY,
+        service_account_name=SUBMITTER_ACCOUNT,
         automount_service_account_token=True,
         pod_security_context=pod["security_context"],
         node_selector=pod["node_selector"],

@@ -7,13 +7,13 @@ With an init container, a failed image pull would keep the step from starting an
 """
 
 from guards.parameters import SCOPES
-from guards.shared.naming import TALOSCTL, TALOSCTL_FOLDER
-from guards.shared.suspension import WAIT
-from guards.shared.trials import DRILL
+from guards.shared.naming import TALOSCTL_FOLDER, TALOSCTL_PATH
+from guards.shared.suspension import WAIT_STEP
+from guards.shared.trials import DRILL_STEP
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
 
-_PRECONDITION_STEPS = ("preflight", *SCOPES, WAIT, DRILL)
+_PRECONDITION_STEPS = ("preflight", *SCOPES, WAIT_STEP, DRILL_STEP)
 _SIDECAR_NAME = "talosctl"
 _SIZE_LIMIT = "512Mi"
 """The memory limit and volume size of the talosctl sidecar.
@@ -22,7 +22,7 @@ The binary is about 110 MB, and is read into memory whole when it is copied.
 """
 
 
-def image(site: Site) -> str | None:
+def sidecar_image(site: Site) -> str | None:
     """Return the sidecar's image. None if the `talosctl` precondition is off, or no enforced cluster uses Talos."""
     adapters = filter(None, map(site.adapter_of, site.enforced))
     configured_image = site.preconditions.talosctl
@@ -33,7 +33,7 @@ def image(site: Site) -> str | None:
 
 def with_talosctl(site: Site, template: Manifest) -> Manifest:
     """Return the WorkflowTemplate with the sidecar added to each step that evaluates preconditions."""
-    if (image_reference := image(site)) is None:
+    if (image_reference := sidecar_image(site)) is None:
         return template
 
     steps = []
@@ -56,7 +56,7 @@ def with_sidecar(step: Manifest, image_reference: str) -> Manifest:
         "image": image_reference,
         "imagePullPolicy": "IfNotPresent",
         # Without a patch, this command writes its input unchanged.
-        "command": ["/talosctl", "machineconfig", "patch", "/talosctl", "--output", TALOSCTL],
+        "command": ["/talosctl", "machineconfig", "patch", "/talosctl", "--output", TALOSCTL_PATH],
         "resources": {
             "requests": {"cpu": "10m", "memory": "32Mi"},
             "limits": resources["limits"] | {"memory": _SIZE_LIMIT},

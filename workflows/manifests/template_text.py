@@ -16,7 +16,7 @@ from workflows.manifests import captions
 from workflows.manifests.metadata import Manifest
 from workflows.yamls import plain
 
-WIDTH = 120
+MAX_LINE_WIDTH = 120
 _SHORT_ITEM_WIDTH = 32
 """The width of a list item that shares its line with others."""
 _ALWAYS_ALIASED_KEYS = frozenset({"image", "resources"})
@@ -39,14 +39,14 @@ class _Line:
         return " ".join(filter(None, (self.head, self.anchor and f"&{self.anchor}", self.value)))
 
 
-def as_text(manifest: Manifest) -> str:
+def format_workflow_template(manifest: Manifest) -> str:
     """Return the YAML of a WorkflowTemplate."""
     head = {key: value for key, value in manifest.items() if key != "spec"}
     spec = {key: value for key, value in manifest["spec"].items() if key != "templates"}
     writer = _Writer()
     comments = captions.template_comments(manifest)
 
-    lines = [_Line(f"# {sentence}") for sentence in captions.legend(manifest)]
+    lines = [_Line(f"# {sentence}") for sentence in captions.legend_lines(manifest)]
     lines += [*writer.block(head, "", owner=""), _Line("spec:"), *writer.block(spec, "  ", owner="")]
 
     lines.append(_Line("  templates:"))
@@ -138,7 +138,7 @@ def _wrap_flow_items(items: list[Any], indent: str) -> Iterator[_Line]:
     """Yield the rest of a flow sequence, with as many items on each line as fit."""
     row = ""
     for text in map(_try_flow_style, items):
-        if len(f"{indent}{row}{text},") > WIDTH and row:
+        if len(f"{indent}{row}{text},") > MAX_LINE_WIDTH and row:
             yield _Line(f"{indent}{row.rstrip()}")
             row = ""
         row += f"{text}, "
@@ -148,7 +148,7 @@ def _wrap_flow_items(items: list[Any], indent: str) -> Iterator[_Line]:
 def _fold_condition(when: str, head: str) -> list[str]:
     """Return a long condition as the lines of a folded scalar, or nothing if it stays on one line."""
     is_foldable = when.isprintable() and when == " ".join(when.split())
-    is_too_long = len(f"{head} {when}") > WIDTH
+    is_too_long = len(f"{head} {when}") > MAX_LINE_WIDTH
     if is_foldable and is_too_long and " && " in when:
         return re.split(r" (?=&& )", when)
     return []
@@ -162,7 +162,7 @@ def _try_one_line(value: Any, head: str) -> str:
     """Return a collection in flow style, or "" if it does not fit. A name and its value always stay together."""
     text = _try_flow_style(value)
     is_pair = isinstance(value, dict) and value.keys() == {"name", "value"}
-    return text if is_pair or len(f"{head} {text}") <= WIDTH else ""
+    return text if is_pair or len(f"{head} {text}") <= MAX_LINE_WIDTH else ""
 
 
 def _try_flow_style(value: Any) -> str:

@@ -1,7 +1,7 @@
 """Turn a hook's Argo template into that of its trial: the same pod, in which none of the user's commands runs.
 
 A trial shows that the image can be pulled and that the Secrets and volumes exist, before a machine depends on the hook.
-Its `Method` depends on the hook:
+Its `TrialMethod` depends on the hook:
 
 - IMPORTS: a Python script is replaced by a program that only looks for the modules that the script imports.
 - STARTED: any other command is replaced by a program that exits at once.
@@ -16,10 +16,10 @@ from collections.abc import Iterator
 from copy import deepcopy
 
 from guards.kube.access import SECRET
-from guards.shared.trials import Method
-from workflows.manifests.hook_needs import needs_of
+from guards.shared.trials import TrialMethod
+from workflows.manifests.hook_needs import find_pod_dependencies
 from workflows.manifests.metadata import Manifest
-from workflows.manifests.pod_security import container_context
+from workflows.manifests.pod_security import restricted_container_context
 from workflows.site import Site
 
 _DROPPED_KEYS = ("name", "retryStrategy", "memoize", "synchronization", "metrics", "outputs")
@@ -46,7 +46,7 @@ shutil.copy(loader, "{_NO_OP_PATH}")
 
 The program must run in any image, even without a shell. It is a copy of glibc's loader, which needs no library.
 """
-MODULES = "CAPI_ROLLOUT_TRIAL_MODULES"
+MODULES_ENV_VAR = "CAPI_ROLLOUT_TRIAL_MODULES"
 """The variable with the modules to find. They are not in the program, so that the export has only one copy of it."""
 _FIND_MODULES = f"""\
 import importlib.machinery, importlib.util, os, sys
@@ -64,7 +64,7 @@ def is_found(module):
     return spec is not None
 
 
-missing = ", ".join(module for module in os.environ["{MODULES}"].split() if not is_found(module))
+missing = ", ".join(module for module in os.environ["{MODULES_ENV_VAR}"].split() if not is_found(module))
 if missing:
     text = "its image has no Python module " + missing
     print(text, file=sys.stderr)
@@ -74,41 +74,41 @@ if missing:
 """
 
 
-def trial_of(site: Site, hook: Manifest, *, calls_hook: bool) -> tuple[Method, Manifest]:
+def build_trial_template(site: Site, hook: Manifest, *, calls_hook: bool) -> tuple[TrialMethod, Manifest]:
     """Return how a hook is tried, and the trial's template without a name. It is empty if there is no trial.
 
     With `calls_hook`, the trial keeps the hook's own command.
     """
     method, trial = _build_trial(site, hook, calls_hook)
     if _RUN_ONLY_VARIABLES.search(json.dumps(trial)):
-        return Method.OPAQUE, {}
+        return TrialMethod.OPAQUE, {}
     return method, trial
 
 
-def _build_trial(site: Site, hook: Manifest, calls_hook: bool) -> tuple[Method, Manifest]:
+def _build_trial(site: Site, hook: Manifest, calls_hook: bool) -> tuple[TrialMethod, Manifest]:
     text = json.dumps({key: value for key, value in hook.items() if key not in _DROPPED_KEYS})
     text = re.sub(r"\{\{ *retries *\}\}", "0", text)
     trial: Manifest = json.loads(text)
 
     if calls_hook:
         results = [output for output in hook.get("outputs", {}).get("parameters", []) if output["name"] == "result"]
-        return Method.CALLED, trial | ({"outputs": {"parameters": deepcopy(results)}} if results else {})
+        return TrialMethod.CALLED, trial | ({"outputs": {"parameters": deepcopy(results)}} if results else {})
 
     has_container = trial.keys() & {"script", "container", "containerSet"}
     if not has_container or _PATCHES_CODE.search(hook.get("podSpecPatch", "")):
-        return Method.OPAQUE, {}
+        return TrialMethod.OPAQUE, {}
 
     method = _disable_user_code(site, trial)
     _drop_unused_values(trial)
     return method, trial
 
 
-def _disable_user_code(site: Site, trial: Manifest) -> Method:
+def _disable_user_code(site: Site, trial: Manifest) -> TrialMethod:
     """Change the template in place so that no container runs the user's code, and return the trial's method."""
     idle_containers = [*trial.get("initContainers", []), *trial.get("sidecars", [])]
     if (modules := _required_modules(trial)) is not None:
         script = {key: value for key, value in trial["script"].items() if key not in _CODE_KEYS}
-        env = [*script.get("env", []), {"name": MODULES, "value": " ".join(modules)}]
+        env = [*script.get("env", []), {"name": MODULES_ENV_VAR, "value": " ".join(modules)}]
         trial["script"] = script | {"command": trial["script"]["command"], "env": env, "source": _FIND_MODULES}
     elif "containerSet" in trial:
         trial["containerSet"].pop("retryStrategy", None)
@@ -119,7 +119,7 @@ def _disable_user_code(site: Site, trial: Manifest) -> Method:
     if idle_containers:
         _replace_commands(site, trial, idle_containers)
     trial.get("script", {}).setdefault("source", "# not run")
-    return Method.STARTED if modules is None else Method.IMPORTS
+    return TrialMethod.STARTED if modules is None else TrialMethod.IMPORTS
 
 
 def _drop_unused_values(trial: Manifest) -> None:
@@ -149,10 +149,10 @@ def _carries_hook_value(variable: Manifest) -> bool:
     return str(variable["name"]).startswith("ROLLOUT_") and str(variable.get("value")).startswith("{{inputs.")
 
 
-def secret_keys(template: Manifest) -> tuple[tuple[str, str], ...]:
+def required_secret_keys(template: Manifest) -> tuple[tuple[str, str], ...]:
     """Return the (Secret, key) pairs that a template's pod requires, if they are safe to print in a command."""
     pairs = []
-    for need in needs_of(template):
+    for need in find_pod_dependencies(template):
         is_printable = all(re.fullmatch(r"[-.\w]+", word) for word in (need.name, need.key))
         if need.kind == SECRET and is_printable:
             pairs.append((need.name, need.key))
@@ -174,7 +174,7 @@ def _replace_commands(site: Site, trial: Manifest, containers: list[Manifest]) -
         "imagePullPolicy": "IfNotPresent",
         "command": ["python", "-c", _INSTALL_NO_OP],
         "resources": site.pod_template.resources.model_dump(mode="json", exclude_none=True),
-        "securityContext": container_context(),
+        "securityContext": restricted_container_context(),
         "volumeMounts": [mount],
     }
     trial["initContainers"] = [installer, *trial.get("initContainers", [])]

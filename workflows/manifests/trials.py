@@ -10,37 +10,43 @@ from typing import NamedTuple
 
 from hera.workflows.parameter import Parameter
 
-from guards.shared.hooks import CALL, Phase
+from guards.shared.hooks import CALL_PARAMETER, Phase
 from guards.shared.trials import (
-    LABEL,
-    PREPARED_BY,
-    ROWS,
-    SIDECAR,
-    TRIALS,
-    TRY,
-    VERDICT,
-    Method,
+    PREPARED_BY_INPUT,
+    ROWS_OUTPUT,
+    SIDECAR_TRIAL,
+    TRIAL_LABEL,
+    TRIALS_TEMPLATE,
+    TRY_TEMPLATE,
+    VERDICT_TEMPLATE,
     Trial,
+    TrialMethod,
     encode_trials,
     trial_name,
 )
 from workflows.manifests import storage, talosctl
-from workflows.manifests.expressions import as_tag, forwarded, inputs
-from workflows.manifests.hook_template import ENCODED
-from workflows.manifests.hooks import CALLS, step_of
-from workflows.manifests.isolated import isolated
-from workflows.manifests.key_order import names_first
-from workflows.manifests.metadata import DRILLER, RUNNER, Manifest
-from workflows.manifests.pinning import pinned_step
-from workflows.manifests.steps import EXPECTS_MORE, OWN, RETRY, output, script
-from workflows.manifests.trial_pods import secret_keys, trial_of
+from workflows.manifests.expressions import expression_tag, forward_inputs, required_inputs
+from workflows.manifests.hook_template import ENCODED_VALUES_INPUT
+from workflows.manifests.hooks import DECODED_CALL, build_hook_step
+from workflows.manifests.isolated import isolate_hera_context
+from workflows.manifests.key_order import move_name_keys_first
+from workflows.manifests.metadata import DRILL_ACCOUNT, RUNNER_ACCOUNT, Manifest
+from workflows.manifests.pinning import pin_step_defaults
+from workflows.manifests.steps import (
+    FIXED_STEP_INPUTS,
+    INITIAL_PROGRESS,
+    STEP_RETRY_STRATEGY,
+    build_guards_script,
+    file_output,
+)
+from workflows.manifests.trial_pods import build_trial_template, required_secret_keys
 from workflows.site import Site
 from workflows.site.hooks import Hook
 from workflows.site.storage_expansion import StorageHook
 
-LONGEST = 300
+TRIAL_TIMEOUT_SECONDS = 300
 """The seconds that a trial which does not call its hook may take, unless the hook's timeout is shorter."""
-SIDECAR_CALL = as_tag(f"toBase64(toJson(sprig.dict('{SIDECAR}', sprig.dict())))")
+SIDECAR_CALL = expression_tag(f"toBase64(toJson(sprig.dict('{SIDECAR_TRIAL}', sprig.dict())))")
 """The value of `call` that selects only the trial of the talosctl sidecar.
 
 This trial must precede every step that has the sidecar. If the sidecar cannot start, such a step's pod never ends.
@@ -54,39 +60,54 @@ class _HookTrial(NamedTuple):
     """The trial's Argo template. Empty if the hook cannot be tried."""
 
 
-def templates(site: Site, hook_templates: list[Manifest], *, drill: bool) -> list[Manifest]:
+def build_templates(site: Site, hook_templates: list[Manifest], *, drill: bool) -> list[Manifest]:
     """Return the template `trials` and all that it calls. `hook_templates` holds the hooks to try.
 
     `drill` says that they are for the drill's WorkflowTemplate, in which hooks with `drill: true` are really called.
     """
-    account = DRILLER if drill else RUNNER
+    account = DRILL_ACCOUNT if drill else RUNNER_ACCOUNT
     templates_by_name = {template["name"]: template for template in hook_templates}
     hook_trials = list(_hook_trials(site, templates_by_name, drill))
     trials = [hook_trial.trial for hook_trial in hook_trials]
     pods = [hook_trial.template for hook_trial in hook_trials if hook_trial.template]
     tasks = [_build_task(hook_trial, trials) for hook_trial in hook_trials if hook_trial.template]
 
-    if talosctl_image := talosctl.image(site):
-        sidecar = Trial(SIDECAR, "talosctl sidecar", Method.SIDECAR, LONGEST)
+    if talosctl_image := talosctl.sidecar_image(site):
+        sidecar = Trial(SIDECAR_TRIAL, "talosctl sidecar", TrialMethod.SIDECAR, TRIAL_TIMEOUT_SECONDS)
         trials.append(sidecar)
         pods.append(_with_name_and_timeout(sidecar, _sidecar_trial(site, talosctl_image, account)))
-        tasks.append({"name": SIDECAR, "template": sidecar.template, "when": as_tag(f"'{SIDECAR}' in {CALLS}")})
+        tasks.append(
+            {
+                "name": SIDECAR_TRIAL,
+                "template": sidecar.template,
+                "when": expression_tag(f"'{SIDECAR_TRIAL}' in {DECODED_CALL}"),
+            }
+        )
 
-    call_input = {"parameters": [{"name": CALL}]}
-    call_argument = {"arguments": {"parameters": [{"name": CALL, "value": forwarded(CALL)[CALL]}]}}
-    steps = [{"name": VERDICT, "template": VERDICT, **call_argument}]
+    call_input = {"parameters": [{"name": CALL_PARAMETER}]}
+    call_argument = {
+        "arguments": {"parameters": [{"name": CALL_PARAMETER, "value": forward_inputs(CALL_PARAMETER)[CALL_PARAMETER]}]}
+    }
+    steps = [{"name": VERDICT_TEMPLATE, "template": VERDICT_TEMPLATE, **call_argument}]
     if tasks:
-        steps.append({"name": TRY, "template": TRY, **call_argument, "continueOn": {"failed": True, "error": True}})
-        pods.insert(0, {"name": TRY, "inputs": call_input, "dag": {"failFast": False, "tasks": tasks}})
+        steps.append(
+            {
+                "name": TRY_TEMPLATE,
+                "template": TRY_TEMPLATE,
+                **call_argument,
+                "continueOn": {"failed": True, "error": True},
+            }
+        )
+        pods.insert(0, {"name": TRY_TEMPLATE, "inputs": call_input, "dag": {"failFast": False, "tasks": tasks}})
 
-    root = {"name": TRIALS, "inputs": call_input, "failFast": False, "steps": [steps]}
-    verdict = pinned_step(_build_verdict_template(site, trials, drill), account)
-    return [names_first(manifest) for manifest in (root, verdict, *pods)]
+    root = {"name": TRIALS_TEMPLATE, "inputs": call_input, "failFast": False, "steps": [steps]}
+    verdict = pin_step_defaults(_build_verdict_template(site, trials, drill), account)
+    return [move_name_keys_first(manifest) for manifest in (root, verdict, *pods)]
 
 
-def longest(templates: list[Manifest]) -> int:
+def max_timeout_seconds(templates: list[Manifest]) -> int:
     """Return the seconds that the slowest trial among these templates may take."""
-    pods = [template for template in templates if template["name"].startswith(f"{TRY}-")]
+    pods = [template for template in templates if template["name"].startswith(f"{TRY_TEMPLATE}-")]
     return max((pod["activeDeadlineSeconds"] for pod in pods), default=0)
 
 
@@ -106,17 +127,17 @@ def _hook_trials(site: Site, hook_templates: dict[str, Manifest], drill: bool) -
         hook_template = hook_templates[phase.template_of(hook.name)]
         template: Manifest
         if hook.template_ref:
-            method = Method.REFERENCE
+            method = TrialMethod.REFERENCE
             template = {}
         elif isinstance(hook, StorageHook):
-            method = Method.STORAGE
-            template = storage.trial(site, phase, hook, ENCODED)
+            method = TrialMethod.STORAGE
+            template = storage.trial_template(site, phase, hook, ENCODED_VALUES_INPUT)
         else:
-            method, template = trial_of(site, hook_template, calls_hook=drill and hook.drill)
+            method, template = build_trial_template(site, hook_template, calls_hook=drill and hook.drill)
 
-        seconds = hook.seconds if method is Method.CALLED else min(hook.seconds, LONGEST)
-        title = f"{phase} {hook.name}" if method is Method.STORAGE else f"{phase} hook {hook.name}"
-        trial = Trial(trial_name(phase, hook.name), title, method, seconds, secret_keys(template))
+        seconds = hook.seconds if method is TrialMethod.CALLED else min(hook.seconds, TRIAL_TIMEOUT_SECONDS)
+        title = f"{phase} {hook.name}" if method is TrialMethod.STORAGE else f"{phase} hook {hook.name}"
+        trial = Trial(trial_name(phase, hook.name), title, method, seconds, required_secret_keys(template))
         if template:
             template = _with_name_and_timeout(trial, template)
         yield _HookTrial(trial, hook, template)
@@ -130,7 +151,7 @@ def _with_name_and_timeout(trial: Trial, template: Manifest) -> Manifest:
     metadata = template.get("metadata", {})
     return template | {
         "name": trial.template,
-        "metadata": metadata | {"labels": metadata.get("labels", {}) | {LABEL: trial.name}},
+        "metadata": metadata | {"labels": metadata.get("labels", {}) | {TRIAL_LABEL: trial.name}},
         "timeout": f"{trial.seconds}s",
         "activeDeadlineSeconds": trial.seconds,
     }
@@ -148,21 +169,23 @@ def _build_task(hook_trial: _HookTrial, trials: list[Trial]) -> Manifest:
     waits for the trials of the `afterMachine` storage steps.
     """
     trial, hook, template = hook_trial
-    before_hooks = [other.name for other in trials if other.method is Method.CALLED and _is_before_machine(other)]
-    storage_steps = [other.name for other in trials if other.method is Method.STORAGE and _is_after_machine(other)]
+    before_hooks = [other.name for other in trials if other.method is TrialMethod.CALLED and _is_before_machine(other)]
+    storage_steps = [other.name for other in trials if other.method is TrialMethod.STORAGE and _is_after_machine(other)]
     dependencies = before_hooks + storage_steps if hook.after_storage else before_hooks
-    if not (dependencies and trial.method is Method.CALLED and _is_after_machine(trial)):
-        return step_of(hook, template, trial.name)
+    if not (dependencies and trial.method is TrialMethod.CALLED and _is_after_machine(trial)):
+        return build_hook_step(hook, template, trial.name)
 
     # A chain of `CONDITION ? RESULT : ...` selects the result of the hook that the call names as the supplier.
-    call = f"{CALLS}['{trial.name}']"
+    call = f"{DECODED_CALL}['{trial.name}']"
     prepared = ""
     for name in before_hooks:
         task = f"tasks['{name}']"
         result = f"{task}.outputs?.parameters?.result ?? {task}.outputs.result ?? ''"
-        prepared += f"{task}.status == 'Succeeded' && {call}?.{PREPARED_BY} == '{name}' ? ({result}) : "
+        prepared += f"{task}.status == 'Succeeded' && {call}?.{PREPARED_BY_INPUT} == '{name}' ? ({result}) : "
     values = f"sprig.set({call} ?? sprig.dict(), 'prepared', {prepared}'')"
-    return step_of(hook, template, trial.name, values) | {"depends": " && ".join(map(_ended_condition, dependencies))}
+    return build_hook_step(hook, template, trial.name, values) | {
+        "depends": " && ".join(map(_ended_condition, dependencies))
+    }
 
 
 def _ended_condition(task: str) -> str:
@@ -170,24 +193,33 @@ def _ended_condition(task: str) -> str:
     return f"({task}.Succeeded || {task}.Failed || {task}.Errored || {task}.Skipped)"
 
 
-@isolated
+@isolate_hera_context
 def _sidecar_trial(site: Site, talosctl_image: str, account: str) -> Manifest:
     """Return the template of a pod that has the talosctl sidecar, and whose own script does nothing."""
-    step = _to_manifest(script(site, VERDICT, []))
+    step = _to_manifest(build_guards_script(site, VERDICT_TEMPLATE, []))
     step["script"] |= {"command": ["python"], "source": "pass"}
     pod_fields = {"serviceAccountName": account, "automountServiceAccountToken": True, "daemon": False}
     return talosctl.with_sidecar({key: step[key] for key in ("script", "volumes")}, talosctl_image) | pod_fields
 
 
-@isolated
+@isolate_hera_context
 def _build_verdict_template(site: Site, trials: list[Trial], drill: bool) -> Manifest:
     """Return the template of the pod that waits for these trials and reports their results."""
-    fixed_inputs = {key: f"{{{{workflow.parameters.{key}}}}}" for key in ("clusterName", "clusterNamespace")} | OWN
+    fixed_inputs = {
+        key: f"{{{{workflow.parameters.{key}}}}}" for key in ("clusterName", "clusterNamespace")
+    } | FIXED_STEP_INPUTS
     fixed_inputs |= {"trials": encode_trials(trials), "drill": str(drill).lower()}
-    parameters = [*inputs(CALL), *(Parameter(name=name, value=value) for name, value in fixed_inputs.items())]
-    progress = {} if drill else EXPECTS_MORE
-    rows = output(ROWS, default="[]")
-    return _to_manifest(script(site, VERDICT, parameters, outputs=[rows], retry_strategy=RETRY, **progress))
+    parameters = [
+        *required_inputs(CALL_PARAMETER),
+        *(Parameter(name=name, value=value) for name, value in fixed_inputs.items()),
+    ]
+    progress = {} if drill else INITIAL_PROGRESS
+    rows = file_output(ROWS_OUTPUT, default="[]")
+    return _to_manifest(
+        build_guards_script(
+            site, VERDICT_TEMPLATE, parameters, outputs=[rows], retry_strategy=STEP_RETRY_STRATEGY, **progress
+        )
+    )
 
 
 def _to_manifest(step: object) -> Manifest:

@@ -14,7 +14,7 @@ from hera.shared import global_config
 
 from guards.shared.files import read_limited
 from guards.shared.text import did_you_mean, printable
-from workflows.manifests.hook_source import Unusable
+from workflows.manifests.hook_source import UserCodeError
 
 _USER_CODE_LOCK = RLock()
 
@@ -30,25 +30,25 @@ class UserFiles:
         self._image = image
         self._modules: dict[Path, ModuleType] = {}
 
-    def attribute(self, location: str) -> Any:
-        """Return what `FILE:ATTRIBUTE` names. Raises `Unusable`."""
+    def load_attribute(self, location: str) -> Any:
+        """Return what `FILE:ATTRIBUTE` names. Raises `UserCodeError`."""
         file, _, name = location.rpartition(":")
         attributes = vars(self._load_module(file))
         if name not in attributes:
             hint = did_you_mean(name, list(attributes))
-            raise Unusable(f"{file} defines no {name}{hint}".rstrip("?"), "correct the name after the colon")
+            raise UserCodeError(f"{file} defines no {name}{hint}".rstrip("?"), "correct the name after the colon")
         return attributes[name]
 
     def call(self, location: str, argument: object) -> object:
-        """Call the function `FILE:ATTRIBUTE` in the surroundings in which its file is imported. Raises `Unusable`."""
-        function = self.attribute(location)
+        """Call the function `FILE:ATTRIBUTE` in the surroundings in which its file is imported. Raises `UserCodeError`."""
+        function = self.load_attribute(location)
         module = self._load_module(location.rpartition(":")[0])
         try:
             with _user_environment(module, self._image):
                 return function(argument)
         except (Exception, SystemExit) as error:
             where = _error_location(error, Path(str(module.__file__)))
-            raise Unusable(
+            raise UserCodeError(
                 f"{where} raised {type(error).__name__}: {printable(str(error), 400)}", "fix the function"
             ) from error
 
@@ -60,12 +60,12 @@ class UserFiles:
 
 
 def _import_file(path: Path, image: str) -> ModuleType:
-    """Execute a Python file and return it as a module. Raises `Unusable`, with the line that failed."""
+    """Execute a Python file and return it as a module. Raises `UserCodeError`, with the line that failed."""
     try:
         source = read_limited(path)
     except OSError as error:
         advice = "correct the path, which is relative to the config file"
-        raise Unusable(f"{path} cannot be read ({error.strerror})", advice) from error
+        raise UserCodeError(f"{path} cannot be read ({error.strerror})", advice) from error
 
     module = ModuleType(f"capi_rollout_hook_{path.stem}")
     module.__file__ = str(path)
@@ -79,8 +79,8 @@ def _import_file(path: Path, image: str) -> ModuleType:
         if isinstance(error, ImportError):
             advice += ", with @script(image=...) if the step image lacks them"
         if isinstance(error, TypeError) and str(error).startswith("script() takes 0 positional"):
-            raise Unusable(f"{where} has @script without parentheses", "write @script()") from error
-        raise Unusable(f"importing {where} raised {type(error).__name__}: {error}", advice) from error
+            raise UserCodeError(f"{where} has @script without parentheses", "write @script()") from error
+        raise UserCodeError(f"importing {where} raised {type(error).__name__}: {error}", advice) from error
     return module
 
 

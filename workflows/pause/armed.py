@@ -7,17 +7,17 @@ from collections.abc import Callable
 
 from guards.core.model import Pool
 from guards.core.poll import Poll, is_hidden
-from guards.core.rollout.rules.budget import over_budget
-from guards.core.rollout.rules.counts import Counts, budgets
-from guards.core.rollout.rules.pause_commands import is_held, unbraked
+from guards.core.rollout.rules.budget import check_budget
+from guards.core.rollout.rules.counts import BudgetCounts, count_budgets
+from guards.core.rollout.rules.pause_commands import is_pool_held, pools_not_fully_paused
 from guards.core.rollout.tracking.connectivity import is_unreachable
 from guards.kube.ports import ManagementCluster
 from guards.parameters import Scope
 from workflows.live.situation import Situation
-from workflows.pause.pause import pull
+from workflows.pause.pause import pause_pools
 
 
-def armed(cluster: ManagementCluster, report: Callable[[str], object]) -> Callable[[Situation], None]:
+def make_auto_brake(cluster: ManagementCluster, report: Callable[[str], object]) -> Callable[[Situation], None]:
     """Return a callback, to call after each poll, that pauses the pools whose unavailability budget is exceeded.
 
     It skips the first poll, whose violation may be transient.
@@ -32,7 +32,7 @@ def armed(cluster: ManagementCluster, report: Callable[[str], object]) -> Callab
             return
 
         progress: list[str] = []
-        failures = pull(cluster, situation.poll.snapshot, to_pause(situation.poll), progress.append)
+        failures = pause_pools(cluster, situation.poll.snapshot, find_pools_to_pause(situation.poll), progress.append)
         for line in progress + failures:
             if line not in printed:  # a failed write is retried at every poll
                 report(line)
@@ -41,7 +41,7 @@ def armed(cluster: ManagementCluster, report: Callable[[str], object]) -> Callab
     return after_poll
 
 
-def to_pause(poll: Poll) -> tuple[Pool, ...]:
+def find_pools_to_pause(poll: Poll) -> tuple[Pool, ...]:
     """Return the pools to pause because more machines are unavailable than the budget allows.
 
     These are the pools that are rolling out and count against the exceeded budget. A pool is left out if the gate
@@ -55,20 +55,24 @@ def to_pause(poll: Poll) -> tuple[Pool, ...]:
         return ()  # all machines are meant to go, and a pause would block the deletion
 
     exceeded_scopes: set[Scope] = set()
-    for counts in budgets(poll):
+    for counts in count_budgets(poll):
         if _is_certainly_exceeded(counts, poll):
             exceeded_scopes.update(_scopes_of_budget(counts, poll))
-    return tuple(pool for pool in unbraked(snapshot) if pool.scope in exceeded_scopes and not is_held(snapshot, pool))
+    return tuple(
+        pool
+        for pool in pools_not_fully_paused(snapshot)
+        if pool.scope in exceeded_scopes and not is_pool_held(snapshot, pool)
+    )
 
 
-def _is_certainly_exceeded(counts: Counts, poll: Poll) -> bool:
+def _is_certainly_exceeded(counts: BudgetCounts, poll: Poll) -> bool:
     """Return whether more machines are down than the budget allows.
 
     False if any of them has a stale or missing Node status.
     """
-    return any(over_budget(counts, poll)) and not any(map(is_hidden, (*counts.not_ready, *counts.deleting)))
+    return any(check_budget(counts, poll)) and not any(map(is_hidden, (*counts.not_ready, *counts.deleting)))
 
 
-def _scopes_of_budget(counts: Counts, poll: Poll) -> tuple[Scope, ...]:
+def _scopes_of_budget(counts: BudgetCounts, poll: Poll) -> tuple[Scope, ...]:
     """Return the scopes that share this budget: one scope, or all of them for a cluster-wide budget."""
     return tuple(scope for scope in poll.scopes if counts.label in (str(scope), "cluster"))

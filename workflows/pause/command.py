@@ -8,11 +8,11 @@ import typer
 from guards.exits import Exit
 from guards.shared.naming import PAUSED_ANNOTATION
 from guards.shared.text import printable
-from workflows.live.reader import OF_A_RUN, reader
-from workflows.terminal.confirm import ask
-from workflows.terminal.console import Problem, reported, say
-from workflows.terminal.options import Which, Yes, parameter_flags
-from workflows.terminal.program import as_typed
+from workflows.live.reader import RUN_ONLY_PARAMETERS, create_reader
+from workflows.terminal.confirm import print_and_confirm
+from workflows.terminal.console import CommandError, handle_command_errors, print_message
+from workflows.terminal.options import ClusterOptions, YesOption, parameter_flags
+from workflows.terminal.program import with_invoked_name
 
 if TYPE_CHECKING:
     from guards.core.model import Pool, Snapshot
@@ -30,35 +30,35 @@ examples:
   capi-rollout release --cluster lab
   capi-rollout release --cluster lab --pool lab-storage
 """
-Pools = Annotated[
+PoolsOption = Annotated[
     list[str] | None,
     typer.Option("--pool", metavar="NAME", help="Resume only this pool. Repeatable. [default: all pools]"),
 ]
 
 
-@reported
-@parameter_flags(without=OF_A_RUN)
-def brake(which: Which, yes: Yes = False) -> None:
+@handle_command_errors
+@parameter_flags(without=RUN_ONLY_PARAMETERS)
+def brake(which: ClusterOptions, yes: YesOption = False) -> None:
     """Pause every pool that is rolling out, and its MachineSets, using your credentials. Resume with `release`.
 
     In enforce mode use `stop --after-machine` instead: a pause also blocks the successor of a machine that is gone.
     """
-    from guards.core.rollout.rules.pause_commands import is_rolling, unbraked
+    from guards.core.rollout.rules.pause_commands import is_rolling, pools_not_fully_paused
     from workflows.live.gate import exempt_deployments
     from workflows.live.insight import cluster_command
     from workflows.pause import pause
 
-    target = which.target()
-    with which.connected() as client:
-        poll = reader(client, target).poll().poll
+    target = which.resolve_target()
+    with which.connect() as client:
+        poll = create_reader(client, target).poll().poll
         snapshot = poll.snapshot
-        pools = unbraked(snapshot)
+        pools = pools_not_fully_paused(snapshot)
 
         exempt = exempt_deployments(poll.parameters)
         for name in exempt:
-            say(f"warning: MachineDeployment {name} is exempt, so it is not paused")
+            print_message(f"warning: MachineDeployment {name} is exempt, so it is not paused")
         if snapshot.unsupported_control_plane:
-            say(f"warning: the control plane is not paused: {snapshot.unsupported_control_plane}")
+            print_message(f"warning: the control plane is not paused: {snapshot.unsupported_control_plane}")
 
         if not pools:
             noun = "MachineDeployment" if snapshot.unsupported_control_plane else "pool"
@@ -68,31 +68,33 @@ def brake(which: Which, yes: Yes = False) -> None:
 
         lines = [f"pause {pool}" for pool in pools]
         lines += [f"skip {pool}: it is not rolling out" for pool in snapshot.pools if not is_rolling(snapshot, pool)]
-        lines += goes_on(snapshot, pools)
-        ask("\n".join(lines), yes)
-        failures = pause.pull(client, snapshot, pools, typer.echo)
+        lines += ongoing_work_warnings(snapshot, pools)
+        print_and_confirm("\n".join(lines), yes)
+        failures = pause.pause_pools(client, snapshot, pools, typer.echo)
 
     if failures:
         advice = f"Machines may still be replaced. Next: {cluster_command('brake', snapshot)}"
-        raise Problem(Exit.REFUSED, "\n".join(["the rollout is only partly paused.", *failures, advice]))
-    typer.echo(f"Paused. No replacement is created until you run:\n  {as_typed(cluster_command('release', snapshot))}")
+        raise CommandError(Exit.REFUSED, "\n".join(["the rollout is only partly paused.", *failures, advice]))
+    typer.echo(
+        f"Paused. No replacement is created until you run:\n  {with_invoked_name(cluster_command('release', snapshot))}"
+    )
 
 
-@reported
-@parameter_flags(without=OF_A_RUN)
-def release(which: Which, yes: Yes = False, pool: Pools = None) -> None:
+@handle_command_errors
+@parameter_flags(without=RUN_ONLY_PARAMETERS)
+def release(which: ClusterOptions, yes: YesOption = False, pool: PoolsOption = None) -> None:
     """Resume the pools that the `brake` command paused, but no others.
 
     In enforce mode, removing a machine still needs a permit.
     """
-    from workflows.pause.pause import lift
-    from workflows.pause.release import command, selected
+    from workflows.pause.pause import lift_pause
+    from workflows.pause.release import release_pool_command, select_pools
 
-    target = which.target()
-    with which.connected() as client:
-        poll = reader(client, target).poll().poll
+    target = which.resolve_target()
+    with which.connect() as client:
+        poll = create_reader(client, target).poll().poll
         snapshot = poll.snapshot
-        chosen_pools = selected(snapshot, pool or ())
+        chosen_pools = select_pools(snapshot, pool or ())
         pauses = _pauses_by_pool(client, snapshot)
         for chosen_pool in chosen_pools:
             for line in _foreign_pause_lines(snapshot, chosen_pool, pauses.get(chosen_pool, [])):
@@ -104,45 +106,47 @@ def release(which: Which, yes: Yes = False, pool: Pools = None) -> None:
             typer.echo(f"{snapshot.cluster.name}: nothing to release")
             return
 
-        ask(_release_prompt(poll, pools_to_release, pauses), yes)
+        print_and_confirm(_release_prompt(poll, pools_to_release, pauses), yes)
         for released_pool in pools_to_release:
             for pause in _set_by_brake(pauses[released_pool]):
-                was_lifted = lift(client, snapshot.cluster.namespace, pause)
+                was_lifted = lift_pause(client, snapshot.cluster.namespace, pause)
                 typer.echo(f"{pause} {'released' if was_lifted else 'was changed by someone else; left unchanged'}")
 
     for braked_pool in braked_pools:
         if braked_pool not in pools_to_release:  # --pool has left it out
-            typer.echo(f"{braked_pool} stays paused until you run:\n  {as_typed(command(snapshot, braked_pool))}")
+            typer.echo(
+                f"{braked_pool} stays paused until you run:\n  {with_invoked_name(release_pool_command(snapshot, braked_pool))}"
+            )
 
 
 def _pauses_by_pool(client: "ManagementCluster", snapshot: "Snapshot") -> "dict[Pool, list[Pause]]":
     """Read the paused annotations of each pool that is paused or has a paused Machine."""
-    from workflows.pause.pause import pauses
+    from workflows.pause.pause import read_pauses
 
     by_pool = {}
     for pool in snapshot.pools:
         if pool.paused or any(machine.paused for machine in snapshot.machines_in(pool)):
-            by_pool[pool] = pauses(client, snapshot, pool)
+            by_pool[pool] = read_pauses(client, snapshot, pool)
     return by_pool
 
 
 def _set_by_brake(pauses: "list[Pause]") -> "list[Pause]":
-    return [pause for pause in pauses if pause.by]
+    return [pause for pause in pauses if pause.brake_author]
 
 
 def _release_prompt(poll: "Poll", released: "list[Pool]", pauses: "dict[Pool, list[Pause]]") -> str:
     """Return the text that the user confirms: the pools to release, and the warnings about those that then resume."""
-    from workflows.pause.release import warnings
+    from workflows.pause.release import release_warnings
 
     lines = []
     resumed = []
     for pool in released:
-        author = _set_by_brake(pauses[pool])[-1].by
+        author = _set_by_brake(pauses[pool])[-1].brake_author
         lines.append(f"release {pool}, paused by {printable(author, 200)}")
         # Somebody else's pause on the pool itself stays in place.
-        if all(pause.by for pause in pauses[pool] if pause.is_of(pool)):
+        if all(pause.brake_author for pause in pauses[pool] if pause.is_on_pool(pool)):
             resumed.append(pool)
-    return as_typed("\n".join([*lines, *warnings(poll, resumed)]))
+    return with_invoked_name("\n".join([*lines, *release_warnings(poll, resumed)]))
 
 
 def _foreign_pause_lines(snapshot: "Snapshot", pool: "Pool", pauses: "list[Pause]") -> Iterator[str]:
@@ -152,20 +156,20 @@ def _foreign_pause_lines(snapshot: "Snapshot", pool: "Pool", pauses: "list[Pause
     """
     annotate = f"kubectl -n {snapshot.cluster.namespace} annotate"
     for pause in pauses:
-        if not pause.by:
+        if not pause.brake_author:
             yield f"{pause} stays paused: `brake` did not pause it. If you annotated it yourself, run:"
             yield f"  {annotate} {pause.kind.resource} {pause.name} {PAUSED_ANNOTATION}-"
     if pool.is_paused and pool.reference not in map(str, pauses):
         yield f"{pool} stays paused: it has spec.paused. Remove the field in git."
 
 
-def goes_on(snapshot: "Snapshot", pools: "tuple[Pool, ...]") -> Iterator[str]:
+def ongoing_work_warnings(snapshot: "Snapshot", pools: "tuple[Pool, ...]") -> Iterator[str]:
     """Yield a warning for each deletion or in-place update in progress that a pause does not fully stop."""
     from guards.kube.capi.control_planes import registry
     from guards.kube.capi.control_planes.adapter import DeleteGate
 
     for pool in pools:
-        adapter = registry.of_provider(pool.provider)
+        adapter = registry.adapter_for_provider(pool.provider)
         for machine in snapshot.machines_in(pool):
             name = machine.name
             if machine.deleting_since is not None and adapter and isinstance(adapter.gate, DeleteGate):

@@ -12,15 +12,15 @@ from functools import partial
 
 from guards.core.model import Pool, Ready, Snapshot
 from guards.kube.access import MACHINE, MACHINE_SET, Kind
-from guards.kube.capi.conditions import NEW, condition
+from guards.kube.capi.conditions import CONDITIONS_PATH, get_condition
 from guards.kube.capi.control_planes.registry import pool_kind
 from guards.kube.capi.updates import read_update
 from guards.kube.errors import KubeError, NotFound
-from guards.kube.fields import annotation, items, mapping, owner, required, text
+from guards.kube.fields import get_annotation, get_dict, get_list, get_owner, get_str, require_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Scope
-from guards.shared.naming import CLUSTER_LABEL, MARK, PAUSED_ANNOTATION
-from workflows.live.edit import edit
+from guards.shared.naming import CLUSTER_LABEL, KEY_PREFIX, PAUSED_ANNOTATION
+from workflows.live.edit import update_with_retry
 from workflows.terminal.person import whoami
 
 FIELD_MANAGER = "capi-rollout"
@@ -28,18 +28,18 @@ FIELD_MANAGER = "capi-rollout"
 
 Flux does not revert fields that this manager owns.
 """
-OURS = "capi-rollout brake by "
+BRAKE_VALUE_PREFIX = "capi-rollout brake by "
 """Prefix of the value that the `brake` command writes to Cluster API's paused annotation.
 
 The user name and the time follow it.
 """
-BRAKED_ANNOTATION = f"{MARK}braked"
+BRAKED_ANNOTATION = f"{KEY_PREFIX}braked"
 """The annotation in which earlier releases recorded who ran `brake`.
 
 Those releases set Cluster API's paused annotation to just "true".
 """
-CONFIRM_TRIES = 20
-CONFIRM_EVERY = 0.5
+CONFIRM_ATTEMPTS = 20
+CONFIRM_INTERVAL_SECONDS = 0.5
 """Number of checks, and seconds between them, while waiting for the MachineDeployment controller to confirm a pause."""
 
 
@@ -49,10 +49,10 @@ class Pause:
 
     kind: Kind
     name: str
-    by: str
+    brake_author: str
     """The author and time of the pause. Empty if `brake` did not set it."""
 
-    def is_of(self, pool: Pool) -> bool:
+    def is_on_pool(self, pool: Pool) -> bool:
         """Return whether the annotation is on the pool itself, and not on one of its MachineSets or Machines."""
         return (self.kind.name, self.name) == (pool.kind, pool.name)
 
@@ -60,7 +60,7 @@ class Pause:
         return f"{self.kind.name} {self.name}"
 
 
-def pull(
+def pause_pools(
     cluster: ManagementCluster,
     snapshot: Snapshot,
     pools: Sequence[Pool],
@@ -71,13 +71,15 @@ def pull(
 
     Return an error message for each object that could not be paused.
     """
-    value = f"{OURS}{whoami()} {snapshot.server_time:%Y-%m-%d %H:%M} UTC"
+    value = f"{BRAKE_VALUE_PREFIX}{whoami()} {snapshot.server_time:%Y-%m-%d %H:%M} UTC"
     failures: dict[str, str] = {}
 
     def pause(kind: Kind, name: str) -> None:
         subject = f"{kind.name} {name}"
         try:
-            was_written = edit(cluster, kind, snapshot.cluster.namespace, name, partial(_add_pause, value=value))
+            was_written = update_with_retry(
+                cluster, kind, snapshot.cluster.namespace, name, partial(_add_pause, value=value)
+            )
         except NotFound:
             return  # it was deleted meanwhile
         except KubeError as error:
@@ -116,9 +118,9 @@ def _machines_in_update(cluster: ManagementCluster, snapshot: Snapshot, pools: S
         return []
 
     machines = cluster.list(MACHINE, snapshot.cluster.namespace, f"{CLUSTER_LABEL}={snapshot.cluster.name}", dict)
-    conditions_path = NEW[cluster.served_version(MACHINE)]
+    conditions_path = CONDITIONS_PATH[cluster.served_version(MACHINE)]
     updating = {
-        required(machine, "metadata", "name") for machine in machines if read_update(machine, conditions_path).state
+        require_str(machine, "metadata", "name") for machine in machines if read_update(machine, conditions_path).state
     }
     return sorted(members & updating)
 
@@ -138,28 +140,28 @@ def _machine_sets_until_confirmed(
     """
     kind = pool_kind(pool.kind, pool.provider)
     seen: set[str] = set()
-    for _ in range(CONFIRM_TRIES):
+    for _ in range(CONFIRM_ATTEMPTS):
         deployment = cluster.get(kind, snapshot.cluster.namespace, pool.name)
-        names = {required(machine_set, "metadata", "name") for machine_set in _machine_sets(cluster, snapshot, pool)}
+        names = {require_str(machine_set, "metadata", "name") for machine_set in _machine_sets(cluster, snapshot, pool)}
         yield from sorted(names - seen)
         seen |= names
         if not wait:
             return
 
-        conditions_path = NEW[cluster.served_version(kind)]
-        if condition(deployment, conditions_path, "Paused").status is not Ready.FALSE:
+        conditions_path = CONDITIONS_PATH[cluster.served_version(kind)]
+        if get_condition(deployment, conditions_path, "Paused").status is not Ready.FALSE:
             return
-        sleep(CONFIRM_EVERY)
+        sleep(CONFIRM_INTERVAL_SECONDS)
     raise _PauseNotConfirmed("its controller has not confirmed the pause")
 
 
 def _machine_sets(cluster: ManagementCluster, snapshot: Snapshot, pool: Pool) -> list[Object]:
     labels = f"{CLUSTER_LABEL}={snapshot.cluster.name}"
     machine_sets = cluster.list(MACHINE_SET, snapshot.cluster.namespace, labels, dict)
-    return [machine_set for machine_set in machine_sets if owner(machine_set).uid == pool.uid]
+    return [machine_set for machine_set in machine_sets if get_owner(machine_set).uid == pool.uid]
 
 
-def pauses(cluster: ManagementCluster, snapshot: Snapshot, pool: Pool) -> list[Pause]:
+def read_pauses(cluster: ManagementCluster, snapshot: Snapshot, pool: Pool) -> list[Pause]:
     """Return the paused annotations on a pool, its MachineSets and its Machines, in the order of their removal.
 
     The pool comes last, so that it stays paused if an earlier removal fails.
@@ -177,53 +179,53 @@ def pauses(cluster: ManagementCluster, snapshot: Snapshot, pool: Pool) -> list[P
 
     annotations = []
     for kind, item in objects:
-        if annotation(item, PAUSED_ANNOTATION) is not None:
-            annotations.append(Pause(kind, required(item, "metadata", "name"), braked_by(item)))
+        if get_annotation(item, PAUSED_ANNOTATION) is not None:
+            annotations.append(Pause(kind, require_str(item, "metadata", "name"), read_brake_author(item)))
     return annotations
 
 
-def lift(cluster: ManagementCluster, namespace: str, pause: Pause) -> bool:
+def lift_pause(cluster: ManagementCluster, namespace: str, pause: Pause) -> bool:
     """Remove this pause if `brake` set it. Return False if it has been removed or replaced since it was read."""
 
     def remove_pause(item: Object) -> Object | None:
-        return _with_pause(item, None) if pause.by and braked_by(item) == pause.by else None
+        return _with_pause(item, None) if pause.brake_author and read_brake_author(item) == pause.brake_author else None
 
     with suppress(NotFound):
-        return edit(cluster, pause.kind, namespace, pause.name, remove_pause)
+        return update_with_retry(cluster, pause.kind, namespace, pause.name, remove_pause)
     return False
 
 
-def braked_by(item: Object) -> str:
+def read_brake_author(item: Object) -> str:
     """Return the author and time of the object's `brake` pause.
 
     Empty if it is not paused, or was paused by something else.
     """
-    value = annotation(item, PAUSED_ANNOTATION) or ""
+    value = get_annotation(item, PAUSED_ANNOTATION) or ""
     if _annotation_managers(item) - {FIELD_MANAGER}:
         return ""
-    if value.startswith(OURS):
-        return value.removeprefix(OURS)
+    if value.startswith(BRAKE_VALUE_PREFIX):
+        return value.removeprefix(BRAKE_VALUE_PREFIX)
     # Earlier releases never paused a MachineSet, but Cluster API copies their annotation to it.
-    if value == "true" and text(item, "kind") != MACHINE_SET.name:
-        return annotation(item, BRAKED_ANNOTATION) or ""
+    if value == "true" and get_str(item, "kind") != MACHINE_SET.name:
+        return get_annotation(item, BRAKED_ANNOTATION) or ""
     return ""
 
 
 def _annotation_managers(item: Object) -> set[str]:
     """Return the field managers that own the object's paused annotation."""
     return {
-        text(entry, "manager")
-        for entry in items(item, "metadata", "managedFields")
-        if f"f:{PAUSED_ANNOTATION}" in mapping(entry, "fieldsV1", "f:metadata", "f:annotations")
+        get_str(entry, "manager")
+        for entry in get_list(item, "metadata", "managedFields")
+        if f"f:{PAUSED_ANNOTATION}" in get_dict(entry, "fieldsV1", "f:metadata", "f:annotations")
     }
 
 
 def _add_pause(item: Object, value: str) -> Object | None:
-    return _with_pause(item, value) if annotation(item, PAUSED_ANNOTATION) is None else None
+    return _with_pause(item, value) if get_annotation(item, PAUSED_ANNOTATION) is None else None
 
 
 def _with_pause(item: Object, value: str | None) -> Object:
     """Return the object with this value of the paused annotation. None removes it."""
-    changed = mapping(item, "metadata", "annotations") | {PAUSED_ANNOTATION: value, BRAKED_ANNOTATION: None}
+    changed = get_dict(item, "metadata", "annotations") | {PAUSED_ANNOTATION: value, BRAKED_ANNOTATION: None}
     annotations = {key: content for key, content in changed.items() if content is not None}
     return item | {"metadata": item["metadata"] | {"annotations": annotations}}

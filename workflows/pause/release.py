@@ -4,15 +4,15 @@ from collections.abc import Collection, Iterator, Sequence
 
 from guards.core.model import Pool, Snapshot
 from guards.core.poll import Poll, is_ready
-from guards.core.rollout.rules.pause_commands import is_held, is_rolling, moving
+from guards.core.rollout.rules.pause_commands import is_pool_held, is_rolling, unpaused_rolling_pools
 from guards.exits import Exit
 from guards.parameters import BudgetScope, Scope
 from workflows.live.gate import active_overrides, is_gated
 from workflows.live.insight import cluster_command
-from workflows.terminal.console import Problem
+from workflows.terminal.console import CommandError
 
 
-def selected(snapshot: Snapshot, names: Sequence[str]) -> tuple[Pool, ...]:
+def select_pools(snapshot: Snapshot, names: Sequence[str]) -> tuple[Pool, ...]:
     """Return the pools given as `name` or `kind/name`; all pools if none is given."""
     chosen: set[Pool] = set()
     for name in names:
@@ -21,12 +21,12 @@ def selected(snapshot: Snapshot, names: Sequence[str]) -> tuple[Pool, ...]:
             known = ", ".join(map(_qualified_name, matches or snapshot.pools))
             problem = "several pools" if matches else "no pool"
             cause = f"Cluster {snapshot.cluster.name} has {problem} {name!r}"
-            raise Problem(Exit.USAGE, f"{cause}. Next: use --pool with one of {known}")
+            raise CommandError(Exit.USAGE, f"{cause}. Next: use --pool with one of {known}")
         chosen.update(matches)
     return tuple(pool for pool in snapshot.pools if pool in chosen or not names)
 
 
-def command(snapshot: Snapshot, pool: Pool) -> str:
+def release_pool_command(snapshot: Snapshot, pool: Pool) -> str:
     """Return the `capi-rollout release` command that unpauses only this pool."""
     is_name_unique = sum(other.name == pool.name for other in snapshot.pools) == 1
     return f"{cluster_command('release', snapshot)} --pool {pool.name if is_name_unique else _qualified_name(pool)}"
@@ -36,19 +36,19 @@ def _qualified_name(pool: Pool) -> str:
     return f"{pool.kind.lower()}/{pool.name}"
 
 
-def in_parallel(poll: Poll, released_pools: Collection[Pool]) -> tuple[Pool, ...]:
+def find_parallel_pools(poll: Poll, released_pools: Collection[Pool]) -> tuple[Pool, ...]:
     """Return the pools that would roll out at the same time if the paused pools `released_pools` were resumed.
 
     The result is empty unless together they would exceed `maxConcurrentUnavailable`.
     """
     snapshot = poll.snapshot
-    active = {*released_pools, *moving(snapshot)}
+    active = {*released_pools, *unpaused_rolling_pools(snapshot)}
     rolling = []
     for pool in snapshot.pools:
         shares_the_budget = pool.scope is Scope.WORKERS or poll.parameters.budget_scope is BudgetScope.CLUSTER
         if not shares_the_budget or pool not in active:
             continue
-        if is_rolling(snapshot, pool) and not is_held(snapshot, pool):
+        if is_rolling(snapshot, pool) and not is_pool_held(snapshot, pool):
             rolling.append(pool)
 
     exceeds_budget = len(rolling) > poll.parameters.max_concurrent_unavailable
@@ -57,14 +57,14 @@ def in_parallel(poll: Poll, released_pools: Collection[Pool]) -> tuple[Pool, ...
     return ()
 
 
-def warnings(poll: Poll, released_pools: Sequence[Pool]) -> Iterator[str]:
+def release_warnings(poll: Poll, released_pools: Sequence[Pool]) -> Iterator[str]:
     """Yield the risks of resuming these pools: machines that are already down, and parallel rollouts over budget."""
     snapshot = poll.snapshot
     down = [machine.name for machine in snapshot.machines if machine.deleting_since is None and not is_ready(machine)]
     if down and (not is_gated(snapshot) or active_overrides(snapshot)):
         yield f"Cluster API may remove another machine while these are not Ready: {', '.join(down)}"
 
-    if parallel_pools := in_parallel(poll, released_pools):
+    if parallel_pools := find_parallel_pools(poll, released_pools):
         names = ", ".join(pool.name for pool in parallel_pools)
         yield (
             f"warning: {names} would roll out in parallel, each with a machine down at the same time; "
@@ -73,4 +73,4 @@ def warnings(poll: Poll, released_pools: Sequence[Pool]) -> Iterator[str]:
         if already_rolling := [pool.name for pool in parallel_pools if pool not in released_pools]:
             yield f"Wait until {', '.join(already_rolling)} has finished."
         else:
-            yield f"Release one pool at a time:\n  {command(snapshot, parallel_pools[0])}"
+            yield f"Release one pool at a time:\n  {release_pool_command(snapshot, parallel_pools[0])}"

@@ -10,13 +10,13 @@ from copy import copy
 from typing import NamedTuple
 
 from workflows.plan import rolling
-from workflows.verify.findings import Finding, Level
-from workflows.verify.judge import OF_FILES, OF_WHAT_IS_APPLIED
-from workflows.verify.objects import grouped
+from workflows.verify.findings import Level, VerifyFinding
+from workflows.verify.judge import FILE_RULES, OBJECT_RULES
+from workflows.verify.objects import group_pairs
 from workflows.verify.rules import groups, uncovered
 from workflows.verify.tree import Tree
 
-ABOUT_MACHINES = (*rolling.RULES, groups.misspelt, uncovered.misnamed)
+MACHINE_RULES = (*rolling.ROLLOUT_RULES, groups.check_spelling, uncovered.check_cluster_names)
 """The rules whose new warnings are reported. For all other rules, only new errors are."""
 
 
@@ -28,26 +28,26 @@ class Fingerprint(NamedTuple):
     text: str
 
 
-def caused(after: Tree, before: Tree) -> Iterator[Finding]:
+def find_new_findings(after: Tree, before: Tree) -> Iterator[VerifyFinding]:
     """Yield each new error, whatever object it is on, and each new warning about machines."""
     after = _scratch_copy(after)
     before = _scratch_copy(before)
-    before.verdicts = after.verdicts
-    current_files = {*after.paths, *after.used}
+    before.talosctl_cache = after.talosctl_cache
+    current_files = {*after.paths, *after.used_files}
 
-    for rule in (*OF_WHAT_IS_APPLIED, *OF_FILES):
-        findings = [finding for finding in rule(after) if finding.level is Level.ERROR or rule in ABOUT_MACHINES]
+    for rule in (*OBJECT_RULES, *FILE_RULES):
+        findings = [finding for finding in rule(after) if finding.level is Level.ERROR or rule in MACHINE_RULES]
         if not findings:
             continue
 
-        old_findings = grouped((fingerprint(old), old) for old in rule(before))
+        old_findings = group_pairs((fingerprint(old), old) for old in rule(before))
         for finding in findings:
             candidates = old_findings.get(fingerprint(finding), ())
             if not any(_is_same_finding(finding, old, current_files) for old in candidates):
                 yield finding
 
 
-def fingerprint(finding: Finding) -> Fingerprint:
+def fingerprint(finding: VerifyFinding) -> Fingerprint:
     return Fingerprint(finding.rule, finding.object, re.sub(r":\d+\b", "", finding.text))
 
 
@@ -58,7 +58,7 @@ def _scratch_copy(tree: Tree) -> Tree:
     return scratch
 
 
-def _is_same_finding(finding: Finding, old: Finding, current_files: set[str]) -> bool:
+def _is_same_finding(finding: VerifyFinding, old: VerifyFinding, current_files: set[str]) -> bool:
     """Return whether two findings with equal fingerprints are the same. A warning that has become an error is new."""
     if finding.level is Level.ERROR and old.level is not Level.ERROR:
         return False

@@ -12,65 +12,67 @@ from guards.core.model import ClusterFacts, Snapshot
 from guards.parameters import Parameters, Scope
 from workflows.live.gate import exempt_deployments
 from workflows.live.insight import Insight
-from workflows.plan.commit import Change
-from workflows.plan.preview import Ahead
+from workflows.plan.commit import PoolChange
+from workflows.plan.preview import RunPreview
 
 if TYPE_CHECKING:
-    from workflows.plan.changes import Place
-    from workflows.plan.range_analysis import Files
+    from workflows.plan.changes import ClusterKey
+    from workflows.plan.range_analysis import RangeAnalysis
 
 T = TypeVar("T")
 
 
 def split_exempt_changes(
-    analysis: "Files", parameters: Parameters, snapshot: Snapshot
-) -> "tuple[Files, tuple[Change, ...]]":
+    analysis: "RangeAnalysis", parameters: Parameters, snapshot: Snapshot
+) -> "tuple[RangeAnalysis, tuple[PoolChange, ...]]":
     """Split off the changes of exempt MachineDeployments, whose machines a run does not read."""
     exempt_names = exempt_deployments(parameters)
-    changes: Iterable[Change] = select_for_cluster(analysis.rolled, snapshot.cluster)
+    changes: Iterable[PoolChange] = select_for_cluster(analysis.rollouts, snapshot.cluster)
     exempt = tuple(
         change for change in changes if change.pool.scope is Scope.WORKERS and change.pool.name in exempt_names
     )
 
     gated_changes = {}
-    for cluster_key, changes in analysis.rolled.items():
+    for cluster_key, changes in analysis.rollouts.items():
         gated_changes[cluster_key] = [change for change in changes if change not in exempt]
-    return replace(analysis, rolled=gated_changes), exempt
+    return replace(analysis, rollouts=gated_changes), exempt
 
 
-def add_range_analysis(preview: Ahead, analysis: "Files", snapshot: Snapshot) -> Ahead:
+def add_range_analysis(preview: RunPreview, analysis: "RangeAnalysis", snapshot: Snapshot) -> RunPreview:
     """Add the notices and the unevaluated changes of the git range to the preview."""
     return replace(
         preview,
         commits=analysis.commits,
-        written=_git_notices(analysis, snapshot),
-        elsewhere=tuple(_pools_of_other_clusters(analysis, snapshot)),
-        unread=tuple(dict.fromkeys((*preview.unread, *_unread_changes(analysis, snapshot)))),
+        git_notices=_git_notices(analysis, snapshot),
+        other_clusters_pools=tuple(_pools_of_other_clusters(analysis, snapshot)),
+        unevaluated=tuple(dict.fromkeys((*preview.unevaluated, *_unread_changes(analysis, snapshot)))),
         breaks_gate=any(gap.is_fault for gap in select_for_cluster(analysis.gaps, snapshot.cluster)),
     )
 
 
-def _git_notices(analysis: "Files", snapshot: Snapshot) -> tuple[Insight, ...]:
+def _git_notices(analysis: "RangeAnalysis", snapshot: Snapshot) -> tuple[Insight, ...]:
     """Return the notices from git, with those about `protect` checked against the live RolloutPermit."""
     from workflows.plan import protection  # it imports the readers of git trees, which a plain `plan` does not need
 
-    return protection.of_snapshot(snapshot, select_for_cluster(analysis.removed, snapshot.cluster), analysis.objections)
+    return protection.predict_from_cluster(
+        snapshot, select_for_cluster(analysis.removals, snapshot.cluster), analysis.notices
+    )
 
 
-def _unread_changes(analysis: "Files", snapshot: Snapshot) -> Iterator[str]:
+def _unread_changes(analysis: "RangeAnalysis", snapshot: Snapshot) -> Iterator[str]:
     """Yield the changes in git to this Cluster whose effect `plan` cannot predict.
 
     One example is a change to a pool whose name does not exist in the live cluster. That happens with ClusterClass
     pools, whose names are generated.
     """
-    yield from select_for_cluster(analysis.unread, snapshot.cluster)
+    yield from select_for_cluster(analysis.unevaluated, snapshot.cluster)
     names = {(pool.kind, pool.name) for pool in snapshot.pools}
-    for change in select_for_cluster(analysis.rolled, snapshot.cluster):
+    for change in select_for_cluster(analysis.rollouts, snapshot.cluster):
         if (change.pool.kind, change.pool.name) not in names:
             yield str(change.pool)
 
 
-def select_for_cluster(by_cluster: "Mapping[Place, Sequence[T]]", cluster: ClusterFacts) -> Iterator[T]:
+def select_for_cluster(by_cluster: "Mapping[ClusterKey, Sequence[T]]", cluster: ClusterFacts) -> Iterator[T]:
     """Yield the items that `by_cluster` lists for this Cluster.
 
     Each key identifies a Cluster by name and namespace. An empty name or namespace matches any.
@@ -80,12 +82,12 @@ def select_for_cluster(by_cluster: "Mapping[Place, Sequence[T]]", cluster: Clust
             yield from changes
 
 
-def _pools_of_other_clusters(analysis: "Files", snapshot: Snapshot) -> Iterator[str]:
+def _pools_of_other_clusters(analysis: "RangeAnalysis", snapshot: Snapshot) -> Iterator[str]:
     """Yield the pools that the commits change, but that this Cluster does not have."""
     names = {(pool.kind, pool.name) for pool in snapshot.pools}
-    candidates = select_for_cluster(analysis.rolled, snapshot.cluster)
+    candidates = select_for_cluster(analysis.rollouts, snapshot.cluster)
     previewed = [change for change in candidates if (change.pool.kind, change.pool.name) in names]
-    for cluster_key, changes in analysis.rolled.items():
+    for cluster_key, changes in analysis.rollouts.items():
         for change in changes:
             if change not in previewed:
                 yield f"{change.pool} of {cluster_key.cluster}"

@@ -8,22 +8,30 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from guards.exits import Exit
-from guards.parameters import OF_A_REPAIR, Scope
+from guards.parameters import REPAIR_PARAMETERS, Scope
 from guards.shared.text import printable
-from workflows.live.reader import reader
-from workflows.terminal.console import Output, Problem, console, emit, reported, say, warn
-from workflows.terminal.helm import Helm, with_helm
-from workflows.terminal.no_effect import as_flags, no_effect
+from workflows.live.reader import create_reader
+from workflows.terminal.console import (
+    CommandError,
+    OutputFormat,
+    create_console,
+    handle_command_errors,
+    print_message,
+    print_output,
+    print_warnings,
+)
+from workflows.terminal.helm import HelmOption, find_helm
+from workflows.terminal.no_effect import passed_flags, unused_flag_warnings
 from workflows.terminal.options import (
-    Which,
+    ClusterOptions,
     parameter_flags,
 )
 
 if TYPE_CHECKING:
     from workflows.live.insight import Insight
     from workflows.plan.model import Commits, Plan
-    from workflows.plan.preview import Ahead
-    from workflows.plan.range_analysis import Files
+    from workflows.plan.preview import RunPreview
+    from workflows.plan.range_analysis import RangeAnalysis
 
 EXAMPLES = """\b
 examples:
@@ -37,7 +45,7 @@ examples:
 """
 
 
-class Form(StrEnum):
+class PlanFormat(StrEnum):
     """The output formats of `plan`."""
 
     TABLE = "table"
@@ -47,16 +55,16 @@ class Form(StrEnum):
     MARKDOWN = "markdown"
 
 
-@reported
-@parameter_flags(without=OF_A_REPAIR)
+@handle_command_errors
+@parameter_flags(without=REPAIR_PARAMETERS)
 def plan(  # noqa: PLR0913
-    which: Which,
+    which: ClusterOptions,
     git: Annotated[
         str | None,
         typer.Option(metavar="COMMITS", help="Preview a git range: A..B, A.. (to HEAD) or A (to the working tree)."),
     ] = None,
-    output: Annotated[Form, typer.Option("-o", "--output", help="Output format.")] = Form.TABLE,
-    helm: Helm = False,
+    output: Annotated[PlanFormat, typer.Option("-o", "--output", help="Output format.")] = PlanFormat.TABLE,
+    helm: HelmOption = False,
     list_files: Annotated[
         bool, typer.Option("--files", help="With --git: list each changed file as understood, unrelated or unread.")
     ] = False,
@@ -69,72 +77,78 @@ def plan(  # noqa: PLR0913
 
     Read-only. With --git it reads only files, unless you also pass --context or --kubeconfig.
     """
-    from workflows.plan.document import of_cluster, of_files
+    from workflows.plan.document import build_live_plan, of_files
 
     for flag, is_given in (("--helm", helm), ("--files", list_files), ("--unrelated", unrelated)):
         if is_given and not git:
             example = f"{flag} apps" if flag == "--unrelated" else flag
-            raise Problem(Exit.USAGE, f"{flag} needs --git. Next: capi-rollout plan --git HEAD {example}")
+            raise CommandError(Exit.USAGE, f"{flag} needs --git. Next: capi-rollout plan --git HEAD {example}")
 
-    analysis = _read_range(git, with_helm(helm), tuple(unrelated or ())) if git else None
+    analysis = _read_range(git, find_helm(helm), tuple(unrelated or ())) if git else None
     if analysis and not (which.kubeconfig or which.context):
-        flags = {"site": which.site, "namespace": which.namespace, **as_flags(which.given)}
-        warn(no_effect("with --git, unless you pass --context or --kubeconfig", **flags))
+        flags = {"site": which.site, "namespace": which.namespace, **passed_flags(which.arguments)}
+        print_warnings(unused_flag_warnings("with --git, unless you pass --context or --kubeconfig", **flags))
         document: Plan | Commits = of_files(analysis)
     else:
         preview, insights = _preview_cluster(which, analysis)
-        document = of_cluster(preview, insights, analysis)
+        document = build_live_plan(preview, insights, analysis)
 
     _print_plan(document, output, files=list_files)
     if analysis:
         for note in analysis.notes:
-            say(printable(note, 900))
+            print_message(printable(note, 900))
     raise typer.Exit(document.exit)
 
 
-def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "Files":
+def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "RangeAnalysis":
     """Analyze the git range in the current folder, and turn each failure into an error with the next command."""
     from guards.kube.errors import Malformed
     from workflows.plan.files import NoPools, read
-    from workflows.verify.deadline import SECONDS, at_most
+    from workflows.verify.deadline import VERIFY_TIMEOUT_SECONDS, limit_resources
     from workflows.verify.git import NoCommit
     from workflows.verify.settings import BadSettings
-    from workflows.yamls.reading import TooMany
+    from workflows.yamls.reading import YamlLimitExceeded
 
     try:
-        with at_most(SECONDS):
+        with limit_resources(VERIFY_TIMEOUT_SECONDS):
             return read(".", commits, helm, unrelated)
-    except TooMany as error:
+    except YamlLimitExceeded as error:
         text = f"--git {commits}: more than {error}, nothing was compared. Next: capi-rollout verify ."
-        raise Problem(Exit.USAGE, text) from error
+        raise CommandError(Exit.USAGE, text) from error
     except NoCommit as error:
-        raise Problem(Exit.USAGE, f"--git {commits}: {error}. Next: {error.fetch or 'git log --oneline'}") from error
+        raise CommandError(
+            Exit.USAGE, f"--git {commits}: {error}. Next: {error.fetch or 'git log --oneline'}"
+        ) from error
     except NoPools as error:
-        raise Problem(Exit.USAGE, f"{error}. Next: cd to the root of your GitOps repository") from error
+        raise CommandError(Exit.USAGE, f"{error}. Next: cd to the root of your GitOps repository") from error
     except (BadSettings, Malformed) as error:
-        raise Problem(Exit.REFUSED, f"{error}. Next: capi-rollout verify .") from error
+        raise CommandError(Exit.REFUSED, f"{error}. Next: capi-rollout verify .") from error
 
 
-def _preview_cluster(selection: Which, analysis: "Files | None") -> "tuple[Ahead, tuple[Insight, ...]]":
+def _preview_cluster(
+    selection: ClusterOptions, analysis: "RangeAnalysis | None"
+) -> "tuple[RunPreview, tuple[Insight, ...]]":
     """Poll the cluster. Return the preview of a run, and the notices about its checks, drains, hooks and storage."""
-    from guards.kube.lease.lock import Unreadable
-    from workflows.plan.ahead import certificate_ends, look_ahead
+    from guards.kube.lease.lock import UnreadableLease
+    from workflows.plan.ahead import preview_run, read_certificate_expiry
     from workflows.plan.checks import check_insights
     from workflows.plan.hooks import hook_insights
     from workflows.plan.storage import in_place_insights, storage_insights
     from workflows.plan.undrained import undrained_insights
 
-    target = selection.target()
-    warn(target.unused)
+    target = selection.resolve_target()
+    print_warnings(target.flag_warnings)
 
     # Read every pool, even with --scope, because the workers depend on the state of the control plane.
     all_pools = replace(target, parameters=target.parameters.model_copy(update={"scope": Scope.ALL}))
-    with selection.connected() as client:
+    with selection.connect() as client:
         try:
-            preview = look_ahead(reader(client, all_pools), target.parameters, analysis, target.deadline, target.given)
-        except Unreadable as error:
-            raise Problem(error.exit, str(error)) from error
-        preview = replace(preview, credential_ends=certificate_ends(client.connection.endpoint.certificate))
+            preview = preview_run(
+                create_reader(client, all_pools), target.parameters, analysis, target.deadline, target.arguments
+            )
+        except UnreadableLease as error:
+            raise CommandError(error.exit, str(error)) from error
+        preview = replace(preview, credential_expiry=read_certificate_expiry(client.connection.endpoint.certificate))
 
         step_notices = (*hook_insights(target.parameters.hooks), *storage_insights(target.parameters.storage))
         in_place_notices = in_place_insights(client, target.parameters.storage or preview.poll.parameters.storage)
@@ -143,13 +157,18 @@ def _preview_cluster(selection: Which, analysis: "Files | None") -> "tuple[Ahead
         return preview, (*check_notices, *drain_notices, *in_place_notices, *step_notices)
 
 
-def _print_plan(document: "Plan | Commits", output: Form, *, files: bool) -> None:
-    from workflows.plan.markdown import markdown
-    from workflows.plan.screen import names, screen
+def _print_plan(document: "Plan | Commits", output: PlanFormat, *, files: bool) -> None:
+    from workflows.plan.markdown import render_markdown
+    from workflows.plan.screen import format_names, render_plan
     from workflows.status.show import show_lines
 
-    if output is Form.TABLE:
-        return show_lines(partial(screen, document, files=files), console())
-    if output is Form.MARKDOWN:
-        return typer.echo("\n".join(markdown(document, files=files)))
-    return emit(document.model_dump(mode="json", by_alias=True), Output(output.value), table="", name=names(document))
+    if output is PlanFormat.TABLE:
+        return show_lines(partial(render_plan, document, files=files), create_console())
+    if output is PlanFormat.MARKDOWN:
+        return typer.echo("\n".join(render_markdown(document, files=files)))
+    return print_output(
+        document.model_dump(mode="json", by_alias=True),
+        OutputFormat(output.value),
+        table="",
+        name=format_names(document),
+    )

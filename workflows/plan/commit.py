@@ -8,15 +8,15 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from guards.core.model import MachineSet, Pool, Snapshot
-from guards.core.rollout.rules.exemptions import left_to_delete
+from guards.core.rollout.rules.exemptions import describe_on_delete_pools
 from guards.parameters import Scope
 
-NEW_SET = MachineSet("new", "new", generation=1, replicas=0, outdated=False)
+NEW_MACHINE_SET = MachineSet("new", "new", generation=1, replicas=0, outdated=False)
 """A stand-in for the MachineSet that Cluster API would create once a commit changes a MachineDeployment's template."""
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
+class PoolChange:
     """A pool whose machines a commit replaces."""
 
     cluster: str
@@ -24,48 +24,48 @@ class Change:
     namespace: str
     pool: Pool
     """The pool after the commit, with only the fields that can be read from its manifest."""
-    before: str
+    old_version: str
     """The pool's Kubernetes version before the commit."""
-    why: tuple[str, ...]
+    reasons: tuple[str, ...]
     """A description of each changed field. Only the path is given if the value may be secret."""
     only_topology_version: bool = False
-    """Only the Cluster's `topology.version` changes, which Cluster API applies to one pool after another."""
+    """Only the Cluster's `from_topology.version` changes, which Cluster API applies to one pool after another."""
 
 
 @dataclass(frozen=True, slots=True)
-class Removal:
+class PoolReduction:
     """A pool that a commit scales down, deletes, or drops from the manifests that GitOps applies."""
 
     kind: str
     name: str
     scope: Scope
-    machines: int | None
+    machine_count: int | None
     """The pool's current number of machines. None if its manifest leaves that to an autoscaler."""
     remaining: int | None
     """The number of machines that will remain.
 
     None if the commit removes the pool's manifest, but Argo CD or Flux will not delete (prune) the pool.
     """
-    why: str
+    reason: str
     """The cause as the plan prints it, such as `replicas 5 → 3`."""
-    whole: bool = False
+    deletes_pool: bool = False
     """True if the pool itself is deleted, not just scaled down."""
-    with_cluster: bool = False
+    drops_cluster: bool = False
     """True if the commit also drops the pool's Cluster from the manifests."""
-    topology: bool = False
+    from_topology: bool = False
     """True if the pool is defined in a Cluster's `spec.topology`, so that the live object has a generated name."""
-    torn_down: bool = False
+    is_teardown: bool = False
     """True if the pool goes with its Namespace or a CRD, or together with its protection. See `verify.rules.losses`."""
 
     @property
-    def deleted(self) -> int | None:
+    def deleted_count(self) -> int | None:
         """The number of machines that will be deleted, or None if it is unknown."""
         if self.remaining is None:
             return 0
-        return None if self.machines is None else self.machines - self.remaining
+        return None if self.machine_count is None else self.machine_count - self.remaining
 
 
-def applied(snapshot: Snapshot, changes: Iterable[Change]) -> Snapshot:
+def apply_pool_changes(snapshot: Snapshot, changes: Iterable[PoolChange]) -> Snapshot:
     """Return the snapshot after the changes, with every machine of the changed pools marked as outdated."""
     by_pool = {(change.pool.kind, change.pool.name): change for change in changes}
     pools = []
@@ -74,8 +74,8 @@ def applied(snapshot: Snapshot, changes: Iterable[Change]) -> Snapshot:
     for pool in snapshot.pools:
         change = by_pool.get((pool.kind, pool.name))
         if change:
-            reasons[pool.scope, pool.name] = change.why
-            stale_notes.update(left_to_delete(snapshot, pool.uid))
+            reasons[pool.scope, pool.name] = change.reasons
+            stale_notes.update(describe_on_delete_pools(snapshot, pool.uid))
             pool = _with_spec(pool, change.pool)
         pools.append(pool)
 
@@ -93,7 +93,7 @@ def _with_spec(pool: Pool, git_pool: Pool) -> Pool:
     """Return the live pool with the version and strategy from git, and with all its MachineSets outdated."""
     machine_sets = [replace(machine_set, outdated=True) for machine_set in pool.sets]
     if machine_sets:
-        machine_sets.append(NEW_SET)
+        machine_sets.append(NEW_MACHINE_SET)
     return replace(
         pool,
         generation=pool.generation + 1,  # the last run's outcome applies to the old generation

@@ -9,124 +9,128 @@ from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from workflows.plan.accounting.accounts import Accounting
-from workflows.plan.accounting.warnings import warnings
-from workflows.plan.caused import caused, fingerprint
-from workflows.plan.changes import Place
-from workflows.plan.commit import Change
-from workflows.plan.futile import futile
-from workflows.plan.relevance import build_problems
-from workflows.plan.rolling import Candidate, of_rollouts
-from workflows.plan.templates import Missing
+from workflows.plan.accounting.warnings import doubts_to_warnings
+from workflows.plan.caused import find_new_findings, fingerprint
+from workflows.plan.changes import ClusterKey
+from workflows.plan.commit import PoolChange
+from workflows.plan.futile import find_ineffective_edits
+from workflows.plan.relevance import classify_build_problems
+from workflows.plan.rolling import Candidate, verify_rollouts
+from workflows.plan.templates import MissingTemplate
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Finding, Level
-from workflows.verify.judge import OF_A_CHANGE, broken
+from workflows.verify.findings import Level, VerifyFinding
+from workflows.verify.judge import CHANGE_RULES, check_build_errors
 from workflows.verify.rules import appliers, gate, groups, pruned, uncovered
 from workflows.verify.tree import Tree
 
-Rolled = Mapping[Place, Sequence[Change]]
+ChangesByCluster = Mapping[ClusterKey, Sequence[PoolChange]]
 
 
-def findings(
-    accounting: Accounting, base_revision: str, rollouts: Rolled, absent_templates: list[Missing]
-) -> tuple[list[Finding], int]:
+def collect_findings(
+    accounting: Accounting, base_revision: str, rollouts: ChangesByCluster, absent_templates: list[MissingTemplate]
+) -> tuple[list[VerifyFinding], int]:
     """Return the findings that concern the range, and the number of findings that are left out.
 
     `rollouts` has the pools whose machines the range replaces. `base_revision` is the start of the range.
     """
-    after = accounting.machines.after
-    before = accounting.machines.before
+    after = accounting.machine_changes.after
+    before = accounting.machine_changes.before
     tree_candidates = list(_tree_candidates(accounting, rollouts))
     candidates = [*tree_candidates, *_change_candidates(after, before, base_revision, rollouts, absent_templates)]
 
-    rule_candidates = list(of_rollouts(after, rollouts))
+    rule_candidates = list(verify_rollouts(after, rollouts))
     rule_candidates += _new_candidates(after, before, candidates + rule_candidates)
     # A missing template is a broken reference too, and has been reported in more detail.
     duplicates = {("reference", template.finding.place, template.reference.kind) for template in absent_templates}
     for finding, is_relevant in rule_candidates:
-        if (finding.rule, finding.place, finding.missing) not in duplicates:
+        if (finding.rule, finding.place, finding.missing_kind) not in duplicates:
             candidates.append(Candidate(finding, is_relevant))
 
     # A doubt needs no warning if a finding at the same place gives its cause.
     explained_places = {finding.place for finding in _relevant_findings(tree_candidates) if finding.rule != "unread"}
-    doubts = [doubt for doubt in accounting.doubts if doubt.at not in explained_places]
-    shown = [*warnings(doubts, base_revision), *accounting.findings, *_relevant_findings(candidates)]
+    doubts = [doubt for doubt in accounting.doubts if doubt.location not in explained_places]
+    shown = [*doubts_to_warnings(doubts, base_revision), *accounting.findings, *_relevant_findings(candidates)]
 
     candidate_keys = {_finding_key(candidate.finding) for candidate in candidates}
     shown_keys = {_finding_key(finding) for finding in shown}
     return shown, len(candidate_keys - shown_keys)
 
 
-def _tree_candidates(accounting: Accounting, rollouts: Rolled) -> Iterator[Candidate]:
+def _tree_candidates(accounting: Accounting, rollouts: ChangesByCluster) -> Iterator[Candidate]:
     """Yield the problems of the repository as a whole, such as broken builds and pools without a gate."""
-    after = accounting.machines.after
-    yield from build_problems(accounting, after, accounting.machines.before, _rolling_appliers(after, rollouts))
+    after = accounting.machine_changes.after
+    yield from classify_build_problems(
+        accounting, after, accounting.machine_changes.before, _rolling_appliers(after, rollouts)
+    )
 
     changed_objects = {str(difference.item) for difference in accounting.differences}
-    for finding in appliers.unlisted(after):
+    for finding in appliers.check_unlisted_manifests(after):
         if finding.object in changed_objects:
             yield Candidate(finding, is_relevant=True)
-    for finding in groups.misspelt(after):
+    for finding in groups.check_spelling(after):
         yield Candidate(finding, is_relevant=finding.object in changed_objects)
 
     # If the config file misspells a cluster's name, that cluster has no gate, and any rollout may be the one
     # affected.
-    for finding in uncovered.misnamed(after):
+    for finding in uncovered.check_cluster_names(after):
         yield Candidate(finding, is_relevant=bool(rollouts) or finding.object in changed_objects)
 
     # A pool that the gate misses is always shown. If it were shown only once it changes, that could be too late.
-    for finding in gate.ungated(after):
+    for finding in gate.check_gate_coverage(after):
         yield Candidate(finding, is_relevant=True)
 
 
-def _rolling_appliers(tree: Tree, rollouts: Rolled) -> set[Applier]:
+def _rolling_appliers(tree: Tree, rollouts: ChangesByCluster) -> set[Applier]:
     """Return the appliers of the pools that roll out, and of their Clusters."""
     names = set()
     for cluster_key, changes in rollouts.items():
         names.add((cluster_key.realm, cluster_key.cluster))
         names.update((cluster_key.realm, change.pool.name) for change in changes)
     return {
-        applier for applier, item in tree.judged if pruned.has_machines(item) and (applier.realm, item.name) in names
+        applier
+        for applier, item in tree.checked_objects
+        if pruned.has_machines(item) and (applier.destination, item.name) in names
     }
 
 
 def _change_candidates(
-    after: Tree, before: Tree, base_revision: str, rollouts: Rolled, absent_templates: list[Missing]
+    after: Tree, before: Tree, base_revision: str, rollouts: ChangesByCluster, absent_templates: list[MissingTemplate]
 ) -> Iterator[Candidate]:
     """Yield the findings that come from comparing the two commits."""
-    for rule in OF_A_CHANGE:
-        if rule is pruned.pruned:
+    for rule in CHANGE_RULES:
+        if rule is pruned.check_pruned_pools:
             continue  # the plan lists those pools itself
         for finding in rule(after, before, base_revision):
             yield Candidate(finding, is_relevant=True)
     for template in absent_templates:
         yield Candidate(template.finding, is_relevant=template.is_new or _is_needed(template, rollouts))
-    for finding in futile(after, before, rollouts):
+    for finding in find_ineffective_edits(after, before, rollouts):
         yield Candidate(finding, is_relevant=True)
 
 
 def _new_candidates(after: Tree, before: Tree, candidates: list[Candidate]) -> Iterator[Candidate]:
     """Yield the new findings that are not shown already."""
     shown = {_finding_key(finding) for finding in _relevant_findings(candidates)}
-    build_findings = set(broken(after))
-    for finding in caused(after, before):
+    build_findings = set(check_build_errors(after))
+    for finding in find_new_findings(after, before):
         if _finding_key(finding) in shown:
             continue
-        if finding in build_findings:  # `build_problems` has kept each build error that can affect a machine
+        if finding in build_findings:  # `classify_build_problems` has kept each build error that can affect a machine
             finding = replace(finding, level=Level.WARNING)
         yield Candidate(finding, is_relevant=True)
 
 
-def _is_needed(template: Missing, rollouts: Rolled) -> bool:
+def _is_needed(template: MissingTemplate, rollouts: ChangesByCluster) -> bool:
     """Return whether the rollout needs the template. A pool that keeps its machines needs none."""
-    referrer = template.reference.of
+    referrer = template.reference.referrer
     if not referrer.is_pool:
         return True
-    return any(change.pool.name == referrer.name for change in rollouts.get(template.place, ()))
+    return any(change.pool.name == referrer.name for change in rollouts.get(template.cluster_key, ()))
 
 
-def _relevant_findings(candidates: list[Candidate]) -> list[Finding]:
+def _relevant_findings(candidates: list[Candidate]) -> list[VerifyFinding]:
     return [candidate.finding for candidate in candidates if candidate.is_relevant]
 
 
-def _finding_key(finding: Finding) -> Hashable:
+def _finding_key(finding: VerifyFinding) -> Hashable:
     return fingerprint(finding), finding.place

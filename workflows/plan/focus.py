@@ -7,23 +7,23 @@ from collections.abc import Iterable, Iterator
 from copy import copy
 
 from guards.kube.access import CLUSTER, MACHINE_HEALTH_CHECK
-from workflows.plan.changes import Place, place_of
-from workflows.verify.objects import same_namespace
+from workflows.plan.changes import ClusterKey, cluster_key_of
+from workflows.verify.objects import may_be_same_namespace
 from workflows.verify.rules import topology
 from workflows.verify.rules.pruned import has_machines
-from workflows.verify.rules.references import referred
-from workflows.verify.tree import Applied, Tree
+from workflows.verify.rules.references import resolve_references
+from workflows.verify.tree import AppliedObject, Tree
 
 
-def focused(tree: Tree, cluster_keys: Iterable[Place]) -> Iterator[tuple[Place, Tree]]:
+def split_by_cluster(tree: Tree, cluster_keys: Iterable[ClusterKey]) -> Iterator[tuple[ClusterKey, Tree]]:
     """Yield each cluster in `cluster_keys` with a copy of `tree` that limits validation to that cluster.
 
     The copy selects the cluster's own objects, its ClusterClass and its templates.
     """
-    objects_by_cluster: dict[Place, list[Applied]] = {}
-    for applier, item in tree.judged:
+    objects_by_cluster: dict[ClusterKey, list[AppliedObject]] = {}
+    for applier, item in tree.checked_objects:
         if has_machines(item) or item.is_a(MACHINE_HEALTH_CHECK):
-            objects_by_cluster.setdefault(place_of(tree, (applier, item)), []).append((applier, item))
+            objects_by_cluster.setdefault(cluster_key_of(tree, (applier, item)), []).append((applier, item))
 
     for cluster_key in cluster_keys:
         members = []
@@ -34,12 +34,12 @@ def focused(tree: Tree, cluster_keys: Iterable[Place]) -> Iterator[tuple[Place, 
         # A shallow copy can still resolve references in the whole repository, but rules examine only its selection.
         cluster_tree = copy(tree)
         cluster_tree.comparisons = []
-        cluster_tree.judged = _with_dependencies(tree, members)
-        cluster_tree.subjects = list(dict.fromkeys(applier for applier, _ in cluster_tree.judged))
+        cluster_tree.checked_objects = _with_dependencies(tree, members)
+        cluster_tree.checked_appliers = list(dict.fromkeys(applier for applier, _ in cluster_tree.checked_objects))
         yield cluster_key, cluster_tree
 
 
-def _with_dependencies(tree: Tree, members: list[Applied]) -> list[Applied]:
+def _with_dependencies(tree: Tree, members: list[AppliedObject]) -> list[AppliedObject]:
     """Return the objects, their ClusterClasses, and what either refers to. Each object appears once."""
     classes = []
     for member in members:
@@ -47,26 +47,26 @@ def _with_dependencies(tree: Tree, members: list[Applied]) -> list[Applied]:
 
     selected = {}
     for member in members + classes:
-        for applier, item in (member, *referred(tree, *member)):
+        for applier, item in (member, *resolve_references(tree, *member)):
             selected[id(item)] = (applier, item)
     return list(selected.values())
 
 
-def _class_of(tree: Tree, applied: Applied) -> list[Applied]:
+def _class_of(tree: Tree, applied: AppliedObject) -> list[AppliedObject]:
     """Return a Cluster's ClusterClass as a list of one. Empty for other objects, or if the class is absent."""
     applier, item = applied
     if not item.is_a(CLUSTER):
         return []
-    cluster_class = topology.class_of(tree, applier, item)
+    cluster_class = topology.find_cluster_class(tree, applier, item)
     if cluster_class is None:
         return []
-    return tree.meant(applier, cluster_class.name, lambda candidate: candidate is cluster_class)[:1]
+    return tree.resolve_reference(applier, cluster_class.name, lambda candidate: candidate is cluster_class)[:1]
 
 
-def _may_be_same_cluster(first: Place, second: Place) -> bool:
+def _may_be_same_cluster(first: ClusterKey, second: ClusterKey) -> bool:
     """Return whether two cluster identities may refer to the same cluster.
 
     One without a cluster name matches any cluster in its namespace.
     """
     names_match = first.cluster == second.cluster or "" in (first.cluster, second.cluster)
-    return names_match and first.realm == second.realm and same_namespace(first.namespace, second.namespace)
+    return names_match and first.realm == second.realm and may_be_same_namespace(first.namespace, second.namespace)

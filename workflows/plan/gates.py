@@ -8,9 +8,9 @@ from guards.shared.naming import permit_name
 from workflows.live.insight import Insight, Level
 from workflows.plan.accounting.accounts import Accounting
 from workflows.plan.accounting.model import Doubt
-from workflows.plan.changes import Place
+from workflows.plan.changes import ClusterKey
 from workflows.verify.objects import Object
-from workflows.verify.rules.gate import permit_of, why_inactive
+from workflows.verify.rules.gate import bound_permit_name, explain_inactive_binding
 from workflows.verify.tree import Tree
 
 RULE = "gate"
@@ -22,7 +22,7 @@ class _GateKey(NamedTuple):
     cluster: str
 
 
-def gate_changes(after: Tree, before: Tree, accounting: Accounting) -> Iterator[Insight]:
+def report_gate_changes(after: Tree, before: Tree, accounting: Accounting) -> Iterator[Insight]:
     """Yield a notice for each new gate, and record each removed gate in `accounting` as a change of unknown effect.
 
     The removed gate may be holding outdated machines right now, which the files do not show.
@@ -45,22 +45,22 @@ def gate_changes(after: Tree, before: Tree, accounting: Accounting) -> Iterator[
             binding = parts[0]
             doubt = Doubt(
                 name=f"the gate of {gate.cluster}",
-                at=binding.place(),
+                location=binding.place(),
                 text="is removed by this range: machines that it holds are then replaced without permits",
                 files=frozenset(),
-                cluster=Place(realm="", namespace=gate.namespace, cluster=gate.cluster),
-                is_firm=True,
+                cluster=ClusterKey(realm="", namespace=gate.namespace, cluster=gate.cluster),
+                is_always_reported=True,
             )
-            accounting.add(doubt, parts)
+            accounting.add_doubt(doubt, parts)
 
 
 def _active_gates(tree: Tree) -> Iterator[tuple[_GateKey, list[Object]]]:
     """Yield each gate in force with its parts: the binding, then the policy and the Namespace if the tree has them."""
-    policies = {item.name: item for _, item in tree.judged if item.kind == _POLICY_KIND}
-    namespaces = {item.name: item for _, item in tree.judged if item.kind == "Namespace"}
-    for applier, binding in tree.judged:
-        permit = permit_of(binding)
-        if not permit or why_inactive(tree, applier, binding):
+    policies = {item.name: item for _, item in tree.checked_objects if item.kind == _POLICY_KIND}
+    namespaces = {item.name: item for _, item in tree.checked_objects if item.kind == "Namespace"}
+    for applier, binding in tree.checked_objects:
+        permit = bound_permit_name(binding)
+        if not permit or explain_inactive_binding(tree, applier, binding):
             continue
 
         namespace = binding.root.text("spec", "paramRef", "namespace")

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from itertools import pairwise
 
-from guards.shared.hooks import Phase, hooks_of, parse_hooks
+from guards.shared.hooks import Phase, parse_hooks, select_hook_names
 from workflows.live.insight import Insight, Level
 
 
@@ -26,10 +26,10 @@ def _merge_hook_orders(encoded_hooks: str, phase: Phase) -> list[str]:
     pools = parse_hooks(encoded_hooks)
     precedences: set[tuple[str, str]] = set()
     for pool in pools:
-        precedences.update(pairwise(hooks_of(encoded_hooks, phase, [pool])))
+        precedences.update(pairwise(select_hook_names(encoded_hooks, phase, [pool])))
 
     ordered = []
-    remaining = list(hooks_of(encoded_hooks, phase, pools))
+    remaining = list(select_hook_names(encoded_hooks, phase, pools))
     while remaining:
         blocked = {later for earlier, later in precedences if earlier in remaining}
         # If two pools disagree on the order, all remaining hooks can be blocked. The first is taken then.

@@ -5,28 +5,28 @@ With no control-plane controller, nothing protects their etcd quorum.
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.parameters import Scope
 from workflows.live.insight import Insight, Level
-from workflows.plan.changes import Place, place_of
-from workflows.plan.commit import Removal
+from workflows.plan.changes import ClusterKey, cluster_key_of
+from workflows.plan.commit import PoolReduction
 from workflows.verify.objects import Object
 from workflows.verify.rules.pruned import has_machines
 from workflows.verify.tree import Tree
 
-MACHINE = "Machine"
+MACHINE_KIND = "Machine"
 CONTROL_PLANE_LABEL = "cluster.x-k8s.io/control-plane"
 MIN_ETCD_MEMBERS = 3
 """The smallest etcd cluster that survives the loss of a member."""
 
 
 def is_control_plane_machine(item: Object) -> bool:
-    if not item.is_machine_kind or item.kind != MACHINE:
+    if not item.is_machine_kind or item.kind != MACHINE_KIND:
         return False
     return CONTROL_PLANE_LABEL in item.root.entries("metadata", "labels")
 
 
-def lost_members(after: Tree, removals: Mapping[Place, Sequence[Removal]]) -> Iterator[Insight]:
+def lost_member_notices(after: Tree, removals: Mapping[ClusterKey, Sequence[PoolReduction]]) -> Iterator[Insight]:
     """Report each cluster in which the commits delete control-plane Machines that no controller manages.
 
     It is a warning if one Machine is deleted and at least three remain, and otherwise an error. Nothing is reported if
@@ -43,23 +43,23 @@ def lost_members(after: Tree, removals: Mapping[Place, Sequence[Removal]]) -> It
         yield Insight(
             level=Level.ERROR if risks_quorum else Level.WARNING,
             rule="control-plane-size",
-            what=f"Control-plane Machine {few(deleted)}: deleted without a permit, and {remaining} would remain",
+            what=f"Control-plane Machine {join_truncated(deleted)}: deleted without a permit, and {remaining} would remain",
             impact="Delete one per commit, keep 3 or more, and remove its etcd member yourself.",
         )
 
 
-def _count_members(tree: Tree) -> dict[Place, int]:
+def _count_members(tree: Tree) -> dict[ClusterKey, int]:
     """Return the number of standalone control-plane Machines for every cluster of the tree, even if it is zero."""
-    members: dict[Place, int] = {}
-    for applier, item in tree.judged:
+    members: dict[ClusterKey, int] = {}
+    for applier, item in tree.checked_objects:
         if not has_machines(item):
             continue
-        cluster_key = place_of(tree, (applier, item))
+        cluster_key = cluster_key_of(tree, (applier, item))
         members.setdefault(cluster_key, 0)
         if is_control_plane_machine(item):
             members[cluster_key] += 1
     return members
 
 
-def _deletes_a_member(removal: Removal) -> bool:
-    return removal.kind == MACHINE and removal.scope is Scope.CONTROL_PLANE and bool(removal.deleted)
+def _deletes_a_member(removal: PoolReduction) -> bool:
+    return removal.kind == MACHINE_KIND and removal.scope is Scope.CONTROL_PLANE and bool(removal.deleted_count)

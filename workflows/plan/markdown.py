@@ -5,24 +5,24 @@ from collections.abc import Iterator
 
 from guards.shared.text import printable
 from workflows.live.insight import Insight, Level
-from workflows.live.screen import MARKS
+from workflows.live.screen import LEVEL_MARKS
 from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
-from workflows.plan.repeats import reasons, shown
+from workflows.plan.repeats import collapse_repeated_notices, truncate_reasons
 from workflows.plan.screen import (
-    about,
-    about_removal,
-    headline,
+    describe_pool_rollout,
+    describe_removal,
+    format_estimate,
+    format_headline,
+    format_title,
+    format_versions,
     headline_without_plans,
     plans_of,
-    time_of,
-    title,
-    versions_of,
 )
 
-MARKUP = re.compile(r"([\\`*_\[\]<>|~])")
+MARKUP_CHARACTERS = re.compile(r"([\\`*_\[\]<>|~])")
 
 
-def markdown(document: Plan | Commits, *, files: bool = False) -> Iterator[str]:
+def render_markdown(document: Plan | Commits, *, files: bool = False) -> Iterator[str]:
     """Yield the lines of the comment. With `files`, it ends with a table of the changed files."""
     plans = plans_of(document)
     if not plans:
@@ -33,7 +33,7 @@ def markdown(document: Plan | Commits, *, files: bool = False) -> Iterator[str]:
             yield from block
             yield ""
 
-    for insight in shown(document):
+    for insight in collapse_repeated_notices(document):
         yield from _bullet(insight)
 
     if files and document.files:
@@ -44,9 +44,9 @@ def markdown(document: Plan | Commits, *, files: bool = False) -> Iterator[str]:
 
 def _blocks(plan: Plan) -> Iterator[list[str]]:
     """Yield the heading, the summary and the table of one cluster, each as a list of lines."""
-    yield [f"### {_escape(title(plan))}"]
-    yield [_escape(headline(plan))]
-    facts = [fact for fact in (versions_of(plan), time_of(plan)) if fact]
+    yield [f"### {_escape(format_title(plan))}"]
+    yield [_escape(format_headline(plan))]
+    facts = [fact for fact in (format_versions(plan), format_estimate(plan)) if fact]
     if facts:
         yield [_escape(", ".join(facts))]
 
@@ -57,21 +57,21 @@ def _blocks(plan: Plan) -> Iterator[list[str]]:
 
 
 def _pool_row(pool: PoolPlan) -> str:
-    machines = [_escape(about(pool))]
+    machines = [_escape(describe_pool_rollout(pool))]
     for number, machine in enumerate(pool.machines, 1):
         position = number if pool.in_order else "-"
         machines.append(f"{position} {_escape(machine.name)}")
-    causes = [_escape(reason) for reason in reasons(pool.why)]
+    causes = [_escape(reason) for reason in truncate_reasons(pool.why)]
     return _row(f"{pool.kind} {_escape(pool.name)}", "<br>".join(machines), "<br>".join(causes))
 
 
 def _removal_row(removal: PoolRemoval) -> str:
-    return _row(_escape(f"{removal.kind} {removal.name}"), about_removal(removal), _escape(removal.why))
+    return _row(_escape(f"{removal.kind} {removal.name}"), describe_removal(removal), _escape(removal.why))
 
 
 def _bullet(insight: Insight) -> Iterator[str]:
     """Yield a notice as a list item, with its commands in a code block below it."""
-    symbol, _style = MARKS[insight.level]
+    symbol, _style = LEVEL_MARKS[insight.level]
     mark = "" if insight.level is Level.INFO else f"{symbol} "
     cause = f"{insight.what} [{insight.rule}]" if insight.rule else insight.what
     text = ". ".join(sentence for sentence in (cause, insight.impact) if sentence)
@@ -93,4 +93,4 @@ def _row(*cells: str) -> str:
 
 def _escape(text: str) -> str:
     """Return the text on one line with Markdown escaped, because names may contain any character."""
-    return MARKUP.sub(r"\\\1", printable(text, 2_000))
+    return MARKUP_CHARACTERS.sub(r"\\\1", printable(text, 2_000))

@@ -3,31 +3,33 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.core.gate.machines.versions import heeds_control_plane
-from guards.core.rollout.rules.strategy import strategy_of
+from guards.core.gate.machines.versions import needs_stable_control_plane
+from guards.core.rollout.rules.strategy import check_pool_strategy
 from guards.kube.access import MACHINE_DEPLOYMENT
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
 from workflows.holding.gaps import Gap
 from workflows.live.insight import Insight, Level
 from workflows.plan import protection
-from workflows.plan.changes import Place, place_of
-from workflows.plan.commit import Change, Removal
-from workflows.plan.machines import MACHINE, MIN_ETCD_MEMBERS, lost_members
-from workflows.plan.removals import lost_pools
-from workflows.plan.rolling import OF_A_STRATEGY, name_in
-from workflows.plan.versions import delayed_workers
+from workflows.plan.changes import ClusterKey, cluster_key_of
+from workflows.plan.commit import PoolChange, PoolReduction
+from workflows.plan.machines import MACHINE_KIND, MIN_ETCD_MEMBERS, lost_member_notices
+from workflows.plan.removals import deleted_pool_notices
+from workflows.plan.rolling import STRATEGY_RULE_IDS, object_name_of
+from workflows.plan.versions import delayed_worker_notices
 from workflows.verify import shell
-from workflows.verify.findings import Finding
 from workflows.verify.findings import Level as Severity
+from workflows.verify.findings import VerifyFinding
 from workflows.verify.rules.pruned import has_machines
 from workflows.verify.tree import Tree
 
-Rolled = dict[Place, list[Change]]
-PoolNames = dict[Place, tuple[str, ...]]
+ChangesByCluster = dict[ClusterKey, list[PoolChange]]
+PoolNamesByCluster = dict[ClusterKey, tuple[str, ...]]
 
 
-def distinct_findings(findings: list[Finding], rollouts: Rolled, gated: PoolNames, exempt: PoolNames) -> list[Finding]:
+def distinct_findings(
+    findings: list[VerifyFinding], rollouts: ChangesByCluster, gated: PoolNamesByCluster, exempt: PoolNamesByCluster
+) -> list[VerifyFinding]:
     """Return each finding once, and lower to warnings the errors that a gate makes harmless.
 
     The keys of `gated` are the clusters in enforce mode. `exempt` has the exempt pools of each cluster.
@@ -37,7 +39,7 @@ def distinct_findings(findings: list[Finding], rollouts: Rolled, gated: PoolName
         postponed_pools.update(_postponed_pools(rollouts.get(cluster_key, []), exempt[cluster_key]))
     all_gated = rollouts.keys() <= gated.keys()
 
-    distinct: dict[tuple[str, str, str], Finding] = {}
+    distinct: dict[tuple[str, str, str], VerifyFinding] = {}
     for finding in findings:
         # This rule reports the same text for each pool, and the text names them all, so one finding is enough.
         subject = "" if finding.rule == "parallel-deployments" else finding.object
@@ -46,52 +48,56 @@ def distinct_findings(findings: list[Finding], rollouts: Rolled, gated: PoolName
     return list(distinct.values())
 
 
-def _postponed_pools(changes: list[Change], exempt: tuple[str, ...]) -> list[str]:
+def _postponed_pools(changes: list[PoolChange], exempt: tuple[str, ...]) -> list[str]:
     """Return the changed MachineDeployments with an unsupported strategy, if another changed pool can roll out.
 
     In enforce mode, a run rolls out the other pools first, and only then rejects these.
     """
     pools = [change.pool for change in changes if pool_key(change.pool.scope, change.pool.name) not in exempt]
-    unsupported = [pool.name for pool in pools if pool.scope is Scope.WORKERS and any(strategy_of(pool))]
+    unsupported = [pool.name for pool in pools if pool.scope is Scope.WORKERS and any(check_pool_strategy(pool))]
     return unsupported if len(unsupported) < len(pools) else []
 
 
-def _adjust_level(finding: Finding, postponed_pools: set[str], *, gated: bool) -> Finding:
+def _adjust_level(finding: VerifyFinding, postponed_pools: set[str], *, gated: bool) -> VerifyFinding:
     """Lower the finding to a warning if, thanks to the gate, it does not prevent the rollout."""
     # If the sync waves are in the wrong order, the gate still holds the machines. At worst, a run must be submitted.
     if gated and finding.rule == "waves":
         return replace(finding, level=Severity.WARNING)
 
-    is_error = finding.level is Severity.ERROR and finding.rule in OF_A_STRATEGY
-    if is_error and finding.object.startswith(MACHINE_DEPLOYMENT.name) and name_in(finding) in postponed_pools:
+    is_error = finding.level is Severity.ERROR and finding.rule in STRATEGY_RULE_IDS
+    if is_error and finding.object.startswith(MACHINE_DEPLOYMENT.name) and object_name_of(finding) in postponed_pools:
         text = f"{finding.text}; a run rolls out the other pools, then fails"
         return replace(finding, level=Severity.WARNING, text=text)
     return finding
 
 
-def as_insight(finding: Finding) -> Insight:
+def as_insight(finding: VerifyFinding) -> Insight:
     """Convert a finding of `verify` to a notice that begins with its file and line."""
     place = f"{finding.place.path}:{finding.place.line}"
     text = finding.text if finding.object == finding.place.path else finding.sentence
-    message = shell.as_unicode(f"{place}  {text}")
+    message = shell.escape_non_utf8(f"{place}  {text}")
     return Insight(level=Level(finding.level), rule=finding.rule, what=message, commands=(finding.next,))
 
 
 def removal_insights(
-    after: Tree, before: Tree, removals: dict[Place, list[Removal]], gaps: dict[Place, list[Gap]], exempt: PoolNames
+    after: Tree,
+    before: Tree,
+    removals: dict[ClusterKey, list[PoolReduction]],
+    gaps: dict[ClusterKey, list[Gap]],
+    exempt: PoolNamesByCluster,
 ) -> Iterator[Insight]:
     """Yield what is wrong with deleting these machines, and what `protect` would reject or hold."""
-    yield from lost_members(after, removals)
+    yield from lost_member_notices(after, removals)
 
     admitted_removals = dict(removals)
-    for cluster_key, notices in protection.of_trees(after, before, removals).items():
-        rejections = protection.without_holds(notices)
+    for cluster_key, notices in protection.predict_from_git(after, before, removals).items():
+        rejections = protection.keep_rejections(notices)
         is_gate_broken = any(gap.is_fault for gap in gaps[cluster_key])
         # A broken gate holds nothing, but the rejections come from separate policies and still apply.
         yield from rejections if is_gate_broken else notices
         if rejections:  # the machines stay
             del admitted_removals[cluster_key]
-    yield from lost_pools(admitted_removals)
+    yield from deleted_pool_notices(admitted_removals)
 
     not_exempt = {
         cluster_key: removals[cluster_key] for cluster_key in removals if Scope.CONTROL_PLANE not in exempt[cluster_key]
@@ -99,15 +105,17 @@ def removal_insights(
     yield from _control_plane_size_errors(after, not_exempt)
 
 
-def _control_plane_size_errors(after: Tree, removals: dict[Place, list[Removal]]) -> Iterator[Insight]:
+def _control_plane_size_errors(after: Tree, removals: dict[ClusterKey, list[PoolReduction]]) -> Iterator[Insight]:
     """Yield an error for each control plane that shrinks below three machines, unless its Cluster is deleted too."""
-    remaining_clusters = {place_of(after, (applier, item)) for applier, item in after.judged if has_machines(item)}
+    remaining_clusters = {
+        cluster_key_of(after, (applier, item)) for applier, item in after.checked_objects if has_machines(item)
+    }
     for cluster_key in sorted(removals.keys() & remaining_clusters):
         for removal in removals[cluster_key]:
             if removal.scope is not Scope.CONTROL_PLANE:
                 continue
-            if removal.kind == MACHINE or removal.whole:
-                continue  # `lost_members` and `lost_pools` report these
+            if removal.kind == MACHINE_KIND or removal.deletes_pool:
+                continue  # `lost_member_notices` and `deleted_pool_notices` report these
             if removal.remaining is not None and removal.remaining < MIN_ETCD_MEMBERS:
                 pool = f"{removal.kind} {removal.name}"
                 yield Insight(
@@ -118,11 +126,11 @@ def _control_plane_size_errors(after: Tree, removals: dict[Place, list[Removal]]
                 )
 
 
-def upgrade_insights(changes: list[Change], *, gated: bool) -> Iterator[Insight]:
+def upgrade_insights(changes: list[PoolChange], *, gated: bool) -> Iterator[Insight]:
     """Warn about the workers that the range changes together with the version of their control plane."""
-    upgraded_scopes = {change.pool.scope for change in changes if change.before != change.pool.version}
+    upgraded_scopes = {change.pool.scope for change in changes if change.old_version != change.pool.version}
     if Scope.CONTROL_PLANE not in upgraded_scopes:
         return
     # The topology controller upgrades its pools only after the control plane.
     pools = [change.pool for change in changes if not change.pool.from_topology]
-    yield from delayed_workers(filter(heeds_control_plane, pools), gated=gated)
+    yield from delayed_worker_notices(filter(needs_stable_control_plane, pools), gated=gated)

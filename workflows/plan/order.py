@@ -4,7 +4,7 @@ from guards.core.model import Machine, Pool
 from guards.parameters import Scope
 
 
-def is_settled(pool: Pool, outdated_machines: tuple[Machine, ...]) -> bool:
+def is_order_predictable(pool: Pool, outdated_machines: tuple[Machine, ...]) -> bool:
     """Return whether the order in which these machines will be replaced can be predicted.
 
     It cannot if they belong to several old MachineSets, because any of those may shrink first.

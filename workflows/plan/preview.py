@@ -10,23 +10,23 @@ from guards.shared.naming import RUN_DEADLINE
 from workflows.live.gate import is_gated
 from workflows.live.insight import Insight
 from workflows.live.situation import Situation
-from workflows.plan.commit import Change, Removal
+from workflows.plan.commit import PoolChange, PoolReduction
 
 _DEFAULT_DEADLINE = parse_duration(RUN_DEADLINE)
 
 
 @dataclass(frozen=True, slots=True)
-class Ahead:
+class RunPreview:
     """The data from which `plan` builds its preview for one live cluster."""
 
     situation: Situation
     """The cluster's current state, or its predicted state after the commits."""
-    at_gate: Situation
+    gate_situation: Situation
     """Like `situation`, but with the waits of each pending removal, for the notices about the gate.
 
     It uses the installed settings and not those of the local config file, unless commits are previewed.
     """
-    result: Result
+    preflight_result: Result
     """The result that preflight would give if a run started in the cluster state that `plan` is previewing."""
     refusals: tuple[Finding, ...]
     """The reasons for which preflight would refuse the run. Empty if it would not."""
@@ -34,19 +34,19 @@ class Ahead:
     """True if the cluster is its own management cluster. None if the Nodes cannot be read."""
     commits: str = ""
     """The git range that `plan` previews, as if its commits were already applied. Empty if there is none."""
-    written: tuple[Insight, ...] = ()
+    git_notices: tuple[Insight, ...] = ()
     """The problems that `plan` found in the manifests of the commits that it is previewing."""
-    elsewhere: tuple[str, ...] = ()
+    other_clusters_pools: tuple[str, ...] = ()
     """The pools of other Clusters that are also changed by the commits being previewed."""
-    credential_ends: datetime | None = None
+    credential_expiry: datetime | None = None
     """Expiry of the caller's client certificate, if known."""
-    removals: tuple[Removal, ...] = ()
+    removals: tuple[PoolReduction, ...] = ()
     """Pools that are scaled down or deleted, either in the live cluster or by the commits being previewed."""
-    unread: tuple[str, ...] = ()
+    unevaluated: tuple[str, ...] = ()
     """Objects or changes that may replace this Cluster's machines but could not be evaluated."""
     deadline: timedelta = _DEFAULT_DEADLINE
     """The maximum duration of a run."""
-    exempt: tuple[Change, ...] = ()
+    exempt_changes: tuple[PoolChange, ...] = ()
     """The changes that the previewed commits make to MachineDeployments that are exempt from the gate.
 
     They need their own field because the snapshot of the live cluster leaves out exempt pools.
@@ -57,7 +57,7 @@ class Ahead:
     @property
     def is_enforced(self) -> bool:
         """Whether the gate holds every pool that it should, both now and after the previewed commits."""
-        return is_gated(self.poll.snapshot) and not (self.situation.faults or self.breaks_gate)
+        return is_gated(self.poll.snapshot) and not (self.situation.gate_faults or self.breaks_gate)
 
     @property
     def poll(self) -> Poll:

@@ -7,52 +7,52 @@ from guards.core.model import Pool
 from guards.shared.canary import pool_key
 from workflows.holding.gaps import Gap
 from workflows.live.insight import Insight
-from workflows.plan.accounting.model import Account
-from workflows.plan.changes import Place
-from workflows.plan.commit import Removal
+from workflows.plan.accounting.model import FileAccount
+from workflows.plan.changes import ClusterKey
+from workflows.plan.commit import PoolReduction
 from workflows.plan.objections import (
-    Rolled,
+    ChangesByCluster,
 )
 
 
 @dataclass(frozen=True, slots=True)
-class Files:
+class RangeAnalysis:
     """What a git range does to machines, as far as its files show."""
 
     commits: str
     """The range as the user typed it, such as `origin/main..`."""
-    rolled: Rolled
+    rollouts: ChangesByCluster
     """The pools whose machines the commits replace, by cluster."""
-    objections: tuple[Insight, ...]
+    notices: tuple[Insight, ...]
     """The problems found in the files, most severe first."""
-    enforced: dict[Place, tuple[str, ...]] = field(default_factory=dict)
+    gated_clusters: dict[ClusterKey, tuple[str, ...]] = field(default_factory=dict)
     """The affected clusters that are in enforce mode, each with its order of worker pools (`workerOrder`)."""
-    removed: dict[Place, list[Removal]] = field(default_factory=dict)
+    removals: dict[ClusterKey, list[PoolReduction]] = field(default_factory=dict)
     """The pools that the commits scale down, delete or drop from the applied manifests, by cluster."""
-    unread: dict[Place, list[str]] = field(default_factory=dict)
+    unevaluated: dict[ClusterKey, list[str]] = field(default_factory=dict)
     """For each cluster, the changes that may replace machines but that `plan` could not evaluate.
 
     Changes that belong to no particular cluster are stored under the special key ANYWHERE.
     """
-    exempt: dict[Place, tuple[str, ...]] = field(default_factory=dict)
+    exempt_pools: dict[ClusterKey, tuple[str, ...]] = field(default_factory=dict)
     """The pools that are exempt from the gate, as `control-plane` or `workers/NAME`, by cluster."""
-    not_checked: dict[Place, list[str]] = field(default_factory=dict)
+    unchecked_templates: dict[ClusterKey, list[str]] = field(default_factory=dict)
     """The templates that the commits newly reference, and that may exist only outside the repository, by cluster."""
-    parameters: dict[Place, Mapping[str, str]] = field(default_factory=dict)
+    parameters: dict[ClusterKey, Mapping[str, str]] = field(default_factory=dict)
     """The run parameters of each cluster that the commits would roll out.
 
     A cluster's parameters are empty if the repository does not deploy this tool's WorkflowTemplate.
     """
     notes: tuple[str, ...] = ()
     """What the rules could not check from the files, such as whether the images exist."""
-    accounts: tuple[Account, ...] = ()
+    accounts: tuple[FileAccount, ...] = ()
     """The status of each changed file."""
-    hosts: tuple[str, ...] = ()
+    deleted_hosts: tuple[str, ...] = ()
     """The hosts that the commits remove or power off."""
-    gaps: dict[Place, list[Gap]] = field(default_factory=dict)
+    gaps: dict[ClusterKey, list[Gap]] = field(default_factory=dict)
     """The pools that the gate does not hold before or after the commits, for each affected cluster."""
     application_charts: tuple[str, ...] = ()
     """The changed charts that were not rendered, and are assumed to concern no machine."""
 
-    def is_exempt(self, place: Place, pool: Pool | Removal) -> bool:
-        return pool_key(pool.scope, pool.name) in self.exempt.get(place, ())
+    def is_exempt(self, place: ClusterKey, pool: Pool | PoolReduction) -> bool:
+        return pool_key(pool.scope, pool.name) in self.exempt_pools.get(place, ())

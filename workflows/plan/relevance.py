@@ -10,81 +10,81 @@ import re
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
-from guards.kube.access import CLUSTER, SIDERO
+from guards.kube.access import CLUSTER, SIDERO_GROUP
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.plan.accounting.accounts import Accounting
 from workflows.plan.accounting.kinds import Role, role_of
 from workflows.plan.caused import fingerprint
 from workflows.plan.rolling import Candidate
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Finding, Level
-from workflows.verify.inputs import content_of, is_incomplete, named_by
-from workflows.verify.judge import broken
+from workflows.verify.findings import Level, VerifyFinding
+from workflows.verify.inputs import find_referenced_objects, is_incomplete, read_applier_inputs
+from workflows.verify.judge import check_build_errors
 from workflows.verify.objects import Object
-from workflows.verify.rules.appliers import OURS
+from workflows.verify.rules.appliers import TOOL_NAME
 from workflows.verify.rules.pruned import has_machines
-from workflows.verify.rules.references import secrets_of
-from workflows.verify.tree import BRINGS, Tree, folders_above
+from workflows.verify.rules.references import list_secret_names
+from workflows.verify.tree import APPLIER_KIND_PATTERN, Tree, folders_above
 
 _ADD_ON_GROUPS = ("addons.", "operator.", "clusterctl.")
 """The API groups of Cluster API that install software and define no machine."""
 _CLUSTER_API_MANIFEST = re.compile(rf"apiVersion\W+(?!{'|'.join(_ADD_ON_GROUPS)})[\w.]*{re.escape(CLUSTER.group)}")
-_HOST_GROUPS = (SIDERO, "metal3.io", "tinkerbell.org")
+_HOST_GROUPS = (SIDERO_GROUP, "metal3.io", "tinkerbell.org")
 """The API groups of the hosts on which machines run."""
 
 
 @dataclass(frozen=True, slots=True)
-class Relevant:
+class RelevantAppliers:
     """The labels of the appliers that can affect a Cluster API object, before or after the commits."""
 
-    direct: set[str]
+    direct_labels: set[str]
     """Those that have such an object, or a part of the gate."""
-    labels: set[str]
+    all_labels: set[str]
     """The same, and those that apply them, their inputs or their hosts."""
 
 
-def relevant(after: Tree, before: Tree, unlisted_files: Collection[str]) -> Relevant:
+def find_relevant_appliers(after: Tree, before: Tree, unlisted_files: Collection[str]) -> RelevantAppliers:
     """Find the appliers that can affect machines.
 
     `unlisted_files` are changed manifests that nothing applies. A broken kustomization above them may be the reason.
     """
     secret_files = _secret_files(after)
     folders: set[str] = set()
-    for path in (*unlisted_files, *(secret_files - after.used)):
+    for path in (*unlisted_files, *(secret_files - after.used_files)):
         folders.update(folders_above(path, after.folder))
 
     direct = set()
     indirect = set()
     for tree in (after, before):
-        for applier in tree.subjects:
+        for applier in tree.checked_appliers:
             if _may_apply_relevant_objects(tree, applier):
                 direct.add(applier.label)
             elif any(_is_host(item) for item in applier.objects):
                 indirect.add(applier.label)
 
     # These apply a Secret of a machine, or could if their kustomization listed every file below it.
-    for applier in after.subjects:
+    for applier in after.checked_appliers:
         if applier.files & secret_files or any(build.folders & folders for build in applier.builds):
             indirect.add(applier.label)
 
     labels = direct | indirect
-    return Relevant(direct, _with_suppliers(after, labels) | _with_suppliers(before, labels))
+    return RelevantAppliers(direct, _with_suppliers(after, labels) | _with_suppliers(before, labels))
 
 
 def _secret_files(tree: Tree) -> set[str]:
     """Return the files of the Secrets that a relevant object names."""
     names: set[str] = set()
-    for _, item in tree.judged:
+    for _, item in tree.checked_objects:
         if _is_relevant(item):
-            names.update(secrets_of(item))
-    return {item.path for item in tree.written if item.kind == "Secret" and item.name in names}
+            names.update(list_secret_names(item))
+    return {item.path for item in tree.raw_objects if item.kind == "Secret" and item.name in names}
 
 
 def _may_apply_relevant_objects(tree: Tree, applier: Applier) -> bool:
     """Return whether the applier has a relevant object, or an unrendered or broken file that seems to have one."""
     unparsed = tree.sources.problems.keys() & applier.files
     if is_incomplete(applier):
-        _, texts = content_of(tree, applier)
+        _, texts = read_applier_inputs(tree, applier)
         if any(_CLUSTER_API_MANIFEST.search(text or "") for text in texts.values()):
             return True
     if any(_is_relevant(item) for item in applier.objects):
@@ -95,7 +95,7 @@ def _may_apply_relevant_objects(tree: Tree, applier: Applier) -> bool:
 def _is_relevant(item: Object) -> bool:
     """Return whether the object belongs to Cluster API (except for its add-ons) or to this tool."""
     is_cluster_api = item.group.endswith(CLUSTER.group) and not item.group.startswith(_ADD_ON_GROUPS)
-    return is_cluster_api or OURS in item.name
+    return is_cluster_api or TOOL_NAME in item.name
 
 
 def _is_host(item: Object) -> bool:
@@ -120,43 +120,45 @@ def _with_suppliers(tree: Tree, labels: set[str]) -> set[str]:
 
 def _suppliers(tree: Tree, labels: set[str]) -> Iterator[str]:
     """Yield the appliers on which one of these depends, or that read its manifest or an object that it names."""
-    manifests = [applier.by for applier in tree.subjects if applier.by and applier.label in labels]
+    manifests = [applier.manifest for applier in tree.checked_appliers if applier.manifest and applier.label in labels]
     files = set()
     dependencies = set()
     for manifest in manifests:
         files.add(manifest.path)
-        files.update(item.path for item in named_by(tree, manifest))
+        files.update(item.path for item in find_referenced_objects(tree, manifest))
         for dependency in manifest.root.items("spec", "dependsOn"):
             dependencies.add((manifest.kind, dependency.text("name")))
 
-    for applier in tree.subjects:
-        is_dependency = applier.by and (applier.by.kind, applier.by.name) in dependencies
+    for applier in tree.checked_appliers:
+        is_dependency = applier.manifest and (applier.manifest.kind, applier.manifest.name) in dependencies
         if is_dependency or applier.files & files:
             yield applier.label
 
 
-def build_problems(
+def classify_build_problems(
     accounting: Accounting, after: Tree, before: Tree, rolling_appliers: Collection[Applier]
 ) -> Iterator[Candidate]:
     """Yield each build and parse problem, with whether the range causes or needs it.
 
     `rolling_appliers` are the appliers of the pools that roll out.
     """
-    problems = list(dict.fromkeys(broken(after)))
+    problems = list(dict.fromkeys(check_build_errors(after)))
     if not problems:
         return
 
     changes = [change for change in accounting.differences if role_of(change.item) is Role.MACHINE]
-    unlisted_files = [change.item.path for change in changes if change.after and change.item.path not in after.used]
-    relevance = relevant(after, before, unlisted_files)
-    appliers = [applier for applier in after.subjects if applier.label in relevance.labels]
+    unlisted_files = [
+        change.item.path for change in changes if change.after and change.item.path not in after.used_files
+    ]
+    relevance = find_relevant_appliers(after, before, unlisted_files)
+    appliers = [applier for applier in after.checked_appliers if applier.label in relevance.all_labels]
 
     with_changed_machines = {applier.label for applier in rolling_appliers}
     with_changed_machines |= {change.applier.label for change in changes}
-    with_changed_machines &= relevance.direct
+    with_changed_machines &= relevance.direct_labels
 
-    range_problems = set(_applier_problems(after, before, appliers, with_changed_machines, accounting.touched))
-    range_problems.update(_relevant_parse_problems(after, before, accounting.commits.changed))
+    range_problems = set(_applier_problems(after, before, appliers, with_changed_machines, accounting.changed_appliers))
+    range_problems.update(_relevant_parse_problems(after, before, accounting.commits.changed_files))
     supplier_errors = set(_errors_of_suppliers(after, appliers)) if rolling_appliers or unlisted_files else set()
 
     for problem in problems:
@@ -170,13 +172,13 @@ def build_problems(
 
 def _applier_problems(
     after: Tree, before: Tree, appliers: list[Applier], with_changed_machines: set[str], with_changed_files: set[str]
-) -> Iterator[Finding]:
+) -> Iterator[VerifyFinding]:
     """Yield the problems of these appliers that concern the range.
 
     An error counts if it is new, or if the range changes its applier. A warning counts only if the range changes the
     applier's machines. The two sets hold labels of appliers.
     """
-    old_problems = {fingerprint(problem) for problem in broken(before)}
+    old_problems = {fingerprint(problem) for problem in check_build_errors(before)}
     # A source that could not be read before the range either, such as a remote base, is no news. It is matched by
     # its text, because its applier may have been renamed.
     old_unread_texts = {problem.text for problem in old_problems if problem.rule == "unread"}
@@ -191,26 +193,28 @@ def _applier_problems(
                 yield problem
 
 
-def _errors_of_suppliers(tree: Tree, appliers: list[Applier]) -> Iterator[Finding]:
+def _errors_of_suppliers(tree: Tree, appliers: list[Applier]) -> Iterator[VerifyFinding]:
     for applier in appliers:
         if not any(map(has_machines, applier.objects)):  # an applier with pools of its own is not a mere supplier
             yield from (problem for problem in _problems_of(tree, applier) if problem.level is Level.ERROR)
 
 
-def _problems_of(tree: Tree, applier: Applier) -> Iterator[Finding]:
+def _problems_of(tree: Tree, applier: Applier) -> Iterator[VerifyFinding]:
     yield from applier.problems
     if not applier.label.startswith("folder "):  # its files are not known to be applied together
         for path in applier.files:
             yield from tree.sources.problems.get(path, ())
 
 
-def _relevant_parse_problems(after: Tree, before: Tree, changed: Collection[str]) -> Iterator[Finding]:
+def _relevant_parse_problems(after: Tree, before: Tree, changed: Collection[str]) -> Iterator[VerifyFinding]:
     """Yield the syntax errors of the changed files that may define or patch a relevant object."""
     for path, problems in after.sources.problems.items():
         if path not in changed:
             continue
         # A kustomization or an applier may bring or patch any object.
-        may_affect_any_object = os.path.basename(path) in FILE_NAMES or BRINGS.search(after.sources.text(path) or "")
+        may_affect_any_object = os.path.basename(path) in FILE_NAMES or APPLIER_KIND_PATTERN.search(
+            after.sources.text(path) or ""
+        )
         if may_affect_any_object or _may_be_relevant(after, path) or _has_relevant_objects(before, path):
             yield from problems
 

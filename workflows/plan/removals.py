@@ -7,19 +7,19 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import NamedTuple
 
-from guards.core.wording import few
-from guards.kube.access import CLUSTER, CONTROL_PLANE, MACHINE_DEPLOYMENT
+from guards.core.wording import join_truncated
+from guards.kube.access import CLUSTER, CONTROL_PLANE_GROUP, MACHINE_DEPLOYMENT
 from guards.parameters import Scope
 from workflows.live.insight import Insight, Level
-from workflows.plan.changes import Place, place_of
-from workflows.plan.commit import Removal
-from workflows.plan.machines import MACHINE, is_control_plane_machine
+from workflows.plan.changes import ClusterKey, cluster_key_of
+from workflows.plan.commit import PoolReduction
+from workflows.plan.machines import MACHINE_KIND, is_control_plane_machine
 from workflows.verify.appliers.model import Applier
-from workflows.verify.appliers.pruning import Fate, fate
-from workflows.verify.objects import AUTOSCALER, Object, grouped
+from workflows.verify.appliers.pruning import PruneOutcome, predict_pruning
+from workflows.verify.objects import AUTOSCALER_PREFIX, Object, group_pairs
 from workflows.verify.rules import pruned, teardown, topology
-from workflows.verify.rules.changes import both
-from workflows.verify.rules.losses import teardowns
+from workflows.verify.rules.changes import pair_with_earlier
+from workflows.verify.rules.losses import find_teardowns
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
 
@@ -33,28 +33,28 @@ class _DeclaredPool(NamedTuple):
     replicas: int | None
     """None if the manifest does not determine the number."""
 
-    def removal(self, remaining: int | None, reason: str, *, whole: bool = False) -> Removal:
+    def removal(self, remaining: int | None, reason: str, *, whole: bool = False) -> PoolReduction:
         """Describe the pool's reduction to `remaining` machines. None means that it is dropped, but not pruned."""
-        return Removal(
+        return PoolReduction(
             kind=self.kind,
             name=self.name,
             scope=self.scope,
-            machines=self.replicas,
+            machine_count=self.replicas,
             remaining=remaining,
-            why=reason,
-            whole=whole,
+            reason=reason,
+            deletes_pool=whole,
         )
 
 
-Pools = dict[tuple[str, str], _DeclaredPool]
+PoolsByKey = dict[tuple[str, str], _DeclaredPool]
 """Pools by their kind and name."""
 
 
-def removed(after: Tree, before: Tree) -> dict[Place, list[Removal]]:
+def find_pool_reductions(after: Tree, before: Tree) -> dict[ClusterKey, list[PoolReduction]]:
     """Return the pools that are scaled down or dropped between two git trees, by cluster, control plane first."""
     clusters = _pools_by_cluster(before)
     deletions = [*_dropped_pools(after, before, clusters), *_torn_down_pools(after, before, clusters)]
-    by_cluster = grouped([*_scale_downs(after, before), *deletions])
+    by_cluster = group_pairs([*_scale_downs(after, before), *deletions])
     for cluster_key, removals in by_cluster.items():
         # A pool can be both scaled down and deleted. The deletions were listed last, so they win.
         by_pool = {(removal.kind, removal.name): removal for removal in removals}
@@ -62,46 +62,46 @@ def removed(after: Tree, before: Tree) -> dict[Place, list[Removal]]:
     return by_cluster
 
 
-def lost_pools(removals: Mapping[Place, list[Removal]]) -> Iterator[Insight]:
+def deleted_pool_notices(removals: Mapping[ClusterKey, list[PoolReduction]]) -> Iterator[Insight]:
     """Yield an error for the pools that are deleted as a whole."""
     for cluster_key in sorted(removals):
-        by_reason: dict[str, list[Removal]] = {}
+        by_reason: dict[str, list[PoolReduction]] = {}
         for removal in removals[cluster_key]:
-            if removal.torn_down:
+            if removal.is_teardown:
                 continue  # the rule `teardown` reports it
-            if removal.whole and removal.machines != 0 and removal.kind != MACHINE:
-                by_reason.setdefault(removal.why, []).append(removal)
+            if removal.deletes_pool and removal.machine_count != 0 and removal.kind != MACHINE_KIND:
+                by_reason.setdefault(removal.reason, []).append(removal)
 
         for deleted_pools in by_reason.values():
-            pools = few(f"{removal.kind} {removal.name}" for removal in deleted_pools)
+            pools = join_truncated(f"{removal.kind} {removal.name}" for removal in deleted_pools)
             yield Insight(
                 level=Level.ERROR,
                 rule=teardown.RULE,
                 what=f"{pools}: the whole pool is deleted at once, and nothing holds that",
-                impact=f"{how_to_keep(deleted_pools[0])}.",
+                impact=f"{advice_to_keep_pool(deleted_pools[0])}.",
             )
 
 
-def how_to_keep(removal: Removal) -> str:
-    if removal.with_cluster:
+def advice_to_keep_pool(removal: PoolReduction) -> str:
+    if removal.drops_cluster:
         return "Restore the Cluster under its old name, or delete it yourself in order to tear it down"
     if removal.scope is Scope.CONTROL_PLANE:
         return "Restore the control plane under its old name, because it cannot be renamed"
     return "Keep the pool, or scale it to 0 in steps first"
 
 
-def _scale_downs(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
+def _scale_downs(after: Tree, before: Tree) -> Iterator[tuple[ClusterKey, PoolReduction]]:
     """Yield the pools that shrink or leave a topology, among the manifests that both commits have."""
-    for (applier, new), (_, old) in both(after, before):
+    for (applier, new), (_, old) in pair_with_earlier(after, before):
         if not pruned.has_machines(new):
             continue
         new_pools = _declared_pools(new)
         for key, old_pool in _declared_pools(old).items():
             if removal := _scale_down(new, new_pools.get(key), old_pool):
-                yield place_of(after, (applier, new)), replace(removal, topology=new.is_a(CLUSTER))
+                yield cluster_key_of(after, (applier, new)), replace(removal, from_topology=new.is_a(CLUSTER))
 
 
-def _scale_down(manifest: Object, new: _DeclaredPool | None, old: _DeclaredPool) -> Removal | None:
+def _scale_down(manifest: Object, new: _DeclaredPool | None, old: _DeclaredPool) -> PoolReduction | None:
     """Compare the two sizes of a pool. Return None unless it is known to shrink."""
     if new is None:
         return old.removal(remaining=0, reason=f"removed from the topology of Cluster {manifest.name}", whole=True)
@@ -114,16 +114,20 @@ def _scale_down(manifest: Object, new: _DeclaredPool | None, old: _DeclaredPool)
     return old.removal(remaining=remaining, reason=f"replicas {old.replicas} → {remaining}")
 
 
-def _dropped_pools(after: Tree, before: Tree, clusters: dict[Place, Pools]) -> Iterator[tuple[Place, Removal]]:
+def _dropped_pools(
+    after: Tree, before: Tree, clusters: dict[ClusterKey, PoolsByKey]
+) -> Iterator[tuple[ClusterKey, PoolReduction]]:
     """Yield each pool whose manifest the commits stop deploying, which may delete its machines.
 
     The pools of a Cluster that is no longer deployed come last. Deleting a Cluster deletes all its pools, even those
     that are exempt from pruning.
     """
-    for applier, item, pruner in sorted(pruned.dropped(after, before), key=lambda entry: entry[1].is_a(CLUSTER)):
-        cluster_key = place_of(before, (applier, item))
+    for applier, item, pruner in sorted(
+        pruned.find_dropped_pools(after, before), key=lambda entry: entry[1].is_a(CLUSTER)
+    ):
+        cluster_key = cluster_key_of(before, (applier, item))
         is_cluster = item.is_a(CLUSTER)
-        if pruned.deletes(applier, item, pruner):
+        if pruned.is_deleted_automatically(applier, item, pruner):
             reason = _why_deleted(applier, item, pruner)
             pools = clusters[cluster_key] if is_cluster else _declared_pools(item)
             removals = [pool.removal(remaining=0, reason=reason, whole=True) for pool in pools.values()]
@@ -131,53 +135,59 @@ def _dropped_pools(after: Tree, before: Tree, clusters: dict[Place, Pools]) -> I
             reason = _why_kept(applier, item, pruner)
             removals = [pool.removal(remaining=None, reason=reason) for pool in _declared_pools(item).values()]
         for removal in removals:
-            yield cluster_key, replace(removal, with_cluster=is_cluster)
+            yield cluster_key, replace(removal, drops_cluster=is_cluster)
 
 
 def _why_deleted(applier: Applier, item: Object, pruner: Object | None) -> str:
     if pruner is None:
-        return pruned.without_applier(applier, item)
+        return pruned.describe_removal(applier, item)
     return f"{item} is no longer applied, and {pruner} prunes it: all its machines are deleted at once"
 
 
 def _why_kept(applier: Applier, item: Object, pruner: Object | None) -> str:
     reason = f"{item} is no longer applied, and {pruner or 'its applier'} does not prune it"
     is_argo_cd = pruner is not None and pruner.kind == "Application"
-    if is_argo_cd and not item.is_a(CLUSTER) and fate(item, applier.by, pruner) is not Fate.KEPT:
+    if (
+        is_argo_cd
+        and not item.is_a(CLUSTER)
+        and predict_pruning(item, applier.manifest, pruner) is not PruneOutcome.KEPT
+    ):
         reason += ", because Argo CD prunes nothing that has an owner, and its Cluster owns it"
     return f"{reason}: its machines stay until it is deleted"
 
 
-def _torn_down_pools(after: Tree, before: Tree, clusters: dict[Place, Pools]) -> Iterator[tuple[Place, Removal]]:
+def _torn_down_pools(
+    after: Tree, before: Tree, clusters: dict[ClusterKey, PoolsByKey]
+) -> Iterator[tuple[ClusterKey, PoolReduction]]:
     """Yield each pool that goes with its Namespace or one of its CRDs, or together with its protection."""
-    for cause in teardowns(after, before):
-        if cause.fate is not Fate.DELETED:
+    for cause in find_teardowns(after, before):
+        if cause.outcome is not PruneOutcome.DELETED:
             continue
         reason = f"{cause.item} is no longer applied: all its machines are deleted at once if it is pruned"
-        for applier, item in cause.losses:
+        for applier, item in cause.lost_objects:
             if not pruned.has_machines(item):
                 continue
-            cluster_key = place_of(before, (applier, item))
+            cluster_key = cluster_key_of(before, (applier, item))
             pools = clusters[cluster_key] if item.is_a(CLUSTER) else _declared_pools(item)
             for pool in pools.values():
-                yield cluster_key, replace(pool.removal(remaining=0, reason=reason, whole=True), torn_down=True)
+                yield cluster_key, replace(pool.removal(remaining=0, reason=reason, whole=True), is_teardown=True)
 
 
-def _pools_by_cluster(tree: Tree) -> dict[Place, Pools]:
-    clusters: dict[Place, Pools] = {}
-    for applier, item in tree.judged:
+def _pools_by_cluster(tree: Tree) -> dict[ClusterKey, PoolsByKey]:
+    clusters: dict[ClusterKey, PoolsByKey] = {}
+    for applier, item in tree.checked_objects:
         if pruned.has_machines(item):
-            cluster_key = place_of(tree, (applier, item))
+            cluster_key = cluster_key_of(tree, (applier, item))
             clusters.setdefault(cluster_key, {}).update(_declared_pools(item))
     return clusters
 
 
-def _declared_pools(item: Object) -> Pools:
+def _declared_pools(item: Object) -> PoolsByKey:
     """Return the pools that an object defines: itself, or those in a Cluster's topology."""
     if item.is_a(CLUSTER):
         return {(pool.kind, pool.name): pool for pool in _topology_pools(item)}
 
-    is_control_plane = item.group == CONTROL_PLANE or is_control_plane_machine(item)
+    is_control_plane = item.group == CONTROL_PLANE_GROUP or is_control_plane_machine(item)
     scope = Scope.CONTROL_PLANE if is_control_plane else Scope.WORKERS
     default = None if _autoscaler_maximum(item) else 1
     replicas = _parse_count(item.root.at("spec", "replicas"), default)
@@ -185,7 +195,7 @@ def _declared_pools(item: Object) -> Pools:
 
 
 def _topology_pools(cluster: Object) -> Iterator[_DeclaredPool]:
-    spec = cluster.root.at(*topology.TOPOLOGY)
+    spec = cluster.root.at(*topology.TOPOLOGY_PATH)
     if not spec:
         return
     replicas = _parse_count(spec.at("controlPlane", "replicas"))
@@ -197,7 +207,7 @@ def _topology_pools(cluster: Object) -> Iterator[_DeclaredPool]:
 
 
 def _autoscaler_maximum(item: Object) -> Node | None:
-    return item.annotation(f"{AUTOSCALER}-max-size")
+    return item.annotation(f"{AUTOSCALER_PREFIX}-max-size")
 
 
 def _parse_count(node: Node | None, default: int | None = None) -> int | None:

@@ -8,74 +8,74 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from guards.core.gate.machines.versions import numbers
+from guards.core.gate.machines.versions import parse_version_numbers
 from guards.kube.access import CLUSTER
-from workflows.plan.changes import Place
-from workflows.plan.commit import Change
-from workflows.plan.enforced import values_at
-from workflows.plan.focus import focused
-from workflows.verify.findings import Finding
+from workflows.plan.changes import ClusterKey
+from workflows.plan.commit import PoolChange
+from workflows.plan.enforced import read_run_parameters
+from workflows.plan.focus import split_by_cluster
+from workflows.verify.findings import VerifyFinding
 from workflows.verify.judge import Rule
 from workflows.verify.rules import appliers, health, health_checks, hosts, pools, references, successors, waves
-from workflows.verify.rules.gate import gated
+from workflows.verify.rules.gate import is_gated
 from workflows.verify.tree import Tree
 
-RULES: tuple[Rule, ...] = (
-    appliers.unread,
-    pools.pools,
-    waves.waves,
-    health_checks.health_checks,
-    references.references,
-    hosts.server_reference,
-    successors.rules,
+ROLLOUT_RULES: tuple[Rule, ...] = (
+    appliers.check_cluster_classes,
+    pools.check_pools,
+    waves.check_apply_order,
+    health_checks.check_startup_timeouts,
+    references.check_references,
+    hosts.check_server_refs,
+    successors.check_successors,
 )
-OF_A_STRATEGY = ("strategy", "max-surge", "max-unavailable", "control-plane-size")
+STRATEGY_RULE_IDS = ("strategy", "max-surge", "max-unavailable", "control-plane-size")
 """IDs of the rollout strategy rules, which are ignored for a pool that replaces no machines."""
 
 
 class Candidate(NamedTuple):
     """A finding of `verify`. A plan shows it if it is relevant to the range, and otherwise only counts it."""
 
-    finding: Finding
+    finding: VerifyFinding
     is_relevant: bool
 
 
-def of_rollouts(after: Tree, rollouts: Mapping[Place, Sequence[Change]]) -> Iterator[Candidate]:
+def verify_rollouts(after: Tree, rollouts: Mapping[ClusterKey, Sequence[PoolChange]]) -> Iterator[Candidate]:
     """Yield each finding about a cluster that rolls out, with whether the rollout needs it fixed."""
-    for cluster_key, cluster_tree in focused(after, rollouts):
+    for cluster_key, cluster_tree in split_by_cluster(after, rollouts):
         rolling_pools = {change.pool.name for change in rollouts[cluster_key]}
         idle = _idle_objects(cluster_tree, rolling_pools)
         has_runs = _has_runs(after, cluster_key, cluster_tree)
 
-        rules = list(RULES)
+        rules = list(ROLLOUT_RULES)
         if any(_changes_minor_version(change) for change in rollouts[cluster_key]):
-            rules.append(health.health)
+            rules.append(health.check_sync_deadlock)
 
         for rule in rules:
             for finding in rule(cluster_tree):
-                is_unused_strategy = finding.rule in OF_A_STRATEGY and name_in(finding) not in rolling_pools
-                is_idle = finding.object in idle and rule is not health.health
-                is_unused_wave = rule is waves.waves and not has_runs  # sync waves matter only to a run
+                is_unused_strategy = finding.rule in STRATEGY_RULE_IDS and object_name_of(finding) not in rolling_pools
+                is_idle = finding.object in idle and rule is not health.check_sync_deadlock
+                is_unused_wave = rule is waves.check_apply_order and not has_runs  # sync waves matter only to a run
                 is_irrelevant = is_unused_strategy or is_idle or is_unused_wave
                 yield Candidate(finding, is_relevant=not is_irrelevant)
 
 
-def _has_runs(tree: Tree, cluster_key: Place, cluster_tree: Tree) -> bool:
+def _has_runs(tree: Tree, cluster_key: ClusterKey, cluster_tree: Tree) -> bool:
     """Return whether the tree applies the WorkflowTemplate or the gate for the cluster that `cluster_tree` selects."""
-    if values_at(tree, cluster_key):
+    if read_run_parameters(tree, cluster_key):
         return True
-    return any(gated(tree, applier, item) for applier, item in cluster_tree.judged if item.is_pool)
+    return any(is_gated(tree, applier, item) for applier, item in cluster_tree.checked_objects if item.is_pool)
 
 
 def _idle_objects(cluster_tree: Tree, rolling_pools: Collection[str]) -> set[str]:
     """Return the pools that keep their machines, and the templates that only those use."""
     needed: set[str] = set()
     idle: set[str] = set()
-    for applier, item in cluster_tree.judged:
+    for applier, item in cluster_tree.checked_objects:
         if not item.is_pool:
             continue
         names = {str(item)}
-        for _, target in references.referred(cluster_tree, applier, item):
+        for _, target in references.resolve_references(cluster_tree, applier, item):
             if not target.is_a(CLUSTER):
                 names.add(str(target))
         if item.name in rolling_pools:
@@ -85,11 +85,11 @@ def _idle_objects(cluster_tree: Tree, rolling_pools: Collection[str]) -> set[str
     return idle - needed
 
 
-def name_in(finding: Finding) -> str:
+def object_name_of(finding: VerifyFinding) -> str:
     """Return the name of the finding's object, without its kind and namespace."""
     return re.split("[ /]", finding.object)[-1]
 
 
-def _changes_minor_version(change: Change) -> bool:
+def _changes_minor_version(change: PoolChange) -> bool:
     """Return whether the change moves to another Kubernetes minor version."""
-    return numbers(change.before)[:2] != numbers(change.pool.version)[:2]
+    return parse_version_numbers(change.old_version)[:2] != parse_version_numbers(change.pool.version)[:2]

@@ -5,22 +5,22 @@ from datetime import timedelta
 from textwrap import wrap
 
 from guards.core.verdict import Decision
-from guards.core.wording import few, plural
+from guards.core.wording import format_count, join_truncated
 from guards.parameters import Scope
 from guards.shared.text import printable
-from workflows.live.screen import Styled, insight_lines
-from workflows.live.screen import about as format_duration
+from workflows.live.screen import StyledLine, insight_lines
+from workflows.live.screen import format_rough_duration as format_duration
 from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
-from workflows.plan.repeats import reasons, shown
+from workflows.plan.repeats import collapse_repeated_notices, truncate_reasons
 
 ON_DELETE = "OnDelete"
 CANNOT_TELL = "cannot tell whether machines are replaced"
 NOT_CHECKED_FOR_COMMITS = ("its hosts", "whether images exist")
 """What a plan of commits does not check, even if it can read the cluster."""
-OFFLINE = ("the cluster's health", *NOT_CHECKED_FOR_COMMITS)
+NOT_CHECKED_OFFLINE = ("the cluster's health", *NOT_CHECKED_FOR_COMMITS)
 
 
-def screen(document: Plan | Commits, width: int, *, files: bool = False) -> Iterator[Styled]:
+def render_plan(document: Plan | Commits, width: int, *, files: bool = False) -> Iterator[StyledLine]:
     """Yield the plan's lines, wrapped to `width`. Commands are never wrapped, so that they can be copied.
 
     With `files`, the output ends with the status of each changed file.
@@ -34,7 +34,7 @@ def screen(document: Plan | Commits, width: int, *, files: bool = False) -> Iter
         yield from block
 
 
-def _blocks(document: Plan | Commits, width: int) -> Iterator[Iterator[Styled]]:
+def _blocks(document: Plan | Commits, width: int) -> Iterator[Iterator[StyledLine]]:
     """Yield the paragraphs of the output: each cluster's header and pools, and then the notices."""
     if not plans_of(document):
         yield _wrap(headline_without_plans(document), width)
@@ -46,12 +46,12 @@ def _blocks(document: Plan | Commits, width: int) -> Iterator[Iterator[Styled]]:
             yield _removal_lines(removal, width)
 
     now = document.looked_at if isinstance(document, Plan) else None
-    for insight in shown(document):
+    for insight in collapse_repeated_notices(document):
         yield insight_lines(insight, now, width)
 
 
-def _file_lines(document: Plan | Commits, width: int) -> Iterator[Styled]:
-    yield plural(len(document.files), "changed file"), "bold"
+def _file_lines(document: Plan | Commits, width: int) -> Iterator[StyledLine]:
+    yield format_count(len(document.files), "changed file"), "bold"
     for file in document.files:
         style = "yellow" if file.status == "unread" else ""
         yield from _wrap(f"  {file.status:<10}  {file.path}: {file.why}", width, style)
@@ -61,7 +61,7 @@ def plans_of(document: Plan | Commits) -> tuple[Plan, ...]:
     return document.clusters if isinstance(document, Commits) else (document,)
 
 
-def names(document: Plan | Commits) -> str:
+def format_names(document: Plan | Commits) -> str:
     """Return the machine names in replacement order, one per line, or the pool names if no cluster was queried."""
     replaced = []
     shrunk = []
@@ -78,46 +78,48 @@ def headline_without_plans(document: Plan | Commits) -> str:
         return f"{document.commits}: not feasible: {_describe_lost_hosts(document)}"
     if document.unread:
         verdict = "not feasible, and " if document.exit else ""
-        return f"{document.commits}: {verdict}{CANNOT_TELL}; not read: {few(document.unread)}"
+        return f"{document.commits}: {verdict}{CANNOT_TELL}; not read: {join_truncated(document.unread)}"
     verdict = "not feasible, although " if document.exit else ""
     return f"{document.commits}: {verdict}no machine is replaced{_unrendered_charts_suffix(document)}"
 
 
 def _unrendered_charts_suffix(plan: Plan | Commits) -> str:
     charts = plan.application_charts
-    return f"; {plural(len(charts), 'application chart')} not rendered ({few(charts)})" if charts else ""
+    return (
+        f"; {format_count(len(charts), 'application chart')} not rendered ({join_truncated(charts)})" if charts else ""
+    )
 
 
 def _describe_lost_hosts(document: Plan | Commits) -> str:
-    return f"{plural(len(document.hosts), 'host')} removed or powered off ({few(document.hosts)})"
+    return f"{format_count(len(document.hosts), 'host')} removed or powered off ({join_truncated(document.hosts)})"
 
 
-def _header_lines(plan: Plan, width: int) -> Iterator[Styled]:
-    facts = title(plan), versions_of(plan), time_of(plan)
+def _header_lines(plan: Plan, width: int) -> Iterator[StyledLine]:
+    facts = format_title(plan), format_versions(plan), format_estimate(plan)
     yield from _wrap("   ".join(filter(None, facts)), width, "bold")
-    yield from _wrap(headline(plan), width)
+    yield from _wrap(format_headline(plan), width)
 
 
-def title(plan: Plan) -> str:
+def format_title(plan: Plan) -> str:
     cluster = "/".join(name for name in (plan.namespace, plan.cluster) if name)
     return f"{cluster} (git {plan.commits})" if plan.commits else cluster
 
 
-def versions_of(plan: Plan) -> str:
+def format_versions(plan: Plan) -> str:
     sides = [", ".join(versions) for versions in (plan.version_from, plan.version_to) if versions]
     return " → ".join(sides)
 
 
-def time_of(plan: Plan) -> str:
+def format_estimate(plan: Plan) -> str:
     if not plan.left:
         return ""
     estimate = format_duration(timedelta(seconds=plan.left.seconds))
     return f"about {estimate}, based on {plan.left.source.label}"
 
 
-def headline(plan: Plan) -> str:
+def format_headline(plan: Plan) -> str:
     """Return a one-sentence summary of the plan."""
-    unread = f"; not read: {few(plan.unread)}" if plan.unread else ""
+    unread = f"; not read: {join_truncated(plan.unread)}" if plan.unread else ""
     is_rolling = bool(plan.pools) and plan.decision in ("", Decision.ROLL)
     is_feasible = plan.exit == 0
     if is_feasible and not is_rolling and not plan.removals:
@@ -144,7 +146,7 @@ def _describe_effects(plan: Plan) -> Iterator[str]:
         else:
             rolling_counts.append(count)
 
-    to_replace = f"{plural(sum(rolling_counts), 'machine')} to replace"
+    to_replace = f"{format_count(sum(rolling_counts), 'machine')} to replace"
     is_empty = not (plan.pools or plan.removals or plan.unread)
     if len(rolling_counts) > 1:
         order = ", in the order below" if plan.enforced or plan.sequential else " at the same time"
@@ -153,7 +155,7 @@ def _describe_effects(plan: Plan) -> Iterator[str]:
         yield to_replace
 
     if on_delete_counts:
-        yield f"{plural(sum(on_delete_counts), 'machine')} outdated until you delete them"
+        yield f"{format_count(sum(on_delete_counts), 'machine')} outdated until you delete them"
     yield from _removal_effects(plan.removals)
     if plan.hosts:
         yield _describe_lost_hosts(plan)
@@ -162,9 +164,9 @@ def _describe_effects(plan: Plan) -> Iterator[str]:
 def _not_checked_suffix(plan: Plan) -> str:
     subjects = []
     if plan.not_checked:
-        subjects.append(few(plan.not_checked))
+        subjects.append(join_truncated(plan.not_checked))
     if plan.commits and plan.exit == 0:
-        subjects += NOT_CHECKED_FOR_COMMITS if plan.looked_at else OFFLINE
+        subjects += NOT_CHECKED_FOR_COMMITS if plan.looked_at else NOT_CHECKED_OFFLINE
     return f"; not checked: {', '.join(subjects)}" if subjects else ""
 
 
@@ -187,25 +189,25 @@ def _removal_effects(removals: tuple[PoolRemoval, ...]) -> Iterator[str]:
         machines = f"{known} or more machines" if known else "machines"
         yield f"{machines} to delete without replacement"
     elif known:
-        yield f"{plural(known, 'machine')} to delete without replacement"
+        yield f"{format_count(known, 'machine')} to delete without replacement"
 
     kept = [removal.name for removal in removals if removal.deleted == 0]
     if kept:
-        yield f"no longer applied: {few(kept)}"
+        yield f"no longer applied: {join_truncated(kept)}"
 
 
-def about_removal(removal: PoolRemoval) -> str:
+def describe_removal(removal: PoolRemoval) -> str:
     if removal.deleted is None:
         return "all machines deleted"
     return f"{removal.deleted} of {removal.machines} deleted" if removal.deleted else "no longer applied"
 
 
-def _removal_lines(removal: PoolRemoval, width: int) -> Iterator[Styled]:
-    yield from _wrap(f"{removal.kind} {removal.name}: {about_removal(removal)}", width, "bold")
+def _removal_lines(removal: PoolRemoval, width: int) -> Iterator[StyledLine]:
+    yield from _wrap(f"{removal.kind} {removal.name}: {describe_removal(removal)}", width, "bold")
     yield from _reason_lines([removal.why], width)
 
 
-def about(pool: PoolPlan) -> str:
+def describe_pool_rollout(pool: PoolPlan) -> str:
     """Return a one-line description of how the pool rolls out."""
     count = _replacement_count(pool) if pool.machines or pool.under_way else pool.replicas
     if pool.strategy == ON_DELETE:
@@ -218,21 +220,21 @@ def about(pool: PoolPlan) -> str:
     parts = [f"{count} of {pool.replicas}, {pace}"]
     if pool.max_surge:
         spares = min(pool.max_surge, pool.replicas)
-        parts.append(f"new machines come first, which needs {plural(spares, 'spare host')}")
+        parts.append(f"new machines come first, which needs {format_count(spares, 'spare host')}")
     elif pool.scope is Scope.CONTROL_PLANE:
         parts.append(f"etcd keeps {pool.replicas - 1} votes and needs {pool.replicas // 2 + 1}")
     if not pool.in_order:
         parts.append("the order is undetermined (several old MachineSets)")
     if pool.under_way:
-        parts.append(f"in progress: {few(pool.under_way)}")
+        parts.append(f"in progress: {join_truncated(pool.under_way)}")
     return "; ".join(parts)
 
 
-def _pool_lines(pool: PoolPlan, width: int) -> Iterator[Styled]:
+def _pool_lines(pool: PoolPlan, width: int) -> Iterator[StyledLine]:
     """Yield the pool's summary and its machines. Consecutive machines with the same reasons share those lines."""
-    yield from _wrap(f"{pool.kind} {pool.name}: {about(pool)}", width, "bold")
+    yield from _wrap(f"{pool.kind} {pool.name}: {describe_pool_rollout(pool)}", width, "bold")
     if not pool.machines:
-        yield from _reason_lines(reasons(pool.why), width)
+        yield from _reason_lines(truncate_reasons(pool.why), width)
 
     last_reasons = None
     for number, machine in enumerate(pool.machines, 1):
@@ -243,12 +245,12 @@ def _pool_lines(pool: PoolPlan, width: int) -> Iterator[Styled]:
         yield f"  {position:>4}  {machine.name}", ""
 
 
-def _reason_lines(fields: Iterable[str], width: int) -> Iterator[Styled]:
+def _reason_lines(fields: Iterable[str], width: int) -> Iterator[StyledLine]:
     for text in fields:
         yield from _wrap(f"  {text}", width, "yellow")
 
 
-def _wrap(text: str, width: int, style: str = "") -> Iterator[Styled]:
+def _wrap(text: str, width: int, style: str = "") -> Iterator[StyledLine]:
     indent = " " * (len(text) - len(text.lstrip()))
     for line in wrap(printable(text, 2_000), width, subsequent_indent=f"{indent}  ", break_on_hyphens=False):
         yield line, style

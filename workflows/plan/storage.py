@@ -8,18 +8,18 @@ from collections.abc import Iterable, Iterator
 from datetime import timedelta
 
 from guards.kube.errors import KubeError
-from guards.kube.fields import describe
+from guards.kube.fields import describe_object
 from guards.kube.ports import ManagementCluster
 from guards.shared.check_specs import ObjectCheck
 from guards.shared.durations import format_duration
 from guards.shared.storage import Disks, Entry, parse_storage
-from guards.shared.workload_access import Grant
-from guards.storage.profile import STEP_READS, Profile, profile_of
-from workflows.live.feature_gates import DEPLOYMENT, IN_PLACE, UNDRAINED, enables
+from guards.shared.workload_access import AccessRule
+from guards.storage.profile import STEP_READ_GRANTS, Profile, profile_of
+from workflows.live.feature_gates import DEPLOYMENT, IN_PLACE_DRAIN_WARNING, IN_PLACE_FEATURE, has_feature_gate
 from workflows.live.insight import Insight, Level
-from workflows.site.storage_expansion import checks_in
+from workflows.site.storage_expansion import storage_entry_checks
 
-CORE = "cluster.x-k8s.io/provider=cluster-api"
+CORE_PROVIDER_SELECTOR = "cluster.x-k8s.io/provider=cluster-api"
 
 
 def storage_insights(encoded_storage: str) -> Iterator[Insight]:
@@ -34,34 +34,38 @@ def in_place_insights(cluster: ManagementCluster, encoded_storage: str) -> Itera
     if not encoded_storage:
         return
     try:
-        controllers = cluster.list(DEPLOYMENT, "", CORE, dict)
+        controllers = cluster.list(DEPLOYMENT, "", CORE_PROVIDER_SELECTOR, dict)
     except KubeError as error:
         yield _in_place_unknown(str(error))
         return
 
     if not controllers:
-        yield _in_place_unknown(f"no Deployment has the label {CORE}")
+        yield _in_place_unknown(f"no Deployment has the label {CORE_PROVIDER_SELECTOR}")
     for controller in controllers:
-        if enables(controller, IN_PLACE):
-            text = f"{IN_PLACE} is on in {describe(controller)}, and this cluster has a storage entry"
-            yield Insight(level=Level.WARNING, what=text, impact=f"{UNDRAINED}.")
+        if has_feature_gate(controller, IN_PLACE_FEATURE):
+            text = f"{IN_PLACE_FEATURE} is on in {describe_object(controller)}, and this cluster has a storage entry"
+            yield Insight(level=Level.WARNING, what=text, impact=f"{IN_PLACE_DRAIN_WARNING}.")
             return
 
 
 def _in_place_unknown(reason: str) -> Insight:
-    return Insight(level=Level.INFO, what=f"Whether {IN_PLACE} is on is unknown: {reason}", impact=f"{UNDRAINED}.")
+    return Insight(
+        level=Level.INFO,
+        what=f"Whether {IN_PLACE_FEATURE} is on is unknown: {reason}",
+        impact=f"{IN_PLACE_DRAIN_WARNING}.",
+    )
 
 
 def _describe_entry(entry: Entry) -> Iterator[str]:
     """Yield a summary of the entry, and a line each for its checks, steps, waivers and permissions."""
     profile = profile_of(entry)
-    checks = checks_in(entry)
+    checks = storage_entry_checks(entry)
     yield _summarize_entry(entry, profile)
 
     reads = [_read_grant(check.source) for check in checks if isinstance(check.source, ObjectCheck)]
     reads += profile.reads
     if profile.steps:
-        reads += STEP_READS
+        reads += STEP_READ_GRANTS
 
     sections = {
         "checks": [f"{check.name} for {_format_seconds(check.stable_seconds)}" for check in checks],
@@ -85,15 +89,15 @@ def _summarize_entry(entry: Entry, profile: Profile) -> str:
     return summary
 
 
-def _read_grant(source: ObjectCheck) -> Grant:
+def _read_grant(source: ObjectCheck) -> AccessRule:
     """Return the RBAC permission that a check needs in order to read its objects."""
     group = source.api_version.rpartition("/")[0]
     if source.name:
-        return Grant(group, (source.resource,), ("get",), source.namespace, (source.name,))
-    return Grant(group, (source.resource,), ("list",), source.namespace, ())
+        return AccessRule(group, (source.resource,), ("get",), source.namespace, (source.name,))
+    return AccessRule(group, (source.resource,), ("list",), source.namespace, ())
 
 
-def _describe_permissions(grants: Iterable[Grant]) -> list[str]:
+def _describe_permissions(grants: Iterable[AccessRule]) -> list[str]:
     """Describe the grants. Those that differ only in their resources share a phrase."""
     resources_by_access: dict[tuple[str, str], list[str]] = {}
     for grant in grants:
@@ -110,7 +114,7 @@ def _describe_permissions(grants: Iterable[Grant]) -> list[str]:
     return phrases
 
 
-def _resource_names(grant: Grant) -> list[str]:
+def _resource_names(grant: AccessRule) -> list[str]:
     group = f".{grant.group}" if grant.group else ""
     names = f" ({', '.join(grant.names)})" if grant.names else ""
     return [f"{resource}{group}{names}" for resource in grant.resources]

@@ -3,32 +3,32 @@
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.kube.access import CLUSTER
-from guards.shared.preconditions import how_to_waive, is_waived
-from workflows.plan.changes import Place, place_of
-from workflows.plan.enforced import names_in
+from guards.shared.preconditions import is_waived, waiver_instructions
+from workflows.plan.changes import ClusterKey, cluster_key_of
+from workflows.plan.enforced import read_list_parameter
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Finding, Level, finding
+from workflows.verify.findings import Level, VerifyFinding, make_error
 from workflows.verify.inputs import is_incomplete
-from workflows.verify.objects import Object, same_namespace
+from workflows.verify.objects import Object, may_be_same_namespace
 from workflows.verify.rules import topology
-from workflows.verify.rules.changes import both
+from workflows.verify.rules.changes import pair_with_earlier
 from workflows.verify.rules.pruned import has_machines
-from workflows.verify.rules.references import Reference, not_checked, references_of
-from workflows.verify.tree import PLACEHOLDER, Tree
+from workflows.verify.rules.references import Reference, list_references, report_unchecked_reference
+from workflows.verify.tree import CLUSTERCTL_VARIABLE, Tree
 
 RULE = "missing-template"
 """The rule ID reported for a missing template. A run uses the same ID when it checks the live objects."""
 
 
 @dataclass(frozen=True, slots=True)
-class Missing:
+class MissingTemplate:
     """A template that a pool or a ClusterClass refers to, but that the repository does not apply."""
 
-    place: Place
+    cluster_key: ClusterKey
     reference: Reference
-    finding: Finding
+    finding: VerifyFinding
     """An error if the template is certainly missing, or a warning if it may be applied from elsewhere."""
     is_new: bool
     """True if the previewed commits caused the problem, by adding the reference or removing the template."""
@@ -42,17 +42,19 @@ class _Template:
     owners: list[Applier]
 
 
-def missing_templates(after: Tree, before: Tree, rolling_clusters: Collection[Place]) -> Iterator[Missing]:
+def find_missing_templates(
+    after: Tree, before: Tree, rolling_clusters: Collection[ClusterKey]
+) -> Iterator[MissingTemplate]:
     """Yield the templates that a pool refers to, but that the repository lacks after the change.
 
     For the `rolling_clusters`, yield every missing template. For other clusters, yield only those that were not
     already missing before the change.
     """
-    old_versions = {(id(applier), id(item)): old for (applier, item), old in both(after, before)}
-    for applier, item in after.judged:
+    old_versions = {(id(applier), id(item)): old for (applier, item), old in pair_with_earlier(after, before)}
+    for applier, item in after.checked_objects:
         if not has_machines(item):
             continue
-        cluster_key = place_of(after, (applier, item))
+        cluster_key = cluster_key_of(after, (applier, item))
         old = old_versions.get((id(applier), id(item)))
         old_templates = _used_templates(before, *old) if old else {}
         references_by_name = {str(reference): reference for reference in _template_references(after, applier, item)}
@@ -68,14 +70,14 @@ def missing_templates(after: Tree, before: Tree, rolling_clusters: Collection[Pl
             if _is_certainly_missing(after, applier, reference, predecessors):
                 problem = _missing_template_error(after, reference)
             else:
-                problem = not_checked(reference, "it may be applied from outside this tree")
+                problem = report_unchecked_reference(reference, "it may be applied from outside this tree")
             problem = _apply_waiver(after, cluster_key, reference, problem)
-            yield Missing(cluster_key, reference, problem, is_new=not was_missing)
+            yield MissingTemplate(cluster_key, reference, problem, is_new=not was_missing)
 
 
-def _apply_waiver(tree: Tree, cluster_key: Place, reference: Reference, problem: Finding) -> Finding:
+def _apply_waiver(tree: Tree, cluster_key: ClusterKey, reference: Reference, problem: VerifyFinding) -> VerifyFinding:
     """Lower the finding to a warning if the cluster's `waive` parameter covers this template."""
-    if is_waived(names_in(tree, cluster_key, "waive"), RULE, reference.name):
+    if is_waived(read_list_parameter(tree, cluster_key, "waive"), RULE, reference.name):
         return replace(problem, level=Level.WARNING, text=f"waived: {problem.text}")
     return problem
 
@@ -107,11 +109,11 @@ def _template_references(tree: Tree, applier: Applier, item: Object) -> list[Ref
 
     If the manifest is a Cluster, return the template references in its ClusterClass.
     """
-    source = topology.class_of(tree, applier, item) if item.is_a(CLUSTER) else item
+    source = topology.find_cluster_class(tree, applier, item) if item.is_a(CLUSTER) else item
     if source is None:
         return []
     templates = []
-    for reference in references_of(source):
+    for reference in list_references(source):
         if reference.kind != CLUSTER.name:
             templates.append(replace(reference, namespace=reference.namespace or applier.namespace))
     return templates
@@ -119,7 +121,7 @@ def _template_references(tree: Tree, applier: Applier, item: Object) -> list[Ref
 
 def _appliers_of(tree: Tree, applier: Applier, reference: Reference) -> list[Applier]:
     """Return the Applications, Kustomizations or folders that deploy the template. Empty if it is missing."""
-    return [owner for owner, _ in tree.meant(applier, reference.name, reference.means)]
+    return [owner for owner, _ in tree.resolve_reference(applier, reference.name, reference.points_to)]
 
 
 def _is_certainly_missing(tree: Tree, applier: Applier, reference: Reference, predecessors: list[_Template]) -> bool:
@@ -133,21 +135,25 @@ def _is_certainly_missing(tree: Tree, applier: Applier, reference: Reference, pr
             former_owners.add(owner.identity)
 
     sources = [applier, *(source for source in tree.appliers if source.identity in former_owners)]
-    if PLACEHOLDER in reference.name or any(is_incomplete(source) for source in sources):
+    if CLUSTERCTL_VARIABLE in reference.name or any(is_incomplete(source) for source in sources):
         return False
     return bool(former_owners) or any(_has_same_kind_and_namespace(reference, item) for item in applier.objects)
 
 
 def _has_same_kind_and_namespace(reference: Reference, item: Object) -> bool:
-    return reference.is_kind_of(item) and same_namespace(reference.namespace, item.namespace)
+    return reference.matches_kind(item) and may_be_same_namespace(reference.namespace, item.namespace)
 
 
-def _missing_template_error(tree: Tree, reference: Reference) -> Finding:
+def _missing_template_error(tree: Tree, reference: Reference) -> VerifyFinding:
     alternatives = {
-        item.name for applier, item in tree.applied if applier.reached and _has_same_kind_and_namespace(reference, item)
+        item.name
+        for applier, item in tree.applied_objects
+        if applier.is_deployed and _has_same_kind_and_namespace(reference, item)
     }
     text = f"refers to {reference}, which this tree does not apply, so no new machine can be created"
     if alternatives:
-        text += f"; it applies {few(sorted(alternatives), 4)}"
+        text += f"; it applies {join_truncated(sorted(alternatives), 4)}"
     text += "; correct the name, or add the template and list its file in the kustomization, if there is one"
-    return finding(RULE, reference.of, reference.place, f"{text}; or {how_to_waive(RULE, reference.name)}")
+    return make_error(
+        RULE, reference.referrer, reference.place, f"{text}; or {waiver_instructions(RULE, reference.name)}"
+    )

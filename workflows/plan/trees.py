@@ -8,18 +8,20 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 
-from workflows.plan.accounting.model import Range
+from workflows.plan.accounting.model import GitRange
 from workflows.verify.commits import Commit
-from workflows.verify.files import Files, Without, Worktree, below, is_listed, is_read
+from workflows.verify.files import FileReader, FilteredFiles, Worktree, is_source_file, matches_any_pattern, paths_below
 from workflows.verify.git import Repository
-from workflows.verify.loading import load
-from workflows.verify.settings import BadSettings, Settings, settings
+from workflows.verify.loading import load_tree
+from workflows.verify.settings import BadSettings, Settings, read_settings
 from workflows.verify.sources import Sources
 from workflows.verify.tree import Tree
 
 
 @contextmanager
-def two_trees(folder: str, commits: str, helm: str | None = None, unrelated: tuple[str, ...] = ()) -> Iterator[Range]:
+def open_range(
+    folder: str, commits: str, helm: str | None = None, unrelated: tuple[str, ...] = ()
+) -> Iterator[GitRange]:
     """Yield the repository's manifests after and before the git range `commits`, and the files that differ.
 
     `A..B` compares B (by default HEAD) with the merge base of A and B. `A` alone compares the working tree with A.
@@ -34,29 +36,29 @@ def two_trees(folder: str, commits: str, helm: str | None = None, unrelated: tup
 
 def _load_range(
     repository: Repository, folder: str, commits: str, helm: str | None, unrelated: tuple[str, ...]
-) -> Range:
+) -> GitRange:
     """Load the trees at both ends of the range, and list the files in which they differ."""
     tip, base = _resolve_range(repository, commits)
-    new_files: Files = tip or Worktree(repository.top)
-    new_settings = settings(new_files, folder)
+    new_files: FileReader = tip or Worktree(repository.top)
+    new_settings = read_settings(new_files, folder)
     old_settings = _earlier_settings(base, folder)
 
     # Both ends exclude the same paths, so that a new exclusion does not look like a deletion.
-    new_sources = Sources(Without(new_files, folder, new_settings.exclude, repository.holds))
+    new_sources = Sources(FilteredFiles(new_files, folder, new_settings.exclude, repository.is_trackable))
     is_same = partial(base.is_same_in, tip) if tip else base.is_same
-    old_sources = Sources(Without(base, folder, new_settings.exclude), new_sources, is_same)
+    old_sources = Sources(FilteredFiles(base, folder, new_settings.exclude), new_sources, is_same)
 
     remotes = repository.remotes()
-    after = load(new_sources, folder, repository.top, remotes, helm)
-    before = load(old_sources, folder, repository.top, remotes, helm)
+    after = load_tree(new_sources, folder, repository.top, remotes, helm)
+    before = load_tree(old_sources, folder, repository.top, remotes, helm)
     if tip is None:  # the working tree can have files that git ignores, or encrypts when they are committed
-        after.is_open = repository.holds_open
-        after.in_git = repository.holds
+        after.is_plaintext = repository.stores_plaintext
+        after.is_trackable = repository.is_trackable
 
     path_of = partial(_tree_path, repository, folder)
-    names = base.differing(tip)
+    names = base.find_changed_names(tip)
     changed = {path_of(name): name for name in sorted(names)}
-    aliases = {path_of(alias): path_of(name) for alias, name in _symlink_aliases(base.links(), names)}
+    aliases = {path_of(alias): path_of(name) for alias, name in _symlink_aliases(base.list_symlinks(), names)}
 
     # A path counts as unrelated only if both commits list it. Otherwise a pull request could hide its own changes by
     # adding them to the list.
@@ -64,17 +66,17 @@ def _load_range(
     old_patterns = (*old_settings.exclude, *old_settings.unrelated, *unrelated)
 
     def is_unrelated(path: str) -> bool:
-        return is_listed(path, folder, new_patterns) and is_listed(path, folder, old_patterns)
+        return matches_any_pattern(path, folder, new_patterns) and matches_any_pattern(path, folder, old_patterns)
 
     def earlier_files() -> dict[str, str]:
-        return {path_of(name): name for name in base.names()}
+        return {path_of(name): name for name in base.list_names()}
 
-    return Range(
+    return GitRange(
         after=after,
         before=before,
-        changed=changed,
+        changed_files=changed,
         aliases=aliases,
-        is_listed=is_unrelated,
+        is_listed_as_unrelated=is_unrelated,
         earlier_files=earlier_files,
     )
 
@@ -84,13 +86,13 @@ def _resolve_range(repository: Repository, commits: str) -> tuple[Commit | None,
     since, dots, until = commits.partition("..")
     if not dots:
         return None, Commit(repository, since)
-    tip = repository.commit(until.removeprefix(".") or "HEAD")
+    tip = repository.resolve_commit(until.removeprefix(".") or "HEAD")
     return Commit(repository, tip, tip), Commit(repository, since or "HEAD", tip)
 
 
 def _earlier_settings(before: Commit, folder: str) -> Settings:
     with suppress(BadSettings):  # a range that repairs a broken settings file must not fail on the old one
-        return settings(before, folder)
+        return read_settings(before, folder)
     return Settings()
 
 
@@ -108,15 +110,20 @@ def _symlink_aliases(links: dict[str, str], names: set[str]) -> Iterator[tuple[s
                 yield link + name.removeprefix(target), name
 
 
-def uncommitted(folder: str, commits: str, after: Tree) -> list[str]:
+def find_uncommitted_manifests(folder: str, commits: str, after: Tree) -> list[str]:
     """Return the manifests that differ in the working tree, if the range ends at HEAD and so leaves them out."""
     _, dots, until = commits.partition("..")
     repository = Repository(folder)
-    if not dots or repository.commit(until.removeprefix(".") or "HEAD") != repository.commit("HEAD"):
+    if not dots or repository.resolve_commit(until.removeprefix(".") or "HEAD") != repository.resolve_commit("HEAD"):
         return []
 
-    manifests = {repository.inside(path) for path in (*after.paths, *after.templates, *after.used)}
+    manifests = {repository.relative_path(path) for path in (*after.paths, *after.chart_templates, *after.used_files)}
     on_disk = Sources(Worktree(repository.top))
-    dirty_files = below(repository.inside(folder), sorted(repository.changed("HEAD") | repository.untracked()))
-    manifests |= {name for name in dirty_files if is_read(name) and on_disk.is_manifest(f"{repository.top}/{name}")}
+    dirty_files = paths_below(
+        repository.relative_path(folder),
+        sorted(repository.list_changed_files("HEAD") | repository.list_untracked_files()),
+    )
+    manifests |= {
+        name for name in dirty_files if is_source_file(name) and on_disk.is_manifest(f"{repository.top}/{name}")
+    }
     return [name for name in dirty_files if name in manifests]

@@ -8,32 +8,32 @@ from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
-from guards.checks.outcome import Unusable
+from guards.checks.outcome import UnusableCredential
 from guards.checks.session import WorkloadCluster
 from guards.core.rollout.tracking.completion import is_outdated
-from guards.core.wording import plural
+from guards.core.wording import format_count
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError
-from guards.kube.fields import annotation, controller, items, label, text
+from guards.kube.fields import get_annotation, get_controller_ref, get_label, get_list, get_str
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes.circumstances import deletes_nodes_at_once
 from guards.probes.workload_reads import WORKLOAD_READ_SECONDS
-from guards.shared.workload_access import KUBECONFIGS
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.volumes import NODE, POD
-from workflows.live.checks import secrets_in
+from workflows.live.checks import make_secret_reader
 from workflows.live.insight import Insight, Level
-from workflows.plan.preview import Ahead
+from workflows.plan.preview import RunPreview
 
 CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
-DRAIN_HOOK = "docs/hooks.md#drain-a-talos-control-plane-node"
-NO_DRAIN = "Talos control-plane Nodes are usually not drained"
+DRAIN_HOOK_DOCS = "docs/hooks.md#drain-a-talos-control-plane-node"
+NO_DRAIN_MESSAGE = "Talos control-plane Nodes are usually not drained"
 _IGNORED_OWNERS = ("DaemonSet", "Node", "Job", "Workflow")
 """Owners whose pods gain nothing from a drain: it skips DaemonSet and static pods, and interrupts jobs anyway."""
 
 
 @dataclass(frozen=True, slots=True)
-class Undrained:
+class ControlPlaneWorkloads:
     """What runs on the control-plane Nodes of one cluster."""
 
     applications: tuple[str, ...] = ()
@@ -47,12 +47,14 @@ class Undrained:
     def warning(self) -> str:
         """What the missing drain means for this cluster. Empty if it is known to be harmless."""
         if self.error:
-            return f"{NO_DRAIN}, and their pods could not be read: {self.error}"
+            return f"{NO_DRAIN_MESSAGE}, and their pods could not be read: {self.error}"
         if self.applications:
-            count = plural(len(self.applications), "application")
-            return f"{NO_DRAIN}, so {count} would stop abruptly: {', '.join(self.applications)}"
+            count = format_count(len(self.applications), "application")
+            return f"{NO_DRAIN_MESSAGE}, so {count} would stop abruptly: {', '.join(self.applications)}"
         if self.is_schedulable:
-            return f"{NO_DRAIN}. They run no application now, but one that is scheduled there would stop abruptly"
+            return (
+                f"{NO_DRAIN_MESSAGE}. They run no application now, but one that is scheduled there would stop abruptly"
+            )
         return ""
 
 
@@ -63,65 +65,67 @@ class _Application(NamedTuple):
     name: str
 
 
-def undrained_insights(management: Client, preview: Ahead) -> Iterator[Insight]:
+def undrained_insights(management: Client, preview: RunPreview) -> Iterator[Insight]:
     """Warn if the rollout replaces control-plane machines whose applications get no drain."""
     snapshot = preview.poll.snapshot
     control_planes = [pool for pool in preview.poll.pools if pool.scope is Scope.CONTROL_PLANE]
     if not any(deletes_nodes_at_once(pool) and is_outdated(snapshot, pool) for pool in control_planes):
         return
 
-    secrets = secrets_in(management, preview.situation.namespace)
+    secrets = make_secret_reader(management, preview.situation.namespace)
     workload_cluster = WorkloadCluster(snapshot.cluster.namespace, snapshot.cluster.name, secrets)
-    workloads = read_undrained(management, workload_cluster, manages_itself=bool(preview.manages_itself))
+    workloads = read_control_plane_workloads(management, workload_cluster, manages_itself=bool(preview.manages_itself))
     if workloads.warning:
         yield Insight(
             level=Level.INFO if workloads.error else Level.WARNING,
             what=workloads.warning,
-            impact=f"No PodDisruptionBudget applies and no database switches over, except with a hook: {DRAIN_HOOK}",
+            impact=f"No PodDisruptionBudget applies and no database switches over, except with a hook: {DRAIN_HOOK_DOCS}",
         )
 
 
-def read_undrained(management: Client, workload_cluster: WorkloadCluster, *, manages_itself: bool) -> Undrained:
+def read_control_plane_workloads(
+    management: Client, workload_cluster: WorkloadCluster, *, manages_itself: bool
+) -> ControlPlaneWorkloads:
     """Read the control-plane Nodes and their pods. A cluster that manages itself needs no stored kubeconfig."""
     try:
         if manages_itself:
             return _read_workloads(management)
-        with workload_cluster.session(KUBECONFIGS, WORKLOAD_READ_SECONDS) as client:
+        with workload_cluster.session(KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS) as client:
             return _read_workloads(client)
-    except (KubeError, OSError, Unusable, ValueError) as error:
-        return Undrained(error=str(error))
+    except (KubeError, OSError, UnusableCredential, ValueError) as error:
+        return ControlPlaneWorkloads(error=str(error))
 
 
-def _read_workloads(client: Client) -> Undrained:
+def _read_workloads(client: Client) -> ControlPlaneWorkloads:
     nodes = client.list(NODE, "", CONTROL_PLANE_ROLE, dict)
     if not nodes:
-        return Undrained(error=f"no Node has the label {CONTROL_PLANE_ROLE}")
+        return ControlPlaneWorkloads(error=f"no Node has the label {CONTROL_PLANE_ROLE}")
 
     applications: list[_Application] = []
     for node in nodes:
-        node_name = text(node, "metadata", "name")
+        node_name = get_str(node, "metadata", "name")
         pods = POD.where("spec.nodeName", node_name)
         applications += filter(None, client.list(pods, "", "", partial(_application_on, node_name)))
 
     names = dict.fromkeys(application.name for application in sorted(applications))
-    return Undrained(tuple(names), is_schedulable=any(map(_accepts_applications, nodes)))
+    return ControlPlaneWorkloads(tuple(names), is_schedulable=any(map(_accepts_applications, nodes)))
 
 
 def _accepts_applications(node: Object) -> bool:
     """Return whether ordinary pods can be scheduled on the Node, because it has no hard taint."""
-    return all(text(taint, "effect") == "PreferNoSchedule" for taint in items(node, "spec", "taints"))
+    return all(get_str(taint, "effect") == "PreferNoSchedule" for taint in get_list(node, "spec", "taints"))
 
 
 def _application_on(node_name: str, pod: Object) -> _Application | None:
     """Return the pod's application, if the pod runs on this Node and would gain from a drain."""
-    if text(pod, "spec", "nodeName") != node_name or text(pod, "status", "phase") in ("Succeeded", "Failed"):
+    if get_str(pod, "spec", "nodeName") != node_name or get_str(pod, "status", "phase") in ("Succeeded", "Failed"):
         return None
     kind, name = _owner_of(pod)
-    if kind in _IGNORED_OWNERS or annotation(pod, "kubernetes.io/config.mirror"):
+    if kind in _IGNORED_OWNERS or get_annotation(pod, "kubernetes.io/config.mirror"):
         return None
 
-    namespace = text(pod, "metadata", "namespace")
-    is_stateless = not any("persistentVolumeClaim" in volume for volume in items(pod, "spec", "volumes"))
+    namespace = get_str(pod, "metadata", "namespace")
+    is_stateless = not any("persistentVolumeClaim" in volume for volume in get_list(pod, "spec", "volumes"))
     # Add-ons such as CoreDNS tolerate the control plane's taint, so nearly every cluster would get the warning.
     if namespace == "kube-system" and is_stateless:
         return None
@@ -130,12 +134,12 @@ def _application_on(node_name: str, pod: Object) -> _Application | None:
 
 def _owner_of(pod: Object) -> tuple[str, str]:
     """Return the kind and name by which the user knows the pod's workload."""
-    owner = controller(pod)
+    owner = get_controller_ref(pod)
     if owner is None:
-        return "Pod", text(pod, "metadata", "name")
+        return "Pod", get_str(pod, "metadata", "name")
 
-    kind, name = text(owner, "kind"), text(owner, "name")
-    template_hash = label(pod, "pod-template-hash")
+    kind, name = get_str(owner, "kind"), get_str(owner, "name")
+    template_hash = get_label(pod, "pod-template-hash")
     if kind == "ReplicaSet" and template_hash:
         return "Deployment", name.removesuffix(f"-{template_hash}")
     return kind, name

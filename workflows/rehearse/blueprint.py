@@ -10,22 +10,22 @@ from typing import Annotated, Any
 
 from pydantic import Field, PlainSerializer, PlainValidator
 
-from guards.core.rollout.rules.strategy import resolve
+from guards.core.rollout.rules.strategy import resolve_machine_count
 from guards.parameters import DEFAULT_REMEDIATIONS, Scope
 from guards.shared.canary import pool_key
-from guards.shared.check_specs import decode
+from guards.shared.check_specs import decode_checks
 from guards.shared.durations import format_duration, parse_duration
 from guards.shared.parameter_types import CanaryText, HooksText
-from guards.simulator.founding import INITIAL
+from guards.simulator.founding import INITIAL_TEMPLATE
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIDEROLABS
 from guards.simulator.timing import METAL
-from guards.simulator.world import START
+from guards.simulator.world import START_TIME
 from workflows.site import Cluster, Site
-from workflows.site.forms import OBJECT_NAME, Part, Provider, Version
-from workflows.site.run_values import OF_THE_SITE, RunValues
+from workflows.site.forms import OBJECT_NAME, ConfigSection, Provider, Version
+from workflows.site.run_values import CONFIGURABLE_PARAMETERS, RunValues
 
-EXAMPLE_SIZE = 3
+DEFAULT_POOL_SIZE = 3
 """The number of machines assumed for a pool of unknown size."""
 
 
@@ -42,18 +42,18 @@ def _validate_duration(value: Any) -> timedelta:
     return value if isinstance(value, timedelta) else parse_duration(str(value))
 
 
-Share = Annotated[int | str, PlainValidator(_validate_int_or_percent)]
+IntOrPercent = Annotated[int | str, PlainValidator(_validate_int_or_percent)]
 Duration = Annotated[timedelta, PlainValidator(_validate_duration), PlainSerializer(format_duration)]
 ObjectName = Annotated[str, Field(pattern=OBJECT_NAME)]
 
 
-class Pool(Part):
+class Pool(ConfigSection):
     """A control plane or a MachineDeployment."""
 
     name: ObjectName
-    replicas: Annotated[int, Field(ge=1, le=1000)] = EXAMPLE_SIZE
-    max_surge: Share = 0
-    max_unavailable: Share = 1
+    replicas: Annotated[int, Field(ge=1, le=1000)] = DEFAULT_POOL_SIZE
+    max_surge: IntOrPercent = 0
+    max_unavailable: IntOrPercent = 1
     strategy: str = "RollingUpdate"
     starting: Duration | None = None
     """Time from a machine's creation until it is Ready. Defaults to typical bare-metal timings."""
@@ -65,12 +65,12 @@ class Pool(Part):
     """True if the pool is exempt from the gate: it rolls out without permits, and never fails a run's preflight."""
 
 
-class Blueprint(Part):
+class Blueprint(ConfigSection):
     """The description of one cluster, whose machines are all healthy at the start."""
 
     cluster: ObjectName
     namespace: ObjectName = "default"
-    version: Version = INITIAL.version
+    version: Version = INITIAL_TEMPLATE.version
     """The cluster's Kubernetes version."""
     control_plane: Pool
     workers: tuple[Pool, ...] = Field(default=(), strict=False)
@@ -93,12 +93,12 @@ class Blueprint(Part):
     They are not simulated.
     """
 
-    def with_values(self, values: Mapping[str, str]) -> "Blueprint":
+    def with_run_parameters(self, values: Mapping[str, str]) -> "Blueprint":
         """Return a copy to which these run parameters, such as `enforce` or `exempt`, are applied."""
         exempt_keys = values.get("exempt", "").split(",")
-        exempt_names = [distinct_name(key.partition("/")[2], self.control_plane) for key in exempt_keys]
+        exempt_names = [unique_pool_name(key.partition("/")[2], self.control_plane) for key in exempt_keys]
         update: dict[str, Any] = {
-            "parameters": {name: values[name] for name in OF_THE_SITE if values.get(name)},
+            "parameters": {name: values[name] for name in CONFIGURABLE_PARAMETERS if values.get(name)},
             "workers": tuple(_with_exemption(pool, pool.name in exempt_names) for pool in self.workers),
             "control_plane": _with_exemption(self.control_plane, Scope.CONTROL_PLANE in exempt_keys),
         }
@@ -113,13 +113,13 @@ class Blueprint(Part):
 
     def _in_enforce_mode(self, values: Mapping[str, str]) -> "Blueprint":
         """Return a copy with the parameters that only enforce mode has, and with the workers in rollout order."""
-        order = [distinct_name(name, self.control_plane) for name in values.get("workerOrder", "").split(",")]
+        order = [unique_pool_name(name, self.control_plane) for name in values.get("workerOrder", "").split(",")]
 
         def position(pool: Pool) -> tuple[int, str]:
             index = order.index(pool.name) if pool.name in order else len(order)
             return index, pool.name
 
-        checks = decode(values.get("checks", ""))
+        checks = decode_checks(values.get("checks", ""))
         stable_for = {check.key: timedelta(seconds=check.stable_seconds) for check in checks}
         # An empty value becomes None, which a snapshot file omits.
         update = {
@@ -146,7 +146,7 @@ class Blueprint(Part):
         workers = [pool_key(Scope.WORKERS, pool.name) for pool in self.workers if pool.exempt]
         return ",".join([Scope.CONTROL_PLANE, *workers] if self.control_plane.exempt else workers)
 
-    def simulation(  # noqa: PLR0913 - those of the simulator
+    def create_simulation(  # noqa: PLR0913 - those of the simulator
         self,
         seed: int,
         api: str,
@@ -154,7 +154,7 @@ class Blueprint(Part):
         remediator: bool,
         enforce: bool = False,
         provider: str = SIDEROLABS,
-        start: datetime = START,
+        start: datetime = START_TIME,
     ) -> Simulation:
         """Return a new simulation of this cluster in its initial state."""
         paces = {pool.name: METAL.scaled(_seconds(pool.starting), _seconds(pool.deleting)) for pool in self.pools}
@@ -189,7 +189,7 @@ def _configure_pool(world: Simulation, pool: Pool) -> None:
     if pool.exempt:
         world.admission.exempt.add(pool.name)
         # An exempt pool may surge, and is assumed to have the spare hosts for that.
-        spare_hosts = resolve(pool.max_surge, pool.replicas, 1, up=True) or 0
+        spare_hosts = resolve_machine_count(pool.max_surge, pool.replicas, 1, up=True) or 0
         for _ in range(spare_hosts):
             world.servers.add(pool.name)
 
@@ -202,19 +202,19 @@ def _seconds(duration: timedelta | None) -> float | None:
     return duration.total_seconds() if duration else None
 
 
-def of_site(site: Site, cluster: Cluster) -> tuple[Blueprint, tuple[str, ...]]:
+def blueprint_from_site(site: Site, cluster: Cluster) -> tuple[Blueprint, tuple[str, ...]]:
     """Return the blueprint of a cluster in the config file, and the pool sizes that had to be assumed."""
     configured = cluster.control_plane
     if configured:
-        control_plane = Pool(name=configured.name, replicas=configured.replicas or EXAMPLE_SIZE)
-        version = patch_version(configured.version or "")
+        control_plane = Pool(name=configured.name, replicas=configured.replicas or DEFAULT_POOL_SIZE)
+        version = version_or_default(configured.version or "")
     else:
         control_plane = Pool(name=f"{cluster.name}-cp")
-        version = INITIAL.version
+        version = INITIAL_TEMPLATE.version
 
     workers = []
     for name, size in worker_sizes(cluster).items():
-        workers.append(Pool(name=distinct_name(name, control_plane), replicas=size or EXAMPLE_SIZE))
+        workers.append(Pool(name=unique_pool_name(name, control_plane), replicas=size or DEFAULT_POOL_SIZE))
 
     blueprint = Blueprint(
         cluster=cluster.name,
@@ -223,20 +223,20 @@ def of_site(site: Site, cluster: Cluster) -> tuple[Blueprint, tuple[str, ...]]:
         control_plane=control_plane,
         workers=tuple(workers),
     )
-    values = defaults_of(site, cluster.namespace, cluster.name)
-    return blueprint.with_values(values), _assumed_sizes(cluster)
+    values = default_run_parameters(site, cluster.namespace, cluster.name)
+    return blueprint.with_run_parameters(values), _assumed_sizes(cluster)
 
 
 def _assumed_sizes(cluster: Cluster) -> tuple[str, ...]:
     """Return a phrase, such as "3 workers", for each pool whose size the config file does not give."""
     assumed = []
     if not (cluster.control_plane and cluster.control_plane.replicas):
-        assumed.append(f"{EXAMPLE_SIZE} control-plane machines")
+        assumed.append(f"{DEFAULT_POOL_SIZE} control-plane machines")
     sizes = worker_sizes(cluster)
     if cluster.workers or len(sizes) > 1:
-        assumed += [f"{EXAMPLE_SIZE} machines in {name}" for name, size in sizes.items() if not size]
+        assumed += [f"{DEFAULT_POOL_SIZE} machines in {name}" for name, size in sizes.items() if not size]
     else:
-        assumed.append(f"{EXAMPLE_SIZE} workers")
+        assumed.append(f"{DEFAULT_POOL_SIZE} workers")
     return tuple(assumed)
 
 
@@ -251,13 +251,13 @@ def worker_sizes(cluster: Cluster) -> dict[str, int | None]:
     return sizes
 
 
-def defaults_of(site: Site, namespace: str, cluster: str) -> dict[str, str]:
+def default_run_parameters(site: Site, namespace: str, cluster: str) -> dict[str, str]:
     """Return this cluster's default run parameters from the config file."""
     defaults = {"maxRemediations": DEFAULT_REMEDIATIONS} if site.remediation.enabled else {}
     return defaults | site.parameters_of(namespace, cluster)
 
 
-def distinct_name(name: str, control_plane: Pool) -> str:
+def unique_pool_name(name: str, control_plane: Pool) -> str:
     """Return a worker pool's name, with a suffix if it equals the control plane's.
 
     The simulator identifies pools by name alone.
@@ -265,9 +265,9 @@ def distinct_name(name: str, control_plane: Pool) -> str:
     return f"{name}-workers" if name == control_plane.name else name
 
 
-def patch_version(version: str) -> str:
+def version_or_default(version: str) -> str:
     """Return `version` if it has the form vX.Y.Z, which a simulated patch upgrade needs.
 
     Otherwise return the simulator's default Kubernetes version.
     """
-    return version if re.fullmatch(r"v\d+\.\d+\.\d+", version) else INITIAL.version
+    return version if re.fullmatch(r"v\d+\.\d+\.\d+", version) else INITIAL_TEMPLATE.version

@@ -5,23 +5,23 @@ from textwrap import wrap
 from threading import Event
 from typing import TYPE_CHECKING, NamedTuple
 
-from guards.core.history import Reported
+from guards.core.history import FindingReported
 from workflows.rehearse.rehearsal import Rehearsal
-from workflows.rehearse.slots import READY, Frame, Slot, worst
+from workflows.rehearse.slots import READY, Frame, ServerSlot, peak_unavailable
 from workflows.terminal import program
 
 if TYPE_CHECKING:
     from rich.console import Console
 
-WIDTH = 100
+MAX_WIDTH = 100
 """Maximum output width in columns."""
-PAUSE = 0.12
+FRAME_SECONDS = 0.12
 """Seconds for which the animation shows each change. A rollout of six machines takes about five seconds."""
-LONGEST = 15.0
+MAX_ANIMATION_SECONDS = 15.0
 """Maximum duration of the whole animation in seconds, however large the pools are."""
 FIXED_COLUMNS = 40
 """The number of terminal columns that a row of the `rehearse` table needs besides its two machine names."""
-ROUTINE = ("next", "budget", "quorum")
+ROUTINE_RULES = ("next", "budget", "quorum")
 """IDs of the rules that every rollout in enforce mode logs.
 
 The `rehearse` summary omits them, because its table already shows their effect.
@@ -44,41 +44,45 @@ class Row(NamedTuple):
 
 HEADINGS = Row(" ", "MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", style="bold")
 
-Styled = tuple[str, str]
+StyledLine = tuple[str, str]
 """A line, and its style on a terminal."""
 
 
-def text(rehearsal: Rehearsal) -> str:
+def render_summary(rehearsal: Rehearsal) -> str:
     """Return the `rehearse` summary (title, machine table and result) as plain text, for non-terminal output."""
-    lines = (*_title_lines(rehearsal, WIDTH), *table(rehearsal.frames[-1], WIDTH), *_result_lines(rehearsal, WIDTH))
+    lines = (
+        *_title_lines(rehearsal, MAX_WIDTH),
+        *render_table(rehearsal.frames[-1], MAX_WIDTH),
+        *_result_lines(rehearsal, MAX_WIDTH),
+    )
     return "".join(f"{line}\n" for line, _ in lines)
 
 
-def play(rehearsal: Rehearsal, console: "Console", longest: float = LONGEST) -> None:
+def animate_summary(rehearsal: Rehearsal, console: "Console", longest: float = MAX_ANIMATION_SECONDS) -> None:
     """Animate the table of machine replacements on a terminal, then print the simulated run's result."""
     from rich.live import Live
     from rich.text import Text
 
-    def styled(lines: Iterator[Styled]) -> Text:
+    def styled(lines: Iterator[StyledLine]) -> Text:
         return Text("\n", no_wrap=True, overflow="ellipsis").join(Text(line, style) for line, style in lines)
 
-    pause = min(PAUSE, longest / len(rehearsal.frames))
-    console.print(styled(_title_lines(rehearsal, min(console.width, WIDTH))))
+    pause = min(FRAME_SECONDS, longest / len(rehearsal.frames))
+    console.print(styled(_title_lines(rehearsal, min(console.width, MAX_WIDTH))))
     with Live(console=console, auto_refresh=False) as live:
         for frame in rehearsal.frames:
-            live.update(styled(table(frame, console.width)), refresh=True)
+            live.update(styled(render_table(frame, console.width)), refresh=True)
             Event().wait(pause)
-    console.print(styled(_result_lines(rehearsal, min(console.width, WIDTH))), soft_wrap=True)
+    console.print(styled(_result_lines(rehearsal, min(console.width, MAX_WIDTH))), soft_wrap=True)
 
 
-def _title_lines(rehearsal: Rehearsal, width: int) -> Iterator[Styled]:
+def _title_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
     yield from _wrap(f"{rehearsal.scenario}: {rehearsal.summary}", "bold", width)
     mode = " in enforce mode" if rehearsal.enforce else " in watch mode"
     yield f"A simulated cluster{mode}. Times are hours:minutes.", "dim"
     yield "", ""
 
 
-def table(frame: Frame, width: int) -> Iterator[Styled]:
+def render_table(frame: Frame, width: int) -> Iterator[StyledLine]:
     """Yield the lines of the `rehearse` table, with one row per physical server.
 
     If `width` is too small, shorten each new machine's name to its number, then drop the DOWN AT column.
@@ -101,7 +105,7 @@ def table(frame: Frame, width: int) -> Iterator[Styled]:
         yield f"{row.mark} {'  '.join(cells)}".rstrip(), row.style
 
 
-def _build_row(slot: Slot, now: float, *, shorten: bool) -> Row:
+def _build_row(slot: ServerSlot, now: float, *, shorten: bool) -> Row:
     """Return a server's row. While it is down, the READY AT column shows its state."""
     if slot.down_at is None:
         return Row(" ", slot.original)
@@ -113,13 +117,13 @@ def _build_row(slot: Slot, now: float, *, shorten: bool) -> Row:
         successor = slot.latest
 
     down_at = format_clock(slot.down_at)
-    down_for = format_seconds(slot.down(now))
+    down_for = format_seconds(slot.downtime_seconds(now))
     if slot.state == READY:
         return Row("✔", slot.original, successor, down_at, format_clock(slot.since), down_for, style="green")
     return Row("●", slot.original, successor, down_at, slot.state, down_for, style="yellow")
 
 
-def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[Styled]:
+def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
     """Yield the lines below the table: the reported rules, the result, the peaks, and how to see the full log."""
     yield "", ""
     for remark in _first_line_per_rule(rehearsal):
@@ -136,7 +140,7 @@ def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[Styled]:
     yield from _wrap(f"  Most machines down at once: {_describe_peaks(rehearsal)}", "bold", width)
     if copies := rehearsal.copies:
         yield f"  Fewest copies of the data: {copies}", "bold" if copies.fewest else "bold red"
-    yield f"  Full log: {program.name()} rehearse {rehearsal.arguments_with_seed} --log", "dim"
+    yield f"  Full log: {program.invoked_name()} rehearse {rehearsal.arguments_with_seed} --log", "dim"
 
 
 def _first_line_per_rule(rehearsal: Rehearsal) -> Iterator[str]:
@@ -144,9 +148,9 @@ def _first_line_per_rule(rehearsal: Rehearsal) -> Iterator[str]:
 
     In enforce mode, skip the rules that every rollout logs.
     """
-    rules_seen = set(ROUTINE if rehearsal.enforce else ())
+    rules_seen = set(ROUTINE_RULES if rehearsal.enforce else ())
     for line in rehearsal.lines:
-        if isinstance(line.event, Reported) and line.event.rule not in rules_seen:
+        if isinstance(line.event, FindingReported) and line.event.rule not in rules_seen:
             rules_seen.add(line.event.rule)
             yield f"  {format_clock(line.elapsed)}  {line.text.strip()}"
 
@@ -154,11 +158,13 @@ def _first_line_per_rule(rehearsal: Rehearsal) -> Iterator[str]:
 def _describe_peaks(rehearsal: Rehearsal) -> str:
     """Describe the most machines that were down at once, in each scope and in the whole cluster."""
     scopes = dict.fromkeys(slot.scope for slot in rehearsal.frames[0].slots)
-    handover = any(isinstance(line.event, Reported) and line.event.rule == _HANDOVER_RULE for line in rehearsal.lines)
+    handover = any(
+        isinstance(line.event, FindingReported) and line.event.rule == _HANDOVER_RULE for line in rehearsal.lines
+    )
 
     parts = []
     for scope in scopes:
-        down, seconds = worst(rehearsal.frames, scope)
+        down, seconds = peak_unavailable(rehearsal.frames, scope)
         part = f"{scope} {down}"
         if down > 1:
             part += f" for {format_seconds(seconds)}"
@@ -166,11 +172,11 @@ def _describe_peaks(rehearsal: Rehearsal) -> str:
                 part += " (brief overlap, allowed [G3])"
         parts.append(part)
 
-    down_in_cluster, _ = worst(rehearsal.frames)
+    down_in_cluster, _ = peak_unavailable(rehearsal.frames)
     return f"{', '.join(parts)}, together {down_in_cluster}"
 
 
-def _wrap(line: str, style: str, width: int, indent: int = 2) -> Iterator[Styled]:
+def _wrap(line: str, style: str, width: int, indent: int = 2) -> Iterator[StyledLine]:
     for part in wrap(line, width, subsequent_indent=" " * indent, break_long_words=False, break_on_hyphens=False):
         yield part, style
 

@@ -9,15 +9,22 @@ import typer
 from typer.core import TyperCommand
 
 from guards.exits import Exit
-from guards.parameters import OF_A_REPAIR
-from workflows.terminal.console import Output, Problem, emit, reported, say, warn
-from workflows.terminal.no_effect import as_flags, no_effect
-from workflows.terminal.options import Which, checked, parameter_flags
+from guards.parameters import REPAIR_PARAMETERS
+from workflows.terminal.console import (
+    CommandError,
+    OutputFormat,
+    handle_command_errors,
+    print_message,
+    print_output,
+    print_warnings,
+)
+from workflows.terminal.no_effect import passed_flags, unused_flag_warnings
+from workflows.terminal.options import ClusterOptions, parameter_flags, parse_run_parameters
 
 if TYPE_CHECKING:
     from workflows.rehearse.blueprint import Blueprint
-    from workflows.rehearse.play import Play
-    from workflows.rehearse.source import Source
+    from workflows.rehearse.play import PreparedRun
+    from workflows.rehearse.source import ClusterSource
 
 EXAMPLES = """\b
 examples:
@@ -36,13 +43,13 @@ your own cluster:
   capi-rollout rehearse --snapshot homelab.yaml --fault second-failure@workers
   capi-rollout rehearse --snapshot homelab.yaml --only gpu --workers-timeout 2h"""
 
-NOT_SIMULATED = (
+NOT_SIMULATED_NOTE = (
     "Preconditions, readinessGates and minReadySeconds are not simulated, so this log reports them as missing "
     "even if you have configured them."
 )
 MANY_MACHINES = 100
 """Above this size a rehearsal is slow, because each poll of each replacement reads every machine."""
-STUCK = "remediation faults (a machine is stuck; the run may reboot it, then delete it)"
+REMEDIATION_HEADING = "remediation faults (a machine is stuck; the run may reboot it, then delete it)"
 
 
 class _Choice(NamedTuple):
@@ -53,7 +60,7 @@ class _Choice(NamedTuple):
     exit: int
 
 
-class WithFaults(TyperCommand):
+class CommandWithFaultList(TyperCommand):
     """A Typer command whose help text lists the faults that can be simulated.
 
     The simulator is imported only when that help is shown.
@@ -64,7 +71,10 @@ class WithFaults(TyperCommand):
 
         ordinary = [fault for fault in FAULTS.values() if not fault.remediates]
         remediated = [fault for fault in FAULTS.values() if fault.remediates]
-        sections = {"faults: --fault NAME or NAME@POOL (also @workers, @control-plane)": ordinary, STUCK: remediated}
+        sections = {
+            "faults: --fault NAME or NAME@POOL (also @workers, @control-plane)": ordinary,
+            REMEDIATION_HEADING: remediated,
+        }
         for heading, faults in sections.items():
             with formatter.section(heading):
                 formatter.write_dl([(fault.name, fault.label) for fault in faults])
@@ -84,10 +94,10 @@ def _fault_names() -> list[str]:
     return list(FAULTS)
 
 
-@reported
-@parameter_flags(without=("tcpGeneration", *OF_A_REPAIR))
+@handle_command_errors
+@parameter_flags(without=("tcpGeneration", *REPAIR_PARAMETERS))
 def rehearse(  # noqa: PLR0913 - a parameter is a flag
-    which: Which,
+    which: ClusterOptions,
     scenario: Annotated[
         str | None,
         typer.Argument(
@@ -122,31 +132,35 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
     seed: Annotated[int, typer.Option(help="Random seed for simulated durations.")] = 0,
     api: Annotated[str, typer.Option(metavar="v1beta2|v1beta1", help="Cluster API version to simulate.")] = "v1beta2",
     log: Annotated[bool, typer.Option("--log", help="Print the full log of the run.")] = False,
-    output: Annotated[Output, typer.Option("-o", "--output", help="Output format.")] = Output.TABLE,
+    output: Annotated[OutputFormat, typer.Option("-o", "--output", help="Output format.")] = OutputFormat.TABLE,
 ) -> None:
     """Simulate a rollout of the example cluster or your own, using the same rules as a real run.
 
     Exits with the code of the simulated run, including 3 if preflight refuses your configuration.
     """
-    from workflows.rehearse.own import Settings, commit_play, example_play
-    from workflows.rehearse.source import Source
+    from workflows.rehearse.own import Settings, commit_play, prepare_example
+    from workflows.rehearse.source import ClusterSource
 
-    source = Source(which, from_cluster, snapshot)
-    is_own_cluster = any((source.given, save, fault, only, "clusterName" in which.given))
-    modes = _mode_parameters(compare=compare, enforce=enforce, formatted=log or output is not Output.TABLE)
+    source = ClusterSource(which, from_cluster, snapshot)
+    is_own_cluster = any((source.is_specified, save, fault, only, "clusterName" in which.arguments))
+    modes = _mode_parameters(compare=compare, enforce=enforce, formatted=log or output is not OutputFormat.TABLE)
     if not from_cluster:
-        warn(no_effect("without --from-cluster", kubeconfig=which.kubeconfig, context=which.context))
+        print_warnings(
+            unused_flag_warnings("without --from-cluster", kubeconfig=which.kubeconfig, context=which.context)
+        )
 
     has_mode_flag = any(modes)
     if scenario is None and not is_own_cluster and not has_mode_flag:
-        warn(no_effect("on the list of scenarios", log=log, seed=seed, **as_flags(which.given)))
+        print_warnings(
+            unused_flag_warnings("on the list of scenarios", log=log, seed=seed, **passed_flags(which.arguments))
+        )
         _print_scenarios(output)
         return
     if scenario is not None and is_own_cluster:
         raise _example_only_error(scenario)
-    checked({"clusterName": "any"} | which.given)  # validates the parameter flags
+    parse_run_parameters({"clusterName": "any"} | which.arguments)  # validates the parameter flags
 
-    settings_per_mode = [Settings(which.given | mode, seed, api) for mode in modes]
+    settings_per_mode = [Settings(which.arguments | mode, seed, api) for mode in modes]
     with _usage_errors(is_own_cluster=is_own_cluster):
         if scenario is None:
             cluster = _load_blueprint(source, save)
@@ -154,9 +168,9 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
                 commit_play(cluster, fault or [], only, settings, source.arguments) for settings in settings_per_mode
             ]
         else:
-            prepared_runs = [example_play(scenario, settings) for settings in settings_per_mode]
+            prepared_runs = [prepare_example(scenario, settings) for settings in settings_per_mode]
         if log and is_own_cluster:
-            say(NOT_SIMULATED)
+            print_message(NOT_SIMULATED_NOTE)
         exit_code = _run_and_compare(*prepared_runs) if compare else _run_and_show(prepared_runs[0], output, log=log)
     raise typer.Exit(exit_code)
 
@@ -167,7 +181,9 @@ def _mode_parameters(*, compare: bool, enforce: bool | None, formatted: bool) ->
     `formatted` says that --log or -o was passed, which --compare does not support.
     """
     if compare and (formatted or enforce is not None):
-        raise Problem(Exit.USAGE, "--compare prints one chart of both modes. Next: omit --log, -o and --[no-]enforce")
+        raise CommandError(
+            Exit.USAGE, "--compare prints one chart of both modes. Next: omit --log, -o and --[no-]enforce"
+        )
     if compare:
         return [{"enforce": "false"}, {"enforce": "true"}]
     if enforce is None:
@@ -175,9 +191,9 @@ def _mode_parameters(*, compare: bool, enforce: bool | None, formatted: bool) ->
     return [{"enforce": str(enforce).lower()}]
 
 
-def _example_only_error(scenario: str) -> Problem:
+def _example_only_error(scenario: str) -> CommandError:
     instead = f"use --fault {scenario}" if scenario in _fault_names() else f"omit {scenario}"
-    return Problem(Exit.USAGE, f"the scenario {scenario} is for the example cluster. Next: {instead}")
+    return CommandError(Exit.USAGE, f"the scenario {scenario} is for the example cluster. Next: {instead}")
 
 
 @contextmanager
@@ -187,45 +203,45 @@ def _usage_errors(*, is_own_cluster: bool) -> Iterator[None]:
         yield
     except ValueError as error:
         choices = "capi-rollout rehearse --help" if is_own_cluster else "capi-rollout rehearse"
-        raise Problem(Exit.USAGE, f"{str(error).rstrip('?')}. Next: {choices}") from error
+        raise CommandError(Exit.USAGE, f"{str(error).rstrip('?')}. Next: {choices}") from error
 
 
-def _run_and_show(prepared: "Play", output: Output, *, log: bool) -> int:
+def _run_and_show(prepared: "PreparedRun", output: OutputFormat, *, log: bool) -> int:
     """Simulate one run, print it, and return its exit code."""
     from workflows.rehearse.play import perform
-    from workflows.rehearse.show import show
+    from workflows.rehearse.show import print_rehearsal
 
     rehearsal = perform(prepared)
-    show(rehearsal, output.value, log=log)
+    print_rehearsal(rehearsal, output.value, log=log)
     return rehearsal.exit
 
 
-def _run_and_compare(watch: "Play", enforce: "Play") -> int:
+def _run_and_compare(watch: "PreparedRun", enforce: "PreparedRun") -> int:
     """Simulate both modes, print them side by side, and return the exit code of the enforced run."""
     from workflows.rehearse import compare
 
-    watched, enforced = compare.compare(watch, enforce)
-    typer.echo(compare.text(watched, enforced), nl=False)
+    watched, enforced = compare.simulate_both_modes(watch, enforce)
+    typer.echo(compare.render_chart(watched, enforced), nl=False)
     return enforced.run.exit
 
 
-def _load_blueprint(source: "Source", save: Path | None) -> "Blueprint":
+def _load_blueprint(source: "ClusterSource", save: Path | None) -> "Blueprint":
     """Return the description of the cluster to simulate, and write it to the snapshot file `save` if that is given."""
-    from guards.simulator.state import PROVIDERS
+    from guards.simulator.state import SIMULATED_PROVIDERS
     from workflows.rehearse import snapshots
 
-    cluster = source.blueprint()
+    cluster = source.load_blueprint()
     provider = cluster.control_plane_provider
-    if provider not in (None, *PROVIDERS):
-        raise Problem(
+    if provider not in (None, *SIMULATED_PROVIDERS):
+        raise CommandError(
             Exit.REFUSED,
-            f"{cluster.cluster} has controlPlaneProvider {provider}; only {', '.join(PROVIDERS)} can be "
+            f"{cluster.cluster} has controlPlaneProvider {provider}; only {', '.join(SIMULATED_PROVIDERS)} can be "
             f"simulated. Next: capi-rollout plan --cluster {cluster.namespace}/{cluster.cluster}",
         )
 
     machines = sum(pool.replicas for pool in cluster.pools)
     if machines > MANY_MACHINES:
-        say(
+        print_message(
             f"With {machines} machines, each simulated replacement takes seconds. For a quick answer, pass --only POOL "
             "with a small pool, or lower the replicas in a snapshot from --save FILE."
         )
@@ -234,14 +250,16 @@ def _load_blueprint(source: "Source", save: Path | None) -> "Blueprint":
         try:
             snapshots.save(cluster, save)
         except snapshots.BadSnapshot as error:
-            raise Problem(Exit.REFUSED, f"{error}. Next: pass another file to --save") from error
+            raise CommandError(Exit.REFUSED, f"{error}. Next: pass another file to --save") from error
         except OSError as error:
-            raise Problem(Exit.REFUSED, f"{save}: cannot be written ({error.strerror})") from error
-        say(f"saved {cluster.cluster} to {save}, without secrets. Next: capi-rollout rehearse --snapshot {save}")
+            raise CommandError(Exit.REFUSED, f"{save}: cannot be written ({error.strerror})") from error
+        print_message(
+            f"saved {cluster.cluster} to {save}, without secrets. Next: capi-rollout rehearse --snapshot {save}"
+        )
     return cluster
 
 
-def _print_scenarios(output: Output) -> None:
+def _print_scenarios(output: OutputFormat) -> None:
     """Print the scenarios and faults that can be simulated on the example cluster."""
     from guards.simulator.catalogue import FAULTS
     from guards.simulator.scenarios import SCENARIOS
@@ -252,11 +270,11 @@ def _print_scenarios(output: Output) -> None:
     ]
 
     scenario_section = f"scenarios, with their exit codes in watch mode:\n{_format_choices(scenarios)}"
-    fault_section = f"{STUCK}:\n{_format_choices(faults)}"
+    fault_section = f"{REMEDIATION_HEADING}:\n{_format_choices(faults)}"
     table = f"{scenario_section}\n\n{fault_section}"
     choices = scenarios + faults
     names = "\n".join(choice.name for choice in choices)
-    emit([choice._asdict() for choice in choices], output, table=table, name=names)
+    print_output([choice._asdict() for choice in choices], output, table=table, name=names)
 
 
 def _format_choices(choices: list[_Choice]) -> str:

@@ -6,23 +6,23 @@ from dataclasses import dataclass
 from textwrap import wrap
 
 from guards.parameters import Scope
-from workflows.rehearse.brief import WIDTH, format_seconds
-from workflows.rehearse.play import Play, perform
+from workflows.rehearse.brief import MAX_WIDTH, format_seconds
+from workflows.rehearse.play import PreparedRun, perform
 from workflows.rehearse.rehearsal import Rehearsal
-from workflows.rehearse.slots import READY, Frame, FrameRecorder, worst
+from workflows.rehearse.slots import READY, Frame, FrameRecorder, peak_unavailable
 from workflows.terminal import program
 
-UP = "·"
-DOWN = "█"
+UP_SYMBOL = "·"
+DOWN_SYMBOL = "█"
 GAP = "   "
 LABEL_WIDTH = 26
-COLUMNS = (WIDTH - LABEL_WIDTH) // 2 - len(GAP)
-PEAKS = {"  control plane": Scope.CONTROL_PLANE, "  workers": Scope.WORKERS, "  whole cluster": ""}
+BAR_COLUMNS = (MAX_WIDTH - LABEL_WIDTH) // 2 - len(GAP)
+PEAK_SCOPES = {"  control plane": Scope.CONTROL_PLANE, "  workers": Scope.WORKERS, "  whole cluster": ""}
 """The scope that each row under "Most machines down at once" counts. The empty scope is the whole cluster."""
 
 
 @dataclass(frozen=True, slots=True)
-class Side:
+class ChartSide:
     """One half of the `rehearse --compare` chart: the simulated run in watch mode or in enforce mode.
 
     `frames` extend past the end of the run, because the controllers keep working.
@@ -32,7 +32,7 @@ class Side:
     frames: tuple[Frame, ...]
 
 
-def compare(watch: Play, enforce: Play) -> tuple[Side, Side]:
+def simulate_both_modes(watch: PreparedRun, enforce: PreparedRun) -> tuple[ChartSide, ChartSide]:
     """Simulate both modes, and record both clusters until the longer run ends."""
     prepared_runs = watch, enforce
     recorders = [FrameRecorder(prepared.simulation) for prepared in prepared_runs]
@@ -40,14 +40,14 @@ def compare(watch: Play, enforce: Play) -> tuple[Side, Side]:
 
     # Advance both clusters to the same time, rounded up so that each column covers whole minutes.
     longest_minutes = max(run.simulated_seconds for run in runs) / 60
-    minutes_per_column = max(math.ceil(longest_minutes / COLUMNS), 1)
-    end = 60 * minutes_per_column * COLUMNS
+    minutes_per_column = max(math.ceil(longest_minutes / BAR_COLUMNS), 1)
+    end = 60 * minutes_per_column * BAR_COLUMNS
     for prepared, run in zip(prepared_runs, runs, strict=True):
         prepared.simulation.advance(end - run.simulated_seconds)
-    return Side(runs[0], recorders[0].frames()), Side(runs[1], recorders[1].frames())
+    return ChartSide(runs[0], recorders[0].frames()), ChartSide(runs[1], recorders[1].frames())
 
 
-def text(watch: Side, enforce: Side) -> str:
+def render_chart(watch: ChartSide, enforce: ChartSide) -> str:
     """Return a text chart that compares watch mode with enforce mode.
 
     It has one row per machine, then the most machines down at once and each run's result.
@@ -55,12 +55,12 @@ def text(watch: Side, enforce: Side) -> str:
     return "".join(f"{line.rstrip()}\n" for line in _chart_lines(watch, enforce))
 
 
-def _chart_lines(watch: Side, enforce: Side) -> Iterator[str]:
+def _chart_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
     sides = (watch, enforce)
-    column_seconds = watch.frames[-1].at / COLUMNS
-    yield from wrap(f"{enforce.run.scenario}: {enforce.run.summary}", WIDTH)
+    column_seconds = watch.frames[-1].at / BAR_COLUMNS
+    yield from wrap(f"{enforce.run.scenario}: {enforce.run.summary}", MAX_WIDTH)
     scale = format_seconds(column_seconds)
-    yield f"Simulated cluster. Time runs left to right, {scale} per column: {DOWN} machine down, {UP} Ready."
+    yield f"Simulated cluster. Time runs left to right, {scale} per column: {DOWN_SYMBOL} machine down, {UP_SYMBOL} Ready."
     yield ""
 
     yield _format_row("", ("WATCH MODE", "ENFORCE MODE"))
@@ -70,9 +70,9 @@ def _chart_lines(watch: Side, enforce: Side) -> Iterator[str]:
 
     yield ""
     yield "Most machines down at once"
-    for label, scope in PEAKS.items():
+    for label, scope in PEAK_SCOPES.items():
         total = sum(scope in ("", slot.scope) for slot in watch.frames[0].slots)
-        peaks = [worst(side.frames, scope) for side in sides]
+        peaks = [peak_unavailable(side.frames, scope) for side in sides]
         yield _format_row(label, [f"{down} of {total}" for down, _ in peaks])
     if enforce.run.copies:
         yield _format_row(
@@ -83,15 +83,15 @@ def _chart_lines(watch: Side, enforce: Side) -> Iterator[str]:
     for mode, side in zip(("Watch", "Enforce"), sides, strict=True):
         if side.run.exit:
             yield ""
-            yield from wrap(f"{mode} mode failed: {side.run.reason}", WIDTH, subsequent_indent="  ")
+            yield from wrap(f"{mode} mode failed: {side.run.reason}", MAX_WIDTH, subsequent_indent="  ")
     yield ""
-    yield f"Full log: {program.name()} rehearse {enforce.run.arguments_with_seed} --log"
+    yield f"Full log: {program.invoked_name()} rehearse {enforce.run.arguments_with_seed} --log"
 
 
 def _format_row(label: str, cells: Sequence[str]) -> str:
     if len(label) > LABEL_WIDTH:
         label = f"…{label[1 - LABEL_WIDTH :]}"
-    return GAP.join((label.ljust(LABEL_WIDTH), *(cell.ljust(COLUMNS) for cell in cells)))
+    return GAP.join((label.ljust(LABEL_WIDTH), *(cell.ljust(BAR_COLUMNS) for cell in cells)))
 
 
 def _downtime_bar(frames: Sequence[Frame], index: int, column_seconds: float) -> str:
@@ -101,10 +101,10 @@ def _downtime_bar(frames: Sequence[Frame], index: int, column_seconds: float) ->
     only if they really were down at the same time.
     """
     bar = ""
-    for column in range(COLUMNS):
+    for column in range(BAR_COLUMNS):
         midpoint = (column + 0.5) * column_seconds
         frame = next(frame for frame in reversed(frames) if frame.at <= midpoint)
-        bar += UP if frame.slots[index].state == READY else DOWN
+        bar += UP_SYMBOL if frame.slots[index].state == READY else DOWN_SYMBOL
     return bar
 
 

@@ -11,18 +11,18 @@ from guards.shared.text import printable
 from workflows.rehearse.rehearsal import Line
 
 
-class Outputs(Journal):
+class OutputJournal(Journal):
     """A journal that keeps a pod's output parameters, and prints nothing."""
 
     def __init__(self) -> None:
         super().__init__(StringIO())
         self.values: dict[str, str] = {}
 
-    def outputs(self, values: Mapping[str, str]) -> None:
+    def write_outputs(self, values: Mapping[str, str]) -> None:
         self.values.update(values)
 
 
-class Transcript(Journal):
+class TranscriptJournal(Journal):
     """A journal that appends a step's log to the lines of the whole run."""
 
     def __init__(self, start: datetime, lines: list[Line], step: str) -> None:

@@ -7,21 +7,21 @@ from datetime import timedelta
 
 from guards.core.model import Pool as LivePool
 from guards.core.model import Snapshot
-from guards.core.rollout.tracking.timings import pace
+from guards.core.rollout.tracking.timings import measure_pace
 from guards.kube.access import MACHINE_DEPLOYMENT, WORKFLOW_TEMPLATE_KIND
-from guards.kube.argo.applied import applied_values, config_maps_in
-from guards.kube.capi.drains import drain_timeout
-from guards.kube.capi.listings import served_at
+from guards.kube.argo.applied import config_map_reader, read_installed_parameters
+from guards.kube.capi.drains import read_drain_timeout
+from guards.kube.capi.listings import read_api_version
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, NotFound, NotServed
-from guards.kube.fields import text
+from guards.kube.fields import get_str
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters, Scope
 from guards.shared.naming import CLUSTER_LABEL, WORKFLOW_TEMPLATE
-from workflows.live.progress import Source, Usual
-from workflows.rehearse.blueprint import Blueprint, Pool, distinct_name, patch_version
+from workflows.live.progress import PoolTimings, Source
+from workflows.rehearse.blueprint import Blueprint, Pool, unique_pool_name, version_or_default
 
-SHORTEST_DELETION = timedelta(minutes=3)
+MIN_PLAUSIBLE_DELETION = timedelta(minutes=3)
 """The shortest measured deletion of a control-plane machine that is plausible."""
 
 
@@ -29,7 +29,7 @@ class NothingToRehearse(Exception):
     """The cluster has no supported control plane. The message gives the reason."""
 
 
-def blueprint(
+def read_blueprint(
     cluster: ManagementCluster, clock: Clock, target: Parameters, run_parameters: dict[str, str]
 ) -> Blueprint:
     """Read the live cluster's pools and their measured timings, and return them as input for the simulator.
@@ -53,25 +53,27 @@ def blueprint(
     for live_pool in snapshot.pools_of(Scope.WORKERS):
         if live_pool.replicas:
             pool = _convert_pool(snapshot, live_pool, drain_timeouts.get(live_pool.name))
-            workers.append(pool.model_copy(update={"name": distinct_name(pool.name, control_plane)}))
+            workers.append(pool.model_copy(update={"name": unique_pool_name(pool.name, control_plane)}))
 
     (live_control_plane,) = snapshot.pools_of(Scope.CONTROL_PLANE)
     return Blueprint(
         cluster=target.cluster_name,
         namespace=target.cluster_namespace,
-        version=patch_version(live_control_plane.version),
+        version=version_or_default(live_control_plane.version),
         control_plane=control_plane,
         workers=tuple(workers),
-    ).with_values(run_parameters | {"controlPlaneProvider": live_control_plane.provider})
+    ).with_run_parameters(run_parameters | {"controlPlaneProvider": live_control_plane.provider})
 
 
 def _name_and_drain_timeout(deployment: Object) -> tuple[str, timedelta | None]:
-    return text(deployment, "metadata", "name"), drain_timeout(deployment, served_at(deployment, MACHINE_DEPLOYMENT))
+    return get_str(deployment, "metadata", "name"), read_drain_timeout(
+        deployment, read_api_version(deployment, MACHINE_DEPLOYMENT)
+    )
 
 
 def _convert_pool(snapshot: Snapshot, live_pool: LivePool, drain: timedelta | None = None) -> Pool:
     """Return a live pool's size and strategy, with the timings measured during its last rollout."""
-    usual = Usual(pace(snapshot.machines_in(live_pool)), Source.LAST_ROLL)
+    usual = PoolTimings(measure_pace(snapshot.machines_in(live_pool)), Source.LAST_ROLL)
     surge = live_pool.strategy.max_surge
     unavailable = live_pool.strategy.max_unavailable
     return Pool(
@@ -81,7 +83,7 @@ def _convert_pool(snapshot: Snapshot, live_pool: LivePool, drain: timedelta | No
         max_unavailable=0 if unavailable is None else unavailable,
         strategy=live_pool.strategy.type,
         starting=usual.pace.starting,
-        deleting=_deletion_time(live_pool, usual.deleting),
+        deleting=_deletion_time(live_pool, usual.deletion_time),
         drain_timeout=drain,
     )
 
@@ -92,16 +94,16 @@ def _deletion_time(live_pool: LivePool, measured: timedelta | None) -> timedelta
     The measured time can be too short for a control plane, because its provider starts deleting the next machine before
     the new one is Ready. A simulation with that time would wrongly show two machines down at once.
     """
-    if measured is not None and live_pool.scope is Scope.CONTROL_PLANE and measured < SHORTEST_DELETION:
+    if measured is not None and live_pool.scope is Scope.CONTROL_PLANE and measured < MIN_PLAUSIBLE_DELETION:
         return None
     return measured
 
 
-def parameters_of_runs(cluster: ManagementCluster, namespace: str, target: Parameters) -> dict[str, str] | None:
+def read_applied_parameters(cluster: ManagementCluster, namespace: str, target: Parameters) -> dict[str, str] | None:
     """Return the run parameters that the applied WorkflowTemplate gives this cluster, or None if it cannot be read."""
     try:
         template = cluster.get(WORKFLOW_TEMPLATE_KIND, namespace, WORKFLOW_TEMPLATE)
-        settings = config_maps_in(cluster, namespace)
-        return dict(applied_values(template, target.cluster_namespace, target.cluster_name, settings))
+        settings = config_map_reader(cluster, namespace)
+        return dict(read_installed_parameters(template, target.cluster_namespace, target.cluster_name, settings))
     except (Forbidden, NotFound, NotServed):
         return None

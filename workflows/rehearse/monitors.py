@@ -8,22 +8,22 @@ in the simulated Workflow, and the events stop when it ends.
 from collections.abc import Callable
 from functools import partial
 
-from guards.checks.monitor import Monitor
-from guards.checks.outcome import Outcome, State
-from guards.core.readings import INTERVAL
+from guards.checks.monitor import CheckMonitor
+from guards.checks.outcome import CheckOutcome, CheckState
+from guards.core.readings import CHECK_INTERVAL
 from guards.kube.ports import Object
 from guards.parameters import Parameters
-from guards.shared.check_specs import Check, decode
+from guards.shared.check_specs import Check, decode_checks
 from guards.simulator.simulation import Simulation
 from guards.workloads.monitor import WorkloadMonitor
 from workflows.rehearse.surroundings import Surroundings
 
 
-def start_checks(surroundings: Surroundings, parameters: Parameters, pod: Object) -> Monitor:
+def start_checks(surroundings: Surroundings, parameters: Parameters, pod: Object) -> CheckMonitor:
     """Start evaluating the run's health checks, and return the monitor that holds their results."""
     world = surroundings.world
-    evaluators = {check: partial(_evaluate_check, surroundings, check) for check in decode(parameters.checks)}
-    monitor = Monitor(evaluators, world, world.resync)
+    evaluators = {check: partial(_evaluate_check, surroundings, check) for check in decode_checks(parameters.checks)}
+    monitor = CheckMonitor(evaluators, world, world.resync)
 
     def evaluate_all() -> None:
         for check in evaluators:
@@ -44,15 +44,15 @@ def start_workload_reads(surroundings: Surroundings, parameters: Parameters, pod
     return monitor
 
 
-def _evaluate_check(surroundings: Surroundings, check: Check) -> Outcome:
-    failure = surroundings.why_failing(check)
+def _evaluate_check(surroundings: Surroundings, check: Check) -> CheckOutcome:
+    failure = surroundings.check_failure(check)
     if failure:
-        return Outcome(State.FAILING, failure)
-    return Outcome(State.PASSING, "simulated")
+        return CheckOutcome(CheckState.FAILING, failure)
+    return CheckOutcome(CheckState.PASSING, "simulated")
 
 
 def _repeat_while_running(world: Simulation, pod: Object, action: Callable[[], None]) -> None:
     """Call the action now, and then at intervals for as long as the pod runs."""
     if pod["phase"] == "Running":
         action()
-        world.engine.after(INTERVAL.total_seconds(), partial(_repeat_while_running, world, pod, action))
+        world.engine.after(CHECK_INTERVAL.total_seconds(), partial(_repeat_while_running, world, pod, action))

@@ -1,6 +1,6 @@
 """Setup of a rehearsal: a simulated commit on the user's cluster or the example, with the requested faults.
 
-The input is a `Blueprint`, which describes the cluster's pools. The result is a `Play`: a simulation in which the
+The input is a `Blueprint`, which describes the cluster's pools. The result is a `PreparedRun`: a simulation in which the
 commit has just been applied, and the parameters of the run that `play.perform` then starts.
 """
 
@@ -9,43 +9,45 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from guards.parameters import DEFAULT_REMEDIATIONS, Parameters, Scope
-from guards.shared.check_specs import encode
-from guards.shared.hooks import Phase, hooks_of, parse_hooks
-from guards.simulator.fault import Stage, newcomer
+from guards.shared.check_specs import encode_checks
+from guards.shared.hooks import Phase, parse_hooks, select_hook_names
+from guards.simulator.fault import FaultContext, first_successor_name
 from guards.simulator.scenarios import SCENARIOS
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIDEROLABS
-from guards.simulator.world import START
-from workflows.rehearse.blueprint import EXAMPLE_SIZE, Blueprint, Pool
-from workflows.rehearse.play import Play, flags, may_remediate, run_parameters, scenario_play
+from guards.simulator.world import START_TIME
+from workflows.rehearse.blueprint import DEFAULT_POOL_SIZE, Blueprint, Pool
+from workflows.rehearse.play import PreparedRun, build_run_parameters, format_flags, may_remediate, prepare_scenario
 from workflows.rehearse.selection import Injection, find_fault, parse_fault, select_changed_pools
 from workflows.rehearse.surroundings import simulated_check
 
-EXAMPLE = Blueprint(cluster="homelab", control_plane=Pool(name="homelab-cp"), workers=(Pool(name="homelab-workers"),))
+EXAMPLE_CLUSTER = Blueprint(
+    cluster="homelab", control_plane=Pool(name="homelab-cp"), workers=(Pool(name="homelab-workers"),)
+)
 
 
 @dataclass(frozen=True, slots=True)
 class Settings:
     """The user's options for a rehearsal: run parameters, random seed and simulated Cluster API version."""
 
-    given: Mapping[str, str]
+    overrides: Mapping[str, str]
     seed: int
     api: str
 
 
-def example_play(name: str, settings: Settings) -> Play:
+def prepare_example(name: str, settings: Settings) -> PreparedRun:
     """Set up a scenario or a fault on the example cluster. Raises ValueError."""
     if name in SCENARIOS:
-        return scenario_play(name, settings.seed, settings.api, settings.given)
+        return prepare_scenario(name, settings.seed, settings.api, settings.overrides)
 
     fault = find_fault(name, "scenario", SCENARIOS)
-    control_plane = EXAMPLE.control_plane.model_copy(update={"replicas": fault.replicas or EXAMPLE_SIZE})
-    cluster = EXAMPLE.model_copy(update={"control_plane": control_plane})
-    pool = control_plane if fault.scope == Scope.CONTROL_PLANE else EXAMPLE.workers[0]
+    control_plane = EXAMPLE_CLUSTER.control_plane.model_copy(update={"replicas": fault.replicas or DEFAULT_POOL_SIZE})
+    cluster = EXAMPLE_CLUSTER.model_copy(update={"control_plane": control_plane})
+    pool = control_plane if fault.scope == Scope.CONTROL_PLANE else EXAMPLE_CLUSTER.workers[0]
 
-    arguments = " ".join((name, *flags(settings.given)))
+    arguments = " ".join((name, *format_flags(settings.overrides)))
     world, parameters = _set_up(cluster, [Injection(fault, pool)], [pool], settings)
-    return Play(
+    return PreparedRun(
         name=fault.name,
         summary=fault.description,
         arguments=arguments,
@@ -57,24 +59,24 @@ def example_play(name: str, settings: Settings) -> Play:
 
 def commit_play(
     blueprint: Blueprint, faults: Sequence[str], only: str | None, settings: Settings, source: Sequence[str]
-) -> Play:
+) -> PreparedRun:
     """Set up a simulated upgrade of the cluster, with the given faults injected. Raises ValueError.
 
     All pools that the run covers are upgraded, or just the pool named by `only`. `source` holds the command-line flags
     with which the user selected the cluster.
     """
-    pools = select_changed_pools(blueprint, settings.given.get("scope", ""), only)
+    pools = select_changed_pools(blueprint, settings.overrides.get("scope", ""), only)
     injections = [parse_fault(fault, blueprint, pools) for fault in faults]
-    summary = _describe_rehearsal(blueprint, pools, injections, settings.given)
+    summary = _describe_rehearsal(blueprint, pools, injections, settings.overrides)
 
     arguments = list(source)
     if only:
         arguments.append(f"--only {only}")
     arguments += [f"--fault {fault}" for fault in faults]
-    arguments += flags(settings.given)
+    arguments += format_flags(settings.overrides)
 
     world, parameters = _set_up(blueprint, injections, pools, settings)
-    return Play(
+    return PreparedRun(
         name=blueprint.cluster,
         summary=summary,
         arguments=" ".join(arguments),
@@ -108,7 +110,7 @@ def _describe_assumptions(blueprint: Blueprint) -> str:
     if blueprint.hooks:
         names: list[str] = []
         for phase in Phase:
-            names += hooks_of(blueprint.hooks, phase, parse_hooks(blueprint.hooks))
+            names += select_hook_names(blueprint.hooks, phase, parse_hooks(blueprint.hooks))
         text += f"; assuming that the hooks succeed, without executing them ({', '.join(dict.fromkeys(names))})"
     if blueprint.checks:
         text += f"; assuming that the health checks pass at once ({', '.join(blueprint.checks)})"
@@ -121,10 +123,10 @@ def _set_up(
     blueprint: Blueprint, injections: Sequence[Injection], pools: Sequence[Pool], settings: Settings
 ) -> tuple[Simulation, Parameters]:
     """Return a simulation with an upgrade of `pools` and the faults, and the parameters of its run."""
-    parameters = run_parameters(_parameter_values(blueprint, injections, settings.given))
+    parameters = build_run_parameters(_parameter_values(blueprint, injections, settings.overrides))
     world = start_upgrade(blueprint, pools, parameters, seed=settings.seed, api=settings.api)
     for fault, pool in injections:
-        fault.inject(Stage(world, world.pool(pool.name), parameters.stuck_after.total_seconds()))
+        fault.inject(FaultContext(world, world.pool(pool.name), parameters.stuck_after.total_seconds()))
     return world, parameters
 
 
@@ -135,10 +137,10 @@ def start_upgrade(  # noqa: PLR0913 - the simulator's options
     *,
     seed: int = 0,
     api: str = "v1beta2",
-    start: datetime = START,
+    start: datetime = START_TIME,
 ) -> Simulation:
     """Return a simulation in which a commit has just upgraded `pools` to the next Kubernetes patch release."""
-    world = blueprint.simulation(
+    world = blueprint.create_simulation(
         seed,
         api,
         remediator=may_remediate(parameters),
@@ -173,7 +175,7 @@ def _parameter_values(
 
     stable_for = blueprint.stable_for or {}
     checks = [simulated_check(key, stable_for.get(key, timedelta(0))) for key in blueprint.checks or ()]
-    values["checks"] = encode(checks)
+    values["checks"] = encode_checks(checks)
     values["hooks"] = blueprint.hooks or ""
     values.pop("requiredConditions", None)  # the controllers that set them are not simulated
 
@@ -181,7 +183,7 @@ def _parameter_values(
         if fault.remediates and values.get("maxRemediations", "0") == "0":
             values["maxRemediations"] = DEFAULT_REMEDIATIONS
         for key, value in fault.parameters.items():
-            values[key] = value.format(newcomer=newcomer(pool.name, pool.replicas))
+            values[key] = value.format(newcomer=first_successor_name(pool.name, pool.replicas))
     return values | dict(overrides)
 
 
@@ -190,7 +192,7 @@ def _parameter_note(blueprint: Blueprint, injections: Sequence[Injection], overr
     without_faults = _parameter_values(blueprint, (), overrides)
     with_faults = _parameter_values(blueprint, injections, overrides)
     provider = with_faults.pop("controlPlaneProvider", None)  # `rehearse` has no flag for it
-    changes = flags({name: value for name, value in with_faults.items() if without_faults.get(name) != value})
+    changes = format_flags({name: value for name, value in with_faults.items() if without_faults.get(name) != value})
     if provider != blueprint.control_plane_provider:
         changes.append(f"controlPlaneProvider {provider or SIDEROLABS}")
     return f"; simulated with {' '.join(changes)}" if changes else ""

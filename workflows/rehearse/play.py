@@ -9,27 +9,27 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from guards.parameters import KNOBS, SCOPES, Parameters
-from guards.shared.check_specs import encode
+from guards.shared.check_specs import encode_checks
 from guards.shared.text import did_you_mean
 from guards.simulator.scenarios import CLUSTER, SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from workflows.rehearse.rehearsal import Copies, Rehearsal, Worst
 from workflows.rehearse.slots import FrameRecorder
 from workflows.rehearse.surroundings import Surroundings, simulated_check
-from workflows.rehearse.workflow import Workflow
+from workflows.rehearse.workflow import SimulatedWorkflow
 
-RUN = {"workflowName": "rehearsal", "workflowNamespace": RUN_NAMESPACE, "workflowUid": "rehearsal-1"}
+WORKFLOW_IDENTITY = {"workflowName": "rehearsal", "workflowNamespace": RUN_NAMESPACE, "workflowUid": "rehearsal-1"}
 """The simulated Workflow's name, namespace and UID.
 
 A run needs them to hold the Lease, which it must do to remediate or grant permits.
 """
-NODE = "management-1"
+RUNNER_NODE = "management-1"
 """The Node on which the simulated steps run. It belongs to no machine that is replaced."""
 STORAGE_CHECK = simulated_check("storage", timedelta(minutes=1))
 
 
 @dataclass(frozen=True, slots=True)
-class Play:
+class PreparedRun:
     """A prepared rehearsal: the simulation and the parameters of the run."""
 
     name: str
@@ -43,23 +43,23 @@ class Play:
 
 def rehearse(name: str, seed: int = 0, api: str = "v1beta2", overrides: Mapping[str, str] | None = None) -> Rehearsal:
     """Run one scenario to its end. ValueError for an unknown scenario, ValidationError for bad overrides."""
-    return perform(scenario_play(name, seed, api, overrides or {}))
+    return perform(prepare_scenario(name, seed, api, overrides or {}))
 
 
-def scenario_play(name: str, seed: int, api: str, overrides: Mapping[str, str]) -> Play:
+def prepare_scenario(name: str, seed: int, api: str, overrides: Mapping[str, str]) -> PreparedRun:
     """Set up a named scenario. Raises ValueError."""
     if name not in SCENARIOS:
         hint = did_you_mean(name, SCENARIOS) or f", known: {', '.join(SCENARIOS)}"
         raise ValueError(f"unknown scenario {name!r}{hint}")
 
     scenario = SCENARIOS[name]
-    parameters = run_parameters({"clusterName": CLUSTER, **scenario.parameters, **overrides})
+    parameters = build_run_parameters({"clusterName": CLUSTER, **scenario.parameters, **overrides})
     simulation = scenario.simulation(seed, api, remediator=may_remediate(parameters), enforce=parameters.enforce)
     if simulation.volume and parameters.enforce:
-        parameters = parameters.model_copy(update={"checks": encode([STORAGE_CHECK])})
+        parameters = parameters.model_copy(update={"checks": encode_checks([STORAGE_CHECK])})
 
-    arguments = " ".join((name, *flags(overrides)))
-    return Play(
+    arguments = " ".join((name, *format_flags(overrides)))
+    return PreparedRun(
         name=name,
         summary=scenario.summary,
         arguments=arguments,
@@ -69,7 +69,7 @@ def scenario_play(name: str, seed: int, api: str, overrides: Mapping[str, str]) 
     )
 
 
-def run_parameters(values: Mapping[str, str]) -> Parameters:
+def build_run_parameters(values: Mapping[str, str]) -> Parameters:
     """Validate and return the run parameters for a simulated run.
 
     If the run remediates or grants permits, a made-up Workflow name and UID are added, which it needs to hold the
@@ -79,7 +79,7 @@ def run_parameters(values: Mapping[str, str]) -> Parameters:
         values = {name: value for name, value in values.items() if name not in ("hooks", "checks", "storage")}
     parameters = Parameters.model_validate(values)
     if may_remediate(parameters) or parameters.enforce:
-        return Parameters.model_validate({"nodeName": NODE, **RUN, **values})
+        return Parameters.model_validate({"nodeName": RUNNER_NODE, **WORKFLOW_IDENTITY, **values})
     return parameters
 
 
@@ -88,14 +88,14 @@ def may_remediate(parameters: Parameters) -> bool:
     return parameters.max_remediations > 0
 
 
-def perform(prepared: Play) -> Rehearsal:
+def perform(prepared: PreparedRun) -> Rehearsal:
     """Run a prepared rehearsal to its end and return the result."""
     simulation = prepared.simulation
     began = simulation.engine.seconds
     peaks = _track_peaks(simulation)
     recorder = FrameRecorder(simulation)
 
-    workflow = Workflow(Surroundings(simulation), prepared.parameters)
+    workflow = SimulatedWorkflow(Surroundings(simulation), prepared.parameters)
     result = workflow.run()
 
     volume = simulation.volume
@@ -120,7 +120,7 @@ def perform(prepared: Play) -> Rehearsal:
     )
 
 
-def flags(values: Mapping[str, str]) -> list[str]:
+def format_flags(values: Mapping[str, str]) -> list[str]:
     """Return the run parameters as command-line flags."""
     arguments = []
     for spec in KNOBS:
@@ -144,7 +144,7 @@ def _track_peaks(simulation: Simulation) -> dict[str, Counter[str]]:
             machines = [machine for machine in simulation.machines() if machine.pool.scope == scope]
             peak["deleting"] = max(peak["deleting"], sum(machine.deleted is not None for machine in machines))
             peak["not_ready"] = max(peak["not_ready"], sum(not machine.ready() for machine in machines))
-            peak["down"] = max(peak["down"], simulation.down_now(scope))
+            peak["down"] = max(peak["down"], simulation.count_down(scope))
 
-    simulation.each_event.append(measure)
+    simulation.event_callbacks.append(measure)
     return peaks

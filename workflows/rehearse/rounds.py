@@ -19,16 +19,27 @@ from typing import TypeVar, cast
 
 from guards.kube.access import Kind
 from guards.kube.errors import NotFound
-from guards.kube.lease.annotations import PROGRESS
+from guards.kube.lease.annotations import PROGRESS_KEY
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters, RoundParameters
 from guards.runner.rounds import run_round
 from guards.shared.hooks import Phase, decode_call
 from guards.shared.naming import lease_name
-from guards.shared.stages import FIELDS, MACHINE, NEXT, NO_ROUND, NUMBER, ROUND, ROUNDS, SEPARATOR, STAGE, Stage
+from guards.shared.stages import (
+    MACHINE_TEMPLATE,
+    NEXT_ROUND_TEMPLATE,
+    NO_ROUND,
+    NUMBER_INPUT,
+    ROUND,
+    ROUND_FIELDS,
+    ROUND_SEPARATOR,
+    ROUNDS_TEMPLATE,
+    STAGE_TEMPLATE,
+    Stage,
+)
 from guards.simulator.simulation import Simulation
-from guards.simulator.stored import Stored
-from workflows.rehearse.journals import Outputs
+from guards.simulator.stored import StoredObject
+from workflows.rehearse.journals import OutputJournal
 
 T = TypeVar("T")
 Process = Generator[float, None, T]
@@ -66,7 +77,7 @@ class _OnePoll:
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
         record = self.cluster.find(kind.name, name)
-        if not isinstance(record, Stored):
+        if not isinstance(record, StoredObject):
             raise NotFound(name)
         return record.body | {"metadata": {"annotations": record.annotations, "resourceVersion": str(record.version)}}
 
@@ -81,7 +92,7 @@ class _OnePoll:
         assert self.slept < _MAX_POD_OVERRUN_SECONDS, "the pod outlives its step"
 
 
-class Rounds(ABC):
+class SimulatedRounds(ABC):
     """The rounds of a simulated Workflow. A subclass runs the other steps, and decides what a hook does."""
 
     cluster: Simulation
@@ -107,7 +118,9 @@ class Rounds(ABC):
 
     def _start_rounds(self, group: Object, step: Object, scope: str) -> Object:
         """Start the rounds beside a supervising step, and return their node."""
-        rounds = self._add_node(group, ROUNDS, kind="Steps", template=ROUNDS, step_index=1, id=group["id"], scope=scope)
+        rounds = self._add_node(
+            group, ROUNDS_TEMPLATE, kind="Steps", template=ROUNDS_TEMPLATE, step_index=1, id=group["id"], scope=scope
+        )
         self._drive(self._run_rounds(rounds, step, {"sequence": group["id"], "scope": scope}))
         return rounds
 
@@ -136,14 +149,14 @@ class Rounds(ABC):
         for position in count(1):
             if not next_round:
                 outputs = yield from self._run_round_pod(
-                    rounds, step, template=NEXT, step_index=position, round="0", **inputs
+                    rounds, step, template=NEXT_ROUND_TEMPLATE, step_index=position, round="0", **inputs
                 )
                 next_round = (outputs or {}).get(ROUND) or NO_ROUND
             if next_round == NO_ROUND:
                 break
 
             node = self._add_node(rounds, ROUND, kind="Steps", template=ROUND, step_index=position)
-            fields = dict(zip(FIELDS, next_round.split(SEPARATOR), strict=True))
+            fields = dict(zip(ROUND_FIELDS, next_round.split(ROUND_SEPARATOR), strict=True))
             next_round = yield from self._run_machine_round(node, step, fields, inputs)
             self._end_node(node, ok=bool(next_round))
         self._end_node(rounds, ok=True)
@@ -152,7 +165,7 @@ class Rounds(ABC):
         self, parent: Object, step: Object, fields: dict[str, str], inputs: dict[str, str]
     ) -> Process[str]:
         """Run a machine's hooks and pods. Return the following round, or "" if one of them fails."""
-        node = self._add_node(parent, MACHINE, kind="Steps", template=MACHINE, step_index=0, **fields)
+        node = self._add_node(parent, MACHINE_TEMPLATE, kind="Steps", template=MACHINE_TEMPLATE, step_index=0, **fields)
         outputs = fields
         for stage, phases in _HOOKS_BEFORE.items():
             for phase in phases:
@@ -161,7 +174,13 @@ class Rounds(ABC):
                     outputs = {}  # a failed hook skips the rest of the round
             if outputs and ROUND not in outputs:  # a pod that names the following round has ended this one
                 pod = self._run_round_pod(
-                    node, step, template=STAGE, step_index=0, round=fields[NUMBER], stage=stage.value, **inputs
+                    node,
+                    step,
+                    template=STAGE_TEMPLATE,
+                    step_index=0,
+                    round=fields[NUMBER_INPUT],
+                    stage=stage.value,
+                    **inputs,
                 )
                 outputs = (yield from pod) or {}
         self._end_node(node, ok=bool(outputs))
@@ -182,7 +201,7 @@ class Rounds(ABC):
         began = self.cluster.engine.seconds
         while True:
             poll = _OnePoll(self.cluster, step)
-            journal = Outputs()
+            journal = OutputJournal()
             try:
                 result = run_round(cast("ManagementCluster", poll), cast("Clock", poll), journal, parameters)
                 break
@@ -207,7 +226,7 @@ class Rounds(ABC):
     def _stored_rounds(self) -> object:
         """Return the run and its rounds as the Lease stores them, only to detect a change."""
         lease = self.cluster.find("Lease", lease_name(self.parameters.cluster_name))
-        progress = json.loads(lease.annotations.get(PROGRESS, "{}")) if lease else {}
+        progress = json.loads(lease.annotations.get(PROGRESS_KEY, "{}")) if lease else {}
         return progress.get("run"), progress.get("memory", {}).get("rounds")
 
     def _run_hooks(self, parent: Object, phase: Phase, call: str) -> Process[bool]:

@@ -14,7 +14,7 @@ from guards.simulator.fault import Fault
 from guards.simulator.state import KUBEADM
 from workflows.rehearse.blueprint import Blueprint, Pool
 
-BY_RULE = {fault.rule: fault for fault in reversed(FAULTS.values()) if fault.rule}
+FAULTS_BY_RULE = {fault.rule: fault for fault in reversed(FAULTS.values()) if fault.rule}
 """For each rule ID, a simulated fault that triggers the rule. If several do, the first in FAULTS is used."""
 
 
@@ -31,9 +31,9 @@ def find_fault(name: str, noun: str = "fault", other_names: Iterable[str] = ()) 
     If there is none, raise ValueError with a "did you mean" hint drawn from the fault names, rule IDs and
     `other_names`. The message calls the name a `noun`.
     """
-    fault = FAULTS.get(name) or BY_RULE.get(name)
+    fault = FAULTS.get(name) or FAULTS_BY_RULE.get(name)
     if fault is None:
-        hint = did_you_mean(name, (*other_names, *FAULTS, *BY_RULE))
+        hint = did_you_mean(name, (*other_names, *FAULTS, *FAULTS_BY_RULE))
         raise ValueError(f"unknown {noun} {name!r}{hint}")
     return fault
 

@@ -10,13 +10,15 @@ from workflows.terminal import program
 if TYPE_CHECKING:
     from rich.console import Console
 
-OUTPUTS = ("table", "json", "yaml", "name")
+OUTPUT_FORMATS = ("table", "json", "yaml", "name")
 
 
-def show(rehearsal: Rehearsal, output: str = "table", console: "Console | None" = None, *, log: bool = False) -> None:
+def print_rehearsal(
+    rehearsal: Rehearsal, output: str = "table", console: "Console | None" = None, *, log: bool = False
+) -> None:
     """Print the rehearsal. With `log`, print every log line instead of one row per machine."""
-    if output not in OUTPUTS:
-        raise ValueError(f"output {output!r} is not one of {', '.join(OUTPUTS)}")
+    if output not in OUTPUT_FORMATS:
+        raise ValueError(f"output {output!r} is not one of {', '.join(OUTPUT_FORMATS)}")
 
     if output == "json":
         print(rehearsal.model_dump_json(by_alias=True, indent=2))
@@ -32,13 +34,13 @@ def show(rehearsal: Rehearsal, output: str = "table", console: "Console | None" 
         _print_table(rehearsal, console)
 
 
-def timeline(rehearsal: Rehearsal) -> str:
+def format_timeline(rehearsal: Rehearsal) -> str:
     """The timeline as plain text, one line per change: elapsed time, step, text."""
     copies = f"fewest copies of the data: {rehearsal.copies}\n" if rehearsal.copies else ""
-    return log_text(rehearsal.lines) + copies + _format_footer(rehearsal)
+    return format_log(rehearsal.lines) + copies + _format_footer(rehearsal)
 
 
-def log_text(lines: list[Line]) -> str:
+def format_log(lines: list[Line]) -> str:
     return "".join(f"{_elapsed_time(line)}  {line.step:<13}  {line.text}\n" for line in lines)
 
 
@@ -55,7 +57,7 @@ def _format_footer(rehearsal: Rehearsal) -> str:
     )
     return (
         f"exit {rehearsal.exit} after {rehearsal.simulated_seconds // 60} simulated minutes; at most: {worst}\n"
-        f"again: {program.name()} rehearse {rehearsal.arguments} --seed {rehearsal.seed}\n"
+        f"again: {program.invoked_name()} rehearse {rehearsal.arguments} --seed {rehearsal.seed}\n"
     )
 
 
@@ -65,9 +67,9 @@ def _print_table(rehearsal: Rehearsal, console: "Console | None") -> None:
 
     console = console or Console(highlight=False)
     if console.file.isatty() and not console.is_dumb_terminal:
-        brief.play(rehearsal, console)
+        brief.animate_summary(rehearsal, console)
     else:
-        console.file.write(brief.text(rehearsal))
+        console.file.write(brief.render_summary(rehearsal))
 
 
 def _print_log(rehearsal: Rehearsal, console: "Console | None") -> None:
@@ -77,7 +79,7 @@ def _print_log(rehearsal: Rehearsal, console: "Console | None") -> None:
 
     console = console or Console(highlight=False)
     if not console.is_terminal:
-        console.file.write(timeline(rehearsal))
+        console.file.write(format_timeline(rehearsal))
         return
 
     for line in rehearsal.lines:

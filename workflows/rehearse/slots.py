@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from itertools import pairwise
 
-from guards.simulator.conditions import HELD
+from guards.simulator.conditions import WAITING_FOR_HOOK
 from guards.simulator.records import MachineRecord
 from guards.simulator.simulation import Simulation
 
@@ -15,7 +15,7 @@ READY = "Ready"
 
 
 @dataclass(frozen=True, slots=True)
-class Slot:
+class ServerSlot:
     """The state of one physical server during a simulated rollout. Times are simulated seconds since the first poll."""
 
     scope: str
@@ -35,7 +35,7 @@ class Slot:
     past_downtime: float = 0.0
     """The server's total downtime in seconds, excluding an outage that is still going on."""
 
-    def down(self, now: float) -> float:
+    def downtime_seconds(self, now: float) -> float:
         """Return the total seconds of downtime up to `now`."""
         return self.past_downtime + (0.0 if self.state == READY else now - self.since)
 
@@ -45,7 +45,7 @@ class Frame:
     """The state of all servers at one moment: when one of them changed, or when the run ended."""
 
     at: float
-    slots: tuple[Slot, ...]
+    slots: tuple[ServerSlot, ...]
 
 
 class FrameRecorder:
@@ -53,12 +53,14 @@ class FrameRecorder:
 
     def __init__(self, simulation: Simulation) -> None:
         self._simulation = simulation
-        self._slots: dict[str, Slot] = {}
+        self._slots: dict[str, ServerSlot] = {}
         for machine in simulation.machines():
-            self._slots[machine.server] = Slot(scope=machine.pool.scope, original=machine.name, latest=machine.name)
+            self._slots[machine.server] = ServerSlot(
+                scope=machine.pool.scope, original=machine.name, latest=machine.name
+            )
         self._began = simulation.engine.seconds
         self._frames = [Frame(0.0, tuple(self._slots.values()))]
-        simulation.each_event.append(self._record_change)
+        simulation.event_callbacks.append(self._record_change)
 
     @property
     def _now(self) -> float:
@@ -77,7 +79,7 @@ class FrameRecorder:
         return (*self._frames, Frame(self._now, tuple(self._slots.values())))
 
 
-def _update_slot(slot: Slot, machine: MachineRecord | None, now: float) -> Slot:
+def _update_slot(slot: ServerSlot, machine: MachineRecord | None, now: float) -> ServerSlot:
     """Return the server's new state. `machine` is the Machine that occupies it now, if any."""
     state = _describe_state(machine)
     name = machine.name if machine else slot.latest
@@ -88,7 +90,7 @@ def _update_slot(slot: Slot, machine: MachineRecord | None, now: float) -> Slot:
         return updated
     # The server has gone out of service, or has come back.
     down_at = now if slot.down_at is None else slot.down_at
-    return replace(updated, down_at=down_at, since=now, past_downtime=slot.down(now))
+    return replace(updated, down_at=down_at, since=now, past_downtime=slot.downtime_seconds(now))
 
 
 def _describe_state(machine: MachineRecord | None) -> str:
@@ -97,13 +99,13 @@ def _describe_state(machine: MachineRecord | None) -> str:
     if machine.serving:
         return READY
     if machine.deleted is not None:
-        return {"DrainingNode": "draining", HELD: "held"}.get(machine.deleting, "shutting down")
+        return {"DrainingNode": "draining", WAITING_FOR_HOOK: "held"}.get(machine.deleting, "shutting down")
     if not machine.infrastructure_ready:
         return "installing"
     return "booting" if machine.node is None else "not Ready"
 
 
-def worst(frames: Iterable[Frame], scope: str = "") -> tuple[int, float]:
+def peak_unavailable(frames: Iterable[Frame], scope: str = "") -> tuple[int, float]:
     """Return the peak number of simulated servers that were down at once, and the total seconds spent at that peak.
 
     `scope` is `control-plane`, `workers`, or empty for the whole cluster.

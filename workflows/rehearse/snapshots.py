@@ -5,16 +5,16 @@ from pathlib import Path
 from pydantic import ValidationError
 
 from workflows.rehearse.blueprint import Blueprint
-from workflows.site.forms import FORMS
+from workflows.site.forms import PATTERN_DESCRIPTIONS
 from workflows.yamls.input_files import OverLimit, parse, read_text
-from workflows.yamls.mistakes import mistakes
+from workflows.yamls.mistakes import format_validation_errors
 from workflows.yamls.plain import dump
-from workflows.yamls.reading import NotYaml
+from workflows.yamls.reading import InvalidYaml
 
-MARK = "# A cluster for rehearsals"
+FILE_MARKER = "# A cluster for rehearsals"
 """The text with which every snapshot file begins. Only such a file may be overwritten."""
-HEAD = f"""\
-{MARK}: capi-rollout rehearse --snapshot {{path}}
+FILE_HEADER = f"""\
+{FILE_MARKER}: capi-rollout rehearse --snapshot {{path}}
 # Pools, machine start and deletion times, and run parameters. Contains no secrets.
 """
 
@@ -34,12 +34,12 @@ def save(blueprint: Blueprint, path: Path) -> None:
     if path.exists() and not _is_snapshot(path):
         raise BadSnapshot(f"{path} already exists and is not a snapshot")
     document = blueprint.model_dump(mode="json", by_alias=True, exclude_none=True)
-    path.write_text(HEAD.format(path=path) + dump(document), encoding="utf-8")
+    path.write_text(FILE_HEADER.format(path=path) + dump(document), encoding="utf-8")
 
 
 def _is_snapshot(path: Path) -> bool:
     with path.open(encoding="utf-8", errors="replace") as file:
-        return file.read(len(MARK)) == MARK
+        return file.read(len(FILE_MARKER)) == FILE_MARKER
 
 
 def load(path: Path) -> Blueprint:
@@ -49,7 +49,7 @@ def load(path: Path) -> Blueprint:
     except (OSError, UnicodeDecodeError) as error:
         reason = error.strerror if isinstance(error, OSError) else "not UTF-8 text"
         raise BadSnapshot(f"{path}: cannot be read ({reason})") from error
-    except NotYaml as error:
+    except InvalidYaml as error:
         raise BadSnapshot(f"{path}:{error.place.line}: not YAML: {error}") from error
     except OverLimit as error:
         raise BadSnapshot(f"{path}:{error.place.line}: {error}") from error
@@ -57,6 +57,8 @@ def load(path: Path) -> Blueprint:
     if len(documents) != 1:
         raise BadSnapshot(f"{path}: {len(documents)} documents, expected one with the keys cluster and controlPlane")
     try:
-        return Blueprint.model_validate(documents[0].plain())
+        return Blueprint.model_validate(documents[0].to_python())
     except ValidationError as error:
-        raise BadSnapshot("\n  ".join(mistakes(documents[0], Blueprint, error, FORMS))) from error
+        raise BadSnapshot(
+            "\n  ".join(format_validation_errors(documents[0], Blueprint, error, PATTERN_DESCRIPTIONS))
+        ) from error

@@ -7,15 +7,15 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from guards.parameters import Parameters
-from guards.probes.context import Tools
+from guards.probes.context import ProbeTools
 from guards.shared.check_specs import Check, PrometheusCheck
 from guards.shared.hooks import Phase
 from guards.simulator.simulation import Simulation
-from guards.workloads.monitor import Sessions, sessions_of
+from guards.workloads.monitor import SessionFactory, make_session_factory
 
 
 @dataclass(frozen=True, slots=True)
-class Attempt:
+class HookAttempt:
     """The outcome of one pod of a hook."""
 
     result: str = ""
@@ -35,27 +35,27 @@ class Surroundings:
     def __init__(self, world: Simulation) -> None:
         self.world = world
 
-    def in_order(self, phase: Phase, names: list[str]) -> list[str]:
+    def order_hooks(self, phase: Phase, names: list[str]) -> list[str]:
         """Return the names of the hooks that are due, in the order in which they run."""
         return names
 
-    def retries(self, phase: Phase, name: str) -> int:
+    def hook_retries(self, phase: Phase, name: str) -> int:
         """Return how often a failed hook is tried again."""
         return 0
 
-    def call(self, phase: Phase, name: str, values: dict[str, str]) -> Attempt:
+    def call_hook(self, phase: Phase, name: str, values: dict[str, str]) -> HookAttempt:
         """Make one attempt of a hook with these input values."""
-        return Attempt()
+        return HookAttempt()
 
-    def why_failing(self, check: Check) -> str:
+    def check_failure(self, check: Check) -> str:
         """Return what a failing check sees, or "" if it passes."""
         return self.world.volume.degradation if self.world.volume else ""
 
-    def workload_sessions(self, parameters: Parameters) -> Sessions:
+    def workload_sessions(self, parameters: Parameters) -> SessionFactory:
         """Return the access to the workload cluster. A rehearsal has no Secrets, so it is not connected."""
-        return sessions_of(parameters, Tools().secrets)
+        return make_session_factory(parameters, ProbeTools().secrets)
 
-    def last_change(self) -> float:
+    def last_fault_second(self) -> float:
         """Return the simulated second at which the last scheduled fault begins or ends.
 
         A run is not declared stuck before then, because a failing check may still recover, for example.

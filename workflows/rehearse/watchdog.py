@@ -12,7 +12,7 @@ from guards.core.verdict import Finding, Wait
 from guards.kube.ports import Object
 from guards.parameters import Parameters
 from guards.shared.canary import parse_canary
-from guards.shared.check_specs import decode
+from guards.shared.check_specs import decode_checks
 from workflows.rehearse.surroundings import Surroundings
 
 STANDSTILL_MARGIN = timedelta(minutes=30)
@@ -65,7 +65,7 @@ class Watchdog:
             changed_at = now
             self._idle_suspensions = 0
 
-        idle_seconds = now - max(changed_at, self._surroundings.last_change())
+        idle_seconds = now - max(changed_at, self._surroundings.last_fault_second())
         if idle_seconds > _longest_standstill(self._parameters).total_seconds():
             raise RunHeld(*self._get_findings())
         self._world.engine.after(CHECK_INTERVAL_SECONDS, partial(self._check, pod, states, changed_at))
@@ -77,7 +77,7 @@ class Watchdog:
 def _longest_standstill(parameters: Parameters) -> timedelta:
     """Return how long a run can stand still and yet go on: all its timers, one after the other."""
     soak = max((pool.soak for pool in parse_canary(parameters.canary).values()), default=timedelta(0))
-    stable = max((check.stable_seconds for check in decode(parameters.checks)), default=0)
+    stable = max((check.stable_seconds for check in decode_checks(parameters.checks)), default=0)
     timeout = max(parameters.control_plane_timeout, parameters.workers_timeout, parameters.repair_after)
     remediation = parameters.max_remediations * (parameters.stuck_after + timeout)
     return soak + timedelta(seconds=stable) + timeout + remediation + STANDSTILL_MARGIN

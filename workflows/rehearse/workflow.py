@@ -13,21 +13,29 @@ from typing import Self
 
 from guards.core.verdict import Decision, Result, Wait
 from guards.exits import Exit
-from guards.kube.argo.suspensions import node_for
-from guards.kube.argo.workflow import with_after_rollout
+from guards.kube.argo.suspensions import build_suspend_node
+from guards.kube.argo.workflow import add_after_rollout_failure
 from guards.kube.ports import Object
 from guards.parameters import SCOPES, Parameters
 from guards.shared import sentences
-from guards.shared.hooks import CALL, Phase
-from guards.shared.stages import CONCLUDE
-from guards.shared.suspension import APPROVAL, CONTINUE, INDEFINITE, RELEASED, SUSPEND, WAIT, WAITING
-from guards.simulator.stored import Stored
+from guards.shared.hooks import CALL_PARAMETER, Phase
+from guards.shared.stages import CONCLUDE_STEP
+from guards.shared.suspension import (
+    APPROVAL_TEMPLATE,
+    CONTINUE_STEP,
+    INDEFINITE,
+    RELEASED_OUTPUT,
+    SUSPEND_OUTPUT,
+    WAIT_STEP,
+    WAITING_TEMPLATE,
+)
+from guards.simulator.stored import StoredObject
 from guards.simulator.talos import SimulatedTalos
 from guards.steps import Environment, run_step
-from workflows.rehearse.journals import Outputs, Transcript
+from workflows.rehearse.journals import OutputJournal, TranscriptJournal
 from workflows.rehearse.monitors import start_checks, start_workload_reads
 from workflows.rehearse.rehearsal import Line
-from workflows.rehearse.rounds import Process, Rounds, node_parameters
+from workflows.rehearse.rounds import Process, SimulatedRounds, node_parameters
 from workflows.rehearse.surroundings import Surroundings
 from workflows.rehearse.watchdog import RunHeld, Watchdog
 
@@ -39,7 +47,7 @@ class _SharedNodes(dict[str, Object]):
         return self
 
 
-class Workflow(Rounds):
+class SimulatedWorkflow(SimulatedRounds):
     """One run, with Argo's part in it: the order of the steps, and a node for each."""
 
     latency = 1.0
@@ -51,11 +59,11 @@ class Workflow(Rounds):
         self.lines: list[Line] = []
         self.decision = ""
         """The decision of the first preflight."""
-        self.held = False
+        self.is_held = False
         """Whether the run would wait forever."""
         self._surroundings = surroundings
         self._root = {"name": parameters.workflow_name, "id": ""}
-        self._journal = Transcript(self.cluster.now(), self.lines, "")
+        self._journal = TranscriptJournal(self.cluster.now(), self.lines, "")
         self._talos = SimulatedTalos(self.cluster) if self.cluster.remediator else None
         self._watchdog = Watchdog(surroundings, parameters, lambda: self._journal.latest_findings)
 
@@ -64,13 +72,13 @@ class Workflow(Rounds):
         try:
             result = self._run_steps()
         except RunHeld as hold:
-            self.held = self.stopped = True
+            self.is_held = self.stopped = True
             return Result.failed(Exit.CLI_TIMEOUT, *hold.args, label="held")
         return self._run_after_rollout_hooks(result) if self.parameters.hooks else result
 
-    def report(self) -> None:
+    def run_exit_handler(self) -> None:
         """Run the exit handler, which releases the Lease."""
-        run_step("report", Environment(self.cluster, self.cluster, Outputs()), self.parameters)
+        run_step("report", Environment(self.cluster, self.cluster, OutputJournal()), self.parameters)
 
     def publish(self) -> None:
         """Store the Workflow once. The stored object shares `nodes`, so later changes need no further write."""
@@ -78,7 +86,7 @@ class Workflow(Rounds):
         if name and self.cluster.find("Workflow", name) is None:
             self.cluster.put_workflow(name, self.parameters.workflow_uid)
             record = self.cluster.find("Workflow", name)
-            assert isinstance(record, Stored)
+            assert isinstance(record, StoredObject)
             record.body["status"]["nodes"] = self.nodes
 
     def _run_steps(self) -> Result:
@@ -94,7 +102,7 @@ class Workflow(Rounds):
             if not _may_continue(result):
                 return result
             summaries.append(result.sentence)
-        return replace(result, sentence=sentences.success(summaries))
+        return replace(result, sentence=sentences.format_success(summaries))
 
     def _run_preflight(self, parent: Object) -> Result:
         return self._run_pod(self._add_node(parent, "preflight", kind="Pod", template="preflight"))
@@ -107,7 +115,7 @@ class Workflow(Rounds):
             wait_result = self._wait(group, result.suspension, result.resume_in)
             if wait_result and not _may_continue(wait_result):
                 return wait_result
-            group = self._add_node(group, CONTINUE, kind="Steps", template=f"roll-{scope}", step_index=3)
+            group = self._add_node(group, CONTINUE_STEP, kind="Steps", template=f"roll-{scope}", step_index=3)
             result = self._run_preflight(group)
             if _may_continue(result):
                 result = self._supervise(group, scope)
@@ -131,7 +139,7 @@ class Workflow(Rounds):
     def _run_pod(self, pod: Object) -> Result:
         """Run one step with its own log and its own history of checks, as in a pod."""
         verb = pod["templateName"]
-        self._journal = Transcript(self._journal.start, self.lines, verb)
+        self._journal = TranscriptJournal(self._journal.start, self.lines, verb)
         checks = start_checks(self._surroundings, self.parameters, pod)
         workloads = start_workload_reads(self._surroundings, self.parameters, pod)
         environment = Environment(
@@ -141,9 +149,9 @@ class Workflow(Rounds):
 
         outputs = {"summary": result.sentence, "decision": str(result.decision or "")}
         if result.suspension:
-            outputs[SUSPEND] = str(result.resume_in or INDEFINITE)
-        if self._journal.released:
-            outputs[RELEASED] = self._journal.released
+            outputs[SUSPEND_OUTPUT] = str(result.resume_in or INDEFINITE)
+        if self._journal.cancelled_approval:
+            outputs[RELEASED_OUTPUT] = self._journal.cancelled_approval
         message = f"main: Error (exit code {int(result.exit)}): {result.sentence}" if result.exit else ""
         self._end_node(pod, ok=result.exit == Exit.DONE, outputs=node_parameters(outputs), message=message)
         return result
@@ -159,11 +167,11 @@ class Workflow(Rounds):
         # A wait with an end time is for a maintenance window. Any other wait is for an approval.
         duration = resume_in if wait.until else self._surroundings.approves_after
         ends_at = math.inf if duration is None else self.cluster.engine.seconds + duration.total_seconds()
-        group = self._add_node(parent, WAIT, kind="Steps", template=WAITING, step_index=2)
+        group = self._add_node(parent, WAIT_STEP, kind="Steps", template=WAITING_TEMPLATE, step_index=2)
         approval = None if wait.until else self._request_approval(group, wait, ends_at)
 
         # If nobody approves, only a fault can still change something.
-        wake_at = self._surroundings.last_change() if duration is None else ends_at
+        wake_at = self._surroundings.last_fault_second() if duration is None else ends_at
         self._skip_to(wake_at, stop_when=self._has_machine_down)
         result = None
         if self._has_machine_down():
@@ -180,8 +188,8 @@ class Workflow(Rounds):
 
     def _request_approval(self, group: Object, wait: Wait, approved_at: float) -> Object:
         """Add the Suspend node of an approval, and have a person resume it at the given simulated second."""
-        node = self._add_node(group, APPROVAL, kind="Suspend", template=APPROVAL)
-        node.update(node_for(wait, self.parameters.workflow_uid, "Running"))
+        node = self._add_node(group, APPROVAL_TEMPLATE, kind="Suspend", template=APPROVAL_TEMPLATE)
+        node.update(build_suspend_node(wait, self.parameters.workflow_uid, "Running"))
         # The `wait` step uses this input to select the node when it ends the wait itself.
         node["inputs"]["parameters"].append({"name": "id", "value": node["id"]})
 
@@ -208,7 +216,7 @@ class Workflow(Rounds):
             raise
 
     def _run_wait_step(self, group: Object) -> Result:
-        pod = self._add_node(group, "watch", kind="Pod", template=WAIT)
+        pod = self._add_node(group, "watch", kind="Pod", template=WAIT_STEP)
         self._watchdog.watch(pod)
         try:
             return self._run_pod(pod)
@@ -225,30 +233,30 @@ class Workflow(Rounds):
     def _run_after_rollout_hooks(self, result: Result) -> Result:
         """Run the `afterRollout` hooks, and return the run's result with their outcome added."""
         name = self.parameters.workflow_name
-        journal = Outputs()
-        run_step(CONCLUDE, Environment(self.cluster, self.cluster, journal), self.parameters)
-        if call := journal.values.get(CALL):
+        journal = OutputJournal()
+        run_step(CONCLUDE_STEP, Environment(self.cluster, self.cluster, journal), self.parameters)
+        if call := journal.values.get(CALL_PARAMETER):
             for seconds in self._run_hooks({"name": f"{name}.onExit", "id": ""}, Phase.AFTER_ROLLOUT, call):
                 self.cluster.advance(seconds)
 
         metadata = {"name": name, "namespace": self.parameters.workflow_namespace}
-        return with_after_rollout({"metadata": metadata, "status": {"nodes": self.nodes}}, result)
+        return add_after_rollout_failure({"metadata": metadata, "status": {"nodes": self.nodes}}, result)
 
     def _order_hooks(self, phase: Phase, names: list[str]) -> list[str]:
-        return self._surroundings.in_order(phase, names)
+        return self._surroundings.order_hooks(phase, names)
 
     def _run_hook(
         self, group: Object, step_index: int, phase: Phase, name: str, values: dict[str, str]
     ) -> Process[str | None]:
         """Try the hook until it succeeds or has no retry left. Return its result, or None if it fails."""
-        for number in range(self._surroundings.retries(phase, name) + 1):
+        for number in range(self._surroundings.hook_retries(phase, name) + 1):
             if number:
                 yield min(5 * 2 ** (number - 1), 60)  # the back-off of a hook's template
             pod = self._add_node(
                 group, f"{name}({number})", kind="Pod", template=phase.template_of(name), step_index=step_index
             )
             yield self.latency
-            attempt = self._surroundings.call(phase, name, values)
+            attempt = self._surroundings.call_hook(phase, name, values)
             self._end_node(pod, ok=not attempt.failure, message=attempt.failure)
             self._log(phase.value, f"hook {name} {'failed' if attempt.failure else 'succeeded'} (simulated)")
             if not attempt.failure:
@@ -256,7 +264,7 @@ class Workflow(Rounds):
         return None
 
     def _log(self, step: str, text: str) -> None:
-        Transcript(self._journal.start, self.lines, step).line(self.cluster.now(), text)
+        TranscriptJournal(self._journal.start, self.lines, step).log_line(self.cluster.now(), text)
 
 
 def _may_continue(result: Result) -> bool:

@@ -6,14 +6,14 @@ from typing import Annotated
 import typer
 
 from guards.exits import Exit
-from workflows.live.reader import OF_A_RUN, reader
-from workflows.terminal.console import Output, Problem, emit, reported
-from workflows.terminal.layout import columns
+from workflows.live.reader import RUN_ONLY_PARAMETERS, create_reader
+from workflows.terminal.console import CommandError, OutputFormat, handle_command_errors, print_output
+from workflows.terminal.layout import terminal_width
 from workflows.terminal.options import (
-    Which,
+    ClusterOptions,
     parameter_flags,
 )
-from workflows.terminal.program import as_typed
+from workflows.terminal.program import with_invoked_name
 
 EXAMPLES = """\b
 examples:
@@ -24,21 +24,21 @@ examples:
 """
 
 
-class Form(StrEnum):
+class ReportFormat(StrEnum):
     TEXT = "text"
     JSON = "json"
     MARKDOWN = "markdown"
     HTML = "html"
 
 
-@reported
-@parameter_flags(without=OF_A_RUN)
+@handle_command_errors
+@parameter_flags(without=RUN_ONLY_PARAMETERS)
 def report(
-    which: Which,
+    which: ClusterOptions,
     run: Annotated[
         str | None, typer.Argument(metavar="RUN", help="Workflow name. [default: the latest finished run]")
     ] = None,
-    output: Annotated[Form, typer.Option("-o", "--output", help="Output format.")] = Form.TEXT,
+    output: Annotated[ReportFormat, typer.Option("-o", "--output", help="Output format.")] = ReportFormat.TEXT,
     everything: Annotated[
         bool,
         typer.Option(
@@ -49,29 +49,29 @@ def report(
     """Summarize a finished run: which machines were replaced, when, and what caused delays."""
     from workflows.live.hook_log import hook_log
     from workflows.live.run import read_run
-    from workflows.report.compose import compose
-    from workflows.report.markdown import markdown
-    from workflows.report.page import page
-    from workflows.report.remains import NothingLeft, remains
-    from workflows.report.text import lines
+    from workflows.report.compose import build_report
+    from workflows.report.markdown import render_markdown
+    from workflows.report.page import render_page
+    from workflows.report.remains import NoFinishedRun, fetch_finished_run
+    from workflows.report.text import render_text
 
-    target = which.target()
-    with which.connected() as client:
+    target = which.resolve_target()
+    with which.connect() as client:
         try:
-            run_data = remains(reader(client, target), run or "")
-        except NothingLeft as error:
-            raise Problem(Exit.REFUSED, str(error)) from error
+            run_data = fetch_finished_run(create_reader(client, target), run or "")
+        except NoFinishedRun as error:
+            raise CommandError(Exit.REFUSED, str(error)) from error
 
         # A hook's log can hold secrets, and Markdown and HTML are made to be passed on.
         log = None
-        if output is Form.TEXT or everything:
+        if output is ReportFormat.TEXT or everything:
             log = hook_log(client, run_data.situation.namespace, read_run(run_data.workflow))
-        document = compose(run_data, log)
+        document = build_report(run_data, log)
 
-    if output is Form.JSON:
-        return emit(document.model_dump(mode="json", by_alias=True), Output.JSON, table="", name="")
-    if output is Form.HTML:
-        return typer.echo(page(document, everything=everything), nl=False)
-    if output is Form.MARKDOWN:
-        return typer.echo("\n".join(markdown(document, everything=everything)))
-    return typer.echo(as_typed("\n".join(lines(document, columns(), everything=everything))))
+    if output is ReportFormat.JSON:
+        return print_output(document.model_dump(mode="json", by_alias=True), OutputFormat.JSON, table="", name="")
+    if output is ReportFormat.HTML:
+        return typer.echo(render_page(document, everything=everything), nl=False)
+    if output is ReportFormat.MARKDOWN:
+        return typer.echo("\n".join(render_markdown(document, everything=everything)))
+    return typer.echo(with_invoked_name("\n".join(render_text(document, terminal_width(), everything=everything))))

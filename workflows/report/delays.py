@@ -11,22 +11,22 @@ from datetime import datetime, timedelta
 from itertools import pairwise
 from typing import NamedTuple
 
-from guards.core.history import Event, PermitChanged, ReplacementChanged, Reported, State
+from guards.core.history import Event, FindingReported, MachineState, PermitChanged, ReplacementChanged
 from guards.core.verdict import Finding
-from guards.shared.rules import GATE, PRECONDITIONS
-from guards.shared.text import clauses
+from guards.shared.rules import GATE_RULES, PRECONDITION_RULES
+from guards.shared.text import split_clauses
 from workflows.report.record import Delay, Slot
 
-NOTICEABLE = timedelta(minutes=1)
+MIN_DELAY = timedelta(minutes=1)
 """A shorter wait is the ordinary overhead of polls and pods."""
-AT_THE_END = timedelta(minutes=2)
+MIN_FINAL_DELAY = timedelta(minutes=2)
 """The threshold for a run's last wait. It is higher, because that wait includes the final stability period."""
 PROGRESS_RULES = ("next", "permit")
 """The rules that announce that nothing holds the next machine any more."""
 TURN_RULES = ("order", "quorum", "budget", "replacement", "scope", "hook")
 """The rules by which a machine waits for its turn. They accompany every other wait, so they explain the least."""
 UNUSED_PERMIT_RULES = ("back-off", "unused-permit")
-HOLD_RULES = {*GATE, *PRECONDITIONS, "window", "paused", "hold", "in-place", "required-condition", "G4"}
+HOLD_RULES = {*GATE_RULES, *PRECONDITION_RULES, "window", "paused", "hold", "in-place", "required-condition", "G4"}
 """The rules that name a specific cause for a wait."""
 UNEXPLAINED = Finding("", "the run recorded no reason")
 
@@ -40,7 +40,7 @@ class _Reason(NamedTuple):
     finding: Finding
 
 
-def delays(
+def find_delays(
     events: Sequence[Event], slots: Iterable[Slot], run: Period, *, queued: Sequence[Delay], hooks: Sequence[Delay]
 ) -> tuple[Delay, ...]:
     """Return the waits that exceed the ordinary overhead, oldest first.
@@ -58,8 +58,8 @@ def delays(
 
     costly = []
     for wait in waits:
-        threshold = AT_THE_END if wait.until == ended else NOTICEABLE
-        if wait.time >= threshold:
+        threshold = MIN_FINAL_DELAY if wait.until == ended else MIN_DELAY
+        if wait.duration >= threshold:
             costly.append(wait)
     return tuple(sorted(costly, key=lambda wait: wait.since))
 
@@ -69,9 +69,9 @@ def _replacement_periods(slots: Iterable[Slot]) -> Iterator[Period]:
     for slot in slots:
         # A machine that was DOWN and came back may have been updated in place, so its downtime counts as progress.
         # If it stayed down, its downtime does not count, or the waits that it caused would vanish from the report.
-        came_back = slot.is_ready and slot.was == slot.now
-        for span in slot.away:
-            if came_back or span.state is not State.DOWN:
+        came_back = slot.is_ready and slot.original_machine == slot.latest_machine
+        for span in slot.unavailable_spans:
+            if came_back or span.state is not MachineState.DOWN:
                 yield span.since, span.until
 
 
@@ -91,13 +91,13 @@ def _reason_timeline(events: Iterable[Event]) -> list[_Reason]:
     its replacement closes.
     """
     reasons = []
-    holds: list[Reported] = []
+    holds: list[FindingReported] = []
     fallback = UNEXPLAINED
     for event in events:
         if isinstance(event, ReplacementChanged):
             # The start of a replacement ends every hold, and its completion ends the soak time.
             holds = [] if event.open else [hold for hold in holds if hold.rule != "soak"]
-        elif not isinstance(event, Reported | PermitChanged):
+        elif not isinstance(event, FindingReported | PermitChanged):
             continue
         elif event.finding.rule in PROGRESS_RULES:
             holds = [hold for hold in holds if hold.at == event.at]  # those of the same poll still apply
@@ -107,7 +107,7 @@ def _reason_timeline(events: Iterable[Event]) -> list[_Reason]:
             # for which the control plane itself is waiting.
             if event.finding.rule != "order" or fallback is UNEXPLAINED:
                 fallback = event.finding
-        elif isinstance(event, Reported) and event.rule in HOLD_RULES:
+        elif isinstance(event, FindingReported) and event.rule in HOLD_RULES:
             holds.append(event)
         reasons.append(_Reason(event.at, holds[-1].finding if holds else fallback))
     return reasons
@@ -151,4 +151,4 @@ def _finding_at(instant: datetime, reasons: Sequence[_Reason]) -> Finding:
 
 def _first_clause(finding: Finding) -> str:
     """Return a finding's subject and first clause, without the advice, which is outdated once the run has ended."""
-    return ": ".join(filter(None, (finding.subject, *clauses(finding.text)[:1])))
+    return ": ".join(filter(None, (finding.subject, *split_clauses(finding.text)[:1])))

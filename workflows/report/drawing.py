@@ -10,23 +10,23 @@ from html import escape
 from itertools import groupby
 from math import ceil
 
-from guards.core.history import State
-from workflows.live.screen import about
+from guards.core.history import MachineState
+from workflows.live.screen import format_rough_duration
 from workflows.report.record import Report, Slot, Span
-from workflows.report.summary import Wait
+from workflows.report.summary import DelayGroup
 
-TICKS = (1, 2, 5, 10, 15, 30, 60, 120, 240, 480, 720)
+TICK_INTERVAL_MINUTES = (1, 2, 5, 10, 15, 30, 60, 120, 240, 480, 720)
 """Candidate intervals between axis ticks, in minutes. Longer runs get whole days."""
-MOST_TICKS = 6
+MAX_TICKS = 6
 """As many labels as fit side by side on a phone."""
 MINUTES_PER_DAY = 1440
-CLASSES = {
-    State.READY: "ready",
-    State.DELETING: "deleting",
-    State.ABSENT: "absent",
-    State.STARTING: "starting",
-    State.DOWN: "down",
-    State.UNSEEN: "unseen",
+CSS_CLASSES = {
+    MachineState.READY: "ready",
+    MachineState.DELETING: "deleting",
+    MachineState.ABSENT: "absent",
+    MachineState.STARTING: "starting",
+    MachineState.DOWN: "down",
+    MachineState.UNSEEN: "unseen",
 }
 
 
@@ -55,14 +55,14 @@ class _Axis:
             timestamp += step
 
     def _minutes_per_tick(self) -> int:
-        minimum = (self.until - self.since).total_seconds() / 60 / MOST_TICKS
-        for minutes in TICKS:
+        minimum = (self.until - self.since).total_seconds() / 60 / MAX_TICKS
+        for minutes in TICK_INTERVAL_MINUTES:
             if minutes >= minimum:
                 return minutes
         return ceil(minimum / MINUTES_PER_DAY) * MINUTES_PER_DAY
 
 
-def drawing(report: Report, slots: Sequence[Slot], waits: Sequence[Wait]) -> str:
+def render_timeline(report: Report, slots: Sequence[Slot], waits: Sequence[DelayGroup]) -> str:
     """Return the timeline as one `figure` element, whose colours and layout come from the page's stylesheet."""
     axis = _Axis(report.began_at, report.ended_at)
     labels = "".join(f'<time style="left:{x}%">{label}</time>' for x, label in axis.ticks())
@@ -73,7 +73,9 @@ def drawing(report: Report, slots: Sequence[Slot], waits: Sequence[Wait]) -> str
         for slot in slots_in_scope:
             bars = [_span_bar(axis, span) for span in slot.spans]
             parts.append(
-                _render_lane(axis, _lane_label(slot), bars, duration=slot.down, problem=_describe_problem(report, slot))
+                _render_lane(
+                    axis, _lane_label(slot), bars, duration=slot.downtime, problem=_describe_problem(report, slot)
+                )
             )
 
     if waits:
@@ -81,16 +83,16 @@ def drawing(report: Report, slots: Sequence[Slot], waits: Sequence[Wait]) -> str
     for wait in waits:
         bars = [_render_bar(axis, "waiting", delay.since, delay.until, delay.what) for delay in wait.delays]
         first_delay = wait.delays[0]
-        parts.append(_render_lane(axis, first_delay.rule or first_delay.what, bars, duration=wait.time))
+        parts.append(_render_lane(axis, first_delay.rule or first_delay.what, bars, duration=wait.duration))
 
     return f"<figure>{''.join(parts)}<figcaption>{_render_legend(slots, waits)}</figcaption></figure>"
 
 
-def _render_legend(slots: Sequence[Slot], waits: Sequence[Wait]) -> str:
-    drawn_states: set[State] = set()
+def _render_legend(slots: Sequence[Slot], waits: Sequence[DelayGroup]) -> str:
+    drawn_states: set[MachineState] = set()
     for slot in slots:
         drawn_states.update(span.state for span in slot.spans)
-    entries = [(css_class, str(state)) for state, css_class in CLASSES.items() if state in drawn_states]
+    entries = [(css_class, str(state)) for state, css_class in CSS_CLASSES.items() if state in drawn_states]
     if waits:
         entries.append(("waiting", "no machine is being replaced"))
     spans = [f'<span><i class="{css_class}"></i>{name}</span>' for css_class, name in entries]
@@ -102,7 +104,7 @@ def _render_lane(axis: _Axis, name: str, bars: Iterable[str], duration: timedelt
     grid = "".join(f'<hr style="left:{x}%">' for x, _ in axis.ticks())
     track = f'<div class="track">{grid}{"".join(bars)}</div>'
     label = f"{escape(name)} <b>✖ {problem}</b>" if problem else escape(name)
-    return f'<div class="lane"><span>{label}</span>{track}<span>{about(duration)}</span></div>'
+    return f'<div class="lane"><span>{label}</span>{track}<span>{format_rough_duration(duration)}</span></div>'
 
 
 def _describe_problem(report: Report, slot: Slot) -> str:
@@ -110,7 +112,7 @@ def _describe_problem(report: Report, slot: Slot) -> str:
     if report.run.exit and not slot.is_ready:
         return str(slot.spans[-1].state)
     for replacement in report.replacements:
-        if replacement.left_open and replacement.name == slot.was:
+        if replacement.left_open and replacement.name == slot.original_machine:
             return "left open"
     return ""
 
@@ -120,16 +122,16 @@ def _lane_label(slot: Slot) -> str:
 
     The new machine appears only by its suffix, because it shares the old one's prefix.
     """
-    first = slot.was or slot.now
-    return first if slot.now == first else f"{first} → {slot.now.rsplit('-', 1)[-1]}"
+    first = slot.original_machine or slot.latest_machine
+    return first if slot.latest_machine == first else f"{first} → {slot.latest_machine.rsplit('-', 1)[-1]}"
 
 
 def _span_bar(axis: _Axis, span: Span) -> str:
     reason = f": {span.waits_for}" if span.waits_for else ""
-    return _render_bar(axis, CLASSES[span.state], span.since, span.until, f"{span.machine} {span.state}{reason}")
+    return _render_bar(axis, CSS_CLASSES[span.state], span.since, span.until, f"{span.machine} {span.state}{reason}")
 
 
 def _render_bar(axis: _Axis, css_class: str, since: datetime, until: datetime, description: str) -> str:
-    tooltip = f"{description}, {about(until - since)} from {since:%H:%M:%S}"
+    tooltip = f"{description}, {format_rough_duration(until - since)} from {since:%H:%M:%S}"
     box = f"left:{axis.x(since)}%;width:{axis.x(until) - axis.x(since):.2f}%"
     return f'<i class="{css_class}" style="{box}" title="{escape(tooltip)}"></i>'

@@ -5,7 +5,7 @@ import sys
 from collections.abc import Iterator, Sequence
 
 from guards.shared.text import printable
-from workflows.live.screen import about
+from workflows.live.screen import format_rough_duration
 from workflows.report import summary
 from workflows.report.record import Report, Slot
 
@@ -13,10 +13,10 @@ SPECIAL_CHARACTERS = re.compile(r"([\\`*_\[\]<>|#])")
 """The characters that must be escaped in Markdown."""
 
 
-def markdown(report: Report, *, everything: bool = False) -> Iterator[str]:
+def render_markdown(report: Report, *, everything: bool = False) -> Iterator[str]:
     """Yield the lines of the report."""
     cluster = f"{_escape(report.namespace)}/{_escape(report.cluster)}"
-    yield f"## {cluster}: {summary.mark(report)} {summary.outcome(report)}"
+    yield f"## {cluster}: {summary.outcome_symbol(report)} {summary.format_outcome(report)}"
     for block in _blocks(report, everything=everything):
         yield ""
         yield from block
@@ -24,36 +24,36 @@ def markdown(report: Report, *, everything: bool = False) -> Iterator[str]:
 
 def _blocks(report: Report, *, everything: bool) -> Iterator[list[str]]:
     """Yield the lines of each paragraph, code block, table and list. `everything` is the flag `--all`."""
-    yield [_escape(summary.verdict(report))]
-    yield [f"Run `{report.run.name}`, {summary.started(report)}. {summary.when(report)}."]
+    yield [_escape(summary.format_verdict(report))]
+    yield [f"Run `{report.run.name}`, {summary.format_origin(report)}. {summary.format_overview(report)}."]
 
-    log = summary.log(report)
+    log = summary.hook_log_lines(report)
     if log:
         heading, *lines = log
         yield [_escape(heading)]
         yield [f"    {line}" for line in lines]  # an indented code block
 
-    for advice in summary.advice(report, everything=everything):
+    for advice in summary.list_advice(report, everything=everything):
         yield [_escape(advice.sentence)]
         if advice.commands:
             yield ["```sh", *advice.commands, "```"]
 
-    slots = summary.machines(report, everything=everything)
+    slots = summary.select_slots(report, everything=everything)
     if slots:
         yield _table(slots)
 
-    events = summary.events(report) if everything else summary.notices(report)
-    bullets = [f"Waited {about(wait.time)} {wait.text}" for wait in summary.waits(report)]
-    bullets += [f"{summary.clock(event.at)} {event.what}" for event in events]
+    events = summary.select_events(report) if everything else summary.select_notices(report)
+    bullets = [f"Waited {format_rough_duration(wait.duration)} {wait.text}" for wait in summary.group_delays(report)]
+    bullets += [f"{summary.format_time(event.at)} {event.what}" for event in events]
     bullets += [f"Missing data: {gap}" for gap in report.missing]
     if bullets:
         yield [f"- {_escape(bullet)}" for bullet in bullets]
 
 
 def _table(slots: Sequence[Slot]) -> list[str]:
-    heading = _row([name.capitalize() for name in summary.HEADING])
-    separator = "|" + "---|" * len(summary.HEADING)
-    rows = [_row(summary.cells(slot)) for slot in slots]
+    heading = _row([name.capitalize() for name in summary.TABLE_HEADINGS])
+    separator = "|" + "---|" * len(summary.TABLE_HEADINGS)
+    rows = [_row(summary.table_cells(slot)) for slot in slots]
     return [heading, separator, *rows]
 
 

@@ -5,31 +5,31 @@ from datetime import timedelta
 from html import escape
 from statistics import median
 
-from workflows.live.screen import about
+from workflows.live.screen import format_rough_duration
 from workflows.report import summary
-from workflows.report.drawing import drawing
+from workflows.report.drawing import render_timeline
 from workflows.report.record import Line, Mark, Report, Slot
 from workflows.report.style import STYLE
 
-POLICY = "default-src 'none'; style-src 'unsafe-inline'"
+CONTENT_SECURITY_POLICY = "default-src 'none'; style-src 'unsafe-inline'"
 """The page's Content-Security-Policy, which stops the browser from running or loading anything."""
 
 
-def page(report: Report, *, everything: bool = False) -> str:
+def render_page(report: Report, *, everything: bool = False) -> str:
     """Return the HTML page. It always lists every event, but that list starts collapsed unless `everything` is true."""
-    slots = summary.machines(report, everything=everything)
+    slots = summary.select_slots(report, everything=everything)
     body = [
         *_header_section(report, everything=everything),
         *_timeline_section(report, slots),
         *_notices_section(report),
         *_machines_section(slots),
-        *_events_section(summary.events(report), unfolded=everything),
+        *_events_section(summary.select_events(report), unfolded=everything),
         *_log_section(report.log),
     ]
     title = f"{report.namespace}/{report.cluster}: {report.run.name}"
     return (
         f'<!doctype html>\n<html lang="en">\n<head>\n<meta charset="utf-8">\n'
-        f'<meta http-equiv="Content-Security-Policy" content="{POLICY}">\n'
+        f'<meta http-equiv="Content-Security-Policy" content="{CONTENT_SECURITY_POLICY}">\n'
         f'<meta name="viewport" content="width=device-width, initial-scale=1">\n'
         f"<title>{escape(title)}</title>\n<style>{STYLE}</style>\n</head>\n<body>\n"
         + "\n".join(body)
@@ -41,17 +41,17 @@ def _header_section(report: Report, *, everything: bool) -> Iterator[str]:
     """Yield the title, the outcome, a failed hook's log, the advice and the key figures."""
     css_class = "outcome" if report.run.exit == 0 else "outcome bad"
     yield f"<h1>{escape(report.namespace)}/{escape(report.cluster)}</h1>"
-    yield f'<p class="quiet">Run {escape(report.run.name)}, {escape(summary.started(report))}</p>'
-    yield f'<p class="{css_class}">{summary.mark(report)} {escape(summary.outcome(report))}</p>'
-    yield f"<p>{escape(summary.verdict(report))}</p>"
+    yield f'<p class="quiet">Run {escape(report.run.name)}, {escape(summary.format_origin(report))}</p>'
+    yield f'<p class="{css_class}">{summary.outcome_symbol(report)} {escape(summary.format_outcome(report))}</p>'
+    yield f"<p>{escape(summary.format_verdict(report))}</p>"
 
-    if log := summary.log(report):
+    if log := summary.hook_log_lines(report):
         heading, *lines = log
         yield f'<p class="advice">{escape(heading)}</p>'
         if lines:
             yield _preformatted(line.lstrip() for line in lines)
 
-    for advice in summary.advice(report, everything=everything):
+    for advice in summary.list_advice(report, everything=everything):
         yield f'<p class="advice">{escape(advice.sentence)}</p>'
         if advice.commands:
             yield _render_commands(advice.commands)
@@ -67,30 +67,30 @@ def _render_figure(name: str, value: str) -> str:
 def _key_figures(report: Report) -> Iterator[tuple[str, str]]:
     """Yield the label and the value of each figure in the header."""
     yield "Started (UTC)", f"{report.began_at:%Y-%m-%d %H:%M}"
-    yield "Took", about(report.ended_at - report.began_at)
+    yield "Took", format_rough_duration(report.ended_at - report.began_at)
     yield "Machines replaced", "unknown" if report.replaced is None else str(report.replaced)
     if report.run.updated:
         yield "Updated in place", str(report.run.updated)
-    down = [slot.down.total_seconds() for slot in report.slots if slot.is_replaced]
+    down = [slot.downtime.total_seconds() for slot in report.slots if slot.is_replaced]
     if down:
-        yield "Median downtime", about(timedelta(seconds=median(down)))
+        yield "Median downtime", format_rough_duration(timedelta(seconds=median(down)))
 
 
 def _timeline_section(report: Report, slots: Sequence[Slot]) -> Iterator[str]:
-    waits = summary.waits(report)
+    waits = summary.group_delays(report)
     if slots:
         yield "<h2>Timeline</h2>"
-        yield drawing(report, slots, waits)
+        yield render_timeline(report, slots, waits)
     if waits:
         yield "<h2>Waits that cost time</h2>"
-        yield _render_list((about(wait.time), wait.text) for wait in waits)
+        yield _render_list((format_rough_duration(wait.duration), wait.text) for wait in waits)
 
 
 def _notices_section(report: Report) -> Iterator[str]:
-    notices = summary.notices(report)
+    notices = summary.select_notices(report)
     if notices or report.missing:
         yield "<h2>Notices</h2>"
-        yield _render_list((summary.clock(notice.at), notice.what) for notice in notices)
+        yield _render_list((summary.format_time(notice.at), notice.what) for notice in notices)
         for gap in report.missing:
             yield f'<p class="quiet">Missing data: {escape(gap)}</p>'
 
@@ -98,12 +98,12 @@ def _notices_section(report: Report) -> Iterator[str]:
 def _machines_section(slots: Sequence[Slot]) -> Iterator[str]:
     if not slots:
         return
-    names = [name.capitalize() for name in summary.HEADING]
+    names = [name.capitalize() for name in summary.TABLE_HEADINGS]
     heading = "".join(f"<th>{name}</th>" for name in names)
     yield "<h2>Machines</h2>"
     yield f"<table><thead><tr>{heading}</tr></thead>"
     for slot in slots:
-        cells = zip(names, summary.cells(slot), strict=True)
+        cells = zip(names, summary.table_cells(slot), strict=True)
         yield "<tr>" + "".join(f'<td data-heading="{name}">{escape(text)}</td>' for name, text in cells) + "</tr>"
     yield "</table>"
 
@@ -111,7 +111,7 @@ def _machines_section(slots: Sequence[Slot]) -> Iterator[str]:
 def _events_section(events: Sequence[Mark], *, unfolded: bool) -> Iterator[str]:
     if events:
         yield f"<details{' open' if unfolded else ''}><summary>All events ({len(events)})</summary>"
-        yield _render_list((summary.clock(event.at), event.what) for event in events) + "</details>"
+        yield _render_list((summary.format_time(event.at), event.what) for event in events) + "</details>"
 
 
 def _log_section(lines: tuple[Line, ...]) -> Iterator[str]:

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 
 from pydantic import Field
 
-from guards.core.history import State
+from guards.core.history import MachineState
 from guards.core.verdict import Finding
 from workflows.live.base_document import Document
 from workflows.live.document import RunStatus
@@ -20,7 +20,7 @@ class Span(Document):
     A replica is one position in the pool: first the original machine, then each machine that replaces it.
     """
 
-    state: State
+    state: MachineState
     machine: str
     """The name of the Machine that served as this replica of the pool during the period.
 
@@ -32,7 +32,7 @@ class Span(Document):
     until: datetime
 
     @property
-    def time(self) -> timedelta:
+    def duration(self) -> timedelta:
         return self.until - self.since
 
 
@@ -50,32 +50,34 @@ class Slot(Document):
     spans: tuple[Span, ...]
 
     @property
-    def was(self) -> str:
+    def original_machine(self) -> str:
         """The name of the original Machine of this replica, which existed when the run began. Empty if unknown."""
-        return "" if self.spans[0].state is State.STARTING else self.spans[0].machine
+        return "" if self.spans[0].state is MachineState.STARTING else self.spans[0].machine
 
     @property
-    def now(self) -> str:
+    def latest_machine(self) -> str:
         """The name of the latest Machine of this replica. This is the original Machine if it was not replaced."""
         return self.spans[-1].machine
 
     @property
     def is_ready(self) -> bool:
-        return self.spans[-1].state is State.READY
+        return self.spans[-1].state is MachineState.READY
 
     @property
-    def away(self) -> tuple[Span, ...]:
+    def unavailable_spans(self) -> tuple[Span, ...]:
         """The periods during which neither the old machine nor its replacement was known to be Ready."""
-        return tuple(span for span in self.spans if span.state is not State.READY)
+        return tuple(span for span in self.spans if span.state is not MachineState.READY)
 
     @property
-    def down(self) -> timedelta:
+    def downtime(self) -> timedelta:
         """The total time that the replica was unavailable, without the periods in which its state was unknown."""
-        return sum((span.time for span in self.away if span.state is not State.UNSEEN), timedelta(0))
+        return sum(
+            (span.duration for span in self.unavailable_spans if span.state is not MachineState.UNSEEN), timedelta(0)
+        )
 
     @property
     def is_replaced(self) -> bool:
-        return self.was != self.now and self.is_ready
+        return self.original_machine != self.latest_machine and self.is_ready
 
 
 class Mark(Document):
@@ -99,7 +101,7 @@ class Delay(Document):
     what: str
 
     @property
-    def time(self) -> timedelta:
+    def duration(self) -> timedelta:
         return self.until - self.since
 
 

@@ -9,15 +9,15 @@ from datetime import datetime
 from guards.kube.access import EVENT, WORKFLOW
 from guards.kube.capi.events import REPORTER
 from guards.kube.errors import Forbidden, Malformed
-from guards.kube.fields import created, instant, text
+from guards.kube.fields import creation_time, get_str, get_time
 from guards.kube.ports import Object
-from workflows.live.polling import Reader, labels_of, latest
+from workflows.live.polling import SituationReader, run_label_selector, select_latest_run
 from workflows.live.run import Run, read_run
 from workflows.live.situation import Situation
-from workflows.status.runs import remembered
+from workflows.status.runs import describe_stored_outcome
 
 
-class NothingLeft(Exception):
+class NoFinishedRun(Exception):
     """There is no finished run to report on. The message names the next command to run."""
 
 
@@ -26,54 +26,56 @@ class WarningEvent:
     """A Kubernetes Event of type Warning that was reported by a controller, not by this tool."""
 
     at: datetime
-    about: str
+    object_name: str
     """Name of the object that the Event is about."""
-    what: str
+    message: str
 
 
 @dataclass(frozen=True, slots=True)
-class Remains:
+class FinishedRunData:
     """What the management cluster still holds about a finished run."""
 
     workflow: Object
     situation: Situation
     """The Cluster's current state, including its Lease."""
     events: tuple[WarningEvent, ...]
-    unread: tuple[str, ...]
+    read_errors: tuple[str, ...]
     """The data that could not be read, each with the reason."""
 
 
-def remains(reader: Reader, name: str = "") -> Remains:
+def fetch_finished_run(reader: SituationReader, name: str = "") -> FinishedRunData:
     """Fetch the data of the named run, or of the latest finished one if `name` is empty.
 
-    Raises `NothingLeft` or the errors of guards.kube.errors.
+    Raises `NoFinishedRun` or the errors of guards.kube.errors.
     """
     situation = reader.poll()
-    runs = reader.cluster.list(WORKFLOW, reader.namespace, labels_of(reader.parameters), read_run)
+    runs = reader.cluster.list(WORKFLOW, reader.namespace, run_label_selector(reader.parameters), read_run)
     run = _select_run(runs, name)
 
     if run is None:
         problem = f"no run {name} found" if name else "no finished run found"
-        stored_result = remembered(situation.lease_state, name, situation.record)
-        raise NothingLeft(
+        stored_result = describe_stored_outcome(situation.lease_state, name, situation.request_record)
+        raise NoFinishedRun(
             f"{problem} for {reader.parameters.cluster_name}; Argo deletes runs after a week. "
             f"{stored_result}Next: capi-rollout runs"
         )
-    if run.live:
-        raise NothingLeft(f"run {run.name} has not finished. Next: capi-rollout watch")
+    if run.is_active:
+        raise NoFinishedRun(f"run {run.name} has not finished. Next: capi-rollout watch")
 
     events, event_errors = _read_warnings(reader)
     workflow = reader.cluster.get(WORKFLOW, reader.namespace, run.name)
-    return Remains(workflow=workflow, situation=situation, events=events, unread=(*situation.unread, *event_errors))
+    return FinishedRunData(
+        workflow=workflow, situation=situation, events=events, read_errors=(*situation.read_errors, *event_errors)
+    )
 
 
 def _select_run(runs: list[Run], name: str) -> Run | None:
     if name:
-        return latest([run for run in runs if run.name == name])
-    return latest([run for run in runs if not run.live])
+        return select_latest_run([run for run in runs if run.name == name])
+    return select_latest_run([run for run in runs if not run.is_active])
 
 
-def _read_warnings(reader: Reader) -> tuple[tuple[WarningEvent, ...], tuple[str, ...]]:
+def _read_warnings(reader: SituationReader) -> tuple[tuple[WarningEvent, ...], tuple[str, ...]]:
     """Return the namespace's Warning Events, except this tool's own, and an error message if they could not be read."""
     try:
         warnings = reader.cluster.list(EVENT, reader.parameters.cluster_namespace, "", _parse_warning)
@@ -84,9 +86,9 @@ def _read_warnings(reader: Reader) -> tuple[tuple[WarningEvent, ...], tuple[str,
 
 def _parse_warning(event: Object) -> WarningEvent | None:
     """Parse an Event. Return None unless it is a Warning from another controller."""
-    if text(event, "type") != "Warning" or text(event, "reportingController") == REPORTER:
+    if get_str(event, "type") != "Warning" or get_str(event, "reportingController") == REPORTER:
         return None
-    at = instant(event, "eventTime") or instant(event, "deprecatedFirstTimestamp") or created(event)
-    object_name = text(event, "regarding", "name")
-    message = f"{text(event, 'reason')}: {text(event, 'note')}"
+    at = get_time(event, "eventTime") or get_time(event, "deprecatedFirstTimestamp") or creation_time(event)
+    object_name = get_str(event, "regarding", "name")
+    message = f"{get_str(event, 'reason')}: {get_str(event, 'note')}"
     return WarningEvent(at, object_name, message)

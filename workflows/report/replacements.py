@@ -9,7 +9,9 @@ from guards.kube.argo.history import History
 from workflows.report.record import Replacement
 
 
-def replacements(history: History, stored: Records, ended: datetime, *, failed: bool) -> tuple[Replacement, ...]:
+def reconstruct_replacements(
+    history: History, stored: Records, ended: datetime, *, failed: bool
+) -> tuple[Replacement, ...]:
     """Return the run's machine replacements, in the order of its event log.
 
     Those that were inherited from an earlier run and are missing from the log come last.

@@ -15,18 +15,18 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import NamedTuple
 
-from guards.core.history import Dropped, Event, MachineChanged, Started, State, Waiting
+from guards.core.history import Event, EventsDropped, MachineChanged, MachineState, MachineWaiting, StepStarted
 from guards.core.model import Machine, Ready
 from workflows.report.record import Slot, Span
 
-VACANT = (State.DELETING, State.ABSENT)
+VACANT_STATES = (MachineState.DELETING, MachineState.ABSENT)
 
 
 class _Change(NamedTuple):
     """The moment at which a replica entered a state."""
 
     at: datetime
-    state: State
+    state: MachineState
     machine: str
     waits_for: str
 
@@ -45,20 +45,20 @@ class _Replica:
     """
 
     @property
-    def state(self) -> State:
+    def state(self) -> MachineState:
         return self.changes[-1].state
 
     @property
     def machine(self) -> str:
         return self.changes[-1].machine
 
-    def record(self, at: datetime, state: State, machine: str, waits_for: str = "") -> None:
+    def record(self, at: datetime, state: MachineState, machine: str, waits_for: str = "") -> None:
         """Append a change, unless it repeats the current state."""
         self.lost_at = None
         if self.changes and self.changes[-1].at >= at:
             at = self.changes[-1].at
             # The previous state took no time. It stays only if it is needed to name an earlier machine.
-            if self.machine == machine or (self.state is State.ABSENT and len(self.changes) > 1):
+            if self.machine == machine or (self.state is MachineState.ABSENT and len(self.changes) > 1):
                 self.changes.pop()
 
         change = _Change(at, state, machine, waits_for)
@@ -67,13 +67,13 @@ class _Replica:
 
     def is_vacant_for(self, event: MachineChanged) -> bool:
         """Return whether the new machine in `event` could be the replacement for this replica's removed machine."""
-        if self.state not in VACANT:
+        if self.state not in VACANT_STATES:
             return False
         if self.scope not in (event.scope, "cluster") or self.pool not in (None, event.pool):
             return False
-        if self.state is State.ABSENT:
+        if self.state is MachineState.ABSENT:
             return True
-        deleting_since = next(change.at for change in self.changes if change.state is State.DELETING)
+        deleting_since = next(change.at for change in self.changes if change.state is MachineState.DELETING)
         return deleting_since < (event.created or event.at)
 
     def backdate(self, at: datetime) -> None:
@@ -82,9 +82,9 @@ class _Replica:
         A poll can notice the disappearance after the replacement was already created. Without this correction, the two
         machines would seem to overlap.
         """
-        if self.changes and self.state is State.ABSENT and self.changes[-1].at > at:
+        if self.changes and self.state is MachineState.ABSENT and self.changes[-1].at > at:
             absence = self.changes.pop()
-            self.record(at, State.ABSENT, absence.machine)
+            self.record(at, MachineState.ABSENT, absence.machine)
 
 
 class _Replicas:
@@ -97,18 +97,18 @@ class _Replicas:
     def apply(self, event: Event) -> None:
         if isinstance(event, MachineChanged):
             self._apply_change(event)
-        elif isinstance(event, Waiting):
+        elif isinstance(event, MachineWaiting):
             replica = self._by_machine.get(event.machine)
             if replica is None or replica.machine != event.machine:
                 return
-            if replica.state not in (State.READY, State.ABSENT):
+            if replica.state not in (MachineState.READY, MachineState.ABSENT):
                 replica.record(event.at, replica.state, replica.machine, event.reason)
-        elif isinstance(event, Started):
+        elif isinstance(event, StepStarted):
             # A step's first poll reports every machine that is not Ready. Reset all replicas before those events apply.
             for replica in self.all:
-                gone = replica.state in (*VACANT, State.STARTING)
-                replica.record(event.at, State.ABSENT if gone else State.READY, replica.machine)
-        elif isinstance(event, Dropped) and event.of == MachineChanged.type:
+                gone = replica.state in (*VACANT_STATES, MachineState.STARTING)
+                replica.record(event.at, MachineState.ABSENT if gone else MachineState.READY, replica.machine)
+        elif isinstance(event, EventsDropped) and event.of == MachineChanged.type:
             for replica in self.all:
                 replica.lost_at = replica.lost_at or event.at
 
@@ -116,15 +116,15 @@ class _Replicas:
         """Record a machine's new state in its replica. A machine that is seen for the first time gets a replica."""
         replica = self._by_machine.get(event.machine)
         if replica is None:
-            is_new = event.state is State.STARTING or event.created is not None
+            is_new = event.state is MachineState.STARTING or event.created is not None
             replica = self._find_vacant_replica(event) if is_new else self._add(event)
             self._by_machine[event.machine] = replica
             if event.created is not None:
                 replica.backdate(event.created)
-                replica.record(event.created, State.STARTING, event.machine)
+                replica.record(event.created, MachineState.STARTING, event.machine)
         elif replica.machine != event.machine:
             return  # its replacement was created before it was gone
-        elif event.ready is not None and replica.state is State.READY:
+        elif event.ready is not None and replica.state is MachineState.READY:
             return  # a retried step reports the finished machines again
         elif event.ready is not None:
             replica.backdate(event.ready)
@@ -144,10 +144,10 @@ class _Replicas:
 
 def _filling_order(replica: _Replica) -> tuple[bool, bool, datetime]:
     """Prefer a replica whose state is known, then one whose machine is gone, then the one that has waited longest."""
-    return replica.lost_at is not None, replica.state is not State.ABSENT, replica.changes[-1].at
+    return replica.lost_at is not None, replica.state is not MachineState.ABSENT, replica.changes[-1].at
 
 
-def slots(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine] = ()) -> tuple[Slot, ...]:
+def build_slots(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine] = ()) -> tuple[Slot, ...]:
     """Return a timeline for each replica whose machine was replaced or unavailable during the run.
 
     A replica is one place in a pool, filled first by an old machine and then by its replacement. Control-plane replicas
@@ -158,12 +158,12 @@ def slots(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine
     for event in _restore_ready_events(events, ended_at, present):
         replicas.apply(event)
     for replica in replicas.all:
-        if replica.lost_at is not None and replica.state is not State.READY:
-            replica.record(replica.lost_at, State.UNSEEN, replica.machine)
+        if replica.lost_at is not None and replica.state is not MachineState.READY:
+            replica.record(replica.lost_at, MachineState.UNSEEN, replica.machine)
 
     sorted_replicas = sorted(replicas.all, key=lambda replica: replica.scope)
     timelines = (Slot(scope=replica.scope, spans=_to_spans(replica, ended_at)) for replica in sorted_replicas)
-    return tuple(slot for slot in timelines if slot.away)
+    return tuple(slot for slot in timelines if slot.unavailable_spans)
 
 
 def _restore_ready_events(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine]) -> list[Event]:
@@ -177,11 +177,11 @@ def _restore_ready_events(events: Sequence[Event], ended_at: datetime, present: 
 
 def _lost_ready_events(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine]) -> Iterator[Event]:
     """Yield an event for each new Machine that became Ready after the run's event log had overflowed."""
-    overflows = [event.at for event in events if isinstance(event, Dropped) and event.of == MachineChanged.type]
+    overflows = [event.at for event in events if isinstance(event, EventsDropped) and event.of == MachineChanged.type]
     lost_at = min(overflows, default=ended_at)
     changes = [event for event in events if isinstance(event, MachineChanged)]
-    seen_ready = {event.machine for event in changes if event.state is State.READY}
-    seen_starting = {event.machine for event in changes if event.state is State.STARTING}
+    seen_ready = {event.machine for event in changes if event.state is MachineState.READY}
+    seen_starting = {event.machine for event in changes if event.state is MachineState.STARTING}
 
     for machine in present:
         ready_at = machine.ready_since
@@ -190,7 +190,13 @@ def _lost_ready_events(events: Sequence[Event], ended_at: datetime, present: Ite
         is_new = machine.name in seen_starting or machine.created_at >= lost_at
         if is_new and lost_at < ready_at <= ended_at:
             yield MachineChanged(
-                ready_at, machine.name, State.READY, str(machine.scope), machine.pool, machine.created_at, ready_at
+                ready_at,
+                machine.name,
+                MachineState.READY,
+                str(machine.scope),
+                machine.pool,
+                machine.created_at,
+                ready_at,
             )
 
 

@@ -10,21 +10,21 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-from guards.core.history import State
-from guards.core.wording import plural
+from guards.core.history import MachineState
+from guards.core.wording import format_count
 from guards.shared import sentences
 from guards.shared.cli_hints import cli_hint
 from guards.shared.durations import format_duration
 from guards.shared.hooks import Phase
 from guards.shared.remedies import Risk
-from guards.shared.rules import traits
-from guards.shared.text import clauses, printable
-from workflows.live.hook_log import log_lines
-from workflows.live.screen import about, starter
+from guards.shared.rules import look_up_rule
+from guards.shared.text import printable, split_clauses
+from workflows.live.hook_log import format_hook_log
+from workflows.live.screen import describe_initiator, format_rough_duration
 from workflows.report.record import Delay, Mark, Report, Slot
 
-HEADING = ("MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", "WAITED LONGEST FOR")
-LIMIT = 2_000
+TABLE_HEADINGS = ("MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", "WAITED LONGEST FOR")
+MAX_MESSAGE_CHARS = 2_000
 """The most characters of one message."""
 NOTABLE_RULES = ("act", "G4", "G6")
 """The rules whose findings are shown even if they cost no time, besides those that warn.
@@ -45,52 +45,52 @@ class Advice(NamedTuple):
         return self.text[:1].upper() + self.text[1:] + punctuation
 
 
-class Wait(NamedTuple):
+class DelayGroup(NamedTuple):
     """The delays that one rule caused."""
 
     delays: tuple[Delay, ...]
 
     @property
-    def time(self) -> timedelta:
-        return sum((delay.time for delay in self.delays), timedelta(0))
+    def duration(self) -> timedelta:
+        return sum((delay.duration for delay in self.delays), timedelta(0))
 
     @property
     def text(self) -> str:
         """The reason of the longest delay, with its time."""
-        longest = max(self.delays, key=lambda delay: delay.time)
+        longest = max(self.delays, key=lambda delay: delay.duration)
         times = f"in {len(self.delays)} waits, the longest " if len(self.delays) > 1 else ""
         rule = f" [{longest.rule}]" if longest.rule else ""
-        return f"{times}from {clock(longest.since)}: {printable(longest.what, 300)}{rule}"
+        return f"{times}from {format_time(longest.since)}: {printable(longest.what, 300)}{rule}"
 
 
-def mark(report: Report) -> str:
+def outcome_symbol(report: Report) -> str:
     return "✔" if report.run.exit == 0 else "✖"
 
 
-def outcome(report: Report) -> str:
+def format_outcome(report: Report) -> str:
     stopped = "stopped with " if report.run.is_stopped else ""
-    return f"{stopped}exit code {report.run.exit} after {about(report.ended_at - report.began_at)}"
+    return f"{stopped}exit code {report.run.exit} after {format_rough_duration(report.ended_at - report.began_at)}"
 
 
-def verdict(report: Report) -> str:
+def format_verdict(report: Report) -> str:
     """Return the run's final status message without its advice."""
     if not report.causes:
-        return printable(report.run.reason, LIMIT)
-    causes = "; ".join(printable(sentences.cited(cause), LIMIT) for cause in report.causes)
+        return printable(report.run.reason, MAX_MESSAGE_CHARS)
+    causes = "; ".join(printable(sentences.format_with_rule(cause), MAX_MESSAGE_CHARS) for cause in report.causes)
     return f"{report.label}: {causes}" if report.label else causes
 
 
-def log(report: Report) -> list[str]:
+def hook_log_lines(report: Report) -> list[str]:
     """Return a heading and the end of the failed hook's log, unless the verdict quotes it, as with `logInMessage`."""
     hook_log = report.hook_log
     if hook_log and hook_log.lines:
-        message = verdict(report)
+        message = format_verdict(report)
         if all(line.strip() in message for line in hook_log.lines[-2:]):
             return []
-    return log_lines(hook_log)
+    return format_hook_log(hook_log)
 
 
-def advice(report: Report, *, everything: bool) -> Iterator[Advice]:
+def list_advice(report: Report, *, everything: bool) -> Iterator[Advice]:
     """Yield what the run advised when it failed.
 
     Remedies that can lose something are left to `explain`, which checks that they still apply.
@@ -99,14 +99,14 @@ def advice(report: Report, *, everything: bool) -> Iterator[Advice]:
         yield Advice("to pause the rollout", _printable_commands(report.run.commands))
 
     has_omitted = False
-    for introduction, remedy in sentences.introduced([cause.remedies for cause in report.causes]):
+    for introduction, remedy in sentences.with_connecting_words([cause.remedies for cause in report.causes]):
         if remedy.loss is not Risk.NOTHING and not everything:
             has_omitted = True
             continue
-        for index, (text, commands) in enumerate(sentences.instructions(remedy)):
+        for index, (text, commands) in enumerate(sentences.group_instructions(remedy)):
             if index == 0:
                 text = introduction + text
-            yield Advice(printable(text, LIMIT), _printable_commands(commands))
+            yield Advice(printable(text, MAX_MESSAGE_CHARS), _printable_commands(commands))
 
     if has_omitted:
         explain = cli_hint("explain", report.cluster, report.namespace)
@@ -117,30 +117,30 @@ def _printable_commands(commands: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(printable(command, sentences.UNLIMITED) for command in commands)
 
 
-def machines(report: Report, *, everything: bool) -> tuple[Slot, ...]:
+def select_slots(report: Report, *, everything: bool) -> tuple[Slot, ...]:
     """Return the rows of the table. A machine whose state was merely unknown during an outage has none by default."""
     return tuple(slot for slot in report.slots if everything or _was_seen_unavailable(slot))
 
 
 def _was_seen_unavailable(slot: Slot) -> bool:
-    return any(span.state is not State.UNSEEN for span in slot.away)
+    return any(span.state is not MachineState.UNSEEN for span in slot.unavailable_spans)
 
 
-def waits(report: Report) -> list[Wait]:
+def group_delays(report: Report) -> list[DelayGroup]:
     """Return the waits that cost time, the most costly first."""
     by_rule: dict[str, list[Delay]] = {}
     for delay in report.delays:
         by_rule.setdefault(delay.rule or delay.what, []).append(delay)
-    totals = [Wait(tuple(delays)) for delays in by_rule.values()]
-    return sorted(totals, key=lambda wait: wait.time, reverse=True)
+    totals = [DelayGroup(tuple(delays)) for delays in by_rule.values()]
+    return sorted(totals, key=lambda wait: wait.duration, reverse=True)
 
 
-def events(report: Report) -> tuple[Mark, ...]:
+def select_events(report: Report) -> tuple[Mark, ...]:
     """Return every event, except the failures of steps: the verdict has the one that ended the run."""
     return tuple(event for event in report.marks if not event.grave)
 
 
-def notices(report: Report) -> list[Mark]:
+def select_notices(report: Report) -> list[Mark]:
     """Return the events that an operator must not miss, although they may have cost no time.
 
     These are each remediation action, the first finding of each rule that warns, and the unfinished replacements. What
@@ -148,10 +148,10 @@ def notices(report: Report) -> list[Mark]:
     """
     cited_rules = {cause.rule for cause in report.causes} | {delay.rule for delay in report.delays}
     notable = []
-    for event in events(report):
+    for event in select_events(report):
         if event.rule == "act":  # a reboot or a deletion by the run
             notable.append(event)
-        elif event.rule not in cited_rules and (event.rule in NOTABLE_RULES or traits(event.rule).warns):
+        elif event.rule not in cited_rules and (event.rule in NOTABLE_RULES or look_up_rule(event.rule).is_warning):
             cited_rules.add(event.rule)
             notable.append(event.model_copy(update={"what": _first_clause(event)}))
 
@@ -165,42 +165,42 @@ def notices(report: Report) -> list[Mark]:
 
 def _first_clause(event: Mark) -> str:
     """Return the event's message without the advice that follows its first clause, but with its rule ID."""
-    first, *later_clauses = clauses(event.what)
+    first, *later_clauses = split_clauses(event.what)
     return f"{first} [{event.rule}]" if later_clauses else first
 
 
-def started(report: Report) -> str:
-    return f"scope {report.run.scope}, started by {starter(report.run)}"
+def format_origin(report: Report) -> str:
+    return f"scope {report.run.scope}, started by {describe_initiator(report.run)}"
 
 
-def when(report: Report) -> str:
+def format_overview(report: Report) -> str:
     """Return a line with the run's start and end, its time in the queue and its machine counts."""
-    parts = [f"{report.began_at:%Y-%m-%d %H:%M} to {clock(report.ended_at)} UTC"]
+    parts = [f"{report.began_at:%Y-%m-%d %H:%M} to {format_time(report.ended_at)} UTC"]
     queued = report.began_at - report.run.created_at
     if queued > timedelta(minutes=1):
-        parts.append(f"queued for {about(queued)}")
+        parts.append(f"queued for {format_rough_duration(queued)}")
     if report.replaced is not None:
-        parts.append(f"{plural(report.replaced, 'machine')} replaced")
+        parts.append(f"{format_count(report.replaced, 'machine')} replaced")
     if report.run.updated:
         parts.append(f"{report.run.updated} updated in place")
     return ", ".join(parts)
 
 
-def clock(instant: datetime) -> str:
+def format_time(instant: datetime) -> str:
     return f"{instant:%H:%M}"
 
 
-def cells(slot: Slot) -> tuple[str, ...]:
-    """Return a replica's row of the table, in the order of `HEADING`."""
-    longest = max(slot.away, key=lambda span: span.time)
+def table_cells(slot: Slot) -> tuple[str, ...]:
+    """Return a replica's row of the table, in the order of `TABLE_HEADINGS`."""
+    longest = max(slot.unavailable_spans, key=lambda span: span.duration)
     reason = longest.waits_for or longest.state
     if slot.is_ready:  # the details of a wait that is over would only be cut off
         reason = reason.partition(": ")[0]
     return (
-        slot.was or "unknown",
-        slot.now if slot.now != slot.was else "",
-        clock(slot.away[0].since),
-        clock(slot.spans[-1].since) if slot.is_ready else f"{slot.spans[-1].state} at the end",
-        about(slot.down),
-        f"{printable(reason, 50)}, {format_duration(longest.time)}",
+        slot.original_machine or "unknown",
+        slot.latest_machine if slot.latest_machine != slot.original_machine else "",
+        format_time(slot.unavailable_spans[0].since),
+        format_time(slot.spans[-1].since) if slot.is_ready else f"{slot.spans[-1].state} at the end",
+        format_rough_duration(slot.downtime),
+        f"{printable(reason, 50)}, {format_duration(longest.duration)}",
     )

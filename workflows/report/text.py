@@ -4,41 +4,44 @@ import sys
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 
-from guards.core.wording import plural
+from guards.core.wording import format_count
 from guards.shared.text import printable
-from workflows.live.screen import about
+from workflows.live.screen import format_rough_duration
 from workflows.report import summary
 from workflows.report.record import Mark, Report, Slot
-from workflows.terminal.layout import table, wrapped
+from workflows.terminal.layout import format_table_rows, wrap_text
 
-WIDTH = 100
+MAX_WIDTH = 100
 """Maximum width of wrapped text, in columns."""
-ROOM = 24
+BASE_LINE_BUDGET = 24
 """The number of lines that a report may take, besides one for each machine."""
 _MIN_MACHINE_LINES = 6
 """A report of fewer machines may still use this many of their lines."""
 
 
-def lines(report: Report, width: int = sys.maxsize, *, everything: bool = False) -> Iterator[str]:
+def render_text(report: Report, width: int = sys.maxsize, *, everything: bool = False) -> Iterator[str]:
     """Yield the report, wrapped to `width`. Commands are never wrapped, so that they can be copied.
 
     Unless `everything` is true, the waits and notices that exceed the line budget are left out. The verdict, the advice
     and the machines are always shown.
     """
-    slots = summary.machines(report, everything=everything)
-    max_lines = ROOM + max(len(slots), _MIN_MACHINE_LINES)
+    slots = summary.select_slots(report, everything=everything)
+    max_lines = BASE_LINE_BUDGET + max(len(slots), _MIN_MACHINE_LINES)
     essentials = _essential_lines(report, slots, width, max_lines, everything=everything)
     yield from essentials
 
-    waits = [_wrap(f"Waited {about(wait.time)} {wait.text}", "  ", width) for wait in summary.waits(report)]
+    waits = [
+        _wrap(f"Waited {format_rough_duration(wait.duration)} {wait.text}", "  ", width)
+        for wait in summary.group_delays(report)
+    ]
     missing = _flatten(_wrap(f"Missing data: {gap}", "  ", width) for gap in report.missing)
     if everything:
-        events = _flatten(_event_lines(event, width) for event in summary.events(report))
+        events = _flatten(_event_lines(event, width) for event in summary.select_events(report))
         yield from _paragraph(_flatten(waits))
         yield from _paragraph(events + missing)
         return
 
-    notices = [_event_lines(notice, width) for notice in summary.notices(report)]
+    notices = [_event_lines(notice, width) for notice in summary.select_notices(report)]
     free_lines = max_lines - len(essentials) - len(missing) - 1  # one line separates the paragraphs
     details = _truncate(notices + waits, free_lines) + missing
     yield from _paragraph(details) if free_lines > 0 else details
@@ -49,9 +52,9 @@ def _essential_lines(
 ) -> list[str]:
     """Return the verdict, the hook's log, the advice and the machines, in fewer than `max_lines` if possible."""
     head = list(_header_lines(report, width))
-    log = _paragraph(summary.log(report))
+    log = _paragraph(summary.hook_log_lines(report))
     advice = _paragraph(list(_advice_lines(report, width, everything=everything)))
-    machines = _table_lines([summary.cells(slot) for slot in slots], width)
+    machines = _table_lines([summary.table_cells(slot) for slot in slots], width)
 
     free_lines = max_lines - len(head) - len(advice)
     if not everything and len(log) + len(machines) >= free_lines:
@@ -64,15 +67,15 @@ def _essential_lines(
 
 
 def _header_lines(report: Report, width: int) -> Iterator[str]:
-    run = f"run {report.run.name}, {summary.started(report)}"
+    run = f"run {report.run.name}, {summary.format_origin(report)}"
     yield from _wrap(f"{report.namespace}/{report.cluster}   {run}", "  ", width)
-    verdict = f"{summary.mark(report)} {summary.outcome(report)}: {summary.verdict(report)}"
-    yield from wrapped(verdict, min(width, WIDTH), "  ")
-    yield from _wrap(f"  {summary.when(report)}", "  ", width)
+    verdict = f"{summary.outcome_symbol(report)} {summary.format_outcome(report)}: {summary.format_verdict(report)}"
+    yield from wrap_text(verdict, min(width, MAX_WIDTH), "  ")
+    yield from _wrap(f"  {summary.format_overview(report)}", "  ", width)
 
 
 def _advice_lines(report: Report, width: int, *, everything: bool) -> Iterator[str]:
-    for advice in summary.advice(report, everything=everything):
+    for advice in summary.list_advice(report, everything=everything):
         yield from _wrap(advice.sentence, "  ", width)
         for command in advice.commands:
             yield f"    {command}"
@@ -81,19 +84,19 @@ def _advice_lines(report: Report, width: int, *, everything: bool) -> Iterator[s
 def _table_lines(rows: list[tuple[str, ...]], width: int) -> list[str]:
     if not rows:
         return []
-    return _paragraph(_flatten(table([summary.HEADING, *rows], width)))
+    return _paragraph(_flatten(format_table_rows([summary.TABLE_HEADINGS, *rows], width)))
 
 
 def _short_cells(slot: Slot) -> tuple[str, ...]:
     """Return a row without the longest wait, and without the prefix that the new machine shares with the old one."""
-    old_name, new_name, *times, _ = summary.cells(slot)
+    old_name, new_name, *times, _ = summary.table_cells(slot)
     if new_name:
         new_name = "…-" + new_name.rpartition("-")[2]
     return old_name, new_name, *times, ""
 
 
 def _event_lines(event: Mark, width: int) -> list[str]:
-    return _wrap(f"{summary.clock(event.at)}  {event.what}", "       ", width)
+    return _wrap(f"{summary.format_time(event.at)}  {event.what}", "       ", width)
 
 
 def _truncate(entries: list[list[str]], free_lines: int) -> list[str]:
@@ -103,7 +106,7 @@ def _truncate(entries: list[list[str]], free_lines: int) -> list[str]:
     kept = list(entries)
     while kept and sum(map(len, kept)) >= free_lines:
         kept.pop()
-    omitted = plural(len(entries) - len(kept), "more event")
+    omitted = format_count(len(entries) - len(kept), "more event")
     return [*_flatten(kept), f"{omitted}: add --all"]
 
 
@@ -116,4 +119,4 @@ def _paragraph(block: list[str]) -> list[str]:
 
 
 def _wrap(text: str, indent: str, width: int) -> list[str]:
-    return wrapped(printable(text, summary.LIMIT), min(width, WIDTH), indent)
+    return wrap_text(printable(text, summary.MAX_MESSAGE_CHARS), min(width, MAX_WIDTH), indent)

@@ -3,14 +3,14 @@
 from typing import Any
 
 from guards.parameters import Scope
-from guards.shared.text import described
-from workflows.site.clusters import Cluster, listed_pools
+from guards.shared.text import short_repr
+from workflows.site.clusters import Cluster, iter_pool_entries
 from workflows.site.hooks import Hooks
 from workflows.site.keys import SiteKeys
 from workflows.site.pools import ControlPlane, Pool
 
 
-def changes(site: SiteKeys, hooks: Hooks, cluster: str | None, pool: str | None) -> dict[str, Any]:
+def fields_with_added_hooks(site: SiteKeys, hooks: Hooks, cluster: str | None, pool: str | None) -> dict[str, Any]:
     """Return the new values of the config (`Site`) fields that change when `hooks` are added.
 
     The hooks are appended to the given pool or cluster, or to the top level if neither is given. Raises ValueError.
@@ -32,7 +32,7 @@ def _find_cluster(site: SiteKeys, name: str | None) -> Cluster:
     clusters = {f"{cluster.namespace}/{cluster.name}": cluster for cluster in site.clusters}
     matches = [cluster for full_name, cluster in clusters.items() if name in (None, cluster.name, full_name)]
     if len(matches) != 1:
-        raise ValueError(f"cluster is {described(name)}, expected one of {', '.join(clusters)}")
+        raise ValueError(f"cluster is {short_repr(name)}, expected one of {', '.join(clusters)}")
     return matches[0]
 
 
@@ -52,8 +52,8 @@ def _updated_cluster_fields(cluster: Cluster, hooks: Hooks, pool_name: str | Non
     if pool_name in (Scope.CONTROL_PLANE, control_plane.name):
         return {"control_plane": with_hooks(control_plane)}
 
-    pool_names = ", ".join(entry.pool.name for entry in listed_pools(cluster)) or "none"
+    pool_names = ", ".join(entry.pool.name for entry in iter_pool_entries(cluster)) or "none"
     raise ValueError(
-        f"cluster {cluster.name} lists no pool {described(pool_name)}; its pools: {pool_names}. "
+        f"cluster {cluster.name} lists no pool {short_repr(pool_name)}; its pools: {pool_names}. "
         f"Add a MachineDeployment to its `workers` as {{name: {pool_name}}}; the control plane is {Scope.CONTROL_PLANE}"
     )

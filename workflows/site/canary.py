@@ -13,7 +13,7 @@ from typing import Annotated, Protocol
 from pydantic import AfterValidator
 
 from guards.shared.durations import parse_duration
-from workflows.site.forms import Duration, Part
+from workflows.site.forms import ConfigSection, Duration
 
 _EVERY_POOL = ""
 
@@ -27,7 +27,7 @@ def _validate_soak(text: str) -> str:
 Soak = Annotated[Duration, AfterValidator(_validate_soak)]
 
 
-class PoolApproval(Part):
+class PoolApproval(ConfigSection):
     after_first_machine: bool | None = None
     """Wait for a person's approval after the first machine of a pool has been replaced with the new spec."""
 
@@ -37,7 +37,7 @@ class Approval(PoolApproval):
     """Wait for a person's approval before each run replaces its first worker."""
 
 
-class Level(Protocol):
+class CanaryConfig(Protocol):
     """A config level that can set `soak` and `approval`: the top level, a cluster or a pool."""
 
     @property
@@ -47,7 +47,7 @@ class Level(Protocol):
     def approval(self) -> PoolApproval | None: ...
 
 
-def canary_parameter(site: Level, cluster: Level, pools: dict[str, Level]) -> str:
+def encode_canary(site: CanaryConfig, cluster: CanaryConfig, pools: dict[str, CanaryConfig]) -> str:
     """Return a cluster's soak and approval settings as JSON, for the run parameter `canary`. Empty if it has none.
 
     `pools` is keyed by `control-plane` or `workers/NAME`.
@@ -60,7 +60,7 @@ def canary_parameter(site: Level, cluster: Level, pools: dict[str, Level]) -> st
     return json.dumps(settings, separators=(",", ":")) if any(settings.values()) else ""
 
 
-def _explicit_settings(level: Level) -> dict[str, str | bool]:
+def _explicit_settings(level: CanaryConfig) -> dict[str, str | bool]:
     """Return the soak time and the approvals that one level sets itself."""
     settings: dict[str, str | bool] = {}
     if level.soak:

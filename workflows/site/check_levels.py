@@ -5,29 +5,29 @@ The levels add up: a pool gets its own checks, those of its cluster and those of
 
 from collections.abc import Iterator
 
-from guards.checks.expression import CelMissing, why_invalid
-from guards.shared.check_specs import Check, ObjectCheck, admin_secret
-from guards.shared.workload_access import KUBECONFIGS
+from guards.checks.expression import CelMissing, find_compile_error
+from guards.shared.check_specs import Check, ObjectCheck, admin_secret_name
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from workflows.site.checks import Checks
-from workflows.site.clusters import Cluster, listed_pools
+from workflows.site.clusters import Cluster, iter_pool_entries
 from workflows.site.forms import KeyPath, raise_mistakes
 from workflows.site.keys import SiteKeys
 from workflows.site.storage_expansion import storage_checks
 
 
-def uncompiled_warning(site: SiteKeys) -> str:
+def missing_cel_warning(site: SiteKeys) -> str:
     """Return a warning if the checks' expressions cannot be validated because CEL is not installed, or else ""."""
     try:
         for cluster in site.clusters:
-            for check in checks_of(site, cluster):
+            for check in collect_cluster_checks(site, cluster):
                 if isinstance(check.source, ObjectCheck):
-                    why_invalid(check.source.expression)  # called only to see whether it raises CelMissing
+                    find_compile_error(check.source.expression)  # called only to see whether it raises CelMissing
     except CelMissing as error:
         return f"the expressions of `checks` were not evaluated or type-checked: {error}"
     return ""
 
 
-def checks_of(site: SiteKeys, cluster: Cluster) -> tuple[Check, ...]:
+def collect_cluster_checks(site: SiteKeys, cluster: Cluster) -> tuple[Check, ...]:
     """Return all health checks that apply to a cluster: the global ones, its own, its pools' and its storage's.
 
     Empty in watch mode.
@@ -35,7 +35,7 @@ def checks_of(site: SiteKeys, cluster: Cluster) -> tuple[Check, ...]:
     if not site.enforces(cluster):
         return ()
     checks = [check.spec() for check in (*site.checks, *cluster.checks)]
-    for entry in listed_pools(cluster):
+    for entry in iter_pool_entries(cluster):
         checks += [check.spec(entry.key) for check in entry.pool.checks]
     checks += storage_checks(site, cluster)
     return tuple(checks)
@@ -48,10 +48,10 @@ def require_valid_checks(site: SiteKeys) -> None:
 
 def _find_mistakes(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
     """Yield the path of each invalid key, with its error message."""
-    admin_secrets = {admin_secret(cluster.name) for cluster in site.clusters}
+    admin_secrets = {admin_secret_name(cluster.name) for cluster in site.clusters}
     budgets = site.preconditions.disruption_budgets
     if budgets and budgets.secret in admin_secrets:
-        text = f"{budgets.secret} is Cluster API's admin kubeconfig; use {KUBECONFIGS} and run `connect`"
+        text = f"{budgets.secret} is Cluster API's admin kubeconfig; use {KUBECONFIGS_SECRET} and run `connect`"
         yield ("preconditions", "disruptionBudgets", "secret"), text
 
     yield from _find_level_mistakes(path=(), checks=site.checks, inherited=(), admin_secrets=admin_secrets)
@@ -59,7 +59,7 @@ def _find_mistakes(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
         path = ("clusters", index)
         yield from _find_level_mistakes(path, cluster.checks, site.checks, admin_secrets)
         inherited = (*site.checks, *cluster.checks)
-        for entry in listed_pools(cluster):
+        for entry in iter_pool_entries(cluster):
             yield from _find_level_mistakes((*path, *entry.path), entry.pool.checks, inherited, admin_secrets)
 
 

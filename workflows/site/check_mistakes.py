@@ -81,7 +81,7 @@ class _Mistake(NamedTuple):
     fix: str
 
 
-def lost_negations(node: Node) -> Iterator[str]:
+def find_lost_negations(node: Node) -> Iterator[str]:
     """Yield an error for each unquoted CEL expression or label selector that starts with `!`.
 
     YAML reads the `!` as a tag and drops it, which can turn a check into its opposite.
@@ -90,17 +90,17 @@ def lost_negations(node: Node) -> Iterator[str]:
         if child.tag and key in ("expression", "selector"):
             yield f"{child.place.path}:{child.place.line}: {key}: YAML drops the leading {child.tag!r}; quote the {key}"
     for child in (*node.entries().values(), *node.items()):
-        yield from lost_negations(child)
+        yield from find_lost_negations(child)
 
 
-def valid_selector(text: str) -> str:
+def validate_selector(text: str) -> str:
     """Return `text` if it is a label selector that the API server can parse, and raise ValueError otherwise."""
     if not re.fullmatch(rf"{_REQUIREMENT}(?:,{_REQUIREMENT})*", text, re.ASCII):
         raise ValueError(f"seen {text!r}, expected a label selector like app=db,tier!=test or app in (db,cache)")
     return text
 
 
-def passable_query(text: str) -> str:
+def validate_query(text: str) -> str:
     """Return the PromQL query unchanged, or raise ValueError if it can never pass as a health check.
 
     A check passes only if the query returns samples with the value 1. For example, a query that ends in `== 0` returns
@@ -118,7 +118,7 @@ def passable_query(text: str) -> str:
     return text
 
 
-def object_mistakes(check: ObjectCheck) -> Iterator[tuple[str, str]]:
+def find_object_check_mistakes(check: ObjectCheck) -> Iterator[tuple[str, str]]:
     """Yield the config key and the error for each mistake that keeps a check of objects from ever passing."""
     mistakes = list(_request_mistakes(check))
     with suppress(CelMissing):  # `export` warns separately that CEL is not installed

@@ -8,25 +8,25 @@ from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, Field, ValidationInfo, model_validator
 
-from guards.checks.expression import CelMissing, why_invalid
-from guards.kube.access import pluralized
-from guards.shared.check_specs import TENANT, Check, ObjectCheck, PrometheusCheck
+from guards.checks.expression import CelMissing, find_compile_error
+from guards.kube.access import pluralize_kind
+from guards.shared.check_specs import TENANT_PATTERN, Check, ObjectCheck, PrometheusCheck
 from guards.shared.durations import parse_duration
-from guards.shared.workload_access import KUBECONFIGS
-from workflows.site.check_mistakes import object_mistakes, passable_query, valid_selector
+from guards.shared.workload_access import KUBECONFIGS_SECRET
+from workflows.site.check_mistakes import find_object_check_mistakes, validate_query, validate_selector
 from workflows.site.forms import (
     CHECKED_CLUSTER,
     GROUP_VERSION,
     NOT_BLANK,
-    RESOURCE,
+    RESOURCE_NAME,
+    ConfigSection,
     Duration,
     KindName,
     Name,
-    Part,
     raise_mistakes,
 )
 
-FOR_EXPORT = {"export": True}
+EXPORT_CONTEXT = {"export": True}
 """The pydantic validation context that `export` passes to reject health checks that can never pass.
 
 Other commands do not pass it, because they must still be able to load a config file with such a check.
@@ -35,22 +35,22 @@ Other commands do not pass it, because they must still be able to load a config 
 
 def _only_on_export(validate: Callable[[str], str]) -> Callable[[str, ValidationInfo], str]:
     """Return a validator that applies `validate` only when the config file is loaded for `export`."""
-    return lambda text, info: validate(text) if info.context == FOR_EXPORT else text
+    return lambda text, info: validate(text) if info.context == EXPORT_CONTEXT else text
 
 
-LONGEST = 4000
+MAX_EXPRESSION_CHARS = 4000
 """Maximum length of an expression or query, in characters."""
 
 
 def _validate_length(text: str) -> str:
-    if len(text) > LONGEST:
-        raise ValueError(f"{len(text)} characters, expected at most {LONGEST}")
+    if len(text) > MAX_EXPRESSION_CHARS:
+        raise ValueError(f"{len(text)} characters, expected at most {MAX_EXPRESSION_CHARS}")
     return text
 
 
 def _validate_expression(text: str) -> str:
     with suppress(CelMissing):  # without CEL, `export` only warns, and the step compiles the expression
-        if reason := why_invalid(text):
+        if reason := find_compile_error(text):
             raise ValueError(reason)
     return text
 
@@ -78,7 +78,7 @@ def _validate_stable_for(text: str) -> str:
 _Text = Annotated[str, Field(pattern=NOT_BLANK), AfterValidator(_validate_length)]
 
 
-class Objects(Part):
+class Objects(ConfigSection):
     """Kubernetes objects. The check passes if the expression is true for all selected ones."""
 
     cluster: Annotated[str, Field(pattern=CHECKED_CLUSTER)] = "workload"
@@ -87,7 +87,7 @@ class Objects(Part):
     """API group and version, such as `ceph.rook.io/v1`."""
     kind: KindName
     """Kind of the objects to check. `Secret` is not allowed."""
-    resource: Annotated[str, Field(pattern=RESOURCE)] | None = None
+    resource: Annotated[str, Field(pattern=RESOURCE_NAME)] | None = None
     """Plural resource name, if it is not the regular plural of `kind`."""
     namespace: Name | None = None
     """Namespace of the objects to check.
@@ -96,11 +96,11 @@ class Objects(Part):
     """
     name: _Text | None = None
     """Name of the single object to check. If omitted, all objects of the kind are checked."""
-    selector: Annotated[_Text, AfterValidator(_only_on_export(valid_selector))] | None = None
+    selector: Annotated[_Text, AfterValidator(_only_on_export(validate_selector))] | None = None
     """Label selector in kubectl's syntax, such as `app=db,tier!=test`."""
     expression: Annotated[_Text, AfterValidator(_validate_expression)]
     """CEL expression that must be true for every selected object. It can use the variables `object` and `now`."""
-    secret: Name = KUBECONFIGS
+    secret: Name = KUBECONFIGS_SECRET
     """Name of a Secret in `argo.namespace` whose key `<namespace>.<cluster>` holds the workload cluster's read-only
     kubeconfig.
     """
@@ -123,15 +123,15 @@ class Objects(Part):
             raise ValueError("secret is for a workload cluster; the management cluster is read with exported RBAC")
 
         check = self.spec()  # raises ValueError if the check would read Secrets
-        if info.context == FOR_EXPORT:
-            raise_mistakes(((key,), text) for key, text in object_mistakes(check))
+        if info.context == EXPORT_CONTEXT:
+            raise_mistakes(((key,), text) for key, text in find_object_check_mistakes(check))
         return self
 
     def spec(self) -> ObjectCheck:
         return ObjectCheck(
             api_version=self.api_version,
             kind=self.kind,
-            resource=self.resource or pluralized(self.kind),
+            resource=self.resource or pluralize_kind(self.kind),
             expression=self.expression,
             namespace=self.namespace or "",
             name=self.name or "",
@@ -141,7 +141,7 @@ class Objects(Part):
         )
 
 
-class Prometheus(Part):
+class Prometheus(ConfigSection):
     """A health check that runs a Prometheus instant query.
 
     It passes if the result has at least one sample and every sample is 1.
@@ -149,7 +149,7 @@ class Prometheus(Part):
 
     url: Annotated[str, AfterValidator(_validate_url)]
     """Base URL that the step pods can reach, without `/api/v1`."""
-    query: Annotated[_Text, AfterValidator(_only_on_export(passable_query))]
+    query: Annotated[_Text, AfterValidator(_only_on_export(validate_query))]
     """PromQL query whose samples must all be 1.
 
     Write comparisons with `bool`, such as `max(ceph_health_status) == bool 0`.
@@ -159,7 +159,7 @@ class Prometheus(Part):
 
     It holds credentials (a bearer `token`, or `username` and `password`), a `ca.crt`, or both. Requires an `https` URL.
     """
-    tenant: Annotated[str, Field(pattern=TENANT)] | None = None
+    tenant: Annotated[str, Field(pattern=TENANT_PATTERN)] | None = None
     """Tenant ID for Mimir or Cortex, sent as the header `X-Scope-OrgID`."""
 
     @model_validator(mode="after")
@@ -172,7 +172,7 @@ class Prometheus(Part):
         return PrometheusCheck(self.url, self.query, self.secret or "", self.tenant or "")
 
 
-class HealthCheck(Part):
+class HealthCheck(ConfigSection):
     """A health check: a condition that must hold before each healthy machine is removed, and again after the last
     machine is replaced.
     """

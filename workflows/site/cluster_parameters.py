@@ -5,19 +5,19 @@ with separators, or JSON.
 """
 
 from guards.kube.capi.control_planes import registry
-from guards.shared.check_specs import encode
+from guards.shared.check_specs import encode_checks
 from guards.shared.storage import encode_storage
 from guards.shared.volumes import encode_volumes
-from workflows.site.canary import Level, canary_parameter
-from workflows.site.check_levels import checks_of
-from workflows.site.clusters import Cluster, listed_pools
+from workflows.site.canary import CanaryConfig, encode_canary
+from workflows.site.check_levels import collect_cluster_checks
+from workflows.site.clusters import Cluster, iter_pool_entries
 from workflows.site.hook_levels import hooks_parameter
 from workflows.site.keys import SiteKeys
-from workflows.site.storage_expansion import entries_of, storage_waivers
-from workflows.site.volume_levels import declarations_of
+from workflows.site.storage_expansion import cluster_storage_entries, storage_waivers
+from workflows.site.volume_levels import volume_declarations
 
 
-def asked_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
+def explicit_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
     """Return the cluster's `parameters` section, with remediation turned off if its provider cannot use it."""
     adapter = site.adapter_of(cluster)
     inherits_remediation = site.remediation.enabled or "maxRemediations" in site.parameters
@@ -27,11 +27,11 @@ def asked_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
     return parameters
 
 
-def own_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
+def derive_cluster_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
     """Return all run parameters that are specific to the cluster, including those derived from other keys."""
     provider = site.provider_of(cluster)
-    parameters = asked_parameters(site, cluster)
-    if provider != registry.DEFAULT:
+    parameters = explicit_parameters(site, cluster)
+    if provider != registry.DEFAULT_PROVIDER:
         parameters["controlPlaneProvider"] = provider
     if cluster.windows is not None:  # an empty list overrides the top-level windows too
         parameters["windows"] = "; ".join(cluster.windows)
@@ -50,16 +50,16 @@ def own_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
 def _enforce_mode_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
     """Return the parameters that only a cluster in enforce mode has."""
     parameters = {}
-    has_storage = bool(entries_of(site, cluster))
+    has_storage = bool(cluster_storage_entries(site, cluster))
     if probes := site.preconditions_of(cluster).probes_with(storage=has_storage):
         parameters["preconditions"] = probes
     if site.reboots_hosts(cluster):
         parameters["rebootFreed"] = "true"
 
-    if canary := canary_of(site, cluster):
+    if canary := cluster_canary_json(site, cluster):
         parameters["canary"] = canary
-    if checks := checks_of(site, cluster):
-        parameters["checks"] = encode(checks)
+    if checks := collect_cluster_checks(site, cluster):
+        parameters["checks"] = encode_checks(checks)
     if hooks := hooks_parameter(site, cluster):
         parameters["hooks"] = hooks
     parameters |= _storage_parameters(site, cluster)
@@ -76,14 +76,14 @@ def _enforce_mode_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]
 
 def _storage_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
     values = {
-        "storage": encode_storage(entries_of(site, cluster)),
-        "volumes": encode_volumes(declarations_of(site, cluster)),
+        "storage": encode_storage(cluster_storage_entries(site, cluster)),
+        "volumes": encode_volumes(volume_declarations(site, cluster)),
         "allVolumes": "true" if site.preconditions.all_volumes else "",
     }
     return {name: value for name, value in values.items() if value}
 
 
-def canary_of(site: SiteKeys, cluster: Cluster) -> str:
+def cluster_canary_json(site: SiteKeys, cluster: Cluster) -> str:
     """Return the run parameter `canary`, which holds the cluster's soak times and approvals."""
-    pools: dict[str, Level] = {entry.key: entry.pool for entry in listed_pools(cluster)}
-    return canary_parameter(site, cluster, pools)
+    pools: dict[str, CanaryConfig] = {entry.key: entry.pool for entry in iter_pool_entries(cluster)}
+    return encode_canary(site, cluster, pools)

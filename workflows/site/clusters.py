@@ -16,7 +16,7 @@ from pydantic import (
 from pydantic.alias_generators import to_camel
 from pydantic.config import JsonDict
 
-from guards.kube.access import INFRASTRUCTURE, Kind, infrastructure_kind, no_infrastructure
+from guards.kube.access import INFRA_GROUP, Kind, infrastructure_kind, why_not_infrastructure
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
 from workflows.site.canary import Approval, Soak
@@ -24,10 +24,10 @@ from workflows.site.checks import Checks
 from workflows.site.forms import (
     API_VERSION,
     OBJECT_NAME,
+    ConfigSection,
     KeyPath,
     KindName,
     Name,
-    Part,
     Provider,
     ServiceAccount,
     require_unique,
@@ -36,7 +36,7 @@ from workflows.site.hooks import Hooks
 from workflows.site.notification import OptionalNotification
 from workflows.site.pools import ControlPlane, Pool
 from workflows.site.preconditions import ClusterPreconditions
-from workflows.site.run_values import OF_THE_SITE, RunValues
+from workflows.site.run_values import CONFIGURABLE_PARAMETERS, RunValues
 from workflows.site.storage import ClusterStorageList
 from workflows.site.volumes import VolumesList
 from workflows.site.windows import WindowText
@@ -47,10 +47,10 @@ RESERVED_OVERLAYS = ("argo-workflows", "capi-rollout", "argo-cd")
 """
 
 
-class Infrastructure(Part):
+class Infrastructure(ConfigSection):
     """The machine and machine template kinds of an infrastructure provider."""
 
-    group: str = INFRASTRUCTURE
+    group: str = INFRA_GROUP
     """API group of the provider."""
     version: Annotated[str, Field(pattern=API_VERSION)]
     """API version of the provider, such as `v1alpha3`."""
@@ -62,7 +62,7 @@ class Infrastructure(Part):
     @model_validator(mode="after")
     def _validate_kinds(self) -> "Infrastructure":
         """Validate the API group and the kinds, because the generated Role grants access to them."""
-        if reason := no_infrastructure(self.group, self.machines):
+        if reason := why_not_infrastructure(self.group, self.machines):
             raise ValueError(reason)
         if self.templates != f"{self.machines}Template":
             mismatch = f"templates is {self.templates!r}, expected '{self.machines}Template'"
@@ -93,11 +93,11 @@ def _validate_protect(value: object) -> object:
 _Strict = Annotated[Literal["strict"], WithJsonSchema({"type": "string", "enum": ["strict"]})]
 Protect = Annotated[bool | _Strict, BeforeValidator(_validate_protect)]
 
-OF_RUNS: JsonDict = {"propertyNames": {"enum": list(OF_THE_SITE)}}
+RUN_PARAMETERS_SCHEMA: JsonDict = {"propertyNames": {"enum": list(CONFIGURABLE_PARAMETERS)}}
 """The part of the JSON schema that limits the keys of `parameters` to the configurable run parameters."""
 
 
-class Exempt(Part):
+class Exempt(ConfigSection):
     """The pools that Cluster API may roll out without permits, such as a cloud pool that can add spare machines."""
 
     control_plane: bool = False
@@ -119,7 +119,7 @@ class Exempt(Part):
         return tuple(keys)
 
 
-class Cluster(Part):
+class Cluster(ConfigSection):
     name: Name
     """Name of the Cluster."""
     namespace: Name = "default"
@@ -153,7 +153,7 @@ class Cluster(Part):
 
     Generated manifests use the first; RBAC permissions cover all of them.
     """
-    parameters: RunValues = Field(default={}, json_schema_extra=OF_RUNS)
+    parameters: RunValues = Field(default={}, json_schema_extra=RUN_PARAMETERS_SCHEMA)
     """Overrides the top-level `parameters` for this cluster."""
     notify: OptionalNotification = None
     """Overrides the top-level `notify` for this cluster."""
@@ -259,7 +259,7 @@ class Cluster(Part):
         return self
 
 
-class ListedPool(NamedTuple):
+class PoolEntry(NamedTuple):
     """A pool that the config file lists, with its position in the file and its key in the run parameters."""
 
     path: KeyPath
@@ -269,9 +269,9 @@ class ListedPool(NamedTuple):
     pool: Pool
 
 
-def listed_pools(cluster: Cluster) -> Iterator[ListedPool]:
+def iter_pool_entries(cluster: Cluster) -> Iterator[PoolEntry]:
     """Yield the pools that the config file lists for a cluster, the control plane first."""
     if cluster.control_plane:
-        yield ListedPool(("controlPlane",), str(Scope.CONTROL_PLANE), cluster.control_plane)
+        yield PoolEntry(("controlPlane",), str(Scope.CONTROL_PLANE), cluster.control_plane)
     for number, pool in enumerate(cluster.workers):
-        yield ListedPool(("workers", number), pool_key(Scope.WORKERS, pool.name), pool)
+        yield PoolEntry(("workers", number), pool_key(Scope.WORKERS, pool.name), pool)

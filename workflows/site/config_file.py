@@ -4,14 +4,14 @@ from pathlib import Path
 
 from workflows.yamls.input_files import OverLimit, parse, read_text
 from workflows.yamls.located import Node
-from workflows.yamls.reading import NotYaml
+from workflows.yamls.reading import InvalidYaml
 
 
 class SiteError(Exception):
     """The config file is unreadable or invalid. The message lists each error with its line, key and expected value."""
 
 
-def listed_errors(path: Path, errors: list[str]) -> str:
+def format_errors(path: Path, errors: list[str]) -> str:
     """Return a heading with the number of errors in the file, followed by one indented line for each."""
     noun = "error" if len(errors) == 1 else "errors"
     return "\n  ".join([f"{path}: {len(errors)} {noun}", *errors])
@@ -24,7 +24,7 @@ def read_document(path: Path) -> Node:
     except (OSError, UnicodeDecodeError) as error:
         reason = error.strerror if isinstance(error, OSError) else "not UTF-8 text"
         raise SiteError(f"{path}: cannot be read ({reason})") from error
-    except NotYaml as error:
+    except InvalidYaml as error:
         raise SiteError(f"{path}:{error.place.line}: not YAML: {error}") from error
     except OverLimit as error:
         raise SiteError(f"{path}:{error.place.line}: {error} (docs/configuration.md)") from error

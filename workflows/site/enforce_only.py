@@ -6,15 +6,15 @@ from pydantic import ValidationError
 from pydantic.alias_generators import to_camel
 from pydantic_core import InitErrorDetails
 
-from workflows.site.clusters import listed_pools
-from workflows.site.forms import KeyPath, Part, value_error
+from workflows.site.clusters import iter_pool_entries
+from workflows.site.forms import ConfigSection, KeyPath, value_error
 from workflows.site.keys import SiteKeys
 
-KEYS = ("protect", "soak", "approval", "storage", "volumes", "checks", "hooks", "max_concurrent_clusters")
+ENFORCE_ONLY_KEYS = ("protect", "soak", "approval", "storage", "volumes", "checks", "hooks", "max_concurrent_clusters")
 """The config file keys (in snake case) that may be set only in enforce mode, at the top, cluster or pool level."""
 
 
-def require_enforce(site: SiteKeys) -> None:
+def validate_enforce_only_keys(site: SiteKeys) -> None:
     """Raise a ValidationError that lists every key that needs enforce mode, and lacks it."""
     errors: list[InitErrorDetails] = []
     if not site.enforced:
@@ -24,7 +24,7 @@ def require_enforce(site: SiteKeys) -> None:
     for index, cluster in watch_mode_clusters.items():
         subject = f"cluster {cluster.name}"
         errors += _section_errors(cluster, ("clusters", index), subject)
-        for entry in listed_pools(cluster):
+        for entry in iter_pool_entries(cluster):
             errors += _section_errors(entry.pool, ("clusters", index, *entry.path), subject)
 
     for index, cluster in watch_mode_clusters.items():
@@ -36,9 +36,9 @@ def require_enforce(site: SiteKeys) -> None:
         raise ValidationError.from_exception_data("Site", errors)
 
 
-def _section_errors(section: Part, path: KeyPath, subject: str) -> Iterator[InitErrorDetails]:
+def _section_errors(section: ConfigSection, path: KeyPath, subject: str) -> Iterator[InitErrorDetails]:
     """Yield an error for each enforce-only key that a section sets. `subject` names what needs `enforce: true`."""
-    for key in KEYS:
+    for key in ENFORCE_ONLY_KEYS:
         if value := getattr(section, key, None):  # not every level has every key
             yield _needs_enforce_error((*path, to_camel(key)), value, subject)
 

@@ -18,7 +18,7 @@ from pydantic_core import InitErrorDetails
 
 from guards.kube.capi.control_planes.registry import PROVIDERS
 from guards.parameters import Notify as _Notify
-from guards.shared.check_specs import TENANT
+from guards.shared.check_specs import TENANT_PATTERN
 from guards.shared.storage import Disks, StorageKind
 from guards.shared.volumes import Data
 
@@ -27,16 +27,16 @@ KIND = r"^[A-Z][A-Za-z0-9]{0,62}$"
 VERSION = r"^v[0-9]+\.[0-9]+(\.[0-9]+)?(-[a-z0-9.]+)?$"
 TALOS_VERSION = r"^v[0-9]+(\.[0-9]+){1,2}(-[a-z0-9.]+)?$"
 API_VERSION = r"^v[0-9]+((alpha|beta)[0-9]+)?$"
-IMAGE = r"^[a-z0-9][a-z0-9.:-]*(/[a-z0-9._-]+)+$"
-TAG = r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$"
+IMAGE_REPOSITORY = r"^[a-z0-9][a-z0-9.:-]*(/[a-z0-9._-]+)+$"
+IMAGE_TAG = r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$"
 DIGEST = r"^sha256:[0-9a-f]{64}$"
 BUS_VERSION = r"^[a-z0-9][a-z0-9.-]*$"
-SIZE = r"^[0-9]+(Mi|Gi|Ti)$"
-ENCRYPTED = r"^[A-Za-z0-9._-]+\.sops\.yaml$"
+VOLUME_SIZE = r"^[0-9]+(Mi|Gi|Ti)$"
+SOPS_FILE_NAME = r"^[A-Za-z0-9._-]+\.sops\.yaml$"
 QUANTITY = r"^[0-9]+(\.[0-9]+)?(m|Ki|Mi|Gi)?$"
-OPERATOR = r"^(Exists|Equal)$"
-EFFECT = r"^(NoSchedule|PreferNoSchedule|NoExecute)$"
-NOTIFY = rf"^({'|'.join(_Notify)})$"
+TOLERATION_OPERATOR = r"^(Exists|Equal)$"
+TAINT_EFFECT = r"^(NoSchedule|PreferNoSchedule|NoExecute)$"
+NOTIFY_RECEIVER = rf"^({'|'.join(_Notify)})$"
 OBJECT_NAME = r"^[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?$"
 LABEL_VALUE = r"^[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$"
 PROVIDER = rf"^({'|'.join(PROVIDERS)})$"
@@ -46,24 +46,24 @@ BOOTLOADER = r"^(auto|dual-boot|grub|sd-boot)$"
 NOT_BLANK = r"\S"
 CHECKED_CLUSTER = r"^(workload|management)$"
 GROUP_VERSION = f"^({OBJECT_NAME[1:-1]}/)?{API_VERSION[1:]}"
-RESOURCE = r"^[a-z][-a-z0-9]{0,62}$"
-LOCATION = r"^[^:]+\.py:[A-Za-z_][A-Za-z0-9_]*$"
+RESOURCE_NAME = r"^[a-z][-a-z0-9]{0,62}$"
+PYTHON_REFERENCE = r"^[^:]+\.py:[A-Za-z_][A-Za-z0-9_]*$"
 STORAGE_KIND = rf"^({'|'.join(StorageKind)})$"
-DISKS = rf"^({'|'.join(Disks)})$"
+DISKS_PATTERN = rf"^({'|'.join(Disks)})$"
 VOLUME_DATA = rf"^({'|'.join(Data)})$"
 DRIVER = r"^[A-Za-z0-9][-A-Za-z0-9_./]{0,252}$"
 STORAGE_CLASS = f"^({OBJECT_NAME[1:-1]})?$"
-FORMS = {
+PATTERN_DESCRIPTIONS = {
     VOLUME_DATA: "external if the data lives outside the machines, or disposable if it may be lost",
     DRIVER: "one driver's whole name, like driver.longhorn.io or nfs",
     STORAGE_CLASS: 'the name of one StorageClass, or "" for the volumes without one',
     STORAGE_KIND: f"one of {', '.join(StorageKind)}",
-    DISKS: "wiped if a replacement erases the data disks or leaves them behind, or kept if they return with their data",
-    LOCATION: "FILE:ATTRIBUTE, such as hooks/rook.py:record",
+    DISKS_PATTERN: "wiped if a replacement erases the data disks or leaves them behind, or kept if they return with their data",
+    PYTHON_REFERENCE: "FILE:ATTRIBUTE, such as hooks/rook.py:record",
     CHECKED_CLUSTER: "workload or management",
     GROUP_VERSION: "an API version like ceph.rook.io/v1 or v1",
-    RESOURCE: "a resource name like cephclusters",
-    TENANT: "a tenant ID of up to 150 letters, digits and !-_.*'(), or several joined with |",
+    RESOURCE_NAME: "a resource name like cephclusters",
+    TENANT_PATTERN: "a tenant ID of up to 150 letters, digits and !-_.*'(), or several joined with |",
     BOOTLOADER: "auto, dual-boot, grub or sd-boot",
     NOT_BLANK: "text that is not empty",
     PROVIDER: f"one of {', '.join(PROVIDERS)} (other: an unsupported control plane, such as RKE2)",
@@ -75,17 +75,17 @@ FORMS = {
     VERSION: "a version like v1.36.1",
     TALOS_VERSION: "a Talos version that starts with v, like v1.10",
     API_VERSION: "a version like v1beta2",
-    IMAGE: "an image like registry.example.org/capi-rollout/guards, without its tag",
-    TAG: "a tag like 0.1.0",
+    IMAGE_REPOSITORY: "an image like registry.example.org/capi-rollout/guards, without its tag",
+    IMAGE_TAG: "a tag like 0.1.0",
     DIGEST: "sha256: and 64 hexadecimal digits",
     BUS_VERSION: "a version like 2.10.29",
-    SIZE: "a size like 1Gi",
+    VOLUME_SIZE: "a size like 1Gi",
     QUANTITY: "a quantity like 250m or 256Mi",
-    OPERATOR: "Exists or Equal",
-    EFFECT: "NoSchedule, PreferNoSchedule or NoExecute",
-    NOTIFY: f"one of {', '.join(_Notify)}",
+    TOLERATION_OPERATOR: "Exists or Equal",
+    TAINT_EFFECT: "NoSchedule, PreferNoSchedule or NoExecute",
+    NOTIFY_RECEIVER: f"one of {', '.join(_Notify)}",
     OBJECT_NAME: "an object name: lowercase letters, digits, hyphens and dots",
-    ENCRYPTED: "a file name that ends with .sops.yaml",
+    SOPS_FILE_NAME: "a file name that ends with .sops.yaml",
 }
 """A description of the expected value for each validation regex, used in error messages."""
 
@@ -99,11 +99,11 @@ TalosVersion = Annotated[str, Field(pattern=TALOS_VERSION)]
 KeyPath = tuple[str | int, ...]
 """The keys and list indexes that lead to a value of the config file."""
 
-EXTENSION = "x-"
+EXTENSION_PREFIX = "x-"
 """Prefix of keys that are ignored, as in Compose files: a place for YAML anchors."""
 
 
-class Part(BaseModel):
+class ConfigSection(BaseModel):
     """Base class of the config file's mappings.
 
     Unknown keys are rejected, and values are never coerced to another type.
@@ -123,12 +123,12 @@ class Part(BaseModel):
     def _drop_extension_keys(cls, mapping: Any) -> Any:
         if not isinstance(mapping, dict):
             return mapping
-        return {key: value for key, value in mapping.items() if not str(key).startswith(EXTENSION)}
+        return {key: value for key, value in mapping.items() if not str(key).startswith(EXTENSION_PREFIX)}
 
     @classmethod
     def __get_pydantic_json_schema__(cls, core_schema: Any, handler: GetJsonSchemaHandler) -> dict[str, Any]:
         schema = handler(core_schema)
-        handler.resolve_ref_schema(schema)["patternProperties"] = {f"^{EXTENSION}": {}}
+        handler.resolve_ref_schema(schema)["patternProperties"] = {f"^{EXTENSION_PREFIX}": {}}
         return schema
 
 

@@ -6,7 +6,7 @@ The levels add up. In each phase, a machine gets these steps, in this order:
 2. the storage steps, which are built-in hooks that the key `storage` adds;
 3. the hooks with `afterStorage`, again level by level.
 
-All clusters share one WorkflowTemplate, which has a single list of hooks for each phase (`in_order`). The
+All clusters share one WorkflowTemplate, which has a single list of hooks for each phase (`merge_phase_hooks`). The
 run parameter `hooks` says which of them apply to each pool (`hooks_parameter`). Within a phase, a name must therefore
 mean the same hook everywhere, and no two pools may list hooks in opposite orders.
 """
@@ -19,13 +19,13 @@ from pathlib import Path
 from typing import Any
 
 from guards.shared.hooks import Phase
-from guards.shared.text import described
-from workflows.site.clusters import Cluster, listed_pools
+from guards.shared.text import short_repr
+from workflows.site.clusters import Cluster, iter_pool_entries
 from workflows.site.forms import KeyPath, raise_mistakes
 from workflows.site.hooks import Hook, Hooks
 from workflows.site.keys import SiteKeys
 from workflows.site.pools import Pool
-from workflows.site.storage_expansion import entries_of, storage_steps
+from workflows.site.storage_expansion import cluster_storage_entries, storage_step_names
 
 _EVERY_POOL = ""
 """The key in the run parameter `hooks` for the hooks that apply to every pool of the cluster."""
@@ -44,7 +44,7 @@ def _all_hook_sections(site: SiteKeys) -> Iterator[tuple[KeyPath, Hooks]]:
     yield ("hooks",), site.hooks
     for index, cluster in enumerate(site.clusters):
         yield ("clusters", index, "hooks"), cluster.hooks
-        for pool_entry in listed_pools(cluster):
+        for pool_entry in iter_pool_entries(cluster):
             yield ("clusters", index, *pool_entry.path, "hooks"), pool_entry.pool.hooks
 
 
@@ -74,7 +74,7 @@ def hooks_parameter(site: SiteKeys, cluster: Cluster) -> str:
         {"":{"beforeMachine":["backup"]},"workers/gpu":{"beforeMachine":["evict"]}}
     """
     by_pool = {_EVERY_POOL: _cluster_hooks(site, cluster)}
-    for pool_entry in listed_pools(cluster):
+    for pool_entry in iter_pool_entries(cluster):
         by_pool[pool_entry.key] = _pool_hooks(site, cluster, pool_entry.pool)
     with_hooks = {key: phases for key, phases in by_pool.items() if phases}
     return json.dumps(with_hooks, separators=(",", ":")) if with_hooks else ""
@@ -85,7 +85,7 @@ def _cluster_hooks(site: SiteKeys, cluster: Cluster) -> dict[Phase, list[str]]:
     by_phase = {}
     for phase in Phase:
         before_storage, after_storage = _split_at_storage(phase, site.hooks, cluster.hooks)
-        if names := before_storage + storage_steps(site, cluster, phase) + after_storage:
+        if names := before_storage + storage_step_names(site, cluster, phase) + after_storage:
             by_phase[phase] = names
     return by_phase
 
@@ -101,7 +101,7 @@ def _pool_hooks(site: SiteKeys, cluster: Cluster, pool: Pool) -> dict[Phase, lis
         if names := _ordered_names(phase, pool.hooks):
             before_storage, after_storage = _split_at_storage(phase, site.hooks, cluster.hooks, pool.hooks)
             pool_before_storage = [name for name in before_storage if name in names]
-            by_phase[phase] = pool_before_storage + storage_steps(site, cluster, phase) + after_storage
+            by_phase[phase] = pool_before_storage + storage_step_names(site, cluster, phase) + after_storage
     return by_phase
 
 
@@ -124,7 +124,9 @@ def pools_without_prepared(site: SiteKeys, name: str) -> Iterator[tuple[str, lis
 
 def _gated_pools(site: SiteKeys, cluster: Cluster) -> dict[str, Hooks]:
     """Return the pool-level hooks of each pool that needs permits, by the pool's description for a message."""
-    gated_pools = [pool_entry.pool for pool_entry in listed_pools(cluster) if pool_entry.key not in cluster.exempt.keys]
+    gated_pools = [
+        pool_entry.pool for pool_entry in iter_pool_entries(cluster) if pool_entry.key not in cluster.exempt.keys
+    ]
     pools = {f"pool {pool.name}": pool.hooks for pool in gated_pools}
 
     # A pool that the config file does not list still runs the hooks of the upper levels.
@@ -135,7 +137,7 @@ def _gated_pools(site: SiteKeys, cluster: Cluster) -> dict[str, Hooks]:
     return pools
 
 
-def in_order(site: SiteKeys, phase: Phase) -> tuple[Hook, ...]:
+def merge_phase_hooks(site: SiteKeys, phase: Phase) -> tuple[Hook, ...]:
     """Merge the hooks of one phase from the whole config file into a single list without duplicates.
 
     The list keeps the order in which each pool runs its hooks. Raise ValueError if the config lists hooks in
@@ -167,7 +169,7 @@ def _consecutive_pairs(site: SiteKeys, phase: Phase) -> set[tuple[str, str]]:
     pairs: set[tuple[str, str]] = set()
     for cluster in site.clusters:
         pairs.update(pairwise(_ordered_names(phase, site.hooks, cluster.hooks)))
-        for pool_entry in listed_pools(cluster):
+        for pool_entry in iter_pool_entries(cluster):
             pairs.update(pairwise(_ordered_names(phase, site.hooks, cluster.hooks, pool_entry.pool.hooks)))
     return pairs
 
@@ -186,7 +188,7 @@ def _find_conflicts(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
     definitions: dict[tuple[Phase, str], tuple[KeyPath, Hook]] = {}
     storage_names: set[str] = set()
     for cluster in site.clusters:
-        storage_names.update(entry.name for entry in entries_of(site, cluster))
+        storage_names.update(entry.name for entry in cluster_storage_entries(site, cluster))
 
     for path, level in _all_hook_sections(site):
         for phase, number, hook in level.each():
@@ -204,7 +206,7 @@ def _find_conflicts(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
 
     for phase in Phase:
         try:
-            in_order(site, phase)
+            merge_phase_hooks(site, phase)
         except ValueError as error:
             yield (), str(error)
 
@@ -220,15 +222,15 @@ def as_hook(code: Any) -> Hook:
         return code
     name = getattr(code, "__name__", None) or getattr(code, "name", None)
     if not isinstance(name, str):
-        raise ValueError(f"{described(code)} has no name; pass Hook(name=..., python=...)")
+        raise ValueError(f"{short_repr(code)} has no name; pass Hook(name=..., python=...)")
     return Hook(name=name.replace("_", "-").strip("-").lower(), python=code)
 
 
-def phases_of(site: SiteKeys, hook: Hook) -> list[Phase]:
+def find_hook_phases(site: SiteKeys, hook: Hook) -> list[Phase]:
     """Return the phases that list a hook's function, container or template, under any name."""
     code = hook.python, hook.container, hook.template_ref
     phases = []
     for phase in Phase:
-        if any((other.python, other.container, other.template_ref) == code for other in in_order(site, phase)):
+        if any((other.python, other.container, other.template_ref) == code for other in merge_phase_hooks(site, phase)):
             phases.append(phase)
     return phases

@@ -11,9 +11,9 @@ from typing import Annotated, Any
 from pydantic import AfterValidator, Field, WithJsonSchema, model_validator
 
 from guards.shared.durations import parse_duration
-from guards.shared.hooks import DRY_RUN, VALUES, Phase
-from guards.shared.text import described, did_you_mean
-from workflows.site.forms import FORMS, LOCATION, NOT_BLANK, Duration, Name, Part
+from guards.shared.hooks import DRY_RUN_INPUT, HOOK_INPUTS, Phase
+from guards.shared.text import did_you_mean, short_repr
+from workflows.site.forms import NOT_BLANK, PATTERN_DESCRIPTIONS, PYTHON_REFERENCE, ConfigSection, Duration, Name
 from workflows.site.pods import ObjectName
 from workflows.site.workload_rules import WorkloadRule
 
@@ -24,21 +24,21 @@ RESERVED_ACCOUNTS = frozenset(
     for name in ("runner", "remediator", "sensor", "event-source", "backstop", "drill", "submitter")
 )
 """The orchestrator's own ServiceAccounts. Hooks must not use them, because most can write permits or start a run."""
-LONGEST_NAME = 40
+MAX_HOOK_NAME_CHARS = 40
 """Maximum length of a hook's name, so that its template's name with the prefix stays within 63 characters."""
 
 
 def _validate_name_length(name: str) -> str:
-    if len(name) > LONGEST_NAME:
-        raise ValueError(f"{len(name)} characters, expected at most {LONGEST_NAME}")
+    if len(name) > MAX_HOOK_NAME_CHARS:
+        raise ValueError(f"{len(name)} characters, expected at most {MAX_HOOK_NAME_CHARS}")
     return name
 
 
 def _validate_python(code: Any) -> Any:
     """Accept FILE:ATTRIBUTE, or an object from a program, such as a function."""
-    is_bad_location = isinstance(code, str) and not re.fullmatch(LOCATION, code)
+    is_bad_location = isinstance(code, str) and not re.fullmatch(PYTHON_REFERENCE, code)
     if is_bad_location or isinstance(code, dict | list | int | float):
-        raise ValueError(f"seen {described(code)}, expected {FORMS[LOCATION]}")
+        raise ValueError(f"seen {short_repr(code)}, expected {PATTERN_DESCRIPTIONS[PYTHON_REFERENCE]}")
     return code
 
 
@@ -47,14 +47,14 @@ def _validate_constants(constants: dict[str, str]) -> dict[str, str]:
     for key in constants:
         if not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_-]*", key):
             raise ValueError(f"seen the key {key!r}, expected letters, digits, underscores and hyphens")
-        if key.lower().replace("-", "_") in (*VALUES, "values"):
+        if key.lower().replace("-", "_") in (*HOOK_INPUTS, "values"):
             raise ValueError(f"{key} is provided by the run; choose another name")
     return constants
 
 
 def _validate_input_name(name: str) -> str:
-    if name not in VALUES:
-        hint = did_you_mean(name, list(VALUES)) or f", expected one of {', '.join(VALUES)}"
+    if name not in HOOK_INPUTS:
+        hint = did_you_mean(name, list(HOOK_INPUTS)) or f", expected one of {', '.join(HOOK_INPUTS)}"
         raise ValueError(f"{name} is not a value of the run{hint}")
     return name
 
@@ -71,7 +71,7 @@ def _validate_timeout(text: str) -> str:
     return text
 
 
-class HookEnv(Part):
+class HookEnv(ConfigSection):
     """An environment variable of a hook's container."""
 
     name: Annotated[str, Field(pattern=NOT_BLANK)]
@@ -88,7 +88,7 @@ class HookEnv(Part):
         return self
 
 
-class HookContainer(Part):
+class HookContainer(ConfigSection):
     """A container that runs as a hook."""
 
     image: Annotated[str, Field(pattern=NOT_BLANK)]
@@ -101,7 +101,7 @@ class HookContainer(Part):
     """Additional environment variables for the hook's container."""
 
 
-class TemplateRef(Part):
+class TemplateRef(ConfigSection):
     """A reference to a template in a separately installed WorkflowTemplate, to run as a hook."""
 
     name: ObjectName
@@ -112,7 +112,7 @@ class TemplateRef(Part):
     """True if `name` refers to a ClusterWorkflowTemplate instead of a WorkflowTemplate."""
 
 
-class Hook(Part):
+class Hook(ConfigSection):
     """A step of your own in an enforced rollout: one entry under `hooks`, or an argument of `Site.with_hooks`.
 
     The keyword arguments are the keys of the config file in snake case, with `with_` for `with`. `python` also takes
@@ -126,7 +126,7 @@ class Hook(Part):
     If the config file uses one name for several hooks of the same phase, they must be defined identically.
     """
     python: Annotated[
-        Any, AfterValidator(_validate_python), WithJsonSchema({"type": "string", "pattern": LOCATION})
+        Any, AfterValidator(_validate_python), WithJsonSchema({"type": "string", "pattern": PYTHON_REFERENCE})
     ] = None
     """A hook written in Python, as `FILE:ATTRIBUTE` of a Hera `@script` function or template.
 
@@ -204,15 +204,15 @@ class Hook(Part):
         variables = [variable.name for variable in self.container.env] if self.container else []
         if self.workload_rules and "KUBECONFIG" in variables:
             raise ValueError("workloadRules provides KUBECONFIG; remove it from env")
-        if self.drill and any(key.lower().replace("-", "_") == DRY_RUN for key in self.with_):
-            raise ValueError(f"drill provides {DRY_RUN}; remove it from `with`")
+        if self.drill and any(key.lower().replace("-", "_") == DRY_RUN_INPUT for key in self.with_):
+            raise ValueError(f"drill provides {DRY_RUN_INPUT}; remove it from `with`")
         if self.drill and "ROLLOUT_DRY_RUN" in variables:
             raise ValueError("drill provides ROLLOUT_DRY_RUN; remove it from env")
 
     @property
     def values(self) -> tuple[str, ...]:
         """The names of the values that the hook may declare."""
-        return (*VALUES, DRY_RUN) if self.drill else tuple(VALUES)
+        return (*HOOK_INPUTS, DRY_RUN_INPUT) if self.drill else tuple(HOOK_INPUTS)
 
     @property
     def account(self) -> str:
@@ -223,7 +223,7 @@ class Hook(Part):
         return int(parse_duration(self.timeout).total_seconds())
 
 
-class Hooks(Part):
+class Hooks(ConfigSection):
     """Your own steps to run before or after a rollout, and before or after each machine.
 
     The hooks in each list run in order, except that those with `afterStorage` run last.

@@ -6,26 +6,26 @@ from typing import Annotated, Any
 import yaml
 from pydantic import Field
 
-from workflows.site.forms import BOOTLOADER, NOT_BLANK, Part
+from workflows.site.forms import BOOTLOADER, NOT_BLANK, ConfigSection
 
-Text = Annotated[str, Field(pattern=NOT_BLANK)]
+NonBlankText = Annotated[str, Field(pattern=NOT_BLANK)]
 
 
-class BoardOverlay(Part):
+class BoardOverlay(ConfigSection):
     """The overlay of a single-board computer."""
 
-    name: Text
+    name: NonBlankText
     """Name of the overlay, such as `rpi_generic`."""
-    image: Text
+    image: NonBlankText
     """Container image of the overlay, such as `ghcr.io/siderolabs/sbc-raspberrypi`."""
 
 
-class ImageFactory(Part):
+class ImageFactory(ConfigSection):
     """The Talos Image Factory schematic that machines install."""
 
-    extensions: tuple[Text, ...] = Field(default=(), strict=False)
+    extensions: tuple[NonBlankText, ...] = Field(default=(), strict=False)
     """Official system extensions, such as `siderolabs/nvme-cli`."""
-    extra_kernel_args: tuple[Text, ...] = Field(default=(), strict=False)
+    extra_kernel_args: tuple[NonBlankText, ...] = Field(default=(), strict=False)
     """Kernel arguments to build into the image."""
     overlay: BoardOverlay | None = None
     """Overlay for a single-board computer."""

@@ -8,11 +8,21 @@ from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
 from guards.shared.durations import parse_duration
 from guards.shared.naming import RUN_DEADLINE
-from workflows.site.forms import BUS_VERSION, DIGEST, DNS_LABEL, IMAGE, LABEL_VALUE, SIZE, TAG, Name, Part
+from workflows.site.forms import (
+    BUS_VERSION,
+    DIGEST,
+    DNS_LABEL,
+    IMAGE_REPOSITORY,
+    IMAGE_TAG,
+    LABEL_VALUE,
+    VOLUME_SIZE,
+    ConfigSection,
+    Name,
+)
 
-PLACEHOLDER = "registry.example.org/capi-rollout/guards"
+PLACEHOLDER_IMAGE = "registry.example.org/capi-rollout/guards"
 """The default name of the step image. Its domain is reserved (RFC 2606), so nobody can publish an image under it."""
-UNPUBLISHED = "ghcr.io/capi-rollout/guards"
+LEGACY_DEFAULT_IMAGE = "ghcr.io/capi-rollout/guards"
 """The default name of earlier releases, which anybody could register.
 
 Users' existing kustomizations match on this name to substitute their own image.
@@ -54,7 +64,7 @@ def _require_secret_name(value: object) -> object:
 PingSecret = Annotated[Name, BeforeValidator(_require_secret_name)]
 
 
-class Argo(Part):
+class Argo(ConfigSection):
     namespace: Name = "argo"
     """Namespace of the WorkflowTemplate and its runs. A namespaced controller must manage this namespace."""
     instance_id: Annotated[str, Field(pattern=LABEL_VALUE)] | None = Field(default=None, alias="instanceID")
@@ -67,12 +77,12 @@ class Argo(Part):
     """Store each run's report in Argo's artifact repository, which must be configured. See docs/compatibility.md."""
 
 
-class Image(Part):
+class Image(ConfigSection):
     """The container image that the Workflow's steps run: `name:tag`, with an optional `@digest`."""
 
-    name: Annotated[str, Field(pattern=IMAGE)] = PLACEHOLDER
+    name: Annotated[str, Field(pattern=IMAGE_REPOSITORY)] = PLACEHOLDER_IMAGE
     """Repository of the image, without a tag. The default is a placeholder that cannot be pulled."""
-    tag: Annotated[str, Field(pattern=TAG)]
+    tag: Annotated[str, Field(pattern=IMAGE_TAG)]
     """Image tag."""
     digest: Annotated[str, Field(pattern=DIGEST)] | None = None
     """Image digest (`sha256:...`), to pin the tag."""
@@ -88,21 +98,21 @@ class Image(Part):
     @property
     def placeholder_warning(self) -> str:
         """A warning if the image name is a placeholder; otherwise empty."""
-        if not is_placeholder(self.reference):
+        if not is_placeholder_image(self.reference):
             return ""
-        risk = "anybody could publish an image under it" if self.name == UNPUBLISHED else "it cannot be pulled"
+        risk = "anybody could publish an image under it" if self.name == LEGACY_DEFAULT_IMAGE else "it cannot be pulled"
         return f"image.name {self.name} is a placeholder: {risk}. Set your own (docs/install.md)."
 
 
-def is_placeholder(image: str) -> bool:
+def is_placeholder_image(image: str) -> bool:
     """Return whether an image is a placeholder: at registry.example.org, or the earlier default without a digest."""
     # With a digest, a stranger cannot substitute the image, and a real release may be published under that name.
     is_pinned = "@" in image
-    has_legacy_name = image.partition(":")[0] == UNPUBLISHED
+    has_legacy_name = image.partition(":")[0] == LEGACY_DEFAULT_IMAGE
     return (has_legacy_name and not is_pinned) or image.startswith("registry.example.org/")
 
 
-class Remediation(Part):
+class Remediation(ConfigSection):
     enabled: bool = False
     """Allow runs to reboot a stuck machine, and to delete it if it stays stuck."""
     talos_secret: Name = "capi-rollout-talos"  # noqa: S105 - the name of a Secret
@@ -111,21 +121,21 @@ class Remediation(Part):
     """
 
 
-class Hosts(Part):
+class Hosts(ConfigSection):
     reboot_freed: bool = False
     """Enforce mode, for Sidero Metal: reboot each freed host that has no BMC, so that Sidero **erases all its disks**.
     It implies `preconditions.hosts`, and needs the credential in `remediation.talosSecret`. See docs/hosts.md.
     """
 
 
-class JetStream(Part):
+class JetStream(ConfigSection):
     """A generated NATS JetStream EventBus."""
 
     version: Annotated[str, Field(pattern=BUS_VERSION)]
     """NATS version. It must be listed in the configuration of the Argo Events controller."""
     replicas: Annotated[int, Field(ge=1)] = 3
     """Number of NATS servers: 1, or at least 3."""
-    volume_size: Annotated[str, Field(pattern=SIZE)] | None = None
+    volume_size: Annotated[str, Field(pattern=VOLUME_SIZE)] | None = None
     """Size of each replica's volume, from the default StorageClass. If unset, a restart loses pending messages."""
     restricted: bool = False
     """Run NATS as user 65532, as Pod Security `restricted` requires. Its volumes must be new or support `fsGroup`,
@@ -139,7 +149,7 @@ class JetStream(Part):
         return self
 
 
-class EventBus(Part):
+class EventBus(ConfigSection):
     """An Argo Events EventBus."""
 
     name: Name = "default"
@@ -150,7 +160,7 @@ class EventBus(Part):
     """Generate a JetStream EventBus. Omit it to use an existing bus."""
 
 
-class Events(Part):
+class Events(ConfigSection):
     enabled: bool = True
     """Generate the EventSource and Sensor that start a run when a control plane changes."""
     event_bus: Annotated[

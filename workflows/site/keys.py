@@ -10,8 +10,8 @@ from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
 from guards.parameters import Notify
 from workflows.site.canary import Approval, Soak
 from workflows.site.checks import Checks
-from workflows.site.clusters import OF_RUNS, Cluster, Protect
-from workflows.site.forms import ENCRYPTED, LOCATION, USER_NAME, Part, Provider, ServiceAccount
+from workflows.site.clusters import RUN_PARAMETERS_SCHEMA, Cluster, Protect
+from workflows.site.forms import PYTHON_REFERENCE, SOPS_FILE_NAME, USER_NAME, ConfigSection, Provider, ServiceAccount
 from workflows.site.hooks import Hooks
 from workflows.site.installation import Argo, Backstop, Events, Hosts, Image, PingSecret, Remediation, SyncPeriod
 from workflows.site.notification import OptionalNotification
@@ -23,7 +23,7 @@ from workflows.site.volumes import VolumesList
 from workflows.site.windows import WindowText
 
 
-class SiteKeys(Part):
+class SiteKeys(ConfigSection):
     """The keys of a `Site`, and which of their values apply to a cluster."""
 
     argo: Argo = Argo()
@@ -71,7 +71,7 @@ class SiteKeys(Part):
     """Enforce mode: before its first permit, a run proves that its hooks can start, without calling them."""
     max_concurrent_clusters: Annotated[int, Field(ge=1)] | None = None
     """Enforce mode: how many clusters may roll out at once. No limit by default. See docs/scheduling.md#fleets."""
-    control_plane_provider: Provider = registry.DEFAULT
+    control_plane_provider: Provider = registry.DEFAULT_PROVIDER
     """The clusters' control-plane provider, or `other` to roll only workers. See docs/providers.md."""
     control_plane_service_account: ServiceAccount | None = None
     """Enforce mode: the ServiceAccount of the control-plane provider's controller, as `NAMESPACE/NAME`.
@@ -82,7 +82,7 @@ class SiteKeys(Part):
     """Enforce mode: the `--sync-period` that the Cluster API controllers run with, used to estimate how long they take
     to act on a permit. `init` detects it.
     """
-    parameters: RunValues = Field(default={}, json_schema_extra=OF_RUNS)
+    parameters: RunValues = Field(default={}, json_schema_extra=RUN_PARAMETERS_SCHEMA)
     """Default parameters for every run, including triggered runs."""
     pod_template: PodTemplate = PodTemplate()
     """Scheduling and resources of all step pods, including those of the backstop."""
@@ -115,13 +115,13 @@ class SiteKeys(Part):
     """ServiceAccounts to generate for your own Workflows: `submitter` for a `rollout()` step, and `guards` for a script
     that calls `guards`. See docs/python.md#serviceaccounts.
     """
-    customize: Annotated[str, Field(pattern=LOCATION)] | None = None
+    customize: Annotated[str, Field(pattern=PYTHON_REFERENCE)] | None = None
     """A Python function that changes the WorkflowTemplate before it is exported, as `FILE.py:NAME`, relative to this
     file. See docs/python.md#change-the-exported-template.
     """
     monitoring: bool = False
     """Generate Prometheus Operator alerts and a Grafana dashboard."""
-    secrets: tuple[Annotated[str, Field(pattern=ENCRYPTED)], ...] = Field(default=(), strict=False)
+    secrets: tuple[Annotated[str, Field(pattern=SOPS_FILE_NAME)], ...] = Field(default=(), strict=False)
     """SOPS-encrypted files next to the WorkflowTemplate. ksops decrypts them when Argo CD builds the overlay."""
 
     @property
@@ -180,7 +180,7 @@ class SiteKeys(Part):
 
     def adapter_of(self, cluster: Cluster) -> Adapter | None:
         """Return the adapter of a cluster's control-plane provider, or None if the provider is `other`."""
-        return registry.of_provider(self.provider_of(cluster))
+        return registry.adapter_for_provider(self.provider_of(cluster))
 
     def adapters_in(self, namespace: str) -> tuple[Adapter, ...]:
         """Return the distinct adapters of the clusters in this namespace."""

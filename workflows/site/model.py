@@ -12,28 +12,28 @@ from pydantic import Field, PrivateAttr, ValidationError, model_validator
 
 from guards.shared.canary import parse_canary
 from guards.shared.hooks import Phase
-from guards.shared.text import described
-from workflows.site.added_hooks import changes
-from workflows.site.check_levels import checks_of, require_valid_checks
-from workflows.site.check_mistakes import lost_negations
-from workflows.site.checks import FOR_EXPORT
-from workflows.site.cluster_parameters import asked_parameters, canary_of, own_parameters
+from guards.shared.text import short_repr
+from workflows.site.added_hooks import fields_with_added_hooks
+from workflows.site.check_levels import collect_cluster_checks, require_valid_checks
+from workflows.site.check_mistakes import find_lost_negations
+from workflows.site.checks import EXPORT_CONTEXT
+from workflows.site.cluster_parameters import cluster_canary_json, derive_cluster_parameters, explicit_parameters
 from workflows.site.clusters import Cluster
 from workflows.site.config_file import SiteError as SiteError
-from workflows.site.config_file import listed_errors, read_document
-from workflows.site.enforce_only import require_enforce
-from workflows.site.forms import FORMS, require_unique
-from workflows.site.hook_levels import HookFiles, as_hook, hooks_parameter, in_order, require_valid_hooks
+from workflows.site.config_file import format_errors, read_document
+from workflows.site.enforce_only import validate_enforce_only_keys
+from workflows.site.forms import PATTERN_DESCRIPTIONS, require_unique
+from workflows.site.hook_levels import HookFiles, as_hook, hooks_parameter, merge_phase_hooks, require_valid_hooks
 from workflows.site.hooks import Hook, Hooks
 from workflows.site.keys import SiteKeys
 from workflows.site.patch_source import PatchSource, PatchSources
 from workflows.site.pools import Defaults, Pool
-from workflows.site.providers import require_providers_fit, require_supported_image_factory
-from workflows.site.run_values import OF_THE_SITE
-from workflows.site.shorthand import written_out
-from workflows.site.storage_expansion import require_no_overlap, storage_hooks
+from workflows.site.providers import require_supported_image_factory, validate_provider_keys
+from workflows.site.run_values import CONFIGURABLE_PARAMETERS
+from workflows.site.shorthand import expand_shorthands
+from workflows.site.storage_expansion import require_disjoint_storage, storage_hooks
 from workflows.site.volume_levels import require_valid_volumes
-from workflows.yamls.mistakes import mistakes
+from workflows.yamls.mistakes import format_validation_errors
 
 
 class HeraTemplate(Protocol):
@@ -71,8 +71,8 @@ class Site(SiteKeys):
         require_unique("clusters", [f"{cluster.namespace}/{cluster.name}" for cluster in self.clusters])
         require_unique("overlays", [cluster.overlay for cluster in self.clusters if cluster.overlay])
         require_unique("secrets", self.secrets)
-        require_enforce(self)
-        require_no_overlap(self)
+        validate_enforce_only_keys(self)
+        require_disjoint_storage(self)
         require_valid_checks(self)
         require_valid_volumes(self)
         require_valid_hooks(self)
@@ -86,7 +86,7 @@ class Site(SiteKeys):
 
     @model_validator(mode="after")
     def _check_providers(self) -> "Site":
-        require_providers_fit(self)
+        validate_provider_keys(self)
         require_supported_image_factory(self)
         return self
 
@@ -129,15 +129,15 @@ class Site(SiteKeys):
         try:
             for entries in by_phase.values():
                 if not isinstance(entries, list | tuple):
-                    raise ValueError(f"seen {described(entries)}, expected a list of hooks")
+                    raise ValueError(f"seen {short_repr(entries)}, expected a list of hooks")
             if not isinstance(pool, str | None):
-                raise ValueError(f"pool is {described(pool)}, expected a name")
+                raise ValueError(f"pool is {short_repr(pool)}, expected a name")
 
             hooks = Hooks.model_validate(
                 {phase.value: tuple(map(as_hook, entries)) for phase, entries in by_phase.items()}
             )
-            site = self.model_copy(update=changes(self, hooks, cluster, pool))
-            require_enforce(site)
+            site = self.model_copy(update=fields_with_added_hooks(self, hooks, cluster, pool))
+            validate_enforce_only_keys(site)
             require_valid_hooks(site)
         except ValidationError as error:
             raise SiteError(f"with_hooks: {_format_validation_error(error)}") from error
@@ -151,7 +151,7 @@ class Site(SiteKeys):
         The storage steps follow every hook without `afterStorage`: they record the latest state, and discard nothing
         that such a hook may bring back.
         """
-        hooks = (*in_order(self, phase), *storage_hooks(self, phase))
+        hooks = (*merge_phase_hooks(self, phase), *storage_hooks(self, phase))
         return tuple(sorted(hooks, key=lambda hook: hook.after_storage))
 
     @property
@@ -191,7 +191,7 @@ class Site(SiteKeys):
         If remediation is enabled at the top level but the cluster's provider does not support it, `maxRemediations` is
         set to 0.
         """
-        return asked_parameters(self, cluster)
+        return explicit_parameters(self, cluster)
 
     def own_parameters(self, cluster: Cluster) -> dict[str, str]:
         """Return the run parameters that are specific to this cluster.
@@ -199,18 +199,18 @@ class Site(SiteKeys):
         `enforce` is set per cluster even if the config file sets it at the top level. As a global default it would also
         apply to clusters that are not in the config file, which have no gate.
         """
-        return own_parameters(self, cluster)
+        return derive_cluster_parameters(self, cluster)
 
     @property
     def has_checks(self) -> bool:
         """Whether a health check applies to any enforced cluster."""
-        return any(checks_of(self, cluster) for cluster in self.enforced)
+        return any(collect_cluster_checks(self, cluster) for cluster in self.enforced)
 
     @property
     def soaks(self) -> bool:
         """Whether a soak time applies to any enforced cluster."""
         for cluster in self.enforced:
-            if any(settings.soak for settings in parse_canary(canary_of(self, cluster)).values()):
+            if any(settings.soak for settings in parse_canary(cluster_canary_json(self, cluster)).values()):
                 return True
         return False
 
@@ -225,7 +225,7 @@ class Site(SiteKeys):
             windows = self.windows if cluster.windows is None else cluster.windows
             if windows or self.max_concurrent_clusters:
                 return True
-            for settings in parse_canary(canary_of(self, cluster)).values():
+            for settings in parse_canary(cluster_canary_json(self, cluster)).values():
                 if settings.after_first_machine or settings.before_workers:
                     return True
         return False
@@ -287,19 +287,21 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
 
     errors: list[str] = []
     sources = PatchSources()
-    root = written_out(read_document(path), path.parent, errors, sources)
+    root = expand_shorthands(read_document(path), path.parent, errors, sources)
     try:
-        site = SiteFile.model_validate(root.plain(), context=FOR_EXPORT if for_export else None)
+        site = SiteFile.model_validate(root.to_python(), context=EXPORT_CONTEXT if for_export else None)
     except ValidationError as error:
-        errors += mistakes(root, SiteFile, error, FORMS, dict.fromkeys(OF_THE_SITE, "parameters"))
+        errors += format_validation_errors(
+            root, SiteFile, error, PATTERN_DESCRIPTIONS, dict.fromkeys(CONFIGURABLE_PARAMETERS, "parameters")
+        )
 
-    negation_errors = list(lost_negations(root))
+    negation_errors = list(find_lost_negations(root))
     if errors:
-        raise SiteError(listed_errors(path, negation_errors + errors))
+        raise SiteError(format_errors(path, negation_errors + errors))
 
     # YAML drops an unquoted leading `!`, which inverts a check. That blocks only the export, so that commands such as
     # `status` keep working.
-    site._export_error = listed_errors(path, negation_errors) if negation_errors else ""
+    site._export_error = format_errors(path, negation_errors) if negation_errors else ""
     site._patch_sources = sources
     site._as_loaded = _LoadedValues(dict(site) | {"parameters": dict(site.parameters)})
     site._hook_files = HookFiles(path.absolute().parent)
@@ -309,19 +311,19 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
 def as_site(site: Site | str | os.PathLike[str]) -> Site:
     """Return the Site, loading it if it is given as a path. Raises SiteError."""
     if not isinstance(site, Site | str | os.PathLike):
-        cause = f"site is {described(site)}, expected a Site or the path of a config file"
+        cause = f"site is {short_repr(site)}, expected a Site or the path of a config file"
         if type(site).__name__ == "WorkflowTemplate":  # by name, because Hera takes a second to import
             cause += ". Next: to export a changed template, name a function under `customize` in the config file"
         raise SiteError(cause)
     return site if isinstance(site, Site) else load(site)
 
 
-def is_of_a_program(site: Site) -> bool:
+def is_changed_by_program(site: Site) -> bool:
     """Return whether a program has built or changed the config, so that no config file describes it."""
     return dict(site) != site._as_loaded.keys
 
 
-def exportable(site: Site | str | os.PathLike[str]) -> Site:
+def as_exportable_site(site: Site | str | os.PathLike[str]) -> Site:
     """Return the Site like `as_site`, but raise SiteError if YAML has dropped the leading `!` of a check."""
     site = as_site(site)
     if site._export_error:

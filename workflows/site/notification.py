@@ -4,11 +4,11 @@ from typing import Annotated
 
 from pydantic import BeforeValidator, Field
 
-from workflows.site.forms import NOTIFY, Name, Part
+from workflows.site.forms import NOTIFY_RECEIVER, ConfigSection, Name
 
 
-class Notification(Part):
-    receiver: Annotated[str, Field(pattern=NOTIFY)]
+class Notification(ConfigSection):
+    receiver: Annotated[str, Field(pattern=NOTIFY_RECEIVER)]
     """Where to send notifications: `ntfy`, `slack`, `discord`, `webhook`, `alertmanager` or `nobody`."""
     secret: Name = "capi-rollout-notify"  # noqa: S105 - the name of a Secret
     """Name of a Secret in `argo.namespace`.
@@ -22,7 +22,7 @@ def _absent_if_empty(value: object) -> object:
     return None if value in ({}, {"urlSecret": None}) else value
 
 
-class _Empty(Part):
+class _Empty(ConfigSection):
     """An empty mapping, equivalent to omitting `notify`."""
 
 

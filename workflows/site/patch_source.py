@@ -5,9 +5,9 @@ from pathlib import Path
 
 from workflows.yamls import plain as yamls
 from workflows.yamls.input_files import BOM, parse, read_text
-from workflows.yamls.located import Node, Place
+from workflows.yamls.located import Node, SourceLocation
 
-KEEP_BOM = "keepBom"
+KEEP_BOM_KEY = "keepBom"
 """The key beside `file` that keeps the file's byte order mark (BOM) in the patch, as earlier releases did."""
 
 
@@ -20,7 +20,7 @@ class PatchSource:
 
     The Talos providers compare it byte by byte, so any change replaces machines.
     """
-    place: Place
+    place: SourceLocation
     documents: tuple[Node, ...]
     serialized: bool = False
     """True if the user wrote the patch as a YAML mapping or list, so that `text` was generated from it."""
@@ -46,8 +46,8 @@ def read_patch(entry: Node, folder: Path) -> PatchSource:
     Raises NotYaml or OverLimit, and for a file also OSError or UnicodeDecodeError.
     """
     keys = entry.entries()
-    keep_bom = keys[KEEP_BOM].value if KEEP_BOM in keys else False
-    is_file_reference = keys.keys() - {KEEP_BOM} == {"file"} and isinstance(keep_bom, bool)
+    keep_bom = keys[KEEP_BOM_KEY].value if KEEP_BOM_KEY in keys else False
+    is_file_reference = keys.keys() - {KEEP_BOM_KEY} == {"file"} and isinstance(keep_bom, bool)
     if is_file_reference:
         path = folder / entry.text("file")
         content = read_text(path)
@@ -57,8 +57,8 @@ def read_patch(entry: Node, folder: Path) -> PatchSource:
 
     if isinstance(entry.value, str):
         # The text of a block scalar begins on the line after its `|`.
-        lines_before = entry.place.line if entry.block else entry.place.line - 1
+        lines_before = entry.place.line if entry.is_block else entry.place.line - 1
         documents = parse(entry.value, entry.place.path, lines_before)
         return PatchSource(entry.value, entry.place, tuple(documents))
 
-    return PatchSource(yamls.dump(entry.plain()), entry.place, (entry,), serialized=True)
+    return PatchSource(yamls.dump(entry.to_python()), entry.place, (entry,), serialized=True)

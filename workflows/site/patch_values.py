@@ -12,9 +12,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from workflows.yamls import plain as yamls
-from workflows.yamls.located import Node, Place
+from workflows.yamls.located import Node, SourceLocation
 
-NOT_TEXT = re.compile(
+NON_STRING_FIELDS = re.compile(
     r"permissions|mode|defaultMode|mtu|port|debug|persist|wipe|dhcp|ignore|rbac|stableHostname|insecureSkipVerify"
     r"|enabled|disabled|\w+Enabled|(allow|disable|rotate|skip)[A-Z]\w+"
 )
@@ -22,21 +22,23 @@ NOT_TEXT = re.compile(
 
 In these fields the spelling does not matter: `0o644` equals `420`.
 """
-TEXT_MAPS = re.compile(r"sysctls|sysfs|env|environment|params|\w*([Ll]abels|[Aa]nnotations|Taints|Args|Headers|Tags)")
+STRING_MAP_FIELDS = re.compile(
+    r"sysctls|sysfs|env|environment|params|\w*([Ll]abels|[Aa]nnotations|Taints|Args|Headers|Tags)"
+)
 """Matches the names of Talos config maps, such as `sysctls` or `nodeLabels`, whose values are all strings."""
 
 
 @dataclass(frozen=True, slots=True)
-class Respelled:
+class AlteredScalar:
     """An unquoted value whose spelling would change. `key` is its dotted path in the patch."""
 
-    place: Place
+    place: SourceLocation
     key: str
-    typed: str
+    original: str
     serialized: str
 
 
-def respelled(document: Node) -> Iterator[Respelled]:
+def find_altered_scalars(document: Node) -> Iterator[AlteredScalar]:
     """Yield the unquoted values of a patch that serializing would change, as it turns `off` into `false`."""
     if document.entries():
         yield from _find_altered_below(document, ())
@@ -50,20 +52,20 @@ def respelled(document: Node) -> Iterator[Respelled]:
             yield from _find_altered_below(value, keys)
 
 
-def _find_altered_below(node: Node, keys: tuple[str, ...]) -> Iterator[Respelled]:
+def _find_altered_below(node: Node, keys: tuple[str, ...]) -> Iterator[AlteredScalar]:
     for key, child in node.entries().items():
         yield from _find_altered_below(child, (*keys, key))
     for child in node.items():
         yield from _find_altered_below(child, keys)
 
-    if node.typed and not _is_non_string_field(keys):
+    if node.raw_text and not _is_non_string_field(keys):
         serialized = yamls.dump(node.value).splitlines()[0]
-        if serialized != node.typed:
-            yield Respelled(node.place, ".".join(keys), node.typed, serialized)
+        if serialized != node.raw_text:
+            yield AlteredScalar(node.place, ".".join(keys), node.raw_text, serialized)
 
 
 def _is_non_string_field(keys: tuple[str, ...]) -> bool:
     """Return whether Talos reads the field at this path as a boolean or a number."""
     key = keys[-1] if keys else ""
     parent = keys[-2] if len(keys) > 1 else ""
-    return bool(NOT_TEXT.fullmatch(key)) and not TEXT_MAPS.fullmatch(parent)
+    return bool(NON_STRING_FIELDS.fullmatch(key)) and not STRING_MAP_FIELDS.fullmatch(parent)

@@ -4,41 +4,41 @@ from typing import Annotated
 
 from pydantic import Field
 
-from workflows.site.forms import EFFECT, OBJECT_NAME, OPERATOR, QUANTITY, Part
+from workflows.site.forms import OBJECT_NAME, QUANTITY, TAINT_EFFECT, TOLERATION_OPERATOR, ConfigSection
 
 Quantity = Annotated[str, Field(pattern=QUANTITY)]
 ObjectName = Annotated[str, Field(pattern=OBJECT_NAME)]
 
 
-class Requests(Part):
+class Requests(ConfigSection):
     cpu: Quantity = "50m"
     """CPU request."""
     memory: Quantity = "96Mi"
     """Memory request."""
 
 
-class Limits(Part):
+class Limits(ConfigSection):
     cpu: Quantity | None = None
     """CPU limit. Unset by default, because throttling slows the start of each step."""
     memory: Quantity = "256Mi"
     """Memory limit."""
 
 
-class Resources(Part):
+class Resources(ConfigSection):
     requests: Requests = Requests()
     """Resource requests."""
     limits: Limits = Limits()
     """Resource limits."""
 
 
-class Toleration(Part):
+class Toleration(ConfigSection):
     key: str | None = None
     """Taint key to tolerate."""
-    operator: Annotated[str, Field(pattern=OPERATOR)] = "Equal"
+    operator: Annotated[str, Field(pattern=TOLERATION_OPERATOR)] = "Equal"
     """How the toleration matches a taint: `Equal` compares its value, and `Exists` only its key."""
     value: str | None = None
     """Taint value to match with `Equal`."""
-    effect: Annotated[str, Field(pattern=EFFECT)] | None = None
+    effect: Annotated[str, Field(pattern=TAINT_EFFECT)] | None = None
     """The taint effect to tolerate: `NoSchedule`, `PreferNoSchedule` or `NoExecute`.
 
     If unset, every effect is tolerated.
@@ -47,12 +47,12 @@ class Toleration(Part):
     """Seconds that the pod stays on a node with a `NoExecute` taint."""
 
 
-class Secret(Part):
+class Secret(ConfigSection):
     name: ObjectName
     """Name of the Secret."""
 
 
-class PodTemplate(Part):
+class PodTemplate(ConfigSection):
     node_selector: dict[str, str] = Field(default={})
     """Node labels that the pods require."""
     tolerations: tuple[Toleration, ...] = Field(default=(), strict=False)

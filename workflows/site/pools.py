@@ -6,7 +6,7 @@ from pydantic import Field, WithJsonSchema
 
 from workflows.site.canary import PoolApproval, Soak
 from workflows.site.checks import Checks
-from workflows.site.forms import Name, Part, TalosVersion, Version
+from workflows.site.forms import ConfigSection, Name, TalosVersion, Version
 from workflows.site.hooks import Hooks
 from workflows.site.image_factory import ImageFactory
 
@@ -25,7 +25,7 @@ Patch = Annotated[
 """A Talos patch. It is always a string after loading, whatever its form in the config file."""
 
 
-class Defaults(Part):
+class Defaults(ConfigSection):
     """Default values for every pool."""
 
     version: Version | None = None
@@ -40,7 +40,7 @@ class Defaults(Part):
     """Image Factory schematic for pools without their own. Needs `controlPlaneProvider: talos-community`."""
 
 
-class Pool(Part):
+class Pool(ConfigSection):
     """The config of a control plane or one MachineDeployment.
 
     If the cluster has no `overlay` to generate manifests into, only `name` is required.

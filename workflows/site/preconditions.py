@@ -4,8 +4,8 @@ from typing import Annotated
 
 from pydantic import AfterValidator, Field, model_validator
 
-from guards.shared.preconditions import WORKLOADS, Probe, valid_waiver
-from workflows.site.forms import IMAGE, Name, Part
+from guards.shared.preconditions import WORKLOADS_ENTRY, Probe, validate_waiver
+from workflows.site.forms import IMAGE_REPOSITORY, ConfigSection, Name
 from workflows.site.installation import Image
 
 TALOSCTL_IMAGE = "ghcr.io/siderolabs/talosctl"
@@ -14,21 +14,21 @@ TALOSCTL_IMAGE = "ghcr.io/siderolabs/talosctl"
 class TalosctlImage(Image):
     """The official talosctl image, or a mirror of it."""
 
-    name: Annotated[str, Field(pattern=IMAGE)] = TALOSCTL_IMAGE
+    name: Annotated[str, Field(pattern=IMAGE_REPOSITORY)] = TALOSCTL_IMAGE
     """Repository of the image, without a tag."""
 
 
-class DisruptionBudgets(Part):
+class DisruptionBudgets(ConfigSection):
     secret: Name
     """Name of a Secret in `argo.namespace` whose key `<namespace>.<cluster>` holds a read-only kubeconfig, used to read
     the workload cluster's PodDisruptionBudgets.
     """
 
 
-class ClusterPreconditions(Part):
+class ClusterPreconditions(ConfigSection):
     """The precondition failures to ignore for one cluster."""
 
-    waive: tuple[Annotated[str, AfterValidator(valid_waiver)], ...] = Field(default=(), strict=False)
+    waive: tuple[Annotated[str, AfterValidator(validate_waiver)], ...] = Field(default=(), strict=False)
     """Preconditions to ignore: `RULE`, or `RULE/NAME` such as `host-power/server-3`. `*` matches any text."""
 
 
@@ -92,7 +92,7 @@ class Preconditions(ClusterPreconditions):
             Probe.IMAGES: self.images,
             f"{Probe.DISRUPTION_BUDGETS}={budgets and budgets.secret}": budgets,
             Probe.LOCAL_VOLUMES: self.local_volumes,
-            WORKLOADS: self.workloads,
+            WORKLOADS_ENTRY: self.workloads,
         }
         return ",".join(name for name, is_enabled in switches.items() if is_enabled)
 

@@ -7,7 +7,7 @@ from workflows.site.image_factory import sets_installer_image
 from workflows.site.keys import SiteKeys
 
 
-def require_providers_fit(site: SiteKeys) -> None:
+def validate_provider_keys(site: SiteKeys) -> None:
     """Raise ValueError for a key that a cluster's control-plane provider cannot use."""
     for cluster in site.clusters:
         _validate_cluster_keys(site, cluster)

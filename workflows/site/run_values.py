@@ -5,17 +5,19 @@ from typing import Annotated
 from pydantic import AfterValidator, BeforeValidator
 
 from guards.flags import BadInput, read_parameters
-from guards.parameters import ASKED, OF_ONE_RUN
+from guards.parameters import PER_RUN_PARAMETERS, USER_PARAMETER_SPECS
 from guards.shared.text import did_you_mean
 
-OF_THE_SITE = tuple(spec.name for spec in ASKED if spec.name not in OF_ONE_RUN)
+CONFIGURABLE_PARAMETERS = tuple(spec.name for spec in USER_PARAMETER_SPECS if spec.name not in PER_RUN_PARAMETERS)
 """Names of the run parameters that the config file may set."""
 
 
 def _validate_parameters(parameters: dict[str, str]) -> dict[str, str]:
     for name in parameters:
-        if name not in OF_THE_SITE:
-            hint = did_you_mean(name, OF_THE_SITE) or f", expected one of {', '.join(OF_THE_SITE)}"
+        if name not in CONFIGURABLE_PARAMETERS:
+            hint = (
+                did_you_mean(name, CONFIGURABLE_PARAMETERS) or f", expected one of {', '.join(CONFIGURABLE_PARAMETERS)}"
+            )
             raise ValueError(f"{name}: not a configurable run parameter{hint}")
 
     # The steps' parser validates the values. It requires a cluster name, so it gets a dummy.

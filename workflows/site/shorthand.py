@@ -4,17 +4,17 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from guards.judge.talos.patches import faults
+from guards.judge.talos.patches import find_patch_faults
 from workflows.site.patch_source import PatchSource, PatchSources, read_patch
 from workflows.yamls.input_files import OverLimit
-from workflows.yamls.located import Node, Place
-from workflows.yamls.reading import NotYaml
+from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.reading import InvalidYaml
 
-POOLS = (("controlPlane",), ("workers", "*"))
-PATCHES = "strategicPatches"
+POOL_PATHS = (("controlPlane",), ("workers", "*"))
+PATCHES_KEY = "strategicPatches"
 
 
-def written_out(root: Node, folder: Path, mistakes: list[str], sources: PatchSources | None = None) -> Node:
+def expand_shorthands(root: Node, folder: Path, mistakes: list[str], sources: PatchSources | None = None) -> Node:
     """Return the config file's YAML with its `defaults` applied to every pool, and every Talos patch converted to text.
 
     Patch files are looked up relative to `folder`. Each invalid patch is reported once in `mistakes`. The patches in
@@ -30,7 +30,7 @@ def written_out(root: Node, folder: Path, mistakes: list[str], sources: PatchSou
         return reader.expand_patches(pool, by_pool.setdefault(key, []))
 
     def expand_cluster(cluster: Node) -> Node:
-        for path in POOLS:
+        for path in POOL_PATHS:
             cluster = _apply_at(cluster, path, partial(expand_pool, cluster))
         return cluster
 
@@ -46,9 +46,9 @@ def _with_defaults(pool: Node, defaults: dict[str, Node]) -> Node:
     if not isinstance(pool.value, dict):
         return pool
     values = pool.value
-    patches = values.get(PATCHES)
-    if patches and PATCHES in defaults and isinstance(patches.value, list):
-        values = values | {PATCHES: Node(defaults[PATCHES].items() + patches.items(), patches.place)}
+    patches = values.get(PATCHES_KEY)
+    if patches and PATCHES_KEY in defaults and isinstance(patches.value, list):
+        values = values | {PATCHES_KEY: Node(defaults[PATCHES_KEY].items() + patches.items(), patches.place)}
     return Node(defaults | values, pool.place)
 
 
@@ -88,15 +88,15 @@ class _PatchReader:
 
         # YAML reads `1.10` as a number. With its original text, the error says that the leading v is missing.
         for name in ("version", "talosVersion"):
-            pool = _apply_at(pool, (name,), lambda node: Node(node.typed, node.place) if node.typed else node)
-        return _apply_at(pool, (PATCHES, "*"), to_text_node)
+            pool = _apply_at(pool, (name,), lambda node: Node(node.raw_text, node.place) if node.raw_text else node)
+        return _apply_at(pool, (PATCHES_KEY, "*"), to_text_node)
 
     def _read_and_validate(self, entry: Node, talos_version: str) -> PatchSource:
         """Read a patch and report its mistakes. An unreadable patch is returned as an empty one."""
         source = PatchSource("", entry.place, ())
         try:
             source = read_patch(entry, self._folder)
-        except NotYaml as error:
+        except InvalidYaml as error:
             self._report(error.place, f"the patch is not YAML: {error}")
         except OverLimit as error:
             self._report(error.place, f"the patch is {error}")
@@ -108,11 +108,11 @@ class _PatchReader:
                 self._report(entry.place, "the patch is empty")
 
         for document in source.documents:
-            for node, fault in faults(document, talos_version):
+            for node, fault in find_patch_faults(document, talos_version):
                 self._report(node.place, fault)
         return source
 
-    def _report(self, place: Place, text: str) -> None:
+    def _report(self, place: SourceLocation, text: str) -> None:
         line = f"{place.path}:{place.line}: {text}"
         if line not in self._mistakes:
             self._mistakes.append(line)

@@ -7,8 +7,16 @@ from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
 from guards.library.arguments import Unchecked
 from guards.shared.durations import parse_duration
-from guards.shared.storage import NAMESPACES, Disks, Entry, StorageKind
-from workflows.site.forms import DISKS, FORMS, STORAGE_KIND, Duration, Name, Part, empty_if_blank
+from guards.shared.storage import DEFAULT_NAMESPACES, Disks, Entry, StorageKind
+from workflows.site.forms import (
+    DISKS_PATTERN,
+    PATTERN_DESCRIPTIONS,
+    STORAGE_KIND,
+    ConfigSection,
+    Duration,
+    Name,
+    empty_if_blank,
+)
 
 if TYPE_CHECKING:
     _KindName = Literal["rook", "longhorn", "cloudnativepg", "linstor"] | Unchecked
@@ -23,7 +31,7 @@ def _validate_grace(text: str) -> str:
     return text
 
 
-class Storage(Part):
+class Storage(ConfigSection):
     """A storage system of a workload cluster. It brings its checks, steps, waivers and permissions.
 
     In Python, list it in a `Site`'s `storage`: `Storage(kind="rook", disks="wiped")`.
@@ -35,7 +43,7 @@ class Storage(Part):
     Support for Longhorn is not tested with attached volumes or a rebuild. Support for LINSTOR only reads, and is not
     tested against a real LINSTOR.
     """
-    disks: Annotated[_DisksName, Field(pattern=DISKS)]
+    disks: Annotated[_DisksName, Field(pattern=DISKS_PATTERN)]
     """What a replacement does to the data disks. With `wiped`, the dead copies are discarded so that they are rebuilt.
     With `kept`, nothing is destroyed, and the rollout waits for them to return.
     """
@@ -54,13 +62,15 @@ class Storage(Part):
         if isinstance(entry, dict) and "kind" not in entry and entry.keys() & {"driver", "storageClass"}:
             raise ValueError("a line with driver or storageClass belongs under volumes (docs/storage.md)")
         if isinstance(entry, dict) and "disks" not in entry:
-            raise ValueError(f"disks is missing and has no default; expected {FORMS[DISKS]} (docs/storage.md)")
+            raise ValueError(
+                f"disks is missing and has no default; expected {PATTERN_DESCRIPTIONS[DISKS_PATTERN]} (docs/storage.md)"
+            )
         return entry
 
     def spec(self) -> Entry:
         kind = StorageKind(self.kind)
         seconds = int(parse_duration(self.grace).total_seconds())
-        return Entry(kind, Disks(self.disks), self.namespace or NAMESPACES[kind], seconds)
+        return Entry(kind, Disks(self.disks), self.namespace or DEFAULT_NAMESPACES[kind], seconds)
 
 
 def _reject_duplicates(entries: tuple[Storage, ...]) -> tuple[Storage, ...]:

@@ -8,10 +8,10 @@ profiles into the same objects that the user's own checks and hooks become.
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from guards.shared.check_specs import MISSING_VOLUME, Check, LinstorCheck
+from guards.shared.check_specs import MISSING_VOLUME_PREFIX, Check, LinstorCheck
 from guards.shared.hooks import Phase
 from guards.shared.storage import Entry, StorageKind
-from guards.storage.profile import TIME_TO_END, patience, profile_of
+from guards.storage.profile import HOOK_MARGIN_SECONDS, profile_of, retry_timeout_seconds
 from workflows.site.clusters import Cluster
 from workflows.site.hooks import Hook, HookContainer
 from workflows.site.keys import SiteKeys
@@ -27,7 +27,7 @@ class StorageHook(Hook):
     """Whether, in at least one cluster, this step only reads while the step of another phase modifies the system."""
 
 
-def entries_of(site: SiteKeys, cluster: Cluster) -> tuple[Entry, ...]:
+def cluster_storage_entries(site: SiteKeys, cluster: Cluster) -> tuple[Entry, ...]:
     """Return a cluster's storage systems: the top-level ones, replaced or extended by its own. Empty in watch mode."""
     if not site.enforces(cluster):
         return ()
@@ -36,10 +36,10 @@ def entries_of(site: SiteKeys, cluster: Cluster) -> tuple[Entry, ...]:
     return tuple(by_name.values())
 
 
-def require_no_overlap(site: SiteKeys) -> None:
+def require_disjoint_storage(site: SiteKeys) -> None:
     """Raise ValueError if two entries of a cluster cover the same data: they could disagree about its disks."""
     for cluster in site.clusters:
-        entries = entries_of(site, cluster)
+        entries = cluster_storage_entries(site, cluster)
         cluster_wide_kinds = {entry.kind for entry in entries if not entry.namespace}
         for entry in entries:
             if entry.namespace and entry.kind in cluster_wide_kinds:
@@ -49,7 +49,7 @@ def require_no_overlap(site: SiteKeys) -> None:
                 )
 
 
-def checks_in(entry: Entry) -> tuple[Check, ...]:
+def storage_entry_checks(entry: Entry) -> tuple[Check, ...]:
     """Return an entry's checks, named ENTRY/CHECK. A user's check cannot have a slash, so the names never clash."""
     return tuple(replace(check, name=f"{entry.name}/{check.name}") for check in profile_of(entry).checks)
 
@@ -58,8 +58,8 @@ def storage_checks(site: SiteKeys, cluster: Cluster) -> tuple[Check, ...]:
     """Return the health checks of all of a cluster's storage systems."""
     waivers = (*site.preconditions.waive, *cluster.preconditions.waive)
     checks: list[Check] = []
-    for entry in entries_of(site, cluster):
-        checks += (_with_waivers(check, waivers) for check in checks_in(entry))
+    for entry in cluster_storage_entries(site, cluster):
+        checks += (_with_waivers(check, waivers) for check in storage_entry_checks(entry))
     return tuple(checks)
 
 
@@ -67,21 +67,23 @@ def _with_waivers(check: Check, waivers: Iterable[str]) -> Check:
     """Tell a LINSTOR check which missing volumes the user has waived. Other checks are returned unchanged."""
     if not isinstance(check.source, LinstorCheck):
         return check
-    patterns = [waiver.removeprefix(MISSING_VOLUME) for waiver in waivers if waiver.startswith(MISSING_VOLUME)]
+    patterns = [
+        waiver.removeprefix(MISSING_VOLUME_PREFIX) for waiver in waivers if waiver.startswith(MISSING_VOLUME_PREFIX)
+    ]
     return replace(check, source=replace(check.source, may_be_missing=",".join(patterns)))
 
 
 def storage_waivers(site: SiteKeys, cluster: Cluster) -> tuple[str, ...]:
     """Return the waivers of preconditions that a cluster's storage systems need."""
     waivers: list[str] = []
-    for entry in entries_of(site, cluster):
+    for entry in cluster_storage_entries(site, cluster):
         waivers += profile_of(entry).waivers
     return tuple(waivers)
 
 
-def storage_steps(site: SiteKeys, cluster: Cluster, phase: Phase) -> list[str]:
+def storage_step_names(site: SiteKeys, cluster: Cluster, phase: Phase) -> list[str]:
     """Return the names of a cluster's storage steps in one phase."""
-    return [entry.name for entry in entries_of(site, cluster) if phase in profile_of(entry).steps]
+    return [entry.name for entry in cluster_storage_entries(site, cluster) if phase in profile_of(entry).steps]
 
 
 def storage_hooks(site: SiteKeys, phase: Phase) -> Iterator[StorageHook]:
@@ -91,7 +93,7 @@ def storage_hooks(site: SiteKeys, phase: Phase) -> Iterator[StorageHook]:
     """
     all_entries: list[Entry] = []
     for cluster in site.clusters:
-        all_entries += entries_of(site, cluster)
+        all_entries += cluster_storage_entries(site, cluster)
 
     by_name: dict[str, set[Entry]] = {}
     for entry in dict.fromkeys(all_entries):
@@ -100,7 +102,7 @@ def storage_hooks(site: SiteKeys, phase: Phase) -> Iterator[StorageHook]:
 
     for name, entries in by_name.items():
         profiles = list(map(profile_of, entries))
-        timeout_seconds = max(patience(entry, phase) for entry in entries) + TIME_TO_END
+        timeout_seconds = max(retry_timeout_seconds(entry, phase) for entry in entries) + HOOK_MARGIN_SECONDS
         yield StorageHook(
             name=name,
             container=HookContainer(image=site.image.reference),

@@ -8,9 +8,9 @@ the RolloutPermit's metadata, where the admission policies read them.
 from guards.flags import read_parameters
 from guards.parameters import Scope
 from guards.shared.canary import parse_canary, pool_key
-from guards.shared.hooks import Phase, hooks_of, parse_hooks
+from guards.shared.hooks import Phase, parse_hooks, select_hook_names
 from guards.shared.strict import HeldPools
-from workflows.site.check_levels import checks_of
+from workflows.site.check_levels import collect_cluster_checks
 from workflows.site.clusters import Cluster
 from workflows.site.model import Site
 
@@ -24,7 +24,7 @@ def held_pools(site: Site, cluster: Cluster) -> HeldPools:
         return HeldPools()
 
     parameters = site.own_parameters(cluster)
-    pools_with_checks = {check.pool for check in checks_of(site, cluster)}
+    pools_with_checks = {check.pool for check in collect_cluster_checks(site, cluster)}
     canary = parse_canary(parameters.get("canary", ""))
 
     def has_safeguard(key: str) -> bool:
@@ -44,21 +44,21 @@ def held_pools(site: Site, cluster: Cluster) -> HeldPools:
     return HeldPools(tuple(name for name in is_held if is_held[name]))
 
 
-def budget(site: Site, cluster: Cluster) -> int:
+def unavailability_budget(site: Site, cluster: Cluster) -> int:
     """Return the cluster's `maxConcurrentUnavailable`."""
     configured = site.parameters | cluster.parameters
     arguments = {key: value for key, value in configured.items() if key == "maxConcurrentUnavailable"}
     return read_parameters({"clusterName": cluster.name} | arguments).max_concurrent_unavailable
 
 
-def step(site: Site, cluster: Cluster) -> int:
+def max_scale_down_step(site: Site, cluster: Cluster) -> int:
     """Return how many machines one held scale-down may remove: the budget, or one if any pool has machine hooks."""
     parameters = site.own_parameters(cluster)
     has_machine_hooks = any(_has_machine_hooks(parameters, key) for key in parse_hooks(parameters.get("hooks", "")))
-    return 1 if has_machine_hooks else budget(site, cluster)
+    return 1 if has_machine_hooks else unavailability_budget(site, cluster)
 
 
 def _has_machine_hooks(parameters: dict[str, str], key: str) -> bool:
     """Return whether the pool with this key has a `beforeMachine` or an `afterMachine` hook."""
     hooks = parameters.get("hooks", "")
-    return any(hooks_of(hooks, phase, [key]) for phase in (Phase.BEFORE_MACHINE, Phase.AFTER_MACHINE))
+    return any(select_hook_names(hooks, phase, [key]) for phase in (Phase.BEFORE_MACHINE, Phase.AFTER_MACHINE))

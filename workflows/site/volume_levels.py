@@ -6,12 +6,12 @@ check that fails until the data has all its copies.
 """
 
 from guards.shared.text import did_you_mean
-from guards.shared.volumes import Declaration
+from guards.shared.volumes import VolumeDeclaration
 from workflows.site.clusters import Cluster
 from workflows.site.keys import SiteKeys
 
 
-def declarations_of(site: SiteKeys, cluster: Cluster) -> tuple[Declaration, ...]:
+def volume_declarations(site: SiteKeys, cluster: Cluster) -> tuple[VolumeDeclaration, ...]:
     """Return a cluster's declarations: the top-level ones, replaced or extended by its own."""
     by_selector = {(entry.driver, entry.storage_class): entry.spec() for entry in (*site.volumes, *cluster.volumes)}
     return tuple(by_selector.values())
@@ -25,7 +25,7 @@ def require_valid_volumes(site: SiteKeys) -> None:
     """
     for cluster in site.enforced:
         check_names = [check.name for check in (*site.checks, *cluster.checks)]
-        for declaration in declarations_of(site, cluster):
+        for declaration in volume_declarations(site, cluster):
             if not site.preconditions.local_volumes:
                 raise ValueError("volumes: runs read no volumes without preconditions.allVolumes: true; add that key")
             if declaration.check and declaration.check not in check_names:

@@ -4,11 +4,11 @@ from typing import Annotated, Any
 
 from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
-from guards.shared.volumes import Data, Declaration
-from workflows.site.forms import DRIVER, STORAGE_CLASS, VOLUME_DATA, Name, Part, empty_if_blank
+from guards.shared.volumes import Data, VolumeDeclaration
+from workflows.site.forms import DRIVER, STORAGE_CLASS, VOLUME_DATA, ConfigSection, Name, empty_if_blank
 
 
-class Volumes(Part):
+class Volumes(ConfigSection):
     """What protects the volumes of a driver or StorageClass that no `storage` entry covers."""
 
     driver: Annotated[str, Field(pattern=DRIVER)] | None = None
@@ -35,8 +35,8 @@ class Volumes(Part):
             raise ValueError("expected exactly one of data: external, data: disposable and check: NAME")
         return self
 
-    def spec(self) -> Declaration:
-        return Declaration(self.driver, self.storage_class, Data(self.data) if self.data else None, self.check)
+    def spec(self) -> VolumeDeclaration:
+        return VolumeDeclaration(self.driver, self.storage_class, Data(self.data) if self.data else None, self.check)
 
 
 def _reject_duplicates(entries: tuple[Volumes, ...]) -> tuple[Volumes, ...]:

@@ -6,8 +6,8 @@ from typing import Annotated
 
 from pydantic import AfterValidator, Field
 
-from guards.shared.workload_access import Grant
-from workflows.site.forms import OBJECT_NAME, RESOURCE, Name, Part
+from guards.shared.workload_access import AccessRule
+from workflows.site.forms import OBJECT_NAME, RESOURCE_NAME, ConfigSection, Name
 
 _OWN_KUBECONFIG = "If the hook needs that, mount a kubeconfig of your own"
 _CREDENTIAL_RESOURCE = re.compile(r"secrets?|token(s|requests?|reviews?)?")
@@ -28,10 +28,10 @@ def _validate_group(text: str) -> str:
 
 def _validate_resource(text: str) -> str:
     parts = _reject_wildcard(text).split("/")
-    names = [part.lower().partition(".")[0] for part in parts]  # `RESOURCE.GROUP` counts as RESOURCE
+    names = [part.lower().partition(".")[0] for part in parts]  # `RESOURCE_NAME.GROUP` counts as RESOURCE_NAME
     if any(_CREDENTIAL_RESOURCE.fullmatch(name) for name in names):
         raise ValueError(f"{text} is refused: Secrets and tokens give the rights of other accounts. {_OWN_KUBECONFIG}")
-    if len(parts) > 2 or not all(re.fullmatch(RESOURCE, part) for part in parts):
+    if len(parts) > 2 or not all(re.fullmatch(RESOURCE_NAME, part) for part in parts):
         raise ValueError(f"seen {text!r}, expected a resource like pods or deployments/scale")
     return text
 
@@ -59,7 +59,7 @@ def _reject_empty(values: tuple[str, ...]) -> tuple[str, ...]:
 _NOT_EMPTY = Field(strict=False), AfterValidator(_reject_empty)
 
 
-class WorkloadRule(Part):
+class WorkloadRule(ConfigSection):
     """An RBAC rule in the workload cluster. Wildcards, Secrets, tokens, `bind`, `escalate` and `impersonate` are
     refused.
     """
@@ -75,6 +75,6 @@ class WorkloadRule(Part):
     namespace: Name | None = None
     """The only namespace that the rule applies to. If omitted, it applies to the whole cluster."""
 
-    def grants(self) -> Iterator[Grant]:
+    def grants(self) -> Iterator[AccessRule]:
         for group in self.api_groups:
-            yield Grant(group, self.resources, self.verbs, self.namespace or "", self.resource_names)
+            yield AccessRule(group, self.resources, self.verbs, self.namespace or "", self.resource_names)

@@ -1,30 +1,30 @@
 """`stop --after-machine`: have a run finish the current machine, and take no other.
 
-The request is an annotation on the run's Workflow. If no run has begun, as after a plain `stop`, a new run is started
+The request is an annotation on the run's Workflow. If no run has begun, as after a plain `stop_run`, a new run is started
 with the annotation already set. The image of an earlier release would ignore the annotation and replace every machine,
 so the command refuses unless the Lease shows that the image supports it.
 """
 
-from guards.core.request_record import fingerprint, is_of_run
+from guards.core.request_record import fingerprint, is_request_of_run
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
-from guards.kube.argo.triggered import run_workflow
-from guards.kube.fields import label, mapping
+from guards.kube.argo.triggered import build_run_workflow
+from guards.kube.fields import get_dict, get_label
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Scope
 from guards.shared.naming import INSTANCE_LABEL, STOP_AFTER_MACHINE, SUBMITTED_BY, WORKFLOW_TEMPLATE
-from workflows.live.edit import edit
+from workflows.live.edit import update_with_retry
 from workflows.live.gate import is_gated
-from workflows.live.next_run import runs_command, unacknowledged
+from workflows.live.next_run import cli_command, unacknowledged_failures
 from workflows.live.run import Run
 from workflows.live.situation import Situation
-from workflows.live.stopped import finishing_prefix, knows_stops, to_finish
-from workflows.status.stop import after_stop, end_queued, record_stop, stop
+from workflows.live.stopped import finishable_replacements, finishing_run_prefix, supports_stop_after_machine
+from workflows.status.stop import advice_after_stop, record_stop, stop_queued_runs, stop_run
 from workflows.terminal.person import whoami
-from workflows.terminal.problem import Problem
+from workflows.terminal.problem import CommandError
 
 
-def needs_a_run(situation: Situation) -> bool:
+def may_have_machine_to_finish(situation: Situation) -> bool:
     """Return whether a replacement may be in progress. If none is, a plain stop has the same effect.
 
     Raises Problem if the gate is not in effect, or if the runs or the Lease could not be read.
@@ -33,11 +33,11 @@ def needs_a_run(situation: Situation) -> bool:
         raise _refusal_error(
             situation, "the gate is not in effect, so only `brake` can keep Cluster API from the next machine"
         )
-    if situation.unread:
-        raise _refusal_error(situation, f"could not read {situation.unread[0]}")
+    if situation.read_errors:
+        raise _refusal_error(situation, f"could not read {situation.read_errors[0]}")
     run = _find_finishing_run(situation)
     # A run that waits for the fleet's slot has no pod, and would notice the request only at its turn.
-    return bool(to_finish(situation)) or (run is not None and not run.in_queue)
+    return bool(finishable_replacements(situation)) or (run is not None and not run.queued_since)
 
 
 def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list[str]:
@@ -50,27 +50,27 @@ def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list
         raise _refusal_error(
             situation, "the last run has recorded no request, so its image may be too old, and take every machine"
         )
-    if run is None and (failures := unacknowledged(situation)):
+    if run is None and (failures := unacknowledged_failures(situation)):
         raise _refusal_error(situation, f"a new run would be refused, because {failures[0].text}")
 
     lines = [*record_stop(cluster, situation)]
-    automatic_runs = [queued for queued in situation.queued if queued.origin.is_automatic]
-    lines += end_queued(cluster, situation, automatic_runs)
-    if situation.live and situation.live is not run:
-        outcome = stop(cluster, situation.namespace, situation.live)
-        lines.append(f"{situation.live.name} {outcome}")
+    automatic_runs = [queued for queued in situation.queued_runs if queued.origin.is_automatic]
+    lines += stop_queued_runs(cluster, situation, automatic_runs)
+    if situation.active_run and situation.active_run is not run:
+        outcome = stop_run(cluster, situation.namespace, situation.active_run)
+        lines.append(f"{situation.active_run.name} {outcome}")
 
     if run:
-        edit(cluster, WORKFLOW, situation.namespace, run.name, _with_stop_request)
+        update_with_retry(cluster, WORKFLOW, situation.namespace, run.name, _with_stop_request)
         name = run.name
     else:
         name = _start_finishing_run(cluster, situation)
 
     lines += [
         f"{name} finishes the current machine, and takes no other. To follow it:",
-        f"  {runs_command('watch', situation)}",
+        f"  {cli_command('watch', situation)}",
     ]
-    return [*lines, *after_stop(situation)]
+    return [*lines, *advice_after_stop(situation)]
 
 
 def _find_finishing_run(situation: Situation) -> Run | None:
@@ -79,8 +79,10 @@ def _find_finishing_run(situation: Situation) -> Run | None:
     A run that has not begun has written nothing to the Lease, so its release is unknown. It is not chosen unless it
     already has the annotation.
     """
-    for run in filter(None, (situation.live, *situation.queued)):
-        has_begun = is_of_run(situation.record, run.uid) or situation.lease_state.progress_run == run.uid
+    for run in filter(None, (situation.active_run, *situation.queued_runs)):
+        has_begun = (
+            is_request_of_run(situation.request_record, run.uid) or situation.lease_state.progress_run == run.uid
+        )
         if (has_begun or run.stops_after_machine) and not run.shutdown:
             return run
     return None
@@ -89,14 +91,16 @@ def _find_finishing_run(situation: Situation) -> Run | None:
 def _can_stop_after_machine(situation: Situation, run: Run | None) -> bool:
     """Return whether the image of this run, or else of a new one, is known to obey the request."""
     if run is None:
-        return knows_stops(situation)
-    return run.stops_after_machine or is_of_run(situation.record, run.uid)
+        return supports_stop_after_machine(situation)
+    return run.stops_after_machine or is_request_of_run(situation.request_record, run.uid)
 
 
-def _refusal_error(situation: Situation, reason: str) -> Problem:
+def _refusal_error(situation: Situation, reason: str) -> CommandError:
     cluster = situation.poll.snapshot.cluster.name
-    command = runs_command("stop" if situation.live and not situation.live.shutdown else "explain", situation)
-    return Problem(
+    command = cli_command(
+        "stop" if situation.active_run and not situation.active_run.shutdown else "explain", situation
+    )
+    return CommandError(
         Exit.REFUSED, f"{cluster} cannot stop after a machine: {reason}. Nothing was changed. Next: {command}"
     )
 
@@ -107,7 +111,7 @@ def _with_stop_request(workflow: Object) -> Object:
     A suspended Workflow starts no hook, so it could not finish the machine. Removing the field grants no approval.
     """
     metadata = workflow["metadata"]
-    annotations = mapping(workflow, "metadata", "annotations") | {STOP_AFTER_MACHINE: metadata["name"]}
+    annotations = get_dict(workflow, "metadata", "annotations") | {STOP_AFTER_MACHINE: metadata["name"]}
     spec = {key: value for key, value in workflow["spec"].items() if key != "suspend"}
     return workflow | {"metadata": metadata | {"annotations": annotations}, "spec": spec}
 
@@ -115,9 +119,9 @@ def _with_stop_request(workflow: Object) -> Object:
 def _start_finishing_run(cluster: ManagementCluster, situation: Situation) -> str:
     """Start a run that only finishes the current machine, and return its name."""
     snapshot = situation.poll.snapshot
-    request = situation.record.request
+    request = situation.request_record.request
     # The name is not left to the API server, because the annotation must hold it from the start.
-    name = finishing_prefix(situation) + fingerprint(snapshot.cluster.uid, str(snapshot.server_time))
+    name = finishing_run_prefix(situation) + fingerprint(snapshot.cluster.uid, str(snapshot.server_time))
     arguments = {
         **(request.submission.arguments if request else {}),
         "clusterName": snapshot.cluster.name,
@@ -126,7 +130,7 @@ def _start_finishing_run(cluster: ManagementCluster, situation: Situation) -> st
     }
 
     template = cluster.get(WORKFLOW_TEMPLATE_KIND, situation.namespace, WORKFLOW_TEMPLATE)
-    workflow = run_workflow({"name": name}, situation.namespace, arguments, label(template, INSTANCE_LABEL))
+    workflow = build_run_workflow({"name": name}, situation.namespace, arguments, get_label(template, INSTANCE_LABEL))
     workflow["metadata"]["annotations"][SUBMITTED_BY] = whoami()
     cluster.create(WORKFLOW, situation.namespace, _with_stop_request(workflow))
     return name

@@ -8,14 +8,14 @@ from typing import Any, TypeVar
 from guards.kube.access import WORKFLOW, Kind
 from guards.kube.errors import KubeError
 from guards.kube.ports import ManagementCluster, Object
-from guards.shared.naming import CLUSTER_LABEL, MARK
+from guards.shared.naming import CLUSTER_LABEL, KEY_PREFIX
 
 T = TypeVar("T")
 
-_CLUSTER_LABELS = (CLUSTER_LABEL, f"{MARK}cluster")
+_CLUSTER_LABELS = (CLUSTER_LABEL, f"{KEY_PREFIX}cluster")
 
 
-class Batch:
+class BatchingClient:
     """A ManagementCluster wrapper that caches responses, so that several clusters can be read with shared requests.
 
     `clusters` holds their (namespace, name) pairs. The cache is never refreshed, so poll each cluster only once.

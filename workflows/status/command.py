@@ -7,15 +7,25 @@ import typer
 
 from guards.exits import Exit
 from guards.kube.access import CLUSTER
-from workflows.live.reader import OF_A_RUN, reader
-from workflows.status.watching import followed
-from workflows.terminal.console import Output, Problem, Stream, console, emit, left_alone, reported, say, say_ending
-from workflows.terminal.layout import columns, wrapped
+from workflows.live.reader import RUN_ONLY_PARAMETERS, create_reader
+from workflows.status.watching import watch_run
+from workflows.terminal.console import (
+    CommandError,
+    OutputFormat,
+    StreamFormat,
+    create_console,
+    detach_on_interrupt,
+    exit_with_run_result,
+    handle_command_errors,
+    print_message,
+    print_output,
+)
+from workflows.terminal.layout import terminal_width, wrap_text
 from workflows.terminal.options import (
-    Which,
+    ClusterOptions,
     parameter_flags,
 )
-from workflows.terminal.program import as_typed
+from workflows.terminal.program import with_invoked_name
 
 STATUS_EXAMPLES = """\b
 examples:
@@ -49,7 +59,7 @@ examples:
 """
 
 
-class Form(StrEnum):
+class StatusFormat(StrEnum):
     TABLE = "table"
     WIDE = "wide"
     JSON = "json"
@@ -57,54 +67,54 @@ class Form(StrEnum):
     NAME = "name"
 
 
-@reported
-@parameter_flags(without=OF_A_RUN)
+@handle_command_errors
+@parameter_flags(without=RUN_ONLY_PARAMETERS)
 def status(
-    which: Which,
+    which: ClusterOptions,
     every: Annotated[bool, typer.Option("--all", help="One row for each cluster of the config file.")] = False,
-    output: Annotated[Form, typer.Option("-o", "--output", help="Output format.")] = Form.TABLE,
+    output: Annotated[StatusFormat, typer.Option("-o", "--output", help="Output format.")] = StatusFormat.TABLE,
 ) -> None:
     """Show a rollout's progress: machines being replaced or blocked, the reason, the time left, and any problems."""
-    from workflows.live.document import document
-    from workflows.live.safeguards import unaccounted_volumes
-    from workflows.status.show import show
+    from workflows.live.document import build_status
+    from workflows.live.safeguards import unaccounted_volume_notices
+    from workflows.status.show import print_status
 
     if every:
-        return _status_of_all(which, Output.TABLE if output is Form.WIDE else Output(output))
-    target = which.target()
-    with which.connected() as client:
-        situation = reader(client, target).poll()
-        cluster_status = document(situation, unaccounted_volumes(client, situation))
+        return _status_of_all(which, OutputFormat.TABLE if output is StatusFormat.WIDE else OutputFormat(output))
+    target = which.resolve_target()
+    with which.connect() as client:
+        situation = create_reader(client, target).poll()
+        cluster_status = build_status(situation, unaccounted_volume_notices(client, situation))
 
-    if output in (Form.TABLE, Form.WIDE):
-        return show(cluster_status, console(), wide=output is Form.WIDE)
+    if output in (StatusFormat.TABLE, StatusFormat.WIDE):
+        return print_status(cluster_status, create_console(), wide=output is StatusFormat.WIDE)
     content = cluster_status.model_dump(mode="json", by_alias=True)
-    return emit(content, Output(output), table="", name=cluster_status.cluster)
+    return print_output(content, OutputFormat(output), table="", name=cluster_status.cluster)
 
 
-def _status_of_all(which: Which, output: Output) -> None:
+def _status_of_all(which: ClusterOptions, output: OutputFormat) -> None:
     """Print a row for each cluster of the config file, and then fail if any of them was unreadable."""
-    from workflows.status.fleet import lines, survey
+    from workflows.status.fleet import format_fleet_table, read_fleet
 
-    targets = which.targets()
-    with which.connected() as client:
+    targets = which.resolve_all_targets()
+    with which.connect() as client:
         client.served_version(CLUSTER)
-        rows = list(survey(client, client, targets))
+        rows = list(read_fleet(client, client, targets))
 
     names = "\n".join(f"{row.namespace}/{row.cluster}" for row in rows)
     document = {"clusters": [row.model_dump(mode="json", by_alias=True) for row in rows]}
-    emit(document, output, table="\n".join(lines(rows, columns())), name=names)
+    print_output(document, output, table="\n".join(format_fleet_table(rows, terminal_width())), name=names)
 
     if failed := [row for row in rows if row.exit]:
         status_command = f"capi-rollout status --cluster {failed[0].namespace}/{failed[0].cluster}"
         cause = f"{len(failed)} of {len(rows)} clusters are unreadable"
-        raise Problem(Exit(failed[0].exit), f"{cause}. Next: {status_command}")
+        raise CommandError(Exit(failed[0].exit), f"{cause}. Next: {status_command}")
 
 
-@reported
-@parameter_flags(without=OF_A_RUN)
+@handle_command_errors
+@parameter_flags(without=RUN_ONLY_PARAMETERS)
 def watch(
-    which: Which,
+    which: ClusterOptions,
     arm_brake: Annotated[
         bool,
         typer.Option(
@@ -113,86 +123,90 @@ def watch(
         ),
     ] = False,
     output: Annotated[
-        Stream,
+        StreamFormat,
         typer.Option(
             "-o",
             "--output",
             help="Output format. json prints one line per change, and so does wide without a terminal.",
         ),
-    ] = Stream.TABLE,
+    ] = StreamFormat.TABLE,
 ) -> None:
     """Follow the active run until it finishes, and exit with its code. If there is none, wait for the next."""
-    from workflows.pause.armed import armed
+    from workflows.pause.armed import make_auto_brake
 
-    target = which.target()
-    with which.connected() as client, left_alone():
-        auto_brake = armed(client, _report_pause) if arm_brake else None
-        result, lines = followed(client, reader(client, target), console(), on_poll=auto_brake, form=output)
-    say_ending(result, lines)
+    target = which.resolve_target()
+    with which.connect() as client, detach_on_interrupt():
+        auto_brake = make_auto_brake(client, _report_pause) if arm_brake else None
+        result, lines = watch_run(
+            client, create_reader(client, target), create_console(), on_poll=auto_brake, form=output
+        )
+    exit_with_run_result(result, lines)
 
 
-@reported
-@parameter_flags(without=OF_A_RUN)
+@handle_command_errors
+@parameter_flags(without=RUN_ONLY_PARAMETERS)
 def explain(
-    which: Which,
-    output: Annotated[Stream, typer.Option("-o", "--output", help="Output format.")] = Stream.TABLE,
+    which: ClusterOptions,
+    output: Annotated[StreamFormat, typer.Option("-o", "--output", help="Output format.")] = StreamFormat.TABLE,
 ) -> None:
     """Explain why a rollout is held or stalled, and print the commands to run next."""
     from workflows.live.hook_log import hook_log
     from workflows.live.last_failure import last_failure
-    from workflows.live.mutex import holder_without_a_run
-    from workflows.live.safeguards import holding_volumes
-    from workflows.live.storage import missing_copies
-    from workflows.status.explain import advice, rendered
+    from workflows.live.mutex import read_mutex_notices
+    from workflows.live.safeguards import blocking_volume_notices
+    from workflows.live.storage import missing_copy_notices
+    from workflows.status.explain import build_advice, render_advice
 
-    target = which.target()
-    with which.connected() as client:
-        situation = reader(client, target).poll()
+    target = which.resolve_target()
+    with which.connect() as client:
+        situation = create_reader(client, target).poll()
         log = hook_log(client, situation.namespace, situation.run) if last_failure(situation) else None
-        blocker_notices = (*holder_without_a_run(client, situation), *holding_volumes(client, situation))
-        diagnosis = advice(situation, tuple(missing_copies(client, situation)), blocker_notices, log)
+        blocker_notices = (*read_mutex_notices(client, situation), *blocking_volume_notices(client, situation))
+        diagnosis = build_advice(situation, tuple(missing_copy_notices(client, situation)), blocker_notices, log)
 
-    if output is Stream.JSON:
-        emit(diagnosis.model_dump(mode="json", by_alias=True), Output.JSON, table="", name="")
+    if output is StreamFormat.JSON:
+        print_output(diagnosis.model_dump(mode="json", by_alias=True), OutputFormat.JSON, table="", name="")
         return
 
-    explanation = rendered(diagnosis)
+    explanation = render_advice(diagnosis)
     for line in explanation.text.splitlines():
         if not line or line.strip() in explanation.commands:  # a wrapped command could not be copied
-            typer.echo(as_typed(line))
+            typer.echo(with_invoked_name(line))
         else:
-            typer.echo("\n".join(wrapped(as_typed(line), columns(), " " * 4)))
+            typer.echo("\n".join(wrap_text(with_invoked_name(line), terminal_width(), " " * 4)))
 
 
-@reported
-@parameter_flags(without=OF_A_RUN)
+@handle_command_errors
+@parameter_flags(without=RUN_ONLY_PARAMETERS)
 def runs(
-    which: Which,
-    output: Annotated[Output, typer.Option("-o", "--output", help="Output format.")] = Output.TABLE,
+    which: ClusterOptions,
+    output: Annotated[OutputFormat, typer.Option("-o", "--output", help="Output format.")] = OutputFormat.TABLE,
 ) -> None:
     """List a cluster's runs, newest first, with their initiator, duration and result."""
-    from workflows.status.runs import remembered, rows, runs_of
+    from workflows.status.runs import describe_stored_outcome, format_runs_table, list_runs
 
-    target = which.target()
-    with which.connected() as client:
-        statuses = runs_of(client, target.namespace, target.parameters)
+    target = which.resolve_target()
+    with which.connect() as client:
+        statuses = list_runs(client, target.namespace, target.parameters)
         now = client.now() + client.server_ahead()
         last_outcome = ""
         if not statuses:
-            cluster_reader = reader(client, target)
-            lease_state, holder = cluster_reader.lease()
-            last_outcome = remembered(lease_state, record=cluster_reader.ended_record(lease_state, holder))
+            cluster_reader = create_reader(client, target)
+            lease_state, holder = cluster_reader.read_lease()
+            last_outcome = describe_stored_outcome(
+                lease_state, record=cluster_reader.request_record_with_ending(lease_state, holder)
+            )
 
-    no_runs_lines = ["no runs found; Argo deletes them after a week", *wrapped(last_outcome, columns())]
-    table = "\n".join(rows(statuses, now, columns()) if statuses else no_runs_lines)
+    no_runs_lines = ["no runs found; Argo deletes them after a week", *wrap_text(last_outcome, terminal_width())]
+    table = "\n".join(format_runs_table(statuses, now, terminal_width()) if statuses else no_runs_lines)
     documents = [run.model_dump(mode="json", by_alias=True) for run in statuses]
-    emit(documents, output, table=table, name="\n".join(run.name for run in statuses))
+    print_output(documents, output, table=table, name="\n".join(run.name for run in statuses))
 
 
-@reported
-@parameter_flags(without=OF_A_RUN)
+@handle_command_errors
+@parameter_flags(without=RUN_ONLY_PARAMETERS)
 def stop(
-    which: Which,
+    which: ClusterOptions,
     after_machine: Annotated[
         bool,
         typer.Option("--after-machine", help="Finish the current machine, and take no other. Also works after a stop."),
@@ -203,20 +217,20 @@ def stop(
     In enforce mode the rollout stays held until you submit a run or change the control plane. In watch mode Cluster API
     keeps replacing machines.
     """
-    from workflows.status.after_machine import needs_a_run, stop_after_machine
-    from workflows.status.stop import no_active_run, stop_now
+    from workflows.status.after_machine import may_have_machine_to_finish, stop_after_machine
+    from workflows.status.stop import no_active_run_error, stop_now
 
-    target = which.target()
-    with which.connected() as client:
-        situation = reader(client, target).poll()
-        finishes_machine = after_machine and needs_a_run(situation)
+    target = which.resolve_target()
+    with which.connect() as client:
+        situation = create_reader(client, target).poll()
+        finishes_machine = after_machine and may_have_machine_to_finish(situation)
         lines = stop_after_machine(client, situation) if finishes_machine else stop_now(client, situation)
 
     for line in lines:
-        typer.echo(as_typed(line))
-    if situation.live is None and not finishes_machine:
-        raise no_active_run(situation)
+        typer.echo(with_invoked_name(line))
+    if situation.active_run is None and not finishes_machine:
+        raise no_active_run_error(situation)
 
 
 def _report_pause(message: str) -> None:
-    say(f"brake: {message}")
+    print_message(f"brake: {message}")

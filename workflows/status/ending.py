@@ -2,31 +2,31 @@
 
 from dataclasses import replace
 
-from guards.core.rollout.rules.pause_commands import pausing
-from guards.core.verdict import Result, remedies_in
+from guards.core.rollout.rules.pause_commands import pause_remedy
+from guards.core.verdict import Result, collect_remedies
 from guards.shared import sentences
 from guards.shared.remedies import Purpose, Risk
-from guards.shared.text import clauses, printable
-from workflows.live.hook_log import HookLog, log_lines
-from workflows.status.explain import OTHERWISE, remedy_lines, revert_lines, section
+from guards.shared.text import printable, split_clauses
+from workflows.live.hook_log import HookLog, format_hook_log
+from workflows.status.explain import OTHERWISE_HEADING, format_section, remedy_lines, revert_lines
 
 MAX_LINE_LENGTH = 2_000
 """The most characters of one line about a cause."""
 
 
-def ending(result: Result, log: HookLog | None, explain_command: str) -> list[str]:
+def format_ending(result: Result, log: HookLog | None, explain_command: str) -> list[str]:
     """Return the first cause, the hook's log, the remedies that lose nothing, and the other causes.
 
     The remedies that can lose something are left to `explain_command`, which checks whether they still apply.
     The exception is one that finishes a revert.
     """
     headline, *details = _cause_lines(result)
-    remedies = remedies_in(result.findings)
+    remedies = collect_remedies(result.findings)
     safe_remedies = [remedy for remedy in remedies if remedy.loss is Risk.NOTHING]
 
     if result.commands:  # these pause the rollout, which is more urgent than any other remedy
         revert_remedies = []
-        advice = list(remedy_lines([pausing(result.commands), *safe_remedies]))
+        advice = list(remedy_lines([pause_remedy(result.commands), *safe_remedies]))
     else:
         revert_remedies = [remedy for remedy in remedies if remedy.finishes_a_revert]
         advice = list(remedy_lines(safe_remedies))
@@ -36,10 +36,10 @@ def ending(result: Result, log: HookLog | None, explain_command: str) -> list[st
         advice.append(f"  - For remedies that skip a safeguard or can lose data: {explain_command}")
     return [
         ": ".join(filter(None, (f"exit {int(result.exit)}", result.label, headline))),
-        *log_lines(log),
+        *format_hook_log(log),
         *revert_lines(revert_remedies),
-        *section(OTHERWISE if revert_remedies else "What to do:", advice),
-        *section("Details:", (f"  - {detail}" for detail in details)),
+        *format_section(OTHERWISE_HEADING if revert_remedies else "What to do:", advice),
+        *format_section("Details:", (f"  - {detail}" for detail in details)),
     ]
 
 
@@ -47,6 +47,6 @@ def _cause_lines(result: Result) -> list[str]:
     """Return each distinct clause of the findings. The first of a finding cites its rule."""
     lines = []
     for finding in result.findings:
-        first, *rest = clauses(finding.text) or [""]
-        lines += [sentences.cited(replace(finding, text=first)), *rest]
+        first, *rest = split_clauses(finding.text) or [""]
+        lines += [sentences.format_with_rule(replace(finding, text=first)), *rest]
     return [printable(line, MAX_LINE_LENGTH) for line in dict.fromkeys(lines)]

@@ -1,6 +1,6 @@
 """The text of `explain`: the worst problem in one sentence, what to do, what not to do, and the details.
 
-`advice` merges the notices of `status` into one document, and `rendered` lays that out as text. Remedies are grouped by
+`build_advice` merges the notices of `status` into one document, and `render_advice` lays that out as text. Remedies are grouped by
 what they can lose, from nothing to etcd's quorum. Only a remedy that finishes a revert, by replacing a machine that
 still has the reverted spec, comes before the harmless ones.
 """
@@ -10,26 +10,26 @@ from itertools import takewhile
 from typing import NamedTuple
 
 from guards.shared import sentences
-from guards.shared.remedies import Purpose, Remedy, Risk, by_loss
-from guards.shared.text import clauses, printable
+from guards.shared.remedies import Purpose, Remedy, Risk, sort_by_risk
+from guards.shared.text import printable, split_clauses
 from workflows.live.base_document import Document
-from workflows.live.hook_log import HookLog, log_lines
+from workflows.live.hook_log import HookLog, format_hook_log
 from workflows.live.insight import Insight, Level, Remedies
-from workflows.live.insights import insights
+from workflows.live.insights import collect_notices
 from workflows.live.situation import Situation
-from workflows.status.rollout_state import activity, facts, machine_lines, to_look_at
+from workflows.status.rollout_state import describe_rollout, inspection_remedies, machine_lines, progress_lines
 
-HEADLINE = 110
+MAX_HEADLINE_LENGTH = 110
 """The maximum number of characters in the first line."""
-LINE = 200
+MAX_DETAIL_LENGTH = 200
 """The maximum number of characters in a line of details. `status` shows whole messages."""
-INDENT = "      "
+COMMAND_INDENT = "      "
 """The indentation of a command."""
 _RULE_TAG_WIDTH = 25
 """The characters that a line of details keeps free for a rule's ID, such as ` [budget]`."""
 _UNREACHABLE_RULE = "G4"
 """The ID of the rule about a workload cluster that Cluster API cannot reach."""
-OTHERWISE = "Otherwise:"
+OTHERWISE_HEADING = "Otherwise:"
 """The heading of the remedies that lose nothing, if they follow one that finishes a revert."""
 _HEADING_BY_RISK = {
     Risk.NOTHING: "What to do:",
@@ -59,7 +59,7 @@ class Explanation(NamedTuple):
     """The commands in `text`, in order."""
 
 
-def advice(
+def build_advice(
     situation: Situation, storage: Sequence[Insight] = (), holders: Sequence[Insight] = (), log: HookLog | None = None
 ) -> Advice:
     """Return the worst problem, what to do, what to avoid, and the details.
@@ -68,10 +68,10 @@ def advice(
     copies of data. `holders` has those about a mutex or a volume for which a new run would wait. `log` is the log of
     the hook at which the last run failed.
     """
-    notices = [*insights(situation), *holders]
+    notices = [*collect_notices(situation), *holders]
     problems = _errors_and_warnings(notices)
     quorum_errors = [problem for problem in problems if problem.rule == "quorum" and problem.level is Level.ERROR]
-    headline = _headline(problems[0]) if problems else activity(situation, tuple(notices))
+    headline = _headline(problems[0]) if problems else describe_rollout(situation, tuple(notices))
 
     # Without quorum, any other remedy could destroy an etcd member. Only those that stop further removals are kept.
     if quorum_errors:
@@ -86,7 +86,7 @@ def advice(
     details = []
     for notice in (*storage, *notices):
         details += _details_of(notice)
-    details += [*machine_lines(situation), *facts(situation)]
+    details += [*machine_lines(situation), *progress_lines(situation)]
 
     missing_copies = _errors_and_warnings(storage)
     # Missing copies of data outrank every other problem, whose headline then becomes a detail.
@@ -121,7 +121,7 @@ def _usual_remedies(situation: Situation, notices: Sequence[Insight]) -> list[Re
     """Return the notices' remedies, except running `explain` itself. Add something to inspect if they have nothing."""
     remedies = [remedy for remedy in _remedies_of(notices) if remedy.purpose is not Purpose.EXPLAIN]
     if not any(remedy.purpose is Purpose.INSPECT for remedy in remedies):
-        remedies += to_look_at(situation, _errors_and_warnings(notices))
+        remedies += inspection_remedies(situation, _errors_and_warnings(notices))
     return remedies
 
 
@@ -129,23 +129,25 @@ def _without_headline(details: Iterable[str], headline: str) -> list[str]:
     return [line for line in details if _normalize(line) != _normalize(headline)]
 
 
-def explanation(situation: Situation) -> Explanation:
-    return rendered(advice(situation))
+def explain_situation(situation: Situation) -> Explanation:
+    return render_advice(build_advice(situation))
 
 
-def rendered(document: Advice) -> Explanation:
+def render_advice(document: Advice) -> Explanation:
     """Lay the advice out as text, with one section for each level of risk."""
-    lines = [document.headline, *log_lines(document.hook_log)]
+    lines = [document.headline, *format_hook_log(document.hook_log)]
     revert_remedies = list(takewhile(lambda remedy: remedy.finishes_a_revert, document.remedies))
     other_remedies = document.remedies[len(revert_remedies) :]
     lines += revert_lines(revert_remedies)
 
-    titles = _HEADING_BY_RISK | {Risk.NOTHING: OTHERWISE} if revert_remedies else _HEADING_BY_RISK
+    titles = _HEADING_BY_RISK | {Risk.NOTHING: OTHERWISE_HEADING} if revert_remedies else _HEADING_BY_RISK
     for risk, title in titles.items():
-        lines += section(title, remedy_lines([remedy for remedy in other_remedies if remedy.loss is risk]))
+        lines += format_section(title, remedy_lines([remedy for remedy in other_remedies if remedy.loss is risk]))
         if risk is Risk.NOTHING:
-            lines += section("What not to do:", (f"  - {line}" for line in document.avoid))
-    lines += section("Details:", (f"  - {printable(line.rstrip('.'), LINE)}" for line in document.details))
+            lines += format_section("What not to do:", (f"  - {line}" for line in document.avoid))
+    lines += format_section(
+        "Details:", (f"  - {printable(line.rstrip('.'), MAX_DETAIL_LENGTH)}" for line in document.details)
+    )
 
     commands: list[str] = []
     for remedy in document.remedies:
@@ -157,27 +159,27 @@ def revert_lines(retries: Iterable[Remedy]) -> list[str]:
     """Return the remedies that finish a revert, each below a heading that says what it can lose."""
     lines = []
     for retry in retries:
-        lines += section(f"{sentences.finishing(retry).capitalize()}:", remedy_lines([retry]))
+        lines += format_section(f"{sentences.revert_introduction(retry).capitalize()}:", remedy_lines([retry]))
     return lines
 
 
 def _headline(worst: Insight) -> str:
     """Return as much of the first clause of the notice's headline as fits."""
-    text = printable(clauses(worst.headline or worst.what)[0], 1_000)
-    while len(text) > HEADLINE:
+    text = printable(split_clauses(worst.headline or worst.what)[0], 1_000)
+    while len(text) > MAX_HEADLINE_LENGTH:
         end = max(text.rfind(": "), text.rfind(" ("), text.rfind(", "))
         if end <= 0:
             break
         text = text[:end]
         if text.count("(") > text.count(")"):
             text = text[: text.rindex("(")].rstrip()
-    return printable(text, HEADLINE)
+    return printable(text, MAX_HEADLINE_LENGTH)
 
 
 def _deduplicate_remedies(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
     """Return the remedies by loss, without those that repeat an earlier one in other words or with other flags."""
     distinct: dict[object, Remedy] = {}
-    for remedy in by_loss(remedies):
+    for remedy in sort_by_risk(remedies):
         has_a_run = any(earlier.only_starts_a_run and not earlier.finishes_a_revert for earlier in distinct.values())
         if remedy.purpose is Purpose.RERUN and has_a_run:
             continue
@@ -193,7 +195,7 @@ def remedy_lines(remedies: Sequence[Remedy]) -> Iterator[str]:
     for position, remedy in enumerate(remedies):
         bullet = "  - "
         prefix = "then " if position > 0 and remedy.purpose is Purpose.RERUN else ""
-        for text, commands in sentences.instructions(remedy):
+        for text, commands in sentences.group_instructions(remedy):
             yield from _instruction_lines(bullet, prefix + text, commands)
             bullet = "    "
             prefix = ""
@@ -208,13 +210,13 @@ def _instruction_lines(bullet: str, text: str, commands: Sequence[str]) -> Itera
     for line in rest:
         yield f"    {line}"
     for command in commands:
-        yield INDENT + printable(command, sentences.UNLIMITED)
+        yield COMMAND_INDENT + printable(command, sentences.UNLIMITED)
 
 
 def _break_at_commas(text: str) -> Iterator[str]:
     """Yield the text in lines of at most LINE characters, as far as it has commas to break after."""
-    while len(text) > LINE and ", " in text[:LINE]:
-        end = text.rindex(", ", 0, LINE) + 1
+    while len(text) > MAX_DETAIL_LENGTH and ", " in text[:MAX_DETAIL_LENGTH]:
+        end = text.rindex(", ", 0, MAX_DETAIL_LENGTH) + 1
         yield text[:end]
         text = text[end + 1 :]
     yield text
@@ -222,15 +224,15 @@ def _break_at_commas(text: str) -> Iterator[str]:
 
 def _details_of(insight: Insight) -> list[str]:
     """Return a notice's clauses, the first with the rule's ID, and its impact unless it has advice of its own."""
-    lines = list(clauses(insight.what) if insight.details is None else insight.details)
+    lines = list(split_clauses(insight.what) if insight.details is None else insight.details)
     if lines and insight.rule and not any(line.endswith(f"[{insight.rule}]") for line in lines):
-        lines[0] = f"{printable(lines[0].rstrip('.'), LINE - _RULE_TAG_WIDTH)} [{insight.rule}]"
+        lines[0] = f"{printable(lines[0].rstrip('.'), MAX_DETAIL_LENGTH - _RULE_TAG_WIDTH)} [{insight.rule}]"
     if not insight.remedies and insight.details is None:
-        lines += clauses(insight.impact)
+        lines += split_clauses(insight.impact)
     return lines
 
 
-def section(title: str, lines: Iterable[str]) -> list[str]:
+def format_section(title: str, lines: Iterable[str]) -> list[str]:
     """Return the lines below a blank line and a title, or nothing if there are no lines."""
     body = list(lines)
     return ["", title, *body] if body else []

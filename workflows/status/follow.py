@@ -6,24 +6,24 @@ from datetime import timedelta
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.stops import deleted
+from guards.kube.argo.stops import deleted_run_result
 from guards.kube.errors import NotFound
-from guards.runner.follower import unknown
+from guards.runner.follower import unknown_outcome
 from guards.shared.durations import format_duration
 from guards.shared.text import printable
-from workflows.live.document import Status, document
+from workflows.live.document import Status, build_status
 from workflows.live.gate_status import ReplacementStatus
-from workflows.live.polling import Reader
+from workflows.live.polling import SituationReader
 from workflows.live.progress import Phase
-from workflows.live.screen import activity
+from workflows.live.screen import describe_activity
 from workflows.live.situation import Situation
 
-PERIOD = timedelta(seconds=10)
+MAX_POLL_INTERVAL = timedelta(seconds=10)
 """Longest time between two polls. A watch event triggers one earlier."""
 
 
-def follow(
-    reader: Reader,
+def follow_run(
+    reader: SituationReader,
     show: Callable[[Status], None],
     timeout: timedelta | None = None,
     on_poll: Callable[[Situation], None] | None = None,
@@ -40,41 +40,45 @@ def follow(
         try:
             situation = reader.poll()
         except NotFound as error:
-            return deleted(reader.namespace, reader.name) if _is_workflow_deleted(reader) else unknown(str(error))
+            return (
+                deleted_run_result(reader.namespace, reader.run_name)
+                if _is_workflow_deleted(reader)
+                else unknown_outcome(str(error))
+            )
 
-        show(document(situation))
+        show(build_status(situation))
         if on_poll:
             on_poll(situation)
-        if situation.run and situation.run.result and reader.name:
+        if situation.run and situation.run.result and reader.run_name:
             return situation.run.result
 
         # Stay with the first active run, so that a queued one does not take its place.
-        reader.name = situation.live.name if situation.live else ""
-        if idle and not situation.live:
+        reader.run_name = situation.active_run.name if situation.active_run else ""
+        if idle and not situation.active_run:
             idle()
             idle = None
 
-        pause = PERIOD
+        pause = MAX_POLL_INTERVAL
         if timeout is not None:
             time_remaining = started_at + timeout - reader.poller.clock.now()
             if time_remaining <= timedelta(0):
                 limit = format_duration(timeout or time_remaining)
                 return Result(Exit.CLI_TIMEOUT, f"not finished within {limit}; the run continues")
-            pause = min(PERIOD, time_remaining)
+            pause = min(MAX_POLL_INTERVAL, time_remaining)
         reader.poller.wait(pause)
 
 
-def _is_workflow_deleted(reader: Reader) -> bool:
+def _is_workflow_deleted(reader: SituationReader) -> bool:
     """Return whether it is the followed Workflow that is missing, and not the Cluster."""
     try:
-        if reader.name:
-            reader.cluster.get(WORKFLOW, reader.namespace, reader.name)
+        if reader.run_name:
+            reader.cluster.get(WORKFLOW, reader.namespace, reader.run_name)
     except NotFound:
         return True
     return False
 
 
-def changes(before: Status | None, current: Status) -> Iterator[str]:
+def describe_changes(before: Status | None, current: Status) -> Iterator[str]:
     """Yield one line for each change since the previous poll.
 
     At the first poll, yield everything except up-to-date machines.
@@ -121,7 +125,7 @@ def _subject_states(status: Status) -> Iterator[tuple[str, str]]:
     """Yield a subject and its state for everything whose changes are printed."""
     if status.run:
         run = status.run
-        step = activity(run) if run.suspended_for else run.step
+        step = describe_activity(run) if run.suspended_for else run.step
         phase = "Stopped" if run.is_stopped else run.phase
         yield run.name, " ".join(filter(None, (phase, step, run.sentence)))
     for machine in status.machines:

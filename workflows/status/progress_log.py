@@ -13,14 +13,14 @@ from guards.shared.resources import MACHINES
 from guards.shared.text import printable
 from workflows.live.document import Status
 from workflows.live.insight import Insight, Level
-from workflows.live.progress import AT_REST, Delay, Phase
-from workflows.live.unsupervised import ENDING
+from workflows.live.progress import STEADY_PHASES, Delay, Phase
+from workflows.live.unsupervised import RUN_ENDING_KEY
 
-GRACE = timedelta(seconds=30)
+NOTICE_GRACE = timedelta(seconds=30)
 """How long a notice must last before it is printed. A run resolves most sooner, or fails and reports them itself."""
-LONG_DRAIN = timedelta(seconds=60)
+DRAIN_GRACE = timedelta(seconds=60)
 """How long a drain must last before its cause is printed. A pod has 30 s to terminate by default."""
-LONG_ENDING = timedelta(minutes=5)
+ENDING_GRACE = timedelta(minutes=5)
 """The grace once a step has failed. Argo still runs the exit handler, and the run's result then has the cause."""
 _ROUTINE_RULES = ("next", "order", "budget", "replacement", "version-skew")
 """The rules that hold machines in every healthy rollout, simply because they are replaced one after another."""
@@ -28,7 +28,7 @@ _STARTUP_PHASES = (Phase.INSTALLING, Phase.BOOTING, Phase.NOT_READY, Phase.SETTL
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class LogEntry:
     """One line of the log, and the commands to print below it."""
 
     text: str
@@ -39,7 +39,7 @@ class Entry:
 class _DelayedEntry:
     """A notice or a drain, whose `entry` is printed once it has lasted for `grace`."""
 
-    entry: Entry
+    entry: LogEntry
     grace: timedelta
     is_timed: bool = True
     """Whether its grace period is running. That of a mere note is not, while a machine is being replaced anyway."""
@@ -58,7 +58,7 @@ class ProgressLog:
     _printed_last_seen_at: dict[object, datetime] = field(default_factory=dict)
     """When each wait that has been printed was last seen."""
 
-    def entries(self, status: Status) -> list[Entry]:
+    def new_entries(self, status: Status) -> list[LogEntry]:
         """Return what is new in this status."""
         previous = self._phases
         self._phases = {machine.name: machine.phase for machine in status.machines}
@@ -73,7 +73,7 @@ class ProgressLog:
             entries += self._lasting_waits(status)
         return entries
 
-    def _run_start(self, status: Status) -> Iterator[Entry]:
+    def _run_start(self, status: Status) -> Iterator[LogEntry]:
         """Yield one entry when a new run is first seen, with the number of outdated machines in each pool."""
         run = status.run
         if run is None or run.exit is not None or run.name == self._run_name:
@@ -81,9 +81,9 @@ class ProgressLog:
         self._run_name = run.name
         unfinished = [pool for pool in status.pools if pool.updated < pool.replicas]
         left = [f"{pool.replicas - pool.updated} in {pool.name}" for pool in unfinished]
-        yield Entry(f"{run.name}  outdated machines: {', '.join(left) or 'none'}")
+        yield LogEntry(f"{run.name}  outdated machines: {', '.join(left) or 'none'}")
 
-    def _arrivals(self, status: Status, previous: dict[str, Phase] | None) -> Iterator[Entry]:
+    def _arrivals(self, status: Status, previous: dict[str, Phase] | None) -> Iterator[LogEntry]:
         """Yield the machines that have become up to date. `previous` is None at the first poll."""
         for machine in status.machines:
             is_new = machine.phase in _STARTUP_PHASES if previous is None else machine.name not in previous
@@ -91,9 +91,9 @@ class ProgressLog:
                 self._awaited_machines.add(machine.name)
             if machine.phase is Phase.DONE and machine.name in self._awaited_machines:
                 self._awaited_machines.remove(machine.name)
-                yield Entry(f"{machine.name}  {machine.phase}{_pool_progress(status, machine.pool)}")
+                yield LogEntry(f"{machine.name}  {machine.phase}{_pool_progress(status, machine.pool)}")
 
-    def _lasting_waits(self, status: Status) -> Iterator[Entry]:
+    def _lasting_waits(self, status: Status) -> Iterator[LogEntry]:
         """Yield the waits that have outlasted their grace period and have not been printed yet."""
         now = status.looked_at
         waits = dict(_delayed_entries(status))
@@ -102,7 +102,7 @@ class ProgressLog:
         for key, seen_at in list(self._printed_last_seen_at.items()):
             if key in waits:
                 self._printed_last_seen_at[key] = now
-            elif now - seen_at > GRACE:
+            elif now - seen_at > NOTICE_GRACE:
                 # A wait that vanishes only briefly, as between two steps, is not forgotten and printed again.
                 del self._printed_last_seen_at[key]
 
@@ -112,17 +112,17 @@ class ProgressLog:
                 yield waits[key].entry
 
 
-def _unseen_deletions(previous: dict[str, Phase], current: dict[str, Phase]) -> Iterator[Entry]:
+def _unseen_deletions(previous: dict[str, Phase], current: dict[str, Phase]) -> Iterator[LogEntry]:
     """Yield the machines that have disappeared between two polls without being seen as deleting."""
     for name, phase in previous.items():
         if name not in current and phase is not Phase.DELETING:
-            yield Entry(f"{name}  deleted")
+            yield LogEntry(f"{name}  deleted")
 
 
-def _departures(previous: dict[str, Phase], current: dict[str, Phase]) -> Iterator[Entry]:
+def _departures(previous: dict[str, Phase], current: dict[str, Phase]) -> Iterator[LogEntry]:
     for name, phase in current.items():
         if phase in (Phase.DELETING, Phase.UPDATING) and previous.get(name) != phase:
-            yield Entry(f"{name}  {phase}")
+            yield LogEntry(f"{name}  {phase}")
 
 
 def _pool_progress(status: Status, pool_name: str) -> str:
@@ -136,15 +136,15 @@ def _pool_progress(status: Status, pool_name: str) -> str:
 
 def _delayed_entries(status: Status) -> Iterator[tuple[object, _DelayedEntry]]:
     """Yield everything that may be worth printing, with a key that stays the same while it lasts."""
-    is_busy = any(machine.phase not in AT_REST and machine.delay is Delay.NONE for machine in status.machines)
+    is_busy = any(machine.phase not in STEADY_PHASES and machine.delay is Delay.NONE for machine in status.machines)
     for machine in status.machines:
         if machine.draining:
             text = printable(f"{machine.name}  still draining: {machine.waits_for}", 1_000)
             describe = f"kubectl -n {status.namespace} describe {MACHINES} {machine.name}"
-            yield machine.name, _DelayedEntry(Entry(text, (describe,)), LONG_DRAIN)
+            yield machine.name, _DelayedEntry(LogEntry(text, (describe,)), DRAIN_GRACE)
 
-    is_ending = any(notice.key == ENDING for notice in status.insights)
-    usual_grace = LONG_ENDING if is_ending else GRACE
+    is_ending = any(notice.key == RUN_ENDING_KEY for notice in status.insights)
+    usual_grace = ENDING_GRACE if is_ending else NOTICE_GRACE
     for notice in status.insights:
         is_problem = notice.level is not Level.INFO
         if is_problem or not _is_expected(notice):
@@ -158,7 +158,7 @@ def _is_expected(notice: Insight) -> bool:
     return notice.routine or notice.rule in _ROUTINE_RULES or (notice.rule == "approval" and not notice.remedies)
 
 
-def _notice_entry(status: Status, notice: Insight) -> Entry:
+def _notice_entry(status: Status, notice: Insight) -> LogEntry:
     """Return the notice with the commands of its first remedy that loses nothing. `explain` has the others."""
     text = printable(notice.cause or notice.what, 1_000)
     if notice.rule:
@@ -167,6 +167,6 @@ def _notice_entry(status: Status, notice: Insight) -> Entry:
         text = f"{notice.level}: {text}"
 
     if notice.rule == "soak":  # its text has the time at which it ends
-        return Entry(text)
+        return LogEntry(text)
     safe_commands = (remedy.commands for remedy in notice.remedies if remedy.loss is Risk.NOTHING and remedy.commands)
-    return Entry(text, next(safe_commands, (status.explain,)))
+    return LogEntry(text, next(safe_commands, (status.explain,)))

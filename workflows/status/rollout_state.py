@@ -4,58 +4,58 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
 from guards.core.explain.other_runs import may_come_up
-from guards.core.explain.overdue import remedies_of, undo_hooks
+from guards.core.explain.overdue import remedies_for_wait, undo_hook_remedies
 from guards.core.gate.commands import describe_machines
-from guards.core.gate.conditions.checks import is_failing
+from guards.core.gate.conditions.checks import is_failing_check
 from guards.core.gate.plan import plan
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.rollout.decide import decide
-from guards.core.rollout.rules.exemptions import left_to_delete
+from guards.core.rollout.rules.exemptions import describe_on_delete_pools
 from guards.core.rollout.tracking.attention import may_need_a_person
-from guards.core.rollout.tracking.completion import outdated, unfinished, waits_for
-from guards.core.rollout.tracking.connectivity import OUTAGE_LIMIT
-from guards.core.rollout.tracking.stall import timeout
+from guards.core.rollout.tracking.completion import describe_machine_wait, describe_unfinished, outdated_machines_in
+from guards.core.rollout.tracking.connectivity import WORKLOAD_OUTAGE_LIMIT
+from guards.core.rollout.tracking.stall import progress_and_timeout
 from guards.core.verdict import Wait
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, inspection, safe
-from guards.shared.rules import traits
-from guards.shared.text import clauses, printable
-from workflows.live.document import estimate
+from guards.shared.remedies import Remedy, inspection_remedy, safe_remedy
+from guards.shared.rules import look_up_rule
+from guards.shared.text import printable, split_clauses
+from workflows.live.document import build_time_left
 from workflows.live.gate import exempt_deployments
-from workflows.live.hosts import state_of
+from workflows.live.hosts import describe_machine_state
 from workflows.live.insight import Insight
-from workflows.live.progress import AT_REST, Phase, phase
-from workflows.live.replacements import describe, replacements_of
+from workflows.live.progress import STEADY_PHASES, Phase, machine_phase
+from workflows.live.replacements import describe_replacement, known_open_replacements
 from workflows.live.run import Run
-from workflows.live.screen import about
+from workflows.live.screen import format_rough_duration
 from workflows.live.situation import Situation
 
-MOST_CAUSES = 5
+MAX_CAUSES = 5
 """The number of distinct machine states that are listed, and of clauses of each."""
 
 
-def activity(situation: Situation, notices: Sequence[Insight]) -> str:
+def describe_rollout(situation: Situation, notices: Sequence[Insight]) -> str:
     """Return one sentence on what the rollout is doing while nothing is wrong."""
-    run = situation.live
+    run = situation.active_run
     if run and (state := _why_not_supervising(run)):
         return state
     if busy_machines := _machines_in_transition(situation.poll):
         # Prefer a machine of the scope that the run is working on.
         current_scope = situation.lease_state.progress_step
         featured = max(busy_machines, key=lambda machine: bool(run) and machine.scope == current_scope)
-        return f"The rollout is in progress: {featured.name} is {state_of(situation, featured)}"
+        return f"The rollout is in progress: {featured.name} is {describe_machine_state(situation, featured)}"
     if wait := next(_current_waits(situation), None):
-        return f"The rollout is waiting for {traits(wait.rule).awaits or 'its preconditions'}"
+        return f"The rollout is waiting for {look_up_rule(wait.rule).waiting_for or 'its preconditions'}"
     if any(notice.rule == "back-off" for notice in notices):
         return "The rollout is waiting for a controller to retry"
 
     if _unfinished_scopes(situation.poll):
         return "The rollout is in progress" if run else "The rollout is unfinished, and no run is active"
-    if replacements_of(situation):
+    if known_open_replacements(situation):
         return "No machine is outdated, but the rollout is not complete"
-    if left_to_delete(situation.poll.snapshot):
+    if describe_on_delete_pools(situation.poll.snapshot):
         return "No run has anything to do: some machines must be deleted by hand"
 
     total = sum(pool.replicas for pool in situation.poll.pools)
@@ -67,10 +67,10 @@ def _why_not_supervising(run: Run) -> str:
     """Return why an active run is not working on the rollout, or "" if it is."""
     if run.shutdown:
         return f"Run {run.name} was stopped, and is ending"
-    if run.in_queue:
+    if run.queued_since:
         return f"Run {run.name} is queued: maxConcurrentClusters other clusters are rolling out"
-    if run.phase == "Pending" and run.behind:
-        return f"Run {run.name} waits for Workflow {printable(run.behind, 320)}, which holds the cluster's mutex"
+    if run.phase == "Pending" and run.mutex_holder:
+        return f"Run {run.name} waits for Workflow {printable(run.mutex_holder, 320)}, which holds the cluster's mutex"
     if run.phase == "Pending":
         return f"Run {run.name} has not started yet"
     return ""
@@ -78,7 +78,7 @@ def _why_not_supervising(run: Run) -> str:
 
 def _current_waits(situation: Situation) -> Iterator[Wait]:
     """Yield the waits of the next removals, and then those that precede no removal."""
-    for turn in plan(situation.in_run_scope):
+    for turn in plan(situation.scoped_poll):
         yield from turn.waits
     for wait in situation.poll.run_state.waits:
         if not wait.before:
@@ -86,24 +86,24 @@ def _current_waits(situation: Situation) -> Iterator[Wait]:
 
 
 def _machines_in_transition(poll: Poll) -> list[Machine]:
-    return [machine for machine in poll.machines if phase(machine) not in AT_REST]
+    return [machine for machine in poll.machines if machine_phase(machine) not in STEADY_PHASES]
 
 
-def to_look_at(situation: Situation, problems: Sequence[Insight]) -> Iterator[Remedy]:
+def inspection_remedies(situation: Situation, problems: Sequence[Insight]) -> Iterator[Remedy]:
     """Yield the step that inspects the machines in transition, unless they only distract from another problem."""
     poll = situation.poll
     machines = _machines_in_transition(poll)
     if problems:
         if not any(problem.rule == "last-run" for problem in problems):
-            machines = [machine for machine in machines if phase(machine) is Phase.NOT_READY]
+            machines = [machine for machine in machines if machine_phase(machine) is Phase.NOT_READY]
         machines = [machine for machine in machines if not may_come_up(poll, machine)]
 
     if machines:
         shown = machines[:3]
-        names = few(machine.name for machine in shown)
+        names = join_truncated(machine.name for machine in shown)
         text = f"check {names}" if problems else f"Wait. To look at {names}"
-        yield inspection(text, describe_machines(poll, *shown))
-    elif situation.live and not problems:
+        yield inspection_remedy(text, describe_machines(poll, *shown))
+    elif situation.active_run and not problems:
         yield from _advice_during_a_wait(situation)
 
 
@@ -112,55 +112,61 @@ def _advice_during_a_wait(situation: Situation) -> Iterator[Remedy]:
     wait = next(_current_waits(situation), None)
     if wait is None:
         return
-    if steps := undo_hooks(situation.poll, wait):
+    if steps := undo_hook_remedies(situation.poll, wait):
         yield from steps
     elif wait.rule in ("workload", "baseline") and wait.remedies:
-        yield from remedies_of(situation.poll, wait)
-    elif is_failing(wait):
-        yield safe("wait if the check will recover by itself, or else repair what it reports")
+        yield from remedies_for_wait(situation.poll, wait)
+    elif is_failing_check(wait):
+        yield safe_remedy("wait if the check will recover by itself, or else repair what it reports")
     elif not may_need_a_person(wait):
-        yield safe("Nothing: the run continues by itself")
+        yield safe_remedy("Nothing: the run continues by itself")
 
 
 def machine_lines(situation: Situation) -> Iterator[str]:
     """Yield the state of the machines in transition. Machines with the same message share their lines."""
     groups: dict[tuple[str, str], list[str]] = {}
     for machine in _machines_in_transition(situation.poll):
-        groups.setdefault((state_of(situation, machine), waits_for(machine)), []).append(machine.name)
+        groups.setdefault((describe_machine_state(situation, machine), describe_machine_wait(machine)), []).append(
+            machine.name
+        )
 
     unlisted = []
     for position, ((state, reason), names) in enumerate(groups.items()):
-        if position >= MOST_CAUSES:
+        if position >= MAX_CAUSES:
             unlisted += names
             continue
-        first, *rest = clauses(reason)[:MOST_CAUSES] or [""]
+        first, *rest = split_clauses(reason)[:MAX_CAUSES] or [""]
         verb = "is" if len(names) == 1 else "are"
-        yield f"{few(names)} {verb} {state}: {first}".removesuffix(": ")
+        yield f"{join_truncated(names)} {verb} {state}: {first}".removesuffix(": ")
         for clause in rest:
             yield f"{names[0]}: {clause}"
     if unlisted:
-        yield f"also not available: {few(unlisted)}"
+        yield f"also not available: {join_truncated(unlisted)}"
 
 
-def facts(situation: Situation) -> Iterator[str]:
+def progress_lines(situation: Situation) -> Iterator[str]:
     """Yield the open replacements, the work that is left, and the active run's deadline."""
     poll = situation.poll
-    if situation.live:
-        for record in replacements_of(situation):
+    if situation.active_run:
+        for record in known_open_replacements(situation):
             if record.departed_at:
-                yield f"{describe(record)} [replacement]"
+                yield f"{describe_replacement(record)} [replacement]"
     for pool in poll.pools:
         yield from _pool_lines(poll, pool)
-    yield from left_to_delete(poll.snapshot)
-    if situation.live and situation.watcher and situation.lease_state.progress_step in _unfinished_scopes(poll):
+    yield from describe_on_delete_pools(poll.snapshot)
+    if (
+        situation.active_run
+        and situation.lease_holder
+        and situation.lease_state.progress_step in _unfinished_scopes(poll)
+    ):
         yield from _deadline_lines(poll, Scope(situation.lease_state.progress_step))
-    if situation.live and (remaining_time := estimate(situation)):
-        yield f"About {about(timedelta(seconds=remaining_time.seconds))} left, based on {remaining_time.source.label}"
+    if situation.active_run and (remaining_time := build_time_left(situation)):
+        yield f"About {format_rough_duration(timedelta(seconds=remaining_time.seconds))} left, based on {remaining_time.source.label}"
 
 
 def _pool_lines(poll: Poll, pool: Pool) -> Iterator[str]:
-    if outdated_machines := outdated(poll.snapshot, pool):
-        yield f"{pool}: {len(outdated_machines)} outdated ({few(machine.name for machine in outdated_machines)})"
+    if outdated_machines := outdated_machines_in(poll.snapshot, pool):
+        yield f"{pool}: {len(outdated_machines)} outdated ({join_truncated(machine.name for machine in outdated_machines)})"
     count = len(poll.snapshot.machines_in(pool))
     if count != pool.replicas:
         yield f"{pool}: {count} of {pool.replicas} machines exist"
@@ -169,7 +175,7 @@ def _pool_lines(poll: Poll, pool: Pool) -> Iterator[str]:
 
 
 def _unfinished_scopes(poll: Poll) -> list[Scope]:
-    return [scope for scope in poll.scopes_with_pools if unfinished(poll.snapshot, (scope,))]
+    return [scope for scope in poll.scopes_with_pools if describe_unfinished(poll.snapshot, (scope,))]
 
 
 def _deadline_lines(poll: Poll, scope: Scope) -> Iterator[str]:
@@ -177,10 +183,10 @@ def _deadline_lines(poll: Poll, scope: Scope) -> Iterator[str]:
     if poll.run_state.waiting_since or decide(poll, scope).exit is not None:
         return
 
-    progress, limit = timeout(poll, scope)
+    progress, limit = progress_and_timeout(poll, scope)
     fails_at = progress.at + limit
     if outage_since := poll.run_state.outage_since:
-        fails_at = min(fails_at, outage_since + OUTAGE_LIMIT)
+        fails_at = min(fails_at, outage_since + WORKLOAD_OUTAGE_LIMIT)
     yield f"The last progress was at {_format_server_time(progress.at, poll)} ({progress.what})"
     yield f"Without more progress, the run fails at {_format_server_time(fails_at, poll)}"
 

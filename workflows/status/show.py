@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING
 
 from guards.shared.sentences import UNLIMITED
 from guards.shared.text import printable
-from workflows.live.screen import COMMAND, Styled, screen
-from workflows.live.unsupervised import for_watch
-from workflows.status.follow import changes
+from workflows.live.screen import COMMAND_STYLE, StyledLine, render_status
+from workflows.live.unsupervised import adapt_notice_for_watch
+from workflows.status.follow import describe_changes
 from workflows.status.progress_log import ProgressLog
-from workflows.terminal.layout import continued
-from workflows.terminal.program import as_typed
+from workflows.terminal.layout import wrap_command
+from workflows.terminal.program import with_invoked_name
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -20,23 +20,23 @@ if TYPE_CHECKING:
 
     from workflows.live.document import Status
 
-PIPE = 100
+PIPE_WIDTH_COLUMNS = 100
 """Output width in columns when there is no terminal."""
 _COMMAND_INDENT = " " * len("00:00:00   ")
 
 
-def show(status: "Status", console: "Console", *, wide: bool = False) -> None:
+def print_status(status: "Status", console: "Console", *, wide: bool = False) -> None:
     """Print the status once."""
-    show_lines(partial(screen, status, wide=wide), console)
+    show_lines(partial(render_status, status, wide=wide), console)
 
 
-def show_lines(render: "Callable[[int], Iterable[Styled]]", console: "Console") -> None:
+def show_lines(render: "Callable[[int], Iterable[StyledLine]]", console: "Console") -> None:
     """Print the styled lines that `render` returns for the console's width."""
     console.print(_rich_text(render, console), soft_wrap=True)
 
 
 @contextmanager
-def shown(console: "Console", *, wide: bool = False) -> "Iterator[Callable[[Status], None]]":
+def status_display(console: "Console", *, wide: bool = False) -> "Iterator[Callable[[Status], None]]":
     """Yield a function that shows each new status: redrawn on a terminal, otherwise as a log.
 
     The log has the machines and the waits that last, or with `wide` every change.
@@ -46,7 +46,7 @@ def shown(console: "Console", *, wide: bool = False) -> "Iterator[Callable[[Stat
 
 
 def _adapt_for_watch(status: "Status") -> "Status":
-    notices = tuple(for_watch(notice) for notice in status.insights)
+    notices = tuple(adapt_notice_for_watch(notice) for notice in status.insights)
     return status.model_copy(update={"insights": notices})
 
 
@@ -66,10 +66,10 @@ def _display(console: "Console", wide: bool) -> "Iterator[Callable[[Status], Non
 
 
 def _print_log_entries(console: "Console", log: ProgressLog, status: "Status") -> None:
-    for entry in log.entries(status):
+    for entry in log.new_entries(status):
         lines = [_with_timestamp(status, entry.text)]
         for command in entry.commands:
-            lines.append(_COMMAND_INDENT + as_typed(printable(command, UNLIMITED)))
+            lines.append(_COMMAND_INDENT + with_invoked_name(printable(command, UNLIMITED)))
         print(*lines, sep="\n", file=console.file, flush=True)
 
 
@@ -78,10 +78,10 @@ def _timestamp_lines(status: "Status", lines: list[str]) -> Iterator[str]:
 
 
 def _with_timestamp(status: "Status", line: str) -> str:
-    return f"{status.looked_at:%H:%M:%S} {as_typed(line)}"
+    return f"{status.looked_at:%H:%M:%S} {with_invoked_name(line)}"
 
 
-def as_json(console: "Console") -> "Callable[[Status], None]":
+def make_json_printer(console: "Console") -> "Callable[[Status], None]":
     """Return a function that prints the status as one line of JSON, the first time and after each change."""
     return _change_printer(console, lambda status, _: [status.model_dump_json(by_alias=True)])
 
@@ -94,7 +94,7 @@ def _change_printer(
 
     def print_changes(status: "Status") -> None:
         nonlocal before
-        change_lines = list(changes(before, status))
+        change_lines = list(describe_changes(before, status))
         if change_lines or before is None:
             console.file.write("".join(f"{line}\n" for line in render(status, change_lines)))
             console.file.flush()
@@ -103,13 +103,13 @@ def _change_printer(
     return print_changes
 
 
-def _live_lines(status: "Status", wide: bool, width: int) -> Iterator[Styled]:
+def _live_lines(status: "Status", wide: bool, width: int) -> Iterator[StyledLine]:
     """Yield the lines of the status screen, splitting each long shell command over several lines with backslashes.
 
     The live display cuts off lines that are wider than the terminal, which would make a command unusable.
     """
-    for line, style in screen(status, width, wide=wide):
-        text = continued(line, width) if style == COMMAND else line
+    for line, style in render_status(status, width, wide=wide):
+        text = wrap_command(line, width) if style == COMMAND_STYLE else line
         yield text, style
 
 
@@ -118,8 +118,8 @@ def _can_redraw(console: "Console") -> bool:
     return console.file.isatty() and not console.is_dumb_terminal
 
 
-def _rich_text(render: "Callable[[int], Iterable[Styled]]", console: "Console") -> "Text":
+def _rich_text(render: "Callable[[int], Iterable[StyledLine]]", console: "Console") -> "Text":
     from rich.text import Text
 
-    width = console.width if _can_redraw(console) else PIPE
-    return Text("\n", overflow="fold").join(Text(as_typed(line), style) for line, style in render(width))
+    width = console.width if _can_redraw(console) else PIPE_WIDTH_COLUMNS
+    return Text("\n", overflow="fold").join(Text(with_invoked_name(line), style) for line, style in render(width))

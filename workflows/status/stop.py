@@ -1,4 +1,4 @@
-"""What `stop` does: record the stop, end the runs, and say what is left.
+"""What `stop_run` does: record the stop, end the runs, and say what is left.
 
 Ending the active run is not enough to stop a rollout. A queued run would take over, and a repeated event or the
 backstop (the periodic resync) would start another. So the stop is first recorded in the Lease, then the automatic runs
@@ -8,28 +8,28 @@ in the queue are ended, and the active run is ended last. Runs that people have 
 from collections.abc import Iterator
 from contextlib import suppress
 
-from guards.core.gate.conditions.records import only_a_run_closes
-from guards.core.gate.machines.accounting import outstanding
+from guards.core.gate.conditions.records import needs_run_to_complete
+from guards.core.gate.machines.accounting import outstanding_permits
 from guards.core.gate.plan import plan
 from guards.core.request_record import RequestRecord, with_generation, with_stop
 from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.rollout.rules.pause_commands import pause_commands
-from guards.core.undone import FINISH
+from guards.core.undone import FINISH_MACHINE_TEXT
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.errors import KubeError, NotFound
-from guards.kube.lease.lock import Unreadable
-from guards.kube.lease.requests import change_record
+from guards.kube.lease.lock import UnreadableLease
+from guards.kube.lease.requests import update_request_record
 from guards.kube.ports import ManagementCluster, Object
 from guards.shared.text import printable
-from workflows.live.edit import edit
+from workflows.live.edit import update_with_retry
 from workflows.live.gate import active_overrides, is_gated
 from workflows.live.insight import cluster_command
-from workflows.live.next_run import continue_command, runs_command
+from workflows.live.next_run import cli_command, continue_command
 from workflows.live.run import Run
 from workflows.live.situation import Situation
-from workflows.live.stopped import can_finish, left_undone, to_finish
-from workflows.terminal.problem import Problem
+from workflows.live.stopped import can_finish_machine, finishable_replacements, list_undone_steps
+from workflows.terminal.problem import CommandError
 
 
 def stop_now(cluster: ManagementCluster, situation: Situation) -> list[str]:
@@ -37,25 +37,27 @@ def stop_now(cluster: ManagementCluster, situation: Situation) -> list[str]:
 
     This is not a generator: if printing failed on a closed pipe, the stop would be left half done.
     """
-    if situation.live is None and not has_work_left(situation.poll):
+    if situation.active_run is None and not has_work_left(situation.poll):
         return []
 
     lines = [*record_stop(cluster, situation)]
-    runs_to_end = [run for run in situation.queued if run not in situation.queued_by_people]
-    lines += end_queued(cluster, situation, runs_to_end)
-    if situation.live:
-        outcome = stop(cluster, situation.namespace, situation.live)
-        lines.append(f"{situation.live.name} {outcome}")
+    runs_to_end = [run for run in situation.queued_runs if run not in situation.manually_queued_runs]
+    lines += stop_queued_runs(cluster, situation, runs_to_end)
+    if situation.active_run:
+        outcome = stop_run(cluster, situation.namespace, situation.active_run)
+        lines.append(f"{situation.active_run.name} {outcome}")
 
-    if undone := left_undone(situation):
+    if undone := list_undone_steps(situation):
         lines += ["Left undone:", *(f"  - {printable(step, 500)}" for step in undone)]
-    if can_finish(situation) and not situation.queued_by_people:
-        lines += [f"To {FINISH}:", f"  {runs_command('stop', situation, '--after-machine')}"]
-    return [*lines, *after_stop(situation)]
+    if can_finish_machine(situation) and not situation.manually_queued_runs:
+        lines += [f"To {FINISH_MACHINE_TEXT}:", f"  {cli_command('stop', situation, '--after-machine')}"]
+    return [*lines, *advice_after_stop(situation)]
 
 
-def no_active_run(situation: Situation) -> Problem:
-    return Problem(Exit.REFUSED, f"{situation.poll.snapshot.cluster.name} has no active run. Next: capi-rollout runs")
+def no_active_run_error(situation: Situation) -> CommandError:
+    return CommandError(
+        Exit.REFUSED, f"{situation.poll.snapshot.cluster.name} has no active run. Next: capi-rollout runs"
+    )
 
 
 def record_stop(cluster: ManagementCluster, situation: Situation) -> Iterator[str]:
@@ -66,26 +68,26 @@ def record_stop(cluster: ManagementCluster, situation: Situation) -> Iterator[st
         return with_generation(with_stop(record, snapshot.server_time), snapshot)
 
     try:
-        change_record(cluster, situation.poll.parameters, add_stop)
-    except (KubeError, Unreadable) as error:
+        update_request_record(cluster, situation.poll.parameters, add_stop)
+    except (KubeError, UnreadableLease) as error:
         yield f"The stop could not be recorded in the Lease: {error}"
-        sentence_start = "Unless the run records it as it ends, a" if situation.live else "A"
+        sentence_start = "Unless the run records it as it ends, a" if situation.active_run else "A"
         yield f"{sentence_start} repeated event or the backstop may continue the rollout."
         yield "To rule that out, repeat this command as a user who may update that Lease."
     else:
-        if situation.live is None:
+        if situation.active_run is None:
             yield "The stop is recorded, so that neither a repeated event nor the backstop starts a run."
 
 
-def end_queued(cluster: ManagementCluster, situation: Situation, runs: list[Run]) -> Iterator[str]:
+def stop_queued_runs(cluster: ManagementCluster, situation: Situation, runs: list[Run]) -> Iterator[str]:
     """Stop these queued runs. Call this before stopping the active run, which would hand them the mutex."""
     for run in runs:
         with suppress(NotFound):
-            outcome = stop(cluster, situation.namespace, run)
+            outcome = stop_run(cluster, situation.namespace, run)
             yield f"{run.name} {outcome}"
 
 
-def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
+def stop_run(cluster: ManagementCluster, namespace: str, run: Run) -> str:
     """Stop the run as `argo stop` does, and return a description of how it ends.
 
     A run that waits for the cluster's mutex is terminated instead, because Argo would stop it only after it got the
@@ -96,7 +98,7 @@ def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
     """
     terminate = run.cannot_start or run.phase == "Pending" or run.shutdown == "Terminate"
     shutdown: dict[str, object] = {"shutdown": "Terminate" if terminate else "Stop"}
-    if run.in_queue:
+    if run.queued_since:
         # A shutdown alone does not end the wait for a semaphore, but an expired deadline does. It must be 0, because
         # Argo's Resubmit would copy any other value to the new Workflow.
         shutdown["activeDeadlineSeconds"] = 0
@@ -105,9 +107,9 @@ def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
         spec = {key: value for key, value in workflow["spec"].items() if key != "suspend"}
         return workflow | {"spec": spec | shutdown}
 
-    edit(cluster, WORKFLOW, namespace, run.name, add_shutdown)
+    update_with_retry(cluster, WORKFLOW, namespace, run.name, add_shutdown)
 
-    if run.phase == "Pending" or run.in_queue:
+    if run.phase == "Pending" or run.queued_since:
         return "was removed from the queue"
     if run.cannot_start:
         return "was terminated without a report: its pod could not start"
@@ -116,10 +118,10 @@ def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
     return "is stopping: it reports its result, then releases the lock and the Lease"
 
 
-def after_stop(situation: Situation) -> Iterator[str]:
+def advice_after_stop(situation: Situation) -> Iterator[str]:
     """Say what happens to the rollout next, with the commands to pause or continue it."""
     snapshot = situation.poll.snapshot
-    for run in situation.queued_by_people:
+    for run in situation.manually_queued_runs:
         yield f"{run.name}, which {run.creator or 'a person'} has queued, will continue the rollout. To end it too:"
         yield f"  argo terminate -n {situation.namespace} {run.name}"
 
@@ -136,17 +138,17 @@ def _gate_advice(situation: Situation) -> Iterator[str]:
     snapshot = situation.poll.snapshot
     close_line = f"  {cluster_command('gate close', snapshot)}"
     is_held = any(not turn.pool.exempt for turn in plan(situation.poll))
-    needs_closing = any(only_a_run_closes(situation.poll, record) for record in to_finish(situation))
+    needs_closing = any(needs_run_to_complete(situation.poll, record) for record in finishable_replacements(situation))
     if active_overrides(snapshot):
         yield "An override still admits removals. To close it:"
         yield close_line
-    elif (is_held or needs_closing) and not situation.queued_by_people:
+    elif (is_held or needs_closing) and not situation.manually_queued_runs:
         yield "The rollout is held. To continue it later:"
         yield f"  {continue_command(situation)}"
 
     for turn in plan(situation.poll):
         if turn.pool.exempt:
             yield f"{turn.pool} is exempt and keeps rolling out."
-    if permits := outstanding(snapshot):
+    if permits := outstanding_permits(snapshot):
         yield f"{permits[0]} has a permit until the run revokes it. If its pod cannot run:"
         yield close_line

@@ -24,9 +24,9 @@ from guards.kube.access import WORKFLOW, Kind
 from guards.kube.api.clock import ServerClock
 from guards.kube.errors import Forbidden, Invalid, NotFound, Unauthenticated, Unreachable
 from guards.kube.ports import Object
-from workflows.terminal.problem import Problem
+from workflows.terminal.problem import CommandError
 
-TIMEOUT = 30.0
+REQUEST_TIMEOUT_SECONDS = 30.0
 """Seconds for one request, from name resolution to the last byte."""
 
 _URL = re.compile(r"https?://([\w.-]+|\[[0-9a-fA-F:.]+\])(:\d{1,5})?(/[\w.~%/-]*)?", re.ASCII)
@@ -34,7 +34,7 @@ _GRPC_NOT_FOUND = 5
 _CHECK_ADDRESS = "Check ARGO_SERVER, ARGO_SECURE and ARGO_BASE_HREF"
 
 
-def service_from(environ: Mapping[str, str]) -> WorkflowsService:
+def service_from_environment(environ: Mapping[str, str]) -> WorkflowsService:
     """Return a Hera client for the Argo Server, configured only from the argo CLI's environment variables."""
     address = environ["ARGO_SERVER"].strip().rstrip("/")
     if "://" not in address:
@@ -69,9 +69,9 @@ class ArgoServer:
         # The errors quote neither the URL nor the token, because both may contain a secret.
         if not _URL.fullmatch(url):
             source = "ARGO_SERVER with ARGO_BASE_HREF" if owned else "the service's host"
-            raise Problem(Exit.USAGE, f"{source} is not a valid address. Expected: https://HOST[:PORT][/PATH]")
+            raise CommandError(Exit.USAGE, f"{source} is not a valid address. Expected: https://HOST[:PORT][/PATH]")
         if not re.fullmatch(r"[ -~]*", service.token or ""):
-            raise Problem(Exit.USAGE, "the Argo Server token is not one line of ASCII. Next: set ARGO_TOKEN again")
+            raise CommandError(Exit.USAGE, "the Argo Server token is not one line of ASCII. Next: set ARGO_TOKEN again")
         if not service.verify_ssl:  # the user asked for this, and urllib3 would print a warning for each request
             warnings.filterwarnings("ignore", f"Unverified HTTPS request .*'{re.escape(str(urlsplit(url).hostname))}'")
 
@@ -145,15 +145,17 @@ class ArgoServer:
 
         def send() -> None:
             try:
-                results.put(self._service.session.request(**request, timeout=TIMEOUT, allow_redirects=False))
+                results.put(
+                    self._service.session.request(**request, timeout=REQUEST_TIMEOUT_SECONDS, allow_redirects=False)
+                )
             except Exception as error:
                 results.put(error)
 
         threading.Thread(target=send, daemon=True).start()
         try:
-            result = results.get(timeout=TIMEOUT)
+            result = results.get(timeout=REQUEST_TIMEOUT_SECONDS)
         except queue.Empty:
-            raise Unreachable(f"{action}: no response within {TIMEOUT:g}s") from None
+            raise Unreachable(f"{action}: no response within {REQUEST_TIMEOUT_SECONDS:g}s") from None
         if not isinstance(result, Exception):
             return result
 

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Protocol
 from guards.exits import Exit
 from guards.kube.access import Kind
 from guards.kube.ports import Object
-from guards.runner.follower import Pauses, WorkflowSource
-from workflows.terminal.problem import Problem
+from guards.runner.follower import WaitClock, WorkflowSource
+from workflows.terminal.problem import CommandError
 
 if TYPE_CHECKING:
     from hera.workflows import WorkflowsService
@@ -20,7 +20,7 @@ class Address(Protocol):
     def server(self) -> str: ...
 
 
-class Backend(WorkflowSource, Pauses, Protocol):
+class ArgoBackend(WorkflowSource, WaitClock, Protocol):
     """The part of the Kubernetes client that `submit` and `wait` use. Failures are KubeErrors."""
 
     @property
@@ -31,7 +31,7 @@ class Backend(WorkflowSource, Pauses, Protocol):
     def close(self) -> None: ...
 
 
-def argo_server(
+def select_argo_server(
     kubeconfig: str | None, context: str | None, service: "WorkflowsService | None" = None
 ) -> "ArgoServer | None":
     """Return the Argo Server to use, or None to use the Kubernetes API.
@@ -40,10 +40,10 @@ def argo_server(
     """
     has_kubeconfig_flag = kubeconfig is not None or context is not None
     if has_kubeconfig_flag and service:
-        raise Problem(Exit.USAGE, "a service and a kubeconfig or context were both given. Next: pass only one")
+        raise CommandError(Exit.USAGE, "a service and a kubeconfig or context were both given. Next: pass only one")
     if has_kubeconfig_flag or not (service or os.environ.get("ARGO_SERVER")):
         return None
 
-    from workflows.submission.argo_server import ArgoServer, service_from  # Hera takes a second to import
+    from workflows.submission.argo_server import ArgoServer, service_from_environment  # Hera takes a second to import
 
-    return ArgoServer(service or service_from(os.environ), owned=service is None)
+    return ArgoServer(service or service_from_environment(os.environ), owned=service is None)

@@ -10,26 +10,26 @@ import typer
 
 from guards.core.verdict import Result
 from guards.exits import Exit
-from workflows.live.reader import reader
-from workflows.status.watching import followed
+from workflows.live.reader import create_reader
+from workflows.status.watching import watch_run
 from workflows.terminal.console import (
-    Output,
+    CommandError,
+    OutputFormat,
     OutputOption,
-    Problem,
-    console,
-    emit,
-    left_alone,
-    reported,
-    say,
-    say_ending,
-    warn,
+    create_console,
+    detach_on_interrupt,
+    exit_with_run_result,
+    handle_command_errors,
+    print_message,
+    print_output,
+    print_warnings,
 )
-from workflows.terminal.layout import columns
-from workflows.terminal.options import Target, Which, parameter_flags, timeout_of
+from workflows.terminal.layout import terminal_width
+from workflows.terminal.options import ClusterOptions, Target, parameter_flags, parse_timeout
 
 if TYPE_CHECKING:
     from guards.kube.ports import Object
-    from workflows.submission.backend import Backend
+    from workflows.submission.backend import ArgoBackend
 
 EXAMPLES = """\b
 examples:
@@ -50,10 +50,10 @@ class DryRun(StrEnum):
     SERVER = "server"
 
 
-@reported
+@handle_command_errors
 @parameter_flags()
 def submit(  # noqa: PLR0913 - a parameter is a flag
-    options: Which,
+    options: ClusterOptions,
     every: Annotated[
         bool, typer.Option("--all", help="Roll out every cluster of the config file in turn; stop at a failure.")
     ] = False,
@@ -63,7 +63,7 @@ def submit(  # noqa: PLR0913 - a parameter is a flag
     dry_run: Annotated[
         DryRun, typer.Option("--dry-run", help="client: only build the Workflow. server: also validate it.")
     ] = DryRun.NONE,
-    output: OutputOption = Output.TABLE,
+    output: OutputOption = OutputFormat.TABLE,
 ) -> None:
     """Start a run. It queues behind other runs for the same cluster.
 
@@ -77,113 +77,123 @@ def submit(  # noqa: PLR0913 - a parameter is a flag
     If ARGO_SERVER is set and neither --context nor --kubeconfig is given, the run is submitted through Argo Server,
     with ARGO_TOKEN, ARGO_SECURE, ARGO_INSECURE_SKIP_VERIFY and ARGO_BASE_HREF as in the argo CLI.
     """
-    max_wait = timeout_of(timeout) if timeout is not None else None
+    max_wait = parse_timeout(timeout) if timeout is not None else None
     _check_flags(options, dry_run, all_clusters=every, waits=watch or wait, has_timeout=timeout is not None)
     if every and dry_run is DryRun.NONE:
         return _submit_all(options, output, watch, max_wait)
     if every:
         return _dry_run_all(options, output, dry_run)
 
-    target = options.target()
+    target = options.resolve_target()
     if target.warning:
-        say(f"warning: {target.warning}")
+        print_message(f"warning: {target.warning}")
     with _submit(options, target, dry_run, watch) as (manifest, wait_for_result):
-        emit(manifest, output, table=_creation_message(manifest, dry_run), name=_full_name(manifest))
+        print_output(manifest, output, table=_creation_message(manifest, dry_run), name=_full_name(manifest))
         if watch or wait:
-            with left_alone():
+            with detach_on_interrupt():
                 result, lines = wait_for_result(max_wait)
-            say_ending(result, lines)
+            exit_with_run_result(result, lines)
     return None
 
 
-def _check_flags(options: Which, dry_run: DryRun, *, all_clusters: bool, waits: bool, has_timeout: bool) -> None:
-    """Raise `Problem` if the flags contradict each other."""
+def _check_flags(
+    options: ClusterOptions, dry_run: DryRun, *, all_clusters: bool, waits: bool, has_timeout: bool
+) -> None:
+    """Raise `CommandError` if the flags contradict each other."""
     if waits and dry_run is not DryRun.NONE:
-        raise Problem(Exit.USAGE, "--dry-run starts no run to wait for. Next: remove --watch and --wait")
+        raise CommandError(Exit.USAGE, "--dry-run starts no run to wait for. Next: remove --watch and --wait")
     waits_for_each = all_clusters and dry_run is DryRun.NONE
     if has_timeout and not (waits or waits_for_each):
-        raise Problem(Exit.USAGE, "--timeout needs --wait or --watch")
-    if all_clusters and options.given.get("repair") == "true":
-        raise Problem(Exit.USAGE, "--repair is a decision about one cluster. Next: pass --cluster instead of --all")
+        raise CommandError(Exit.USAGE, "--timeout needs --wait or --watch")
+    if all_clusters and options.arguments.get("repair") == "true":
+        raise CommandError(
+            Exit.USAGE, "--repair is a decision about one cluster. Next: pass --cluster instead of --all"
+        )
 
 
 @contextmanager
 def _submit(
-    options: Which, target: Target, dry_run: DryRun = DryRun.NONE, watch: bool = False
+    options: ClusterOptions, target: Target, dry_run: DryRun = DryRun.NONE, watch: bool = False
 ) -> "Iterator[tuple[Object, _WaitForResult]]":
     """Submit a run, and yield a pair: its Workflow, and a function that waits for the run's result.
 
     With `watch`, that function also returns the lines that describe a failure.
     """
     from workflows.submission import workflow as runs
-    from workflows.submission.backend import argo_server
-    from workflows.submission.limits import limits_ahead
+    from workflows.submission.backend import select_argo_server
+    from workflows.submission.limits import forecast_run_limits
 
-    warn(target.unused)
-    body = runs.submission(target)
+    print_warnings(target.flag_warnings)
+    body = runs.build_submission(target)
 
-    def create(backend: "Backend") -> "Object":
+    def create(backend: "ArgoBackend") -> "Object":
         cluster = f"{target.parameters.cluster_namespace}/{target.parameters.cluster_name}"
-        say(f"cluster {cluster}  scope {target.parameters.scope}  Workflow namespace {target.namespace}")
-        notice = runs.blocked_by(backend, target)
+        print_message(f"cluster {cluster}  scope {target.parameters.scope}  Workflow namespace {target.namespace}")
+        notice = runs.queued_run_notice(backend, target)
         manifest = runs.submit(backend, target, body, dry_run=dry_run is DryRun.SERVER)
         if notice:
-            say(notice)
+            print_message(notice)
         return manifest
 
     if dry_run is DryRun.CLIENT:
         yield body, lambda _: (Result(Exit.DONE, "nothing was submitted"), [])
-    elif server := argo_server(options.kubeconfig, options.context):
-        say(f"Argo Server {server.connection.server}  (from ARGO_SERVER)", bold=True)
+    elif server := select_argo_server(options.kubeconfig, options.context):
+        print_message(f"Argo Server {server.connection.server}  (from ARGO_SERVER)", bold=True)
         if watch:
-            say("--watch needs the Kubernetes API (--context or --kubeconfig); waiting without progress instead")
+            print_message(
+                "--watch needs the Kubernetes API (--context or --kubeconfig); waiting without progress instead"
+            )
         with closing(server):
             manifest = create(server)
-            yield manifest, lambda max_wait: (runs.wait(server, manifest, max_wait, tell=say), [])
+            yield manifest, lambda max_wait: (runs.wait(server, manifest, max_wait, tell=print_message), [])
     else:
-        with options.connected() as client:
+        with options.connect() as client:
             manifest = create(client)
-            for finding in limits_ahead(client, target):
-                say(f"warning: {finding}")
+            for finding in forecast_run_limits(client, target):
+                print_message(f"warning: {finding}")
 
             def wait_for_result(max_wait: timedelta | None) -> tuple[Result, list[str]]:
                 if not watch:
-                    return runs.wait(client, manifest, max_wait, tell=say), []
-                cluster_reader = reader(client, target, manifest["metadata"]["name"])
-                return followed(client, cluster_reader, console(stderr=True), max_wait)
+                    return runs.wait(client, manifest, max_wait, tell=print_message), []
+                cluster_reader = create_reader(client, target, manifest["metadata"]["name"])
+                return watch_run(client, cluster_reader, create_console(stderr=True), max_wait)
 
             yield manifest, wait_for_result
 
 
-def _submit_all(options: Which, output: Output, watch: bool, max_wait: timedelta | None) -> None:
+def _submit_all(options: ClusterOptions, output: OutputFormat, watch: bool, max_wait: timedelta | None) -> None:
     """Roll out every cluster in turn, print a table of the results, and exit with the overall result."""
     from workflows.submission import fleet
 
     failure_lines: list[str] = []
 
-    def roll_out_cluster(cluster_run: fleet.Turn) -> Result:
+    def roll_out_cluster(cluster_run: fleet.ClusterRun) -> Result:
         nonlocal failure_lines
         with _submit(options, cluster_run.target, watch=watch) as (manifest, wait_for_result):
-            cluster_run.run = manifest["metadata"]["name"]
-            say(_creation_message(manifest, DryRun.NONE))
+            cluster_run.run_name = manifest["metadata"]["name"]
+            print_message(_creation_message(manifest, DryRun.NONE))
             result, failure_lines = wait_for_result(max_wait)
             return result
 
-    cluster_runs = fleet.in_order(options.targets(), roll_out_cluster)
-    names = "\n".join(f"workflow.argoproj.io/{cluster_run.run}" for cluster_run in cluster_runs if cluster_run.run)
-    table = "\n".join(fleet.lines(cluster_runs, columns()))
-    emit({"clusters": [cluster_run.document() for cluster_run in cluster_runs]}, output, table=table, name=names)
-    say_ending(fleet.outcome(cluster_runs), failure_lines)
+    cluster_runs = fleet.roll_out_sequentially(options.resolve_all_targets(), roll_out_cluster)
+    names = "\n".join(
+        f"workflow.argoproj.io/{cluster_run.run_name}" for cluster_run in cluster_runs if cluster_run.run_name
+    )
+    table = "\n".join(fleet.format_results(cluster_runs, terminal_width()))
+    print_output(
+        {"clusters": [cluster_run.to_document() for cluster_run in cluster_runs]}, output, table=table, name=names
+    )
+    exit_with_run_result(fleet.overall_result(cluster_runs), failure_lines)
 
 
-def _dry_run_all(options: Which, output: Output, dry_run: DryRun) -> None:
+def _dry_run_all(options: ClusterOptions, output: OutputFormat, dry_run: DryRun) -> None:
     workflows = []
-    for target in options.targets():
+    for target in options.resolve_all_targets():
         with _submit(options, target, dry_run) as (manifest, _):
             workflows.append(manifest)
     table = "\n".join(_creation_message(workflow, dry_run) for workflow in workflows)
     names = "\n".join(map(_full_name, workflows))
-    emit({"apiVersion": "v1", "kind": "List", "items": workflows}, output, table=table, name=names)
+    print_output({"apiVersion": "v1", "kind": "List", "items": workflows}, output, table=table, name=names)
 
 
 def _full_name(workflow: "Object") -> str:

@@ -7,15 +7,15 @@ from enum import StrEnum
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.errors import KubeError
-from guards.runner.follower import Unfinished
+from guards.runner.follower import UnfinishedResult
 from guards.shared.text import printable
 from workflows.submission.workflow import CreateUnconfirmed
-from workflows.terminal.layout import table_lines
-from workflows.terminal.problem import Problem
+from workflows.terminal.layout import format_table
+from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target
 
 
-class State(StrEnum):
+class ClusterRunState(StrEnum):
     DONE = "done"
     FAILED = "failed"
     UNFINISHED = "unfinished"
@@ -24,12 +24,12 @@ class State(StrEnum):
 
 
 @dataclass
-class Turn:
+class ClusterRun:
     """The state and result of one cluster's run in `submit --all`."""
 
     target: Target
-    state: State = State.NOT_STARTED
-    run: str = ""
+    state: ClusterRunState = ClusterRunState.NOT_STARTED
+    run_name: str = ""
     """The name of the run's Workflow. Empty until it has been submitted."""
     result: Result | None = None
 
@@ -38,49 +38,51 @@ class Turn:
         return f"{self.target.parameters.cluster_namespace}/{self.target.parameters.cluster_name}"
 
     @property
-    def label(self) -> str:
+    def state_label(self) -> str:
         """The state to show in a table. Unlike `state`, it tells a stopped run from a failed one."""
         return "stopped" if self.result and self.result.is_stop else self.state
 
-    def document(self) -> dict[str, object]:
+    def to_document(self) -> dict[str, object]:
         return {
             "cluster": self.target.parameters.cluster_name,
             "namespace": self.target.parameters.cluster_namespace,
             "state": str(self.state),
-            "run": self.run or None,
+            "run": self.run_name or None,
             "exit": int(self.result.exit) if self.result else None,
             "reason": self.result.reason if self.result else "",
         }
 
 
-def in_order(targets: Sequence[Target], roll_out: Callable[[Turn], Result]) -> list[Turn]:
-    """Roll out the clusters in order until one does not succeed, and return a `Turn` for every target.
+def roll_out_sequentially(targets: Sequence[Target], roll_out: Callable[[ClusterRun], Result]) -> list[ClusterRun]:
+    """Roll out the clusters in order until one does not succeed, and return a `ClusterRun` for every target.
 
-    `roll_out` submits the run of one cluster, stores its name in the `Turn`, and waits for its result.
+    `roll_out` submits the run of one cluster, stores its name in the `ClusterRun`, and waits for its result.
     """
-    cluster_runs = [Turn(target) for target in targets]
+    cluster_runs = [ClusterRun(target) for target in targets]
     for cluster_run in cluster_runs:
         try:
             cluster_run.result = roll_out(cluster_run)
-        except (Problem, KubeError) as error:
-            if cluster_run.run or isinstance(error, CreateUnconfirmed):
-                cluster_run.result = Unfinished(error.exit, str(error))
+        except (CommandError, KubeError) as error:
+            if cluster_run.run_name or isinstance(error, CreateUnconfirmed):
+                cluster_run.result = UnfinishedResult(error.exit, str(error))
             else:
                 cluster_run.result = Result(error.exit, str(error))
         except KeyboardInterrupt:
-            cluster_run.result = Unfinished(Exit.CTRL_C, "interrupted; a run that was submitted continues")
+            cluster_run.result = UnfinishedResult(Exit.CTRL_C, "interrupted; a run that was submitted continues")
 
         if cluster_run.result.exit is not Exit.DONE:
-            may_still_run = isinstance(cluster_run.result, Unfinished) or cluster_run.result.exit is Exit.CLI_TIMEOUT
-            cluster_run.state = State.UNFINISHED if may_still_run else State.FAILED
+            may_still_run = (
+                isinstance(cluster_run.result, UnfinishedResult) or cluster_run.result.exit is Exit.CLI_TIMEOUT
+            )
+            cluster_run.state = ClusterRunState.UNFINISHED if may_still_run else ClusterRunState.FAILED
             break
-        cluster_run.state = State.DONE
+        cluster_run.state = ClusterRunState.DONE
     return cluster_runs
 
 
-def outcome(cluster_runs: Sequence[Turn]) -> Result:
+def overall_result(cluster_runs: Sequence[ClusterRun]) -> Result:
     """Return the overall result of `submit --all`: success, or the result of the first cluster that did not succeed."""
-    done_count = sum(cluster_run.state is State.DONE for cluster_run in cluster_runs)
+    done_count = sum(cluster_run.state is ClusterRunState.DONE for cluster_run in cluster_runs)
     if done_count == len(cluster_runs):
         return Result(Exit.DONE, f"{done_count} of {done_count} clusters")
 
@@ -88,16 +90,16 @@ def outcome(cluster_runs: Sequence[Turn]) -> Result:
     result = unsuccessful.result
     assert result is not None
     remaining_count = len(cluster_runs) - done_count - 1
-    counts = f"{done_count} done, {remaining_count} not started, {unsuccessful.cluster} {unsuccessful.label}"
+    counts = f"{done_count} done, {remaining_count} not started, {unsuccessful.cluster} {unsuccessful.state_label}"
     return Result(result.exit, f"{counts}: {result.sentence}", commands=result.commands)
 
 
-def lines(cluster_runs: Sequence[Turn], width: int) -> list[str]:
+def format_results(cluster_runs: Sequence[ClusterRun], width: int) -> list[str]:
     rows = [("CLUSTER", "STATE", "RUN", "EXIT", "")]
     for cluster_run in cluster_runs:
         code = reason = ""
         if cluster_run.result:
             code = str(int(cluster_run.result.exit))
             reason = printable(cluster_run.result.reason, 200)
-        rows.append((cluster_run.cluster, cluster_run.label, cluster_run.run, code, reason))
-    return table_lines(rows, width)
+        rows.append((cluster_run.cluster, cluster_run.state_label, cluster_run.run_name, code, reason))
+    return format_table(rows, width)

@@ -8,22 +8,22 @@ from datetime import timedelta
 
 from guards.core.lease_state import with_history
 from guards.core.poll import Poll
-from guards.core.rollout.messages.forecast import fills_the_workflow, past_the_deadline
+from guards.core.rollout.messages.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding
 from guards.kube.api.client import Client
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError
 from guards.kube.lease.lock import LeaseLock
-from workflows.live.mode import installed_mode
+from workflows.live.mode import read_template_mode
 from workflows.terminal.options import Target
 
 
-def limits_ahead(client: Client, target: Target) -> list[Finding]:
+def forecast_run_limits(client: Client, target: Target) -> list[Finding]:
     """Return a warning if the rollout would outlast the run's deadline, and one if it would outgrow its Workflow."""
     try:
-        mode = installed_mode(client, target.namespace, target.parameters)
-        parameters = mode.applied_to(target.parameters, target.given)
+        mode = read_template_mode(client, target.namespace, target.parameters)
+        parameters = mode.resolve_parameters(target.parameters, target.arguments)
         snapshot = Observer(client, client, parameters).poll()
         lease_state, _ = LeaseLock(client, client, parameters).peek()
     except KubeError:
@@ -33,4 +33,4 @@ def limits_ahead(client: Client, target: Target) -> list[Finding]:
     poll = Poll(snapshot, run_state, parameters)
     deadline = parameters.deadline or mode.deadline
     # The new run has used no time and replaced no machine yet.
-    return [*past_the_deadline(poll, deadline, timedelta(0)), *fills_the_workflow(poll, 0)]
+    return [*deadline_warnings(poll, deadline, timedelta(0)), *workflow_size_warnings(poll, 0)]

@@ -11,43 +11,43 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND, Kind
 from guards.kube.api.client import Client
-from guards.kube.argo.triggered import run_workflow, undeclared
+from guards.kube.argo.triggered import build_run_workflow, find_undeclared_arguments
 from guards.kube.errors import Forbidden, Invalid, KubeError, NotFound, NotServed, Unauthenticated, Unreachable
-from guards.kube.fields import label
+from guards.kube.fields import get_label
 from guards.kube.ports import Object
 from guards.runner.follower import Follower
 from guards.shared.cli_hints import cli_hint
-from guards.shared.naming import INSTANCE_LABEL, SUBMITTED_BY, WORKFLOW_TEMPLATE, instance_labels, name_prefix
+from guards.shared.naming import INSTANCE_LABEL, SUBMITTED_BY, WORKFLOW_TEMPLATE, instance_labels, run_name_prefix
 from guards.shared.resources import WORKFLOWS
-from workflows.live.polling import labels_of
+from workflows.live.polling import run_label_selector
 from workflows.live.run import read_run
-from workflows.submission.backend import Backend
+from workflows.submission.backend import ArgoBackend
 from workflows.terminal.person import whoami
-from workflows.terminal.problem import Problem
+from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target
 
-APPLY = "kubectl apply -k overlay/management/argo-workflows"
+APPLY_COMMAND = "kubectl apply -k overlay/management/argo-workflows"
 _WATCHED_LABELS = ("capi-rollout/cluster", "capi-rollout/namespace")
 
 
-class CreateUnconfirmed(Problem):
+class CreateUnconfirmed(CommandError):
     """The create request may or may not have been carried out."""
 
 
-def submission(target: Target) -> Object:
+def build_submission(target: Target) -> Object:
     """Return the Workflow manifest that starts a run for the target cluster, in the name of the current user."""
-    body = anonymous(target)
+    body = build_run_manifest(target)
     body["metadata"]["annotations"][SUBMITTED_BY] = whoami()
     return body
 
 
-def anonymous(target: Target) -> Object:
+def build_run_manifest(target: Target) -> Object:
     """Return the Workflow manifest of a run, without the annotation that names who has submitted it."""
-    naming = {"generateName": name_prefix(target.parameters.cluster_name)}
-    return run_workflow(naming, target.namespace, target.given, target.instance_id)
+    naming = {"generateName": run_name_prefix(target.parameters.cluster_name)}
+    return build_run_workflow(naming, target.namespace, target.arguments, target.instance_id)
 
 
-def submit(client: Backend, target: Target, body: Object, *, dry_run: bool) -> Object:
+def submit(client: ArgoBackend, target: Target, body: Object, *, dry_run: bool) -> Object:
     """Check that the template is installed and compatible, then create the Workflow with a single request."""
     template = _get_template(client, target.namespace, body["spec"]["workflowTemplateRef"]["name"])
     check_template(template, target)
@@ -63,13 +63,13 @@ def submit(client: Backend, target: Target, body: Object, *, dry_run: bool) -> O
     except Forbidden as error:
         raise _permission_error(client, "create", WORKFLOW, target.namespace, error) from error
     except Invalid as error:
-        raise Problem(Exit.USAGE, str(error)) from error
+        raise CommandError(Exit.USAGE, str(error)) from error
     except Unreachable as error:
         list_command = _list_command(client, target.namespace, metadata["labels"])
         raise CreateUnconfirmed(error.exit, f"{error}. Next, before submitting again: {list_command}") from error
 
 
-def _list_command(client: Backend, namespace: str, labels: dict[str, str]) -> str:
+def _list_command(client: ArgoBackend, namespace: str, labels: dict[str, str]) -> str:
     """Return the command that lists the Workflows with the first of these labels."""
     key, value = next(iter(labels.items()))
     if isinstance(client, Client):
@@ -77,7 +77,7 @@ def _list_command(client: Backend, namespace: str, labels: dict[str, str]) -> st
     return f"argo list -n {namespace} -l {key}={value}"
 
 
-def blocked_by(client: Backend, target: Target) -> str:
+def queued_run_notice(client: ArgoBackend, target: Target) -> str:
     """Return a notice if the new run would queue behind one that is waiting for approval.
 
     Return "" if not, or if the runs cannot be listed.
@@ -85,7 +85,7 @@ def blocked_by(client: Backend, target: Target) -> str:
     if not isinstance(client, Client) or not target.parameters.canary:
         return ""
     try:
-        runs = client.list(WORKFLOW, target.namespace, labels_of(target.parameters), read_run)
+        runs = client.list(WORKFLOW, target.namespace, run_label_selector(target.parameters), read_run)
     except KubeError:
         return ""
 
@@ -97,7 +97,7 @@ def blocked_by(client: Backend, target: Target) -> str:
 
 
 def wait(
-    client: Backend, workflow: Object, timeout: timedelta | None, tell: Callable[[str], object] | None = None
+    client: ArgoBackend, workflow: Object, timeout: timedelta | None, tell: Callable[[str], object] | None = None
 ) -> Result:
     """Wait for a Workflow to finish and return its result, or Unfinished if waiting stops first.
 
@@ -109,35 +109,35 @@ def wait(
         client.watch([WORKFLOW], metadata["namespace"], ",".join(terms))
 
     follower = Follower(client, client, metadata["namespace"], metadata["name"], metadata["uid"], tell)
-    return follower.to_the_end(timeout)
+    return follower.wait_for_result(timeout)
 
 
 def _instance_id(template: Object, target: Target) -> str | None:
     """Return the Argo controller's instance ID. The WorkflowTemplate and the config file must agree on it."""
-    template_instance = label(template, INSTANCE_LABEL)
+    template_instance = get_label(template, INSTANCE_LABEL)
     if template_instance and target.instance_id and template_instance != target.instance_id:
-        raise Problem(
+        raise CommandError(
             Exit.CONTRACT,
             f"the WorkflowTemplate {target.namespace}/{WORKFLOW_TEMPLATE} belongs to controller instance "
             f"{template_instance}, but argo.instanceID is {target.instance_id}. "
-            f"Next: capi-rollout export && {APPLY}",
+            f"Next: capi-rollout export && {APPLY_COMMAND}",
         )
     return template_instance or target.instance_id
 
 
-def _get_template(client: Backend, namespace: str, name: str) -> Object:
-    """Return an installed WorkflowTemplate, or raise `Problem` with advice on why it cannot be read."""
+def _get_template(client: ArgoBackend, namespace: str, name: str) -> Object:
+    """Return an installed WorkflowTemplate, or raise `CommandError` with advice on why it cannot be read."""
     try:
         return client.get(WORKFLOW_TEMPLATE_KIND, namespace, name)
     except NotServed as error:
         text = f"{client.connection.server} does not run Argo Workflows: {error}. Next: check --context"
-        raise Problem(error.exit, text) from error
+        raise CommandError(error.exit, text) from error
     except NotFound as error:
         export_advice = "" if name == WORKFLOW_TEMPLATE else "capi-rollout export, add the file that it names, and "
-        text = f"there is no WorkflowTemplate {name} in namespace {namespace}. Next: {export_advice}{APPLY}, or pass -n"
-        raise Problem(Exit.CONTRACT, text) from error
+        text = f"there is no WorkflowTemplate {name} in namespace {namespace}. Next: {export_advice}{APPLY_COMMAND}, or pass -n"
+        raise CommandError(Exit.CONTRACT, text) from error
     except Invalid as error:  # Argo Server rejects a template of another controller instance
-        raise Problem(Exit.CONTRACT, f"{error}. Next: compare argo.instanceID with the server's") from error
+        raise CommandError(Exit.CONTRACT, f"{error}. Next: compare argo.instanceID with the server's") from error
     except Unauthenticated:
         raise
     except Forbidden as error:
@@ -146,19 +146,19 @@ def _get_template(client: Backend, namespace: str, name: str) -> Object:
 
 def check_template(template: Object, target: Target) -> None:
     """Reject arguments that the template does not declare, which Argo would silently ignore."""
-    if unknown_parameters := undeclared(template, target.given):
-        raise Problem(
+    if unknown_parameters := find_undeclared_arguments(template, target.arguments):
+        raise CommandError(
             Exit.CONTRACT,
             f"the WorkflowTemplate {target.namespace}/{WORKFLOW_TEMPLATE} has no parameter "
             f"{', '.join(unknown_parameters)}: "
-            f"it was exported by a different release. Next: capi-rollout export && {APPLY}",
+            f"it was exported by a different release. Next: capi-rollout export && {APPLY_COMMAND}",
         )
 
 
-def _permission_error(client: Backend, verb: str, kind: Kind, namespace: str, error: Forbidden) -> Problem:
+def _permission_error(client: ArgoBackend, verb: str, kind: Kind, namespace: str, error: Forbidden) -> CommandError:
     rule = f"{verb} {kind.resource}"
     if isinstance(client, Client):
         advice = f"kubectl auth can-i {rule} -n {namespace}"
     else:
         advice = "grant it to the token's ServiceAccount"
-    return Problem(Exit.FORBIDDEN, f"not permitted: {rule} in namespace {namespace} ({error}). Next: {advice}")
+    return CommandError(Exit.FORBIDDEN, f"not permitted: {rule} in namespace {namespace} ({error}). Next: {advice}")

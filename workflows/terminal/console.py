@@ -15,8 +15,8 @@ import typer
 from guards.exits import Exit
 from guards.kube.errors import KubeError
 from guards.shared.text import printable
-from workflows.terminal.problem import Problem as Problem
-from workflows.terminal.program import as_typed
+from workflows.terminal.problem import CommandError
+from workflows.terminal.program import with_invoked_name
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -26,11 +26,11 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 
 
-LONGEST_LINE = 8_192
+MAX_LINE_CHARS = 8_192
 """Maximum characters in one line on stderr. It equals the byte limit of a run's summary."""
 
 
-class Output(StrEnum):
+class OutputFormat(StrEnum):
     """Output formats for a result on stdout."""
 
     TABLE = "table"
@@ -39,7 +39,7 @@ class Output(StrEnum):
     NAME = "name"
 
 
-class Stream(StrEnum):
+class StreamFormat(StrEnum):
     """Output formats for the commands that follow or explain a run."""
 
     TABLE = "table"
@@ -47,46 +47,46 @@ class Stream(StrEnum):
     JSON = "json"
 
 
-OutputOption = Annotated[Output, typer.Option("-o", "--output", help="Output format.")]
+OutputOption = Annotated[OutputFormat, typer.Option("-o", "--output", help="Output format.")]
 
 
 class Debug:
     """Global --debug switch: whether errors print a traceback."""
 
-    on = False
+    enabled = False
 
 
-def warn(warnings: Iterable[str]) -> None:
+def print_warnings(warnings: Iterable[str]) -> None:
     for warning in warnings:
-        say(f"warning: {warning}")
+        print_message(f"warning: {warning}")
 
 
-def say(text: str, *, bold: bool = False) -> None:
+def print_message(text: str, *, bold: bool = False) -> None:
     """Print a progress message to stderr."""
     _print_to_stderr(text, bold=bold)
 
 
-def emit(document: Any, output: Output, *, table: str, name: str, verbatim: bool = False) -> None:
+def print_output(document: Any, output: OutputFormat, *, table: str, name: str, verbatim: bool = False) -> None:
     """Print a result to stdout in the format that `output` selects.
 
     JSON and YAML are generated from `document`. For the table and name formats, the text in `table` or `name` is
     printed. Commands in the table get the program name that the user has typed, unless `verbatim` is set.
     """
-    if output is Output.JSON:
+    if output is OutputFormat.JSON:
         text = json.dumps(document, indent=2, ensure_ascii=False)
-    elif output is Output.YAML:
+    elif output is OutputFormat.YAML:
         from workflows.yamls import plain as yamls
 
         text = yamls.dump(document).rstrip("\n")
-    elif output is Output.NAME:
+    elif output is OutputFormat.NAME:
         text = name
     else:
-        text = table if verbatim else as_typed(table)
+        text = table if verbatim else with_invoked_name(table)
     if text:
         typer.echo(text, color=_colour_override())
 
 
-def say_result(code: int, sentence: str, brake: tuple[str, ...] = ()) -> None:
+def exit_with_status(code: int, sentence: str, brake: tuple[str, ...] = ()) -> None:
     """Print a run's final status message and any `brake` commands to stderr, then exit with `code`."""
     if code == 0:
         _print_to_stderr(f"done: {sentence}", fg=typer.colors.GREEN)
@@ -98,38 +98,38 @@ def say_result(code: int, sentence: str, brake: tuple[str, ...] = ()) -> None:
     raise typer.Exit(code)
 
 
-def say_ending(result: "Result", lines: Sequence[str]) -> None:
+def exit_with_run_result(result: "Result", lines: Sequence[str]) -> None:
     """Print the lines that describe a failure, or else the run's status message. Then exit with the run's code."""
     if not lines:
-        say_result(result.exit, result.sentence, result.commands)
-    say(lines[0], bold=True)
+        exit_with_status(result.exit, result.sentence, result.commands)
+    print_message(lines[0], bold=True)
     for line in lines[1:]:
-        say(line)
+        print_message(line)
     raise typer.Exit(result.exit)
 
 
-def coloured(lines: Iterable[tuple[str, str]]) -> str:
+def colour_lines(lines: Iterable[tuple[str, str]]) -> str:
     """Join pairs of a line and its colour into one text. An empty colour is the terminal's default."""
     return "\n".join(typer.style(text, fg=colour or None) for text, colour in lines)
 
 
-def console(*, stderr: bool = False) -> "Console":
+def create_console(*, stderr: bool = False) -> "Console":
     from rich.console import Console
 
     return Console(stderr=stderr, highlight=False)
 
 
 @contextmanager
-def left_alone() -> Iterator[None]:
+def detach_on_interrupt() -> Iterator[None]:
     """On Ctrl-C, exit with a note that the run continues."""
     try:
         yield
     except KeyboardInterrupt:
-        say("interrupted; the run continues. Next: capi-rollout watch")
+        print_message("interrupted; the run continues. Next: capi-rollout watch")
         raise typer.Exit(Exit.CTRL_C) from None
 
 
-def reported(command: Callable[P, None]) -> Callable[P, None]:
+def handle_command_errors(command: Callable[P, None]) -> Callable[P, None]:
     """Decorate a command to print an expected error as one line and exit with its code.
 
     A traceback appears only for a bug, or with --debug.
@@ -139,13 +139,13 @@ def reported(command: Callable[P, None]) -> Callable[P, None]:
     def run(*args: P.args, **kwargs: P.kwargs) -> None:
         try:
             command(*args, **kwargs)
-        except (Problem, KubeError) as error:
-            if Debug.on:
+        except (CommandError, KubeError) as error:
+            if Debug.enabled:
                 traceback.print_exception(error)
             _print_to_stderr(f"error: {error}", fg=typer.colors.RED)
             raise typer.Exit(error.exit) from None
         except KeyboardInterrupt:
-            say("interrupted")
+            print_message("interrupted")
             raise typer.Exit(Exit.CTRL_C) from None
 
     return run
@@ -153,7 +153,7 @@ def reported(command: Callable[P, None]) -> Callable[P, None]:
 
 def _print_to_stderr(text: str, **style: Any) -> None:
     """Print text to stderr without control characters, because much of it comes from untrusted sources."""
-    lines = (printable(line, LONGEST_LINE) for line in as_typed(text).split("\n"))
+    lines = (printable(line, MAX_LINE_CHARS) for line in with_invoked_name(text).split("\n"))
     # Without `file`, typer bypasses a live display, whose next redraw then erases the line.
     typer.secho("\n".join(lines), file=sys.stderr, err=True, color=_colour_override(), **style)
 

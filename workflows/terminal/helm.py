@@ -6,16 +6,18 @@ from typing import Annotated
 import typer
 
 from guards.exits import Exit
-from workflows.terminal.console import Problem
+from workflows.terminal.console import CommandError
 
-Helm = Annotated[bool, typer.Option("--helm", help="Render local charts with `helm template`.")]
+HelmOption = Annotated[bool, typer.Option("--helm", help="Render local charts with `helm template`.")]
 
 
-def with_helm(is_enabled: bool) -> str | None:
-    """Return the path of helm, or None if charts are not to be rendered. Raises `Problem`."""
+def find_helm(is_enabled: bool) -> str | None:
+    """Return the path of helm, or None if charts are not to be rendered. Raises `CommandError`."""
     if not is_enabled:
         return None
     path = shutil.which("helm")
     if path is None:
-        raise Problem(Exit.USAGE, "--helm: helm is not on PATH. Next: install it, or run the command without --helm")
+        raise CommandError(
+            Exit.USAGE, "--helm: helm is not on PATH. Next: install it, or run the command without --helm"
+        )
     return path

@@ -7,24 +7,24 @@ from itertools import accumulate, chain
 from shutil import get_terminal_size
 from textwrap import wrap
 
-GAP = "  "
-WIDEST = 120
+COLUMN_GAP = "  "
+MAX_OUTPUT_WIDTH = 120
 """Maximum output width in columns. Longer lines are hard to read."""
 _CONFIG_LINE = re.compile(r"`- \{[^`]*\}`")
 """Matches a line of YAML that a message asks the user to paste, such as `- {kind: rook, disks: wiped}`."""
 
 
-def columns() -> int:
+def terminal_width() -> int:
     """Return the terminal's width. For a pipe it is unlimited, so that each item stays on one line."""
     return get_terminal_size().columns if sys.stdout.isatty() else sys.maxsize
 
 
 def readable_width() -> int:
-    """Return the terminal's width, but at most `WIDEST`, which is also the width for a pipe."""
-    return min(get_terminal_size((WIDEST, 0)).columns, WIDEST)
+    """Return the terminal's width, but at most `MAX_OUTPUT_WIDTH`, which is also the width for a pipe."""
+    return min(get_terminal_size((MAX_OUTPUT_WIDTH, 0)).columns, MAX_OUTPUT_WIDTH)
 
 
-def wrapped(text: str, width: int, indent: str = GAP) -> list[str]:
+def wrap_text(text: str, width: int, indent: str = COLUMN_GAP) -> list[str]:
     """Wrap text at spaces, never inside a name or a line to paste. `indent` applies to all lines but the first."""
     # textwrap does not break at a NUL, so that stands in for the spaces of a line to paste.
     protected_text = _CONFIG_LINE.sub(lambda match: match[0].replace(" ", "\0"), text)
@@ -34,22 +34,22 @@ def wrapped(text: str, width: int, indent: str = GAP) -> list[str]:
     return [line.replace("\0", " ") for line in lines]
 
 
-def continued(command: str, width: int) -> str:
+def wrap_command(command: str, width: int) -> str:
     """Wrap a long command with shell line continuations."""
     if len(command) <= width:
         return command
-    lines = wrapped(command, width - len(" \\"), indent=3 * GAP)
+    lines = wrap_text(command, width - len(" \\"), indent=3 * COLUMN_GAP)
     return " \\\n".join(lines)
 
 
-def table(rows: Sequence[tuple[str, ...]], width: int) -> Iterator[list[str]]:
+def format_table_rows(rows: Sequence[tuple[str, ...]], width: int) -> Iterator[list[str]]:
     """Yield the lines of each row, heading first.
 
     Empty columns are omitted, and those that do not fit go below their row.
     """
     used_columns = [column for column in zip(*rows, strict=True) if any(column[1:])]
-    widths = [max(map(len, column)) + len(GAP) for column in used_columns]
-    right_edges = [end - len(GAP) for end in accumulate(widths)]
+    widths = [max(map(len, column)) + len(COLUMN_GAP) for column in used_columns]
+    right_edges = [end - len(COLUMN_GAP) for end in accumulate(widths)]
     fitting_count = max(1, sum(edge <= width for edge in right_edges))
 
     for row in range(len(rows)):
@@ -61,9 +61,9 @@ def table(rows: Sequence[tuple[str, ...]], width: int) -> Iterator[list[str]]:
                 line += cell.ljust(widths[position])
             elif row > 0 and cell:
                 overflow.append(f"{heading.lower()}: {cell}" if heading else cell)
-        yield [line.rstrip(), *wrapped(GAP + "; ".join(overflow), width)]
+        yield [line.rstrip(), *wrap_text(COLUMN_GAP + "; ".join(overflow), width)]
 
 
-def table_lines(rows: Sequence[tuple[str, ...]], width: int) -> list[str]:
-    """Return the lines of `table` as one list."""
-    return list(chain.from_iterable(table(rows, width)))
+def format_table(rows: Sequence[tuple[str, ...]], width: int) -> list[str]:
+    """Return the lines of `format_table_rows` as one list."""
+    return list(chain.from_iterable(format_table_rows(rows, width)))

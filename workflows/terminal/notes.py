@@ -13,7 +13,7 @@ class ClusterNote:
 Note = str | ClusterNote
 
 
-def merged(notes: Iterable[Note]) -> list[str]:
+def merge_notes(notes: Iterable[Note]) -> list[str]:
     """Return each distinct text once, in order. A text about clusters starts with their names: `a, b: TEXT`."""
     clusters_by_text: dict[str, list[str]] = {}
     for note in dict.fromkeys(notes):

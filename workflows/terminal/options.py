@@ -13,54 +13,55 @@ import typer
 
 from guards.exits import Exit
 from guards.kube.errors import NotConfigured, Unauthenticated, Unreachable
-from guards.parameters import ASKED, DEFAULT_REMEDIATIONS, ParameterSpec
+from guards.parameters import DEFAULT_REMEDIATIONS, USER_PARAMETER_SPECS, ParameterSpec
 from guards.shared.durations import parse_duration
-from workflows.terminal.console import Problem, say
+from workflows.terminal.console import CommandError, print_message
 from workflows.terminal.target import ARGO_NAMESPACE as ARGO_NAMESPACE
 from workflows.terminal.target import Target as Target
-from workflows.terminal.target import checked as checked
-from workflows.terminal.target import resolve, split_cluster
+from workflows.terminal.target import build_target, split_cluster_argument
+from workflows.terminal.target import parse_run_parameters as parse_run_parameters
 
 if TYPE_CHECKING:
     from guards.kube.api.client import Client
     from workflows.site import Site
 
-SITE = Path("rollout.yaml")
+DEFAULT_SITE_FILE = Path("rollout.yaml")
 
-Kubeconfig = Annotated[
+KubeconfigOption = Annotated[
     str | None,
     typer.Option(
         metavar="FILE", help="Kubeconfig of the management cluster. [default: $KUBECONFIG, else ~/.kube/config]"
     ),
 ]
-Context = Annotated[str | None, typer.Option(metavar="NAME", help="Kubeconfig context to use.")]
-SiteFile = Annotated[
-    Path | None, typer.Option("--site", metavar="FILE", help=f"Config file. [default: {SITE}, if it exists]")
+ContextOption = Annotated[str | None, typer.Option(metavar="NAME", help="Kubeconfig context to use.")]
+SiteOption = Annotated[
+    Path | None,
+    typer.Option("--site", metavar="FILE", help=f"Config file. [default: {DEFAULT_SITE_FILE}, if it exists]"),
 ]
-Namespace = Annotated[
+NamespaceOption = Annotated[
     str | None,
     typer.Option("-n", "--namespace", metavar="NAME", help="Namespace of the Workflows. [default: argo.namespace]"),
 ]
-Yes = Annotated[bool, typer.Option("--yes", "-y", help="Skip the confirmation prompt.")]
-WorkloadKubeconfig = Annotated[
+YesOption = Annotated[bool, typer.Option("--yes", "-y", help="Skip the confirmation prompt.")]
+WorkloadKubeconfigOption = Annotated[
     str | None,
     typer.Option(metavar="FILE", help="Your kubeconfig of the workload cluster. [default: Cluster API's Secret]"),
 ]
-WorkloadContext = Annotated[
+WorkloadContextOption = Annotated[
     str | None, typer.Option(metavar="NAME", help="Your kubeconfig context of the workload cluster.")
 ]
-Server = Annotated[
+ServerOption = Annotated[
     str | None,
     typer.Option(
         metavar="URL",
         help="Its API server, as pods reach it. [default: the last --server, else its controlPlaneEndpoint]",
     ),
 ]
-StepImage = Annotated[
+StepImageOption = Annotated[
     str | None,
     typer.Option(metavar="NAME:TAG", help="The step image that you pushed. [default: that of a released wheel]"),
 ]
-PullSecrets = Annotated[
+PullSecretsOption = Annotated[
     list[str] | None,
     typer.Option(metavar="NAME", help="Pull Secret of a private registry, in the runs' namespace. Repeatable."),
 ]
@@ -75,45 +76,45 @@ _DEFAULT_HELP = {
 
 
 @dataclass(frozen=True, slots=True)
-class Which:
+class ClusterOptions:
     """The command-line options that select a cluster.
 
-    `given` holds all the flags that set run parameters, such as `--cluster`. Every other field is one flag.
+    `arguments` holds all the flags that set run parameters, such as `--cluster`. Every other field is one flag.
     """
 
-    given: dict[str, str]
+    arguments: dict[str, str]
     """The run parameters that were set on the command line, as text by name."""
-    kubeconfig: Kubeconfig = None
-    context: Context = None
-    namespace: Namespace = None
-    site: SiteFile = None
+    kubeconfig: KubeconfigOption = None
+    context: ContextOption = None
+    namespace: NamespaceOption = None
+    site: SiteOption = None
 
-    def target(self) -> "Target":
-        return target(self.site, self.namespace, self.given)
+    def resolve_target(self) -> "Target":
+        return load_target(self.site, self.namespace, self.arguments)
 
-    def targets(self) -> list["Target"]:
+    def resolve_all_targets(self) -> list["Target"]:
         """Return a Target for every cluster of the config file, in file order, for --all."""
-        if self.given.keys() & {"clusterName", "clusterNamespace"}:
-            raise Problem(Exit.USAGE, "--all and a cluster were both given. Next: pass only one")
-        site = load_site(self.site or SITE)
+        if self.arguments.keys() & {"clusterName", "clusterNamespace"}:
+            raise CommandError(Exit.USAGE, "--all and a cluster were both given. Next: pass only one")
+        site = load_site(self.site or DEFAULT_SITE_FILE)
         targets = []
         for cluster in site.clusters:
             selection = {"clusterName": cluster.name, "clusterNamespace": cluster.namespace}
-            targets.append(resolve(site, self.namespace, selection | self.given))
+            targets.append(build_target(site, self.namespace, selection | self.arguments))
         return targets
 
-    def connected(self) -> "AbstractContextManager[Client]":
-        return management_cluster(self.kubeconfig, self.context)
+    def connect(self) -> "AbstractContextManager[Client]":
+        return connect_management_cluster(self.kubeconfig, self.context)
 
 
 def parameter_flags(*, without: tuple[str, ...] = ()) -> Callable[[Callable[..., None]], Callable[..., None]]:
     """Return a decorator that gives a command the shared flags, and one flag for each run parameter.
 
-    The command receives their values in its first argument, a `Which` object. The run parameters in `without` get no
+    The command receives their values in its first argument, a `ClusterOptions` object. The run parameters in `without` get no
     flag.
     """
-    specs = tuple(spec for spec in ASKED if spec.name not in without)
-    _, *shared_options = inspect.signature(Which).parameters.values()  # the first field is not a flag
+    specs = tuple(spec for spec in USER_PARAMETER_SPECS if spec.name not in without)
+    _, *shared_options = inspect.signature(ClusterOptions).parameters.values()  # the first field is not a flag
 
     def decorate(command: Callable[..., None]) -> Callable[..., None]:
         def run(**values: Any) -> None:
@@ -123,7 +124,7 @@ def parameter_flags(*, without: tuple[str, ...] = ()) -> Callable[[Callable[...,
                 if value is not None:
                     arguments[spec.name] = _as_parameter_text(value)
             options = {option.name: values.pop(option.name) for option in shared_options}
-            command(Which(split_cluster(arguments), **options), **values)
+            command(ClusterOptions(split_cluster_argument(arguments), **options), **values)
 
         # Typer derives the flags from the signature, so `run` gets one that lists them all.
         _, *command_options = inspect.signature(command, eval_str=True).parameters.values()
@@ -179,39 +180,39 @@ def _as_parameter_text(value: str | bool | list[str]) -> str:
     return value if isinstance(value, str) else str(value).lower()
 
 
-def target(site_file: Path | None, namespace: str | None, arguments: dict[str, str]) -> Target:
-    """Return the cluster and run parameters that the config file and the flags select. Raises `Problem`."""
+def load_target(site_file: Path | None, namespace: str | None, arguments: dict[str, str]) -> Target:
+    """Return the cluster and run parameters that the config file and the flags select. Raises `CommandError`."""
     site = _load_optional_site(site_file)
     if site is None and not arguments.get("clusterName"):
-        raise Problem(
+        raise CommandError(
             Exit.USAGE,
-            f"no cluster given and no {SITE} found. Next: capi-rollout init, or add --cluster NAME or --site FILE",
+            f"no cluster given and no {DEFAULT_SITE_FILE} found. Next: capi-rollout init, or add --cluster NAME or --site FILE",
         )
-    return resolve(site, namespace, arguments)
+    return build_target(site, namespace, arguments)
 
 
 def load_site(path: Path, *, for_export: bool = False) -> "Site":
-    """Load the config file, or raise `Problem`. `for_export` also rejects a check that can never pass."""
+    """Load the config file, or raise `CommandError`. `for_export` also rejects a check that can never pass."""
     from workflows.site import SiteError, load
 
     try:
         return load(path, for_export=for_export)
     except SiteError as error:
         if isinstance(error.__cause__, FileNotFoundError):
-            init = "capi-rollout init" + ("" if path == SITE else f" --site {shlex.quote(str(path))}")
-            raise Problem(Exit.USAGE, f"{error}. Next: {init}, or pass another file with --site FILE") from error
+            init = "capi-rollout init" + ("" if path == DEFAULT_SITE_FILE else f" --site {shlex.quote(str(path))}")
+            raise CommandError(Exit.USAGE, f"{error}. Next: {init}, or pass another file with --site FILE") from error
         if isinstance(error.__cause__, OSError | UnicodeDecodeError):
-            raise Problem(Exit.USAGE, f"{error}. Next: pass another file with --site FILE") from error
-        raise Problem(Exit.USAGE, str(error)) from error
+            raise CommandError(Exit.USAGE, f"{error}. Next: pass another file with --site FILE") from error
+        raise CommandError(Exit.USAGE, str(error)) from error
 
 
 def _load_optional_site(path: Path | None) -> "Site | None":
     """Load the config file. Return None if no path was given and the default file does not exist."""
-    return None if path is None and not SITE.exists() else load_site(path or SITE)
+    return None if path is None and not DEFAULT_SITE_FILE.exists() else load_site(path or DEFAULT_SITE_FILE)
 
 
 @contextmanager
-def management_cluster(kubeconfig: str | None, context: str | None, offline: str = "") -> "Iterator[Client]":
+def connect_management_cluster(kubeconfig: str | None, context: str | None, offline: str = "") -> "Iterator[Client]":
     """Yield a client for the management cluster. Print its context and server before the first request.
 
     `offline` is a command to suggest if there is no usable kubeconfig.
@@ -222,23 +223,23 @@ def management_cluster(kubeconfig: str | None, context: str | None, offline: str
     try:
         connection = connect(kubeconfig, context)
     except NotConfigured as error:
-        raise Problem(Exit.USAGE, f"{error}. Without a cluster: {offline}" if offline else str(error)) from error
+        raise CommandError(Exit.USAGE, f"{error}. Without a cluster: {offline}" if offline else str(error)) from error
 
-    say(f"context {connection.context}  {connection.server}", bold=True)
+    print_message(f"context {connection.context}  {connection.server}", bold=True)
     client = Client(connection)
     try:
         yield client
     except Unreachable as error:
         next_command = f"kubectl --context {connection.context} version"
-        raise Problem(error.exit, f"{error}. Next: {next_command}") from error
+        raise CommandError(error.exit, f"{error}. Next: {next_command}") from error
     except Unauthenticated as error:
-        raise Problem(error.exit, f"{error}. Next: kubectl --context {connection.context} auth whoami") from error
+        raise CommandError(error.exit, f"{error}. Next: kubectl --context {connection.context} auth whoami") from error
     finally:
         client.close()
 
 
-def timeout_of(text: str) -> timedelta:
+def parse_timeout(text: str) -> timedelta:
     try:
         return parse_duration(text)
     except ValueError as error:
-        raise Problem(Exit.USAGE, f"--timeout: {error}") from error
+        raise CommandError(Exit.USAGE, f"--timeout: {error}") from error

@@ -3,7 +3,7 @@
 from guards.exits import Exit
 
 
-class Problem(Exception):
+class CommandError(Exception):
     """An expected error with an exit code. The message gives the cause and the next command to run."""
 
     def __init__(self, code: Exit, text: str) -> None:

@@ -7,11 +7,11 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Any, TextIO
 
-PIPE_CLOSED = 141
+SIGPIPE_EXIT_CODE = 141
 """The exit code that a shell reports after SIGPIPE, when the reader (head, less) closed the pipe."""
 
 
-class Unwritten(Exception):
+class OutputWriteError(Exception):
     """Raised if output cannot be written. It is not an OSError, so that unrelated handlers do not catch it."""
 
     def __init__(self, error: OSError) -> None:
@@ -26,12 +26,12 @@ class _CheckedFile(io.FileIO):
         except OSError as error:
             # Python flushes the remaining output again at exit. Send it to /dev/null, so that it cannot fail twice.
             os.dup2(os.open(os.devnull, os.O_WRONLY), self.fileno())
-            raise Unwritten(error) from None
+            raise OutputWriteError(error) from None
 
 
 @contextmanager
-def checked() -> Iterator[None]:
-    """Make failed writes to stdout and stderr raise `Unwritten` within the context, and flush both on exit."""
+def detect_write_errors() -> Iterator[None]:
+    """Make failed writes to stdout and stderr raise `OutputWriteError` within the context, and flush both on exit."""
     with ExitStack() as cleanup:
         for name in ("stdout", "stderr"):
             original: TextIO | None = getattr(sys, name)

@@ -9,8 +9,8 @@ from guards.parameters import Parameters
 from guards.shared.naming import ARGO_NAMESPACE as ARGO_NAMESPACE
 from guards.shared.naming import RUN_DEADLINE
 from guards.shared.text import did_you_mean
-from workflows.terminal.no_effect import unused_parameters
-from workflows.terminal.problem import Problem
+from workflows.terminal.no_effect import unused_parameter_warnings
+from workflows.terminal.problem import CommandError
 
 if TYPE_CHECKING:
     from workflows.site import Site
@@ -20,11 +20,11 @@ if TYPE_CHECKING:
 class Target:
     """The cluster that a command acts on, with its validated run parameters and the namespace of its runs.
 
-    `given` holds the cluster's name and namespace, and the parameters that the caller set explicitly.
+    `arguments` holds the cluster's name and namespace, and the parameters that the caller set explicitly.
     """
 
     parameters: Parameters
-    given: dict[str, str]
+    arguments: dict[str, str]
     namespace: str
     instance_id: str | None = None
     """The Argo controller instance ID from the config file.
@@ -39,12 +39,12 @@ class Target:
     """
     warning: str = ""
     """A warning if the config file does not list the cluster, else empty."""
-    unused: tuple[str, ...] = ()
-    """A warning for each parameter in `given` that has no effect on this cluster's run."""
+    flag_warnings: tuple[str, ...] = ()
+    """A warning for each parameter in `arguments` that has no effect on this cluster's run."""
 
 
 @dataclass(frozen=True, slots=True)
-class Hints:
+class ErrorHints:
     """The "Next: ..." advice for errors about an ambiguous cluster or invalid parameters.
 
     The defaults name CLI flags; the Python API supplies its own.
@@ -54,21 +54,23 @@ class Hints:
     parameters: str = "the same command with --help"
 
 
-FLAGS = Hints()
+CLI_HINTS = ErrorHints()
 
 
-def resolve(site: "Site | None", namespace: str | None, arguments: dict[str, str], hints: Hints = FLAGS) -> Target:
-    """Return the cluster and run parameters that a command acts on. Raise `Problem` if a value is invalid.
+def build_target(
+    site: "Site | None", namespace: str | None, arguments: dict[str, str], hints: ErrorHints = CLI_HINTS
+) -> Target:
+    """Return the cluster and run parameters that a command acts on. Raise `CommandError` if a value is invalid.
 
     If `arguments` lacks the cluster's name or namespace, it comes from the config file. No other value from the config
     file is submitted with the run, because the WorkflowTemplate already has them.
     """
-    arguments = _complete_cluster_arguments(site, split_cluster(arguments), hints)
+    arguments = _complete_cluster_arguments(site, split_cluster_argument(arguments), hints)
     name = arguments["clusterName"]
     site_defaults = site.parameters_of(arguments["clusterNamespace"], name) if site else {}
-    parameters = checked(site_defaults | arguments, hints)
+    parameters = parse_run_parameters(site_defaults | arguments, hints)
     namespace = namespace or (site.argo.namespace if site else ARGO_NAMESPACE)
-    checked({"clusterName": "any", "workflowNamespace": namespace}, hints)  # validates only the namespace
+    parse_run_parameters({"clusterName": "any", "workflowNamespace": namespace}, hints)  # validates only the namespace
 
     cluster_namespaces = _find_cluster_namespaces(site, name)
     warning = ""
@@ -77,14 +79,14 @@ def resolve(site: "Site | None", namespace: str | None, arguments: dict[str, str
         warning = f"{name} is not in the config file{did_you_mean(name, names)}"
 
     if site is None or namespace != site.argo.namespace:  # the config file says nothing about that installation
-        flag_warnings = tuple(unused_parameters(parameters, arguments, remediates=None))
-        return Target(parameters, arguments, namespace, warning=warning, unused=flag_warnings)
+        flag_warnings = tuple(unused_parameter_warnings(parameters, arguments, remediates=None))
+        return Target(parameters, arguments, namespace, warning=warning, flag_warnings=flag_warnings)
 
     remediates = None  # unknown, unless the config file lists the cluster
     if parameters.cluster_namespace in cluster_namespaces:
         has_explicit_limit = "maxRemediations" in site_defaults | arguments
         remediates = parameters.max_remediations > 0 if has_explicit_limit else site.remediation.enabled
-    flag_warnings = tuple(unused_parameters(parameters, arguments, remediates=remediates))
+    flag_warnings = tuple(unused_parameter_warnings(parameters, arguments, remediates=remediates))
     return Target(
         parameters,
         arguments,
@@ -92,24 +94,24 @@ def resolve(site: "Site | None", namespace: str | None, arguments: dict[str, str
         instance_id=site.argo.instance_id,
         deadline=site.argo.deadline,
         warning=warning,
-        unused=flag_warnings,
+        flag_warnings=flag_warnings,
     )
 
 
-def _complete_cluster_arguments(site: "Site | None", arguments: dict[str, str], hints: Hints) -> dict[str, str]:
-    """Add the cluster's name and namespace where they are missing. Raise `Problem` if several would fit."""
+def _complete_cluster_arguments(site: "Site | None", arguments: dict[str, str], hints: ErrorHints) -> dict[str, str]:
+    """Add the cluster's name and namespace where they are missing. Raise `CommandError` if several would fit."""
     name = arguments.get("clusterName", "")
     if not name and site and site.clusters:
         names = [cluster.name for cluster in site.clusters]
         name = names[0]
         if len(names) > 1:
             hint = hints.cluster.format(name)
-            raise Problem(Exit.USAGE, f"the config file has several clusters: {', '.join(names)}. Next: {hint}")
+            raise CommandError(Exit.USAGE, f"the config file has several clusters: {', '.join(names)}. Next: {hint}")
 
     namespaces = _find_cluster_namespaces(site, name) or ["default"]
     if "clusterNamespace" not in arguments and len(namespaces) > 1:
         hint = hints.cluster.format(f"{namespaces[0]}/{name}")
-        raise Problem(Exit.USAGE, f"{name} exists in namespaces {', '.join(namespaces)}. Next: {hint}")
+        raise CommandError(Exit.USAGE, f"{name} exists in namespaces {', '.join(namespaces)}. Next: {hint}")
     return {"clusterName": name, "clusterNamespace": namespaces[0]} | arguments
 
 
@@ -120,23 +122,23 @@ def _find_cluster_namespaces(site: "Site | None", name: str) -> list[str]:
     return [cluster.namespace for cluster in site.clusters if cluster.name == name]
 
 
-def split_cluster(arguments: dict[str, str]) -> dict[str, str]:
+def split_cluster_argument(arguments: dict[str, str]) -> dict[str, str]:
     """Split a clusterName of the form NAMESPACE/NAME into clusterName and clusterNamespace."""
     namespace, slash, name = arguments.get("clusterName", "").partition("/")
     if not (slash and name):
         return arguments
     if arguments.get("clusterNamespace", namespace) != namespace:
         given_namespace = arguments["clusterNamespace"]
-        raise Problem(
+        raise CommandError(
             Exit.USAGE,
             f"the cluster is {namespace}/{name}, but its namespace is {given_namespace}. Next: pass only one",
         )
     return arguments | {"clusterName": name, "clusterNamespace": namespace}
 
 
-def checked(arguments: dict[str, str], hints: Hints = FLAGS) -> Parameters:
-    """Parse and validate the run parameters. Raise one `Problem` that names all the invalid ones."""
+def parse_run_parameters(arguments: dict[str, str], hints: ErrorHints = CLI_HINTS) -> Parameters:
+    """Parse and validate the run parameters. Raise one `CommandError` that names all the invalid ones."""
     try:
         return read_parameters(arguments)
     except BadInput as error:
-        raise Problem(error.exit, f"{error}. Next: {hints.parameters}") from error
+        raise CommandError(error.exit, f"{error}. Next: {hints.parameters}") from error

@@ -4,7 +4,7 @@ from typing import Any
 
 from typer.core import TyperGroup
 
-TASKS = {
+COMMANDS_BY_TASK = {
     "Set up": ("install", "init", "connect", "export", "schema", "doctor", "uninstall"),
     "Try a change": ("plan", "verify", "rehearse", "drill"),
     "Roll out": ("submit", "watch", "approve"),
@@ -13,12 +13,12 @@ TASKS = {
 }
 
 
-class ByTask(TyperGroup):
+class TaskHelpGroup(TyperGroup):
     """A group whose help has one list of commands for each task."""
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         width = max(map(len, self.commands))
-        for task, names in TASKS.items():
+        for task, names in COMMANDS_BY_TASK.items():
             rows = [(name.ljust(width), self.commands[name].get_short_help_str(formatter.width)) for name in names]
             with formatter.section(task):
                 formatter.write_dl(rows)

@@ -9,21 +9,21 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from workflows.verify import shell
-from workflows.verify.files import Files, Unreadable, Worktree, trail_of, within
-from workflows.verify.findings import Finding, finding, verify_what, warning
+from workflows.verify.files import FileReader, UnreadableFile, Worktree, is_within, path_prefixes
+from workflows.verify.findings import VerifyFinding, build_and_verify_command, make_error, make_warning
 from workflows.verify.kustomize.build import Build
 from workflows.verify.objects import objects_in
-from workflows.yamls.located import Node, Place, written
-from workflows.yamls.reading import NotYaml, documents
+from workflows.yamls.located import Node, SourceLocation, to_node
+from workflows.yamls.reading import InvalidYaml, parse_documents
 
-SECONDS = 120
-MOST = 64 * 2**20
+HELM_TIMEOUT_SECONDS = 120
+MAX_OUTPUT_CHARS = 64 * 2**20
 """The maximum size of one chart's rendered manifests, in characters."""
-LACKS_CHARTS = "missing in charts/ directory"
+MISSING_DEPENDENCY_ERROR = "missing in charts/ directory"
 """Part of helm's error message if `helm dependency build` has not been run. Argo CD and Flux run it themselves."""
-NOT_VERIFIED = "objects are not verified; `--helm` does it with helm on PATH"
+NOT_VERIFIED_HINT = "objects are not verified; `--helm` does it with helm on PATH"
 _CHART_ENTRY = re.compile(r"templates|charts|crds|files|ci|tests|Chart\.yaml|values.*")
 """Names of files and folders that belong to a chart, by Helm's rules or by convention."""
 _CLUSTER_LOOKUP = re.compile(r"\blookup\s+[\"$.(]|\.Capabilities\b|\.Release\.(IsUpgrade|IsInstall|Revision)\b")
@@ -38,7 +38,7 @@ _NOT_CODE = re.compile(r'^[-\s]*/\*.*|"[^"]*"', re.DOTALL)
 _SOURCE_COMMENT = re.compile(r"^# Source: [^/\n]+/(.*)$", re.MULTILINE)
 
 
-class NotRendered(Exception):
+class RenderError(Exception):
     """Raised if helm produces no output that can be verified. The message gives the reason."""
 
 
@@ -49,9 +49,9 @@ class Release:
     name: str
     namespace: str
     values: tuple[str, ...]
-    at: Node
+    node: Node
     """The YAML node that declares the release."""
-    settings: tuple[str, ...] = ()
+    set_arguments: tuple[str, ...] = ()
     """`key=value` arguments for `--set`."""
     files: tuple[str, ...] = ()
     """The files from which `values` were read."""
@@ -64,7 +64,7 @@ class Charts:
     outside the folder `top`, because helm would follow it.
     """
 
-    def __init__(self, paths: Iterable[str], helm: str | None, top: str, files: Files | None = None) -> None:
+    def __init__(self, paths: Iterable[str], helm: str | None, top: str, files: FileReader | None = None) -> None:
         folders = {os.path.dirname(path) or "." for path in paths if os.path.basename(path) == "Chart.yaml"}
         self._top = os.path.realpath(top)
         self._root_charts = {folder for folder in folders if os.path.realpath(folder) == self._top}
@@ -76,12 +76,12 @@ class Charts:
         self.renders = helm is not None
         self._files = files or Worktree()
 
-    def of(self, path: str) -> str | None:
+    def find_chart(self, path: str) -> str | None:
         """Return the folder of the chart that contains the file, or None."""
         return self._find_outermost_chart(self.folders, path)
 
     def _find_outermost_chart(self, charts: set[str], path: str) -> str | None:
-        for folder in (".", *trail_of(path)):
+        for folder in (".", *path_prefixes(path)):
             if folder in charts and self._owns(folder, path):
                 return folder
         return None
@@ -97,29 +97,31 @@ class Charts:
         return bool(_CHART_ENTRY.fullmatch(top_level_name))
 
     def is_template(self, path: str) -> bool:
-        return self.of(path) is not None and "templates" in path.split("/")[:-1]
+        return self.find_chart(path) is not None and "templates" in path.split("/")[:-1]
 
     def build(self, folder: str, release: Release | None) -> Build:
         """Render a chart. Without a release, use the chart's default values."""
-        build = Build(folder, is_chart=True, values=set(release.files if release else ()))
+        build = Build(folder, is_chart=True, values_files=set(release.files if release else ()))
         build.files.add(os.path.normpath(f"{folder}/Chart.yaml"))
-        place = release.at.place if release else Place(os.path.normpath(f"{folder}/Chart.yaml"), 1)
+        place = release.node.place if release else SourceLocation(os.path.normpath(f"{folder}/Chart.yaml"), 1)
 
         if self._helm is None:
-            text = f"the chart {folder} is not rendered, its {NOT_VERIFIED}"
-            build.problems.append(warning("unread", place.path, place, text, next=_verify_command(folder, release)))
-            build.partial = True
+            text = f"the chart {folder} is not rendered, its {NOT_VERIFIED_HINT}"
+            build.problems.append(
+                make_warning("unread", place.path, place, text, next=_verify_command(folder, release))
+            )
+            build.is_partial = True
             return build
 
         try:
-            text, build.depends_on = self._run_helm(self._helm, folder, release)
+            text, build.external_input = self._run_helm(self._helm, folder, release)
             _add_rendered_objects(build, folder, text, place)
-        except NotRendered as error:
+        except RenderError as error:
             build.problems.append(_render_failure(folder, release, place, str(error)))
-            build.partial = True
+            build.is_partial = True
         return build
 
-    def alone(self, folders: list[str]) -> list[Build]:
+    def build_unused(self, folders: list[str]) -> list[Build]:
         """Render the charts that no Application or HelmRelease uses, with their default values.
 
         Without helm, return a single warning for all these charts, because there may be hundreds.
@@ -127,16 +129,16 @@ class Charts:
         if self._helm is not None or len(folders) < 2:
             return [self.build(folder, None) for folder in folders]
 
-        place = Place(os.path.normpath(f"{folders[0]}/Chart.yaml"), 1)
-        text = f"{len(folders)} charts are not rendered ({few(folders)}), their {NOT_VERIFIED}"
+        place = SourceLocation(os.path.normpath(f"{folders[0]}/Chart.yaml"), 1)
+        text = f"{len(folders)} charts are not rendered ({join_truncated(folders)}), their {NOT_VERIFIED_HINT}"
         command = "capi-rollout verify . --helm"
-        unread = warning("unread", place.path, place, text, next=command)
-        return [Build(folders[0], problems=[unread], partial=True, is_chart=True)]
+        unread = make_warning("unread", place.path, place, text, next=command)
+        return [Build(folders[0], problems=[unread], is_partial=True, is_chart=True)]
 
     def _run_helm(self, helm: str, folder: str, release: Release | None) -> tuple[str, str]:
         """Return the output of `helm template`, and what else than the tree it depends on. Raises NotRendered."""
         if link := self._find_escaping_symlink(folder):
-            raise NotRendered(f"{link} is a link out of this tree")
+            raise RenderError(f"{link} is a link out of this tree")
         command = [helm, "template", "--skip-schema-validation"]  # a `$ref` may name any host, or any file
         with tempfile.TemporaryDirectory() as scratch:
             if release:
@@ -146,28 +148,33 @@ class Charts:
                     with open(file, "wb") as stream:
                         stream.write(values.encode())
                     command += ["--values", file]
-                for setting in release.settings:
+                for setting in release.set_arguments:
                     command += ["--set", setting]
 
-            folder = self._files.on_disk(folder, f"{scratch}/chart")
+            folder = self._files.materialize(folder, f"{scratch}/chart")
             command += ["--", release.name if release else "release", os.path.abspath(folder)]  # `--` ends the options
             # With an empty home folder, helm loads none of the user's plugins.
             environment = {"PATH": os.environ.get("PATH", os.defpath), "HOME": scratch}
 
             try:
                 process = subprocess.run(  # noqa: S603
-                    command, capture_output=True, errors="replace", env=environment, timeout=SECONDS, check=False
+                    command,
+                    capture_output=True,
+                    errors="replace",
+                    env=environment,
+                    timeout=HELM_TIMEOUT_SECONDS,
+                    check=False,
                 )
             except subprocess.TimeoutExpired as error:
-                raise NotRendered(f"it takes longer than {SECONDS} s") from error
+                raise RenderError(f"it takes longer than {HELM_TIMEOUT_SECONDS} s") from error
             depends_on = _find_external_input(folder, release)
 
         if process.returncode:
             lines = process.stderr.strip().splitlines() or [f"exit code {process.returncode}"]
             message = next((line for line in lines if line.startswith("Error: ")), lines[-1])
-            raise NotRendered(message.removeprefix("Error: "))
-        if len(process.stdout) > MOST:
-            raise NotRendered("its output exceeds the size limit")
+            raise RenderError(message.removeprefix("Error: "))
+        if len(process.stdout) > MAX_OUTPUT_CHARS:
+            raise RenderError("its output exceeds the size limit")
         return process.stdout, depends_on
 
     def _find_escaping_symlink(self, folder: str) -> str | None:
@@ -178,7 +185,7 @@ class Charts:
             for parent, folders, files in os.walk(top):
                 paths += [f"{parent}/{name}" for name in (*folders, *files)]
             for link in filter(os.path.islink, paths):
-                if not within(real := os.path.realpath(link), self._top):
+                if not is_within(real := os.path.realpath(link), self._top):
                     return link
                 if real not in queue:
                     queue.append(real)  # inside the tree, but it may contain more symlinks
@@ -189,7 +196,7 @@ def _find_external_input(folder: str, release: Release | None) -> str:
     """Name what can make the chart render differently when it is deployed. Empty if nothing can."""
     texts = list(_templates_and_values(folder))
     if release:  # `tpl` renders a value as a template
-        texts += [*release.values, *release.settings]
+        texts += [*release.values, *release.set_arguments]
     for text in texts:
         for rest in text.split("{{")[1:]:
             if _CLUSTER_LOOKUP.search(rest):
@@ -206,32 +213,32 @@ def _templates_and_values(folder: str) -> Iterator[str]:
         has_templates = "templates" in os.path.relpath(parent, folder).split(os.sep)
         for name in names:
             if has_templates or name == "values.yaml":
-                with suppress(Unreadable):
-                    yield Worktree().text(f"{parent}/{name}") or ""
+                with suppress(UnreadableFile):
+                    yield Worktree().read_text(f"{parent}/{name}") or ""
 
 
-def _render_failure(folder: str, release: Release | None, place: Place, error: str) -> Finding:
+def _render_failure(folder: str, release: Release | None, place: SourceLocation, error: str) -> VerifyFinding:
     """Return the finding for a Helm chart that failed to render.
 
     It is only a warning if the chart lacks its dependencies or needs values from elsewhere.
     """
-    template = f"helm template {shell.path(folder)}"
-    if LACKS_CHARTS in error:
+    template = f"helm template {shell.quote_path(folder)}"
+    if MISSING_DEPENDENCY_ERROR in error:
         text = f"the chart {folder} needs charts that are not in this tree, its objects are not verified"
-        command = f"helm dependency build {shell.path(folder)}"
-        return warning("unread", place.path, place, text, next=command)
+        command = f"helm dependency build {shell.quote_path(folder)}"
+        return make_warning("unread", place.path, place, text, next=command)
     if release is None:
         text = f"the chart {folder} cannot be rendered with its own values, its objects are not verified: {error}"
-        return warning("unread", place.path, place, text, next=template)
-    return finding("build", place.path, place, f"the chart {folder} cannot be rendered: {error}", next=template)
+        return make_warning("unread", place.path, place, text, next=template)
+    return make_error("build", place.path, place, f"the chart {folder} cannot be rendered: {error}", next=template)
 
 
-def as_text(values: Node) -> str:
+def serialize_values(values: Node) -> str:
     """Serialize Helm values as JSON, which is valid YAML."""
-    return json.dumps(values.plain())
+    return json.dumps(values.to_python())
 
 
-def _add_rendered_objects(build: Build, folder: str, text: str, place: Place) -> None:
+def _add_rendered_objects(build: Build, folder: str, text: str, place: SourceLocation) -> None:
     """Add the objects in helm's output to the build.
 
     Each is located at line 1 of its template, because an output line cannot be traced to a template line.
@@ -240,14 +247,14 @@ def _add_rendered_objects(build: Build, folder: str, text: str, place: Place) ->
         source = _SOURCE_COMMENT.search(part)
         path = os.path.normpath(f"{folder}/{source[1]}") if source else place.path
         try:
-            for document in documents(part, path):
-                build.objects += objects_in(written(document.plain(), Place(path, 1)))
-        except NotYaml as error:
+            for document in parse_documents(part, path):
+                build.objects += objects_in(to_node(document.to_python(), SourceLocation(path, 1)))
+        except InvalidYaml as error:
             text = f"is not YAML once it is rendered: {error}"
-            build.problems.append(finding("not-yaml", path, Place(path, 1), text))
+            build.problems.append(make_error("not-yaml", path, SourceLocation(path, 1), text))
         build.files.add(path)
 
 
 def _verify_command(folder: str, release: Release | None) -> str:
-    name = f"{shell.name(release.name)} " if release else ""
-    return verify_what(f"helm template {name}{shell.path(folder)}")
+    name = f"{shell.name_or_placeholder(release.name)} " if release else ""
+    return build_and_verify_command(f"helm template {name}{shell.quote_path(folder)}")

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from guards.exits import Exit
-from workflows.terminal.console import Problem, reported, say
-from workflows.terminal.helm import Helm, with_helm
-from workflows.terminal.program import as_typed
+from workflows.terminal.console import CommandError, handle_command_errors, print_message
+from workflows.terminal.helm import HelmOption, find_helm
+from workflows.terminal.program import with_invoked_name
 from workflows.verify import shell
-from workflows.verify.form import Form
+from workflows.verify.form import ReportFormat
 
 if TYPE_CHECKING:
     from workflows.verify.judge import Options, Report
@@ -25,11 +25,11 @@ examples:
   capi-rollout verify . -o github              pull request annotations
   capi-rollout verify . -o sarif > verify.sarif
 """
-COMMIT = "HEAD"
+DEFAULT_COMMIT = "HEAD"
 """The default commit to compare the tree with."""
 
 
-@reported
+@handle_command_errors
 def verify(
     paths: Annotated[
         list[Path], typer.Argument(metavar="DIR|FILE...", help="One folder, or files under the current directory.")
@@ -40,39 +40,39 @@ def verify(
     exclude: Annotated[
         list[str] | None, typer.Option(metavar="PATTERN", help="Skip matching files and folders. Repeatable.")
     ] = None,
-    helm: Helm = False,
-    output: Annotated[Form, typer.Option("-o", "--output", help="Output format.")] = Form.TABLE,
+    helm: HelmOption = False,
+    output: Annotated[ReportFormat, typer.Option("-o", "--output", help="Output format.")] = ReportFormat.TABLE,
 ) -> None:
     """Validate a GitOps repository: sync order, rollout strategies, references, locking, triggers, Secrets and changes.
 
     Works offline. Runs git, talosctl and kustomize from PATH, and helm with --helm. Findings name the file and line.
     Exits with code 3 on errors, 0 if there are only warnings, and 2 if there is nothing to verify.
     """
-    from workflows.verify.deadline import SECONDS, at_most
-    from workflows.verify.judge import Options, judge
+    from workflows.verify.deadline import VERIFY_TIMEOUT_SECONDS, limit_resources
+    from workflows.verify.judge import Options, verify_folder
     from workflows.verify.settings import BadSettings
-    from workflows.yamls.reading import TooMany
+    from workflows.yamls.reading import YamlLimitExceeded
 
     folder, only = _folder_and_files(paths)
     try:
         options = Options(
-            since=COMMIT if since is None else since,
+            since=DEFAULT_COMMIT if since is None else since,
             exclude=tuple(exclude or ()),
             only=only,
-            helm=with_helm(helm),
+            helm=find_helm(helm),
         )
-        with at_most(SECONDS):
-            report = judge(folder, options)
+        with limit_resources(VERIFY_TIMEOUT_SECONDS):
+            report = verify_folder(folder, options)
     except BadSettings as error:
         raise _usage_error(f"{error}. Next: ${{EDITOR:-vi}} {folder}/.capi-rollout-verify.yaml") from error
-    except TooMany as error:
-        text = f"{shell.path(folder)}: more than {error}, nothing was verified. Next: name a folder, or --exclude"
+    except YamlLimitExceeded as error:
+        text = f"{shell.quote_path(folder)}: more than {error}, nothing was verified. Next: name a folder, or --exclude"
         raise _usage_error(text) from error
     _print_and_exit(report, output, folder, options, has_since=since is not None)
 
 
-def _usage_error(text: str) -> Problem:
-    return Problem(Exit.USAGE, shell.printable(text))
+def _usage_error(text: str) -> CommandError:
+    return CommandError(Exit.USAGE, shell.escape_unprintable(text))
 
 
 def _folder_and_files(paths: list[Path]) -> tuple[str, frozenset[str]]:
@@ -99,12 +99,12 @@ def _folder_and_files(paths: list[Path]) -> tuple[str, frozenset[str]]:
 
 def _require_files(report: "Report", folder_arg: str, options: "Options") -> None:
     """Fail if no file was verified, because a report without findings would read as a pass."""
-    from guards.core.wording import few
-    from workflows.verify.settings import NAME
+    from guards.core.wording import join_truncated
+    from workflows.verify.settings import SETTINGS_FILE
 
-    if not report.files and report.left_out:
-        text = f"{folder_arg}: all {report.left_out} YAML files are excluded (--exclude, {NAME}), nothing was verified"
-        next_command = f"capi-rollout verify {folder_arg}" if options.exclude else f"cat {folder_arg}/{NAME}"
+    if not report.files and report.excluded_files:
+        text = f"{folder_arg}: all {report.excluded_files} YAML files are excluded (--exclude, {SETTINGS_FILE}), nothing was verified"
+        next_command = f"capi-rollout verify {folder_arg}" if options.exclude else f"cat {folder_arg}/{SETTINGS_FILE}"
         raise _usage_error(f"{text}. Next: {next_command}")
 
     if not report.files:
@@ -113,44 +113,50 @@ def _require_files(report: "Report", folder_arg: str, options: "Options") -> Non
             f"{folder_arg}: no YAML files outside of hidden folders, nothing was verified. Next: {find_command}"
         )
 
-    if report.missed:
-        message = f"{few(list(map(shell.printable, report.missed)))}: not a YAML file that this tree uses"
-        if len(report.missed) == len(options.only):
+    if report.unverified_paths:
+        message = f"{join_truncated(list(map(shell.escape_unprintable, report.unverified_paths)))}: not a YAML file that this tree uses"
+        if len(report.unverified_paths) == len(options.only):
             raise _usage_error(f"{message}, nothing was verified. Next: capi-rollout verify .")
-        say(message)
+        print_message(message)
 
 
-def _print_and_exit(report: "Report", output: Form, folder: str, options: "Options", *, has_since: bool) -> None:
+def _print_and_exit(
+    report: "Report", output: ReportFormat, folder: str, options: "Options", *, has_since: bool
+) -> None:
     """Print the `verify` report and set the exit code.
 
     The command fails if the report has errors, or if the requested files or changes could not be verified. `has_since`
     is true if the user passed --since.
     """
     from workflows.verify.findings import Level
-    from workflows.verify.render import rendered, summary
+    from workflows.verify.render import format_summary, render_report
 
-    folder_arg = shell.path(folder)
+    folder_arg = shell.quote_path(folder)
     _require_files(report, folder_arg, options)
 
-    comparison_error = report.unseen if has_since else ""
-    if text := rendered(report, output, comparison_error):
-        typer.echo(as_typed(text) if output is Form.TABLE else text)
+    comparison_error = report.comparison_error if has_since else ""
+    if text := render_report(report, output, comparison_error):
+        typer.echo(with_invoked_name(text) if output is ReportFormat.TABLE else text)
 
-    if report.unseen:
-        say(shell.printable(f"changes since {options.since} were not verified ({report.unseen})"))
-    if report.same:
+    if report.comparison_error:
+        print_message(
+            shell.escape_unprintable(f"changes since {options.since} were not verified ({report.comparison_error})")
+        )
+    if report.is_unchanged:
         hint = "" if has_since else "; --since names another commit"
-        say(shell.printable(f"nothing differs from {options.since}: there was no change to verify{hint}"))
-    for line in (*report.not_checked, *report.unset):
-        say(shell.printable(line))
-    say(summary(report))
+        print_message(
+            shell.escape_unprintable(f"nothing differs from {options.since}: there was no change to verify{hint}")
+        )
+    for line in (*report.not_checked, *report.unset_safeguards):
+        print_message(shell.escape_unprintable(line))
+    print_message(format_summary(report))
 
     if report.count(Level.ERROR):
         raise typer.Exit(Exit.REFUSED)
     if comparison_error:
         message = f"--since {options.since}: {comparison_error}, nothing was compared with it"
-        raise _usage_error(f"{message}. Next: {report.fetch or 'git log'}")
-    if not report.objects and not report.unreached:
+        raise _usage_error(f"{message}. Next: {report.fetch_command or 'git log'}")
+    if not report.objects and not report.undeployed_objects:
         raise _usage_error(
             f"{folder_arg}: {report.files} YAML files and no relevant objects (MachineDeployment, "
             "control plane, …), nothing was verified. Next: grep -rl 'kind: MachineDeployment' .",

@@ -9,7 +9,7 @@ from workflows.yamls.located import Node
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class ClusterEntry:
     """One item of the `clusters` list in a rollout.yaml."""
 
     file: Node
@@ -31,16 +31,16 @@ class Entry:
         """Return the cluster's value of a key, or else the top-level one."""
         return self.node.at(*path) or self.file.at(*path)
 
-    def enables(self, *path: str) -> bool:
+    def is_enabled(self, *path: str) -> bool:
         setting = self.setting(*path)
         return setting is not None and bool(setting.value)
 
 
-def entries_in(documents: Iterable[Node]) -> Iterator[Entry]:
+def find_cluster_entries(documents: Iterable[Node]) -> Iterator[ClusterEntry]:
     """Yield the named clusters of every rollout.yaml.
 
     A file of that name with a `kind` is a manifest, and is skipped.
     """
     for document in documents:
         if os.path.basename(document.place.path) == CONFIG_FILE and not document.at("kind"):
-            yield from (Entry(document, node) for node in document.items("clusters") if node.text("name"))
+            yield from (ClusterEntry(document, node) for node in document.items("clusters") if node.text("name"))

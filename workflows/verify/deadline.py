@@ -6,24 +6,24 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from workflows.yamls.reading import TooMany
+from workflows.yamls.reading import YamlLimitExceeded
 
-SECONDS = 300
-MEMORY = 2048
+VERIFY_TIMEOUT_SECONDS = 300
+MEMORY_LIMIT_MIB = 2048
 """The memory limit for one `verify` call, in MiB.
 
 The largest accepted repository needs 400 MiB, but repeated variable substitution of a long text is unbounded.
 """
-USED = Path("/proc/self/statm")
+STATM_PATH = Path("/proc/self/statm")
 """The Linux file with this process's memory use in pages. Its sixth number is the data size."""
 
 
 @contextmanager
-def at_most(seconds: int) -> Iterator[None]:
+def limit_resources(seconds: int) -> Iterator[None]:
     """Limit the time (by SIGALRM, where available), memory and recursion of the block. Raises TooMany."""
 
     def stop(signal_number: int, frame: object) -> None:
-        raise TooMany(f"{seconds} seconds of work")
+        raise YamlLimitExceeded(f"{seconds} seconds of work")
 
     alarm = getattr(signal, "SIGALRM", None)
     previous_handler = signal.signal(alarm, stop) if alarm else None
@@ -34,9 +34,9 @@ def at_most(seconds: int) -> Iterator[None]:
         with _bounded_memory():
             yield
     except MemoryError as error:
-        raise TooMany(f"{MEMORY:,} MiB of memory") from error
+        raise YamlLimitExceeded(f"{MEMORY_LIMIT_MIB:,} MiB of memory") from error
     except RecursionError as error:
-        raise TooMany("a thousand levels in each other") from error
+        raise YamlLimitExceeded("a thousand levels in each other") from error
     finally:
         if alarm:
             signal.alarm(0)
@@ -45,19 +45,19 @@ def at_most(seconds: int) -> Iterator[None]:
 
 @contextmanager
 def _bounded_memory() -> Iterator[None]:
-    """Let the data segment grow by at most `MEMORY`.
+    """Let the data segment grow by at most `MEMORY_LIMIT_MIB`.
 
     An existing limit is kept, and none is set if other threads exist, since it would affect them. git and helm inherit
     the limit. It counts writable memory, not the address space that a Go program reserves.
     """
-    if not USED.exists() or threading.active_count() > 1:
+    if not STATM_PATH.exists() or threading.active_count() > 1:
         yield
         return
     import resource  # not available on Windows
 
     soft, hard = resource.getrlimit(resource.RLIMIT_DATA)
-    used_bytes = int(USED.read_text().split()[5]) * resource.getpagesize()
-    limit_bytes = used_bytes + MEMORY * 2**20 if soft == resource.RLIM_INFINITY else soft
+    used_bytes = int(STATM_PATH.read_text().split()[5]) * resource.getpagesize()
+    limit_bytes = used_bytes + MEMORY_LIMIT_MIB * 2**20 if soft == resource.RLIM_INFINITY else soft
     resource.setrlimit(resource.RLIMIT_DATA, (limit_bytes, hard))
     try:
         yield

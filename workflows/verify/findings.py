@@ -5,7 +5,7 @@ from enum import StrEnum
 
 from workflows.verify import shell
 from workflows.verify.objects import Object
-from workflows.yamls.located import Place
+from workflows.yamls.located import SourceLocation
 
 
 class Level(StrEnum):
@@ -18,19 +18,19 @@ class Level(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class VerifyFinding:
     """A violation of one of the `RULES`, at a line of a file in the repository."""
 
     rule: str
     level: Level
-    place: Place
+    place: SourceLocation
     object: str
     """The affected object as `Kind namespace/name`, or the path of the affected file."""
     text: str
     """The message, with the actual and the expected state."""
     next: str
     """A suggested command. It is safe to paste, because values from the tree are quoted."""
-    missing: str = field(default="", compare=False)
+    missing_kind: str = field(default="", compare=False)
     """The kind of the object that a dangling reference names."""
 
     @property
@@ -38,23 +38,25 @@ class Finding:
         return self.text if self.text.startswith(self.object) else f"{self.object}: {self.text}"
 
 
-def finding(rule: str, subject: Object | str, place: Place, text: str, *, next: str = "") -> Finding:
+def make_error(rule: str, subject: Object | str, place: SourceLocation, text: str, *, next: str = "") -> VerifyFinding:
     """Return an error finding.
 
     `next` is the command suggested to the user; by default it opens the file at the line.
     """
-    return Finding(rule, Level.ERROR, place, str(subject), text, next or edit(place))
+    return VerifyFinding(rule, Level.ERROR, place, str(subject), text, next or edit_command(place))
 
 
-def edit(place: Place) -> str:
-    return f"${{EDITOR:-vi}} +{place.line} {shell.path(place.path)}"
+def edit_command(place: SourceLocation) -> str:
+    return f"${{EDITOR:-vi}} +{place.line} {shell.quote_path(place.path)}"
 
 
-def warning(rule: str, subject: Object | str, place: Place, text: str, *, next: str = "") -> Finding:
-    return replace(finding(rule, subject, place, text, next=next), level=Level.WARNING)
+def make_warning(
+    rule: str, subject: Object | str, place: SourceLocation, text: str, *, next: str = ""
+) -> VerifyFinding:
+    return replace(make_error(rule, subject, place, text, next=next), level=Level.WARNING)
 
 
-def verify_what(build_command: str) -> str:
+def build_and_verify_command(build_command: str) -> str:
     """Return a shell command that builds manifests with an external tool and then runs `verify` on the result.
 
     It is suggested for manifests that `verify` cannot build itself. `build_command` prints them, as `helm template`

@@ -6,7 +6,7 @@ This is a separate module so that the CLI can list the formats without importing
 from enum import StrEnum
 
 
-class Form(StrEnum):
+class ReportFormat(StrEnum):
     TABLE = "table"
     JSON = "json"
     SARIF = "sarif"

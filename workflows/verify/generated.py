@@ -11,34 +11,34 @@ from functools import cache, partial
 from pathlib import PurePath
 
 from workflows.verify import shell
-from workflows.verify.findings import Finding, edit
+from workflows.verify.findings import VerifyFinding, edit_command
 from workflows.verify.sources import Sources
-from workflows.yamls.header import EARLIER_HEADER, HEADER
+from workflows.yamls.header import GENERATED_HEADER, LEGACY_GENERATED_HEADER
 
 CONFIG_FILE = "rollout.yaml"
 
 
-def at_the_source(findings: Iterable[Finding], sources: Sources) -> list[Finding]:
+def redirect_to_config_file(findings: Iterable[VerifyFinding], sources: Sources) -> list[VerifyFinding]:
     """Return the findings. Those that would open a generated file open the config file and export it instead."""
     is_generated_file = cache(partial(is_generated, sources))
     redirected = []
     for finding in findings:
-        if finding.next == edit(finding.place) and is_generated_file(finding.place.path):
+        if finding.next == edit_command(finding.place) and is_generated_file(finding.place.path):
             finding = replace(finding, next=_edit_and_export(finding.place.path))
         redirected.append(finding)
     return redirected
 
 
 def is_generated(sources: Sources, path: str) -> bool:
-    return (sources.text(path) or "").startswith((HEADER.rstrip(), EARLIER_HEADER.rstrip()))
+    return (sources.text(path) or "").startswith((GENERATED_HEADER.rstrip(), LEGACY_GENERATED_HEADER.rstrip()))
 
 
 def _edit_and_export(generated_path: str) -> str:
     """Return a command that edits and exports the nearest rollout.yaml above the file, or else the one in `.`."""
     candidates = (os.path.relpath(folder / CONFIG_FILE) for folder in PurePath(os.path.abspath(generated_path)).parents)
     config_file = next(filter(os.path.isfile, candidates), CONFIG_FILE)
-    return f"${{EDITOR:-vi}} {shell.path(config_file)} && {export_of(config_file)}"
+    return f"${{EDITOR:-vi}} {shell.quote_path(config_file)} && {export_command(config_file)}"
 
 
-def export_of(config_file: str) -> str:
-    return "capi-rollout export" + ("" if config_file == CONFIG_FILE else f" --site {shell.path(config_file)}")
+def export_command(config_file: str) -> str:
+    return "capi-rollout export" + ("" if config_file == CONFIG_FILE else f" --site {shell.quote_path(config_file)}")

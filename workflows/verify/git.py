@@ -12,20 +12,20 @@ from functools import cached_property
 from typing import IO
 
 from workflows.verify import shell
-from workflows.verify.files import Folders, trail_of
+from workflows.verify.files import RealPathCache, path_prefixes
 
-LINK, SUBMODULE = "120000", "160000"
+SYMLINK_MODE, SUBMODULE_MODE = "120000", "160000"
 """The git file modes of a symlink and of a submodule."""
-OF_A_HOOK = ("GIT_DIR", "GIT_WORK_TREE", "GIT_COMMON_DIR", "GIT_INDEX_FILE", "GIT_PREFIX")
+GIT_HOOK_VARIABLES = ("GIT_DIR", "GIT_WORK_TREE", "GIT_COMMON_DIR", "GIT_INDEX_FILE", "GIT_PREFIX")
 """Environment variables that git sets when it runs a hook, such as pre-commit.
 
 `verify` removes them before it calls git. If git ran with them in a different folder, they would be invalid or point to
 the wrong repository.
 """
-OFFLINE = {"GIT_ALLOW_PROTOCOL": "none", "GIT_NO_LAZY_FETCH": "1", "GIT_OPTIONAL_LOCKS": "0", "LC_ALL": "C"}
-ENCRYPTED = (b"\0GITCRYPT", b"U2FsdGVkX1")
+OFFLINE_ENVIRONMENT = {"GIT_ALLOW_PROTOCOL": "none", "GIT_NO_LAZY_FETCH": "1", "GIT_OPTIONAL_LOCKS": "0", "LC_ALL": "C"}
+ENCRYPTED_PREFIXES = (b"\0GITCRYPT", b"U2FsdGVkX1")
 """The first bytes of files encrypted by git-crypt and transcrypt."""
-SAFE = ("-c", "core.fsmonitor=false", "-c", "core.hooksPath=/dev/null")
+SAFETY_OPTIONS = ("-c", "core.fsmonitor=false", "-c", "core.hooksPath=/dev/null")
 """Options that stop git from running the programs that a checkout configures."""
 
 
@@ -38,7 +38,7 @@ class NoCommit(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class TreeEntry:
     """The git file mode and object id of one file in a commit."""
 
     mode: str
@@ -52,17 +52,19 @@ class Repository:
         """Locate the repository. Raises NoCommit if the folder is not in one."""
         if not _has_git_folder_above(folder):  # detects most non-repositories without running git
             raise NoCommit(f"{folder} is not in a git repository")
-        self.top = os.path.realpath(git(folder, "rev-parse", "--show-toplevel").removesuffix("\n"))
+        self.top = os.path.realpath(git_output(folder, "rev-parse", "--show-toplevel").removesuffix("\n"))
         if not os.path.exists(f"{self.top}/.git"):
             raise NoCommit(f"core.worktree is {self.top}, which is not a repository")
         self._process: subprocess.Popen[bytes] | None = None
-        self._folders = Folders()
+        self._folders = RealPathCache()
         self._modules: dict[str, Repository] = {}
 
-    def commit(self, name: str) -> str:
+    def resolve_commit(self, name: str) -> str:
         """Resolve a revision to its full commit hash. Raises NoCommit."""
         try:
-            sha = git(self.top, "rev-parse", "--verify", "--quiet", "--end-of-options", f"{name}^{{commit}}").strip()
+            sha = git_output(
+                self.top, "rev-parse", "--verify", "--quiet", "--end-of-options", f"{name}^{{commit}}"
+            ).strip()
         except NoCommit:
             sha = ""
         if not sha.isalnum():
@@ -72,54 +74,54 @@ class Repository:
 
     def _fetch_command(self, name: str) -> str:
         """Return the command to suggest if the revision `name`, such as `origin/main~2`, is not in this clone."""
-        remotes = git(self.top, "remote").split()
+        remotes = git_output(self.top, "remote").split()
         remote, _, branch = name.partition("/")
         if branch and (remote in remotes or remote == "origin"):
             branch = re.split("[~^]", branch)[0]
-            refspec = shell.word(f"{branch}:refs/remotes/{remote}/{branch}")  # for single-branch clones
-            return f"git fetch {'--unshallow ' if self._is_shallow else ''}{shell.word(remote)} {refspec}"
+            refspec = shell.quote_word(f"{branch}:refs/remotes/{remote}/{branch}")  # for single-branch clones
+            return f"git fetch {'--unshallow ' if self._is_shallow else ''}{shell.quote_word(remote)} {refspec}"
         if self._is_shallow:
             return "git fetch --unshallow"
         return "git fetch --all --tags" if remotes else "git log --all --oneline"
 
     @cached_property
     def _is_shallow(self) -> bool:
-        return git(self.top, "rev-parse", "--is-shallow-repository").strip() == "true"
+        return git_output(self.top, "rev-parse", "--is-shallow-repository").strip() == "true"
 
-    def common(self, commit: str, tip: str = "HEAD") -> str:
+    def find_merge_base(self, commit: str, tip: str = "HEAD") -> str:
         """Return the merge base of `commit` and `tip`.
 
         A branch is compared with its merge base, so that later commits on the base branch do not count as its changes.
         """
-        head = git(self.top, "cat-file", "commit", tip).partition("\n\n")[0]
+        head = git_output(self.top, "cat-file", "commit", tip).partition("\n\n")[0]
         if f"parent {commit}" in head.splitlines():
             return commit  # also works for a merge commit that CI checked out without history
 
-        base = run(self.top, "merge-base", tip, commit).stdout.decode().strip()
+        base = run_git(self.top, "merge-base", tip, commit).stdout.decode().strip()
         if not base and self._is_shallow:
             raise NoCommit("this shallow clone lacks the merge base", "git fetch --unshallow")
         return base or commit
 
-    def tree(self, commit: str) -> dict[str, Entry]:
+    def tree(self, commit: str) -> dict[str, TreeEntry]:
         """Return the commit's files by name."""
         entries = {}
-        for line in git(self.top, "ls-tree", "-r", "-z", commit).split("\0"):
+        for line in git_output(self.top, "ls-tree", "-r", "-z", commit).split("\0"):
             if line:
                 header, _, name = line.partition("\t")
                 mode, _type, object_id = header.split()
-                entries[name] = Entry(mode, object_id)
+                entries[name] = TreeEntry(mode, object_id)
         return entries
 
-    def changed(self, commit: str) -> set[str]:
+    def list_changed_files(self, commit: str) -> set[str]:
         """Return the files that differ from the commit, excluding untracked files and submodules."""
         arguments = ("--name-only", "-z", "--no-renames", "--no-ext-diff", "--no-textconv", "--ignore-submodules=all")
-        output = git(self.top, "diff", *arguments, commit, settings=self._without_filters)
+        output = git_output(self.top, "diff", *arguments, commit, settings=self._without_filters)
         return {name for name in output.split("\0") if name}
 
     @property
     def _without_filters(self) -> dict[str, str]:
         """Return git settings that disable all filter drivers, which would otherwise run external programs."""
-        output = run(self.top, "config", "--name-only", "-z", "--get-regexp", r"^filter\.").stdout.decode()
+        output = run_git(self.top, "config", "--name-only", "-z", "--get-regexp", r"^filter\.").stdout.decode()
         drivers = {name.rpartition(".")[0] for name in output.split("\0") if name}
         settings = {}
         for driver in drivers:
@@ -127,47 +129,47 @@ class Repository:
                 settings[f"{driver}.{key}"] = value
         return settings
 
-    def holds_open(self, path: str) -> bool:
+    def stores_plaintext(self, path: str) -> bool:
         """Return whether git would store the file in plaintext.
 
         It would unless the file is ignored, or encrypted by git-crypt or transcrypt.
         """
-        blob_id = self._staged.get(self.inside(path))
-        return self.holds(path) and not (blob_id and self.content(blob_id).startswith(ENCRYPTED))
+        blob_id = self._staged.get(self.relative_path(path))
+        return self.is_trackable(path) and not (blob_id and self.content(blob_id).startswith(ENCRYPTED_PREFIXES))
 
     @cached_property
     def _staged(self) -> dict[str, str]:
         """Return the blob id of each file in the git index, by name."""
-        lines = (line.partition("\t") for line in git(self.top, "ls-files", "--stage", "-z").split("\0") if line)
-        return {name: header.split()[1] for header, _, name in lines if not header.startswith(SUBMODULE)}
+        lines = (line.partition("\t") for line in git_output(self.top, "ls-files", "--stage", "-z").split("\0") if line)
+        return {name: header.split()[1] for header, _, name in lines if not header.startswith(SUBMODULE_MODE)}
 
     def submodules(self) -> dict[str, str]:
         """Return the commit at which the git index pins each submodule, by name."""
-        lines = (line.partition("\t") for line in git(self.top, "ls-files", "--stage", "-z").split("\0") if line)
-        return {name: header.split()[1] for header, _, name in lines if header.startswith(SUBMODULE)}
+        lines = (line.partition("\t") for line in git_output(self.top, "ls-files", "--stage", "-z").split("\0") if line)
+        return {name: header.split()[1] for header, _, name in lines if header.startswith(SUBMODULE_MODE)}
 
-    def holds(self, path: str) -> bool:
+    def is_trackable(self, path: str) -> bool:
         """Return whether git tracks the file or folder, or would: that is, it is not ignored."""
-        return self._ignored.isdisjoint(trail_of(self.inside(path)))
+        return self._ignored.isdisjoint(path_prefixes(self.relative_path(path)))
 
     @cached_property
     def _ignored(self) -> set[str]:
         """Return the files and the whole folders that git ignores."""
-        output = git(self.top, "ls-files", "--others", "--ignored", "--exclude-standard", "--directory", "-z")
+        output = git_output(self.top, "ls-files", "--others", "--ignored", "--exclude-standard", "--directory", "-z")
         return {name.removesuffix("/") for name in output.split("\0")}
 
-    def untracked(self) -> set[str]:
+    def list_untracked_files(self) -> set[str]:
         """Return the files that git neither tracks nor ignores."""
-        return set(git(self.top, "ls-files", "--others", "--exclude-standard", "-z").split("\0")) - {""}
+        return set(git_output(self.top, "ls-files", "--others", "--exclude-standard", "-z").split("\0")) - {""}
 
     def remotes(self) -> set[str]:
         """Return the URLs of the repository's remotes."""
-        rows = [line.split() for line in git(self.top, "remote", "-v").splitlines()]
+        rows = [line.split() for line in git_output(self.top, "remote", "-v").splitlines()]
         return {row[1] for row in rows if len(row) > 1}
 
-    def inside(self, path: str) -> str:
+    def relative_path(self, path: str) -> str:
         """Return a working-tree file's path relative to the repository root."""
-        real = self._folders.place(path)
+        real = self._folders.resolve_parent(path)
         inside = real.removeprefix(f"{self.top}/")
         return inside if inside != real else os.path.relpath(real, self.top)
 
@@ -186,14 +188,14 @@ class Repository:
     def _batch(self) -> tuple[IO[bytes], IO[bytes]]:
         """Return the pipes of one long-running `git cat-file --batch`, so that no file needs a process of its own."""
         if self._process is None:
-            command = ("git", "-C", self.top, *SAFE, "cat-file", "--batch")
+            command = ("git", "-C", self.top, *SAFETY_OPTIONS, "cat-file", "--batch")
             pipe, nowhere = subprocess.PIPE, subprocess.DEVNULL
             self._process = subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=nowhere, env=_environment({}))  # noqa: S603
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         return self._process.stdin, self._process.stdout
 
-    def module(self, name: str) -> "Repository":
+    def open_submodule(self, name: str) -> "Repository":
         """Return the repository of a checked-out submodule."""
         if name not in self._modules:
             self._modules[name] = Repository(f"{self.top}/{name}")
@@ -220,9 +222,9 @@ _NO_FILTER = {"clean": "", "process": "", "required": "false"}
 _ADVICE = re.compile(rb"^\s+(git config .*)$", re.MULTILINE)
 
 
-def git(folder: str, *arguments: str, settings: Mapping[str, str] | None = None) -> str:
+def git_output(folder: str, *arguments: str, settings: Mapping[str, str] | None = None) -> str:
     """Run git and return its output. Raises NoCommit if it fails."""
-    process = run(folder, *arguments, settings=settings)
+    process = run_git(folder, *arguments, settings=settings)
     if b"promisor remote" in process.stderr:
         raise _partial_clone_error()
     if process.returncode:
@@ -236,9 +238,11 @@ def _partial_clone_error() -> NoCommit:
     return NoCommit("this partial clone lacks files of that commit", "git fetch --refetch --no-filter")
 
 
-def run(folder: str, *arguments: str, settings: Mapping[str, str] | None = None) -> subprocess.CompletedProcess[bytes]:
+def run_git(
+    folder: str, *arguments: str, settings: Mapping[str, str] | None = None
+) -> subprocess.CompletedProcess[bytes]:
     """Run git and return the completed process. Raises NoCommit if git is not installed."""
-    command = ("git", "-C", folder, *SAFE, *arguments)
+    command = ("git", "-C", folder, *SAFETY_OPTIONS, *arguments)
     try:
         return subprocess.run(command, capture_output=True, check=False, env=_environment(settings or {}))  # noqa: S603
     except FileNotFoundError as error:
@@ -250,7 +254,9 @@ def _environment(settings: Mapping[str, str]) -> dict[str, str]:
 
     The settings are passed as variables because these can hold any git config key name.
     """
-    environment = {key: value for key, value in os.environ.items() if key not in OF_A_HOOK} | OFFLINE
+    environment = {
+        key: value for key, value in os.environ.items() if key not in GIT_HOOK_VARIABLES
+    } | OFFLINE_ENVIRONMENT
     first = int(environment.get("GIT_CONFIG_COUNT") or 0)
     for number, (name, value) in enumerate(settings.items(), first):
         environment |= {f"GIT_CONFIG_KEY_{number}": name, f"GIT_CONFIG_VALUE_{number}": value}

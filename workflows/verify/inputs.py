@@ -14,9 +14,9 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from workflows.verify.appliers.model import Applier
-from workflows.verify.files import below
+from workflows.verify.files import paths_below
 from workflows.verify.kustomize.build import Build
-from workflows.verify.kustomize.limits import ADD_UNSEEN
+from workflows.verify.kustomize.limits import HELM_CHART_KEYS
 from workflows.verify.objects import Object
 from workflows.verify.tree import Tree, name_of
 from workflows.yamls.located import Node
@@ -34,34 +34,34 @@ def is_incomplete(applier: Applier) -> bool:
 
     These come from charts, plugins, remote bases or other repositories.
     """
-    return bool(applier.elsewhere) or any(problem.rule == "unread" for problem in applier.problems)
+    return bool(applier.external_source) or any(problem.rule == "unread" for problem in applier.problems)
 
 
-def content_of(tree: Tree, applier: Applier) -> tuple[Any, dict[str, str | None]]:
+def read_applier_inputs(tree: Tree, applier: Applier) -> tuple[Any, dict[str, str | None]]:
     """Return the inputs of an applier's object, and the text of each file that it may read."""
-    manifest = applier.by
+    manifest = applier.manifest
     unused_charts = tree.charts.folders - tree.charts.used
     charts = unused_charts if manifest is None else {build.folder for build in applier.builds}
 
     chart_inputs: set[str] = set()
     for build in applier.builds:
-        if build.partial:
-            chart_inputs.update(of_charts(tree, build))
+        if build.is_partial:
+            chart_inputs.update(find_chart_inputs(tree, build))
 
     paths = applier.files | chart_inputs
     for folder in (charts & tree.charts.folders) | chart_inputs:
-        paths.update(below(folder, [*tree.templates, *tree.paths]))
-    return manifest and inputs_of(tree, manifest), {path: tree.sources.text(path) for path in paths}
+        paths.update(paths_below(folder, [*tree.chart_templates, *tree.paths]))
+    return manifest and read_object_inputs(tree, manifest), {path: tree.sources.text(path) for path in paths}
 
 
-def of_charts(tree: Tree, build: Build) -> Iterator[str]:
+def find_chart_inputs(tree: Tree, build: Build) -> Iterator[str]:
     """Yield the values files and chart folders that a build's `helmCharts` may name."""
     for folder in build.folders:
         content = tree.sources.kustomization(folder)
-        if content is None or not any(map(content.at, ADD_UNSEEN)):
+        if content is None or not any(map(content.at, HELM_CHART_KEYS)):
             continue
         paths = ["charts"]  # the default of `chartHome`
-        for key in (*ADD_UNSEEN, "helmGlobals"):
+        for key in (*HELM_CHART_KEYS, "helmGlobals"):
             if settings := content.at(key):
                 paths += _paths_in(settings)
         for path in paths:
@@ -75,14 +75,14 @@ def _paths_in(settings: Node) -> Iterator[str]:
                 yield from (scalar.text() for scalar in _walk_nodes(value) if scalar.text())
 
 
-def inputs_of(tree: Tree, manifest: Object) -> tuple[Any, set[str], dict[str, str | None]]:
+def read_object_inputs(tree: Tree, manifest: Object) -> tuple[Any, set[str], dict[str, str | None]]:
     """Return the inputs of a GitOps object such as an Argo CD Application.
 
     The result has three parts: its spec, the contents of the objects that it references, and the text of the values
     files that it references.
     """
     contents = set()
-    for item in named_by(tree, manifest):
+    for item in find_referenced_objects(tree, manifest):
         contents.add(repr([item.plain.get(key) for key in ("spec", "data", "stringData")]))
 
     spec = manifest.root.at("spec") or manifest.root
@@ -97,19 +97,19 @@ def inputs_of(tree: Tree, manifest: Object) -> tuple[Any, set[str], dict[str, st
     return manifest.plain.get("spec"), contents, texts
 
 
-def named_by(tree: Tree, manifest: Object) -> Iterator[Object]:
+def find_referenced_objects(tree: Tree, manifest: Object) -> Iterator[Object]:
     """Yield the objects that a GitOps object refers to by kind and name, such as a ConfigMap of variables."""
-    if not tree.subjects:
+    if not tree.checked_appliers:
         return
 
-    visible = tree.around(tree.subjects[0], name_of)
+    visible = tree.index_visible_objects(tree.checked_appliers[0], name_of)
     for reference in _walk_nodes(manifest.root.at("spec") or manifest.root):
         kind = reference.text("kind")
         name = reference.text("name")
         if kind:
             deployed = [item for _, item in visible.get(name, []) if item.kind == kind]
             # If the manifest is applied from outside this repository, its inputs may look undeployed too.
-            yield from deployed or (item for _, item in tree.named(name) if item.kind == kind)
+            yield from deployed or (item for _, item in tree.find_by_name(name) if item.kind == kind)
 
 
 def _walk_nodes(node: Node) -> Iterator[Node]:

@@ -3,14 +3,14 @@
 from collections.abc import Iterator
 from typing import Any
 
-from workflows.yamls.located import Node, Place
+from workflows.yamls.located import Node, SourceLocation
 
 # The names of the basic types, as error messages print them.
 TEXT = "text"
-FLAG = "true or false"
+BOOLEAN = "true or false"
 NUMBER = "a whole number"
 ANY = "anything"
-TEXTS = "a mapping of text to text"
+TEXT_MAP = "a mapping of text to text"
 
 Shape = Any
 """The expected type of a value in a kustomization.yaml.
@@ -24,25 +24,30 @@ _PATCH = {
     "path": TEXT,
     "patch": TEXT,
     "target": _SELECTOR,
-    "options": {"allowNameChange": FLAG, "allowKindChange": FLAG},
+    "options": {"allowNameChange": BOOLEAN, "allowKindChange": BOOLEAN},
 }
-_GENERATOR_OPTIONS = {"labels": TEXTS, "annotations": TEXTS, "disableNameSuffixHash": FLAG, "immutable": FLAG}
+_GENERATOR_OPTIONS = {
+    "labels": TEXT_MAP,
+    "annotations": TEXT_MAP,
+    "disableNameSuffixHash": BOOLEAN,
+    "immutable": BOOLEAN,
+}
 _GENERATOR = {
     **dict.fromkeys(("namespace", "name", "behavior", "env"), TEXT),
     **{key: [TEXT] for key in ("literals", "files", "envs")},
     "options": _GENERATOR_OPTIONS,
 }
 _IMAGE = dict.fromkeys(("name", "newName", "tagSuffix", "newTag", "digest"), TEXT)
-_FIELD = {**_GVK, "path": TEXT, "create": FLAG}
+_FIELD = {**_GVK, "path": TEXT, "create": BOOLEAN}
 
-FORM: dict[str, Shape] = {
+KUSTOMIZATION_SCHEMA: dict[str, Shape] = {
     "apiVersion": TEXT,
     "kind": TEXT,
-    "metadata": {"name": TEXT, "namespace": TEXT, "labels": TEXTS, "annotations": TEXTS},
-    "openapi": TEXTS,
+    "metadata": {"name": TEXT, "namespace": TEXT, "labels": TEXT_MAP, "annotations": TEXT_MAP},
+    "openapi": TEXT_MAP,
     **dict.fromkeys(("namePrefix", "nameSuffix", "namespace"), TEXT),
-    **dict.fromkeys(("commonLabels", "commonAnnotations"), TEXTS),
-    "labels": [{"pairs": TEXTS, "includeSelectors": FLAG, "includeTemplates": FLAG, "fields": [_FIELD]}],
+    **dict.fromkeys(("commonLabels", "commonAnnotations"), TEXT_MAP),
+    "labels": [{"pairs": TEXT_MAP, "includeSelectors": BOOLEAN, "includeTemplates": BOOLEAN, "fields": [_FIELD]}],
     "patchesStrategicMerge": [TEXT],
     "patchesJson6902": [_PATCH],
     "patches": [_PATCH],
@@ -61,33 +66,33 @@ FORM: dict[str, Shape] = {
     "helmChartInflationGenerator": [ANY],
     "generatorOptions": _GENERATOR_OPTIONS,
 }
-_CANONICAL_KEYS = {key.lower(): key for key in FORM}
-VERSIONS = {"Kustomization": "kustomize.config.k8s.io/v1beta1", "Component": "kustomize.config.k8s.io/v1alpha1"}
+_CANONICAL_KEYS = {key.lower(): key for key in KUSTOMIZATION_SCHEMA}
+API_VERSIONS = {"Kustomization": "kustomize.config.k8s.io/v1beta1", "Component": "kustomize.config.k8s.io/v1alpha1"}
 
-Problem = tuple[Place, str]
+SchemaViolation = tuple[SourceLocation, str]
 
 
-def normal(content: Node) -> Node:
+def normalize_keys(content: Node) -> Node:
     """Return the kustomization with its top-level keys in canonical case. kustomize ignores the case of keys."""
     return Node({_CANONICAL_KEYS.get(key.lower(), key): node for key, node in content.entries().items()}, content.place)
 
 
-def problems(content: Node) -> Iterator[Problem]:
+def find_violations(content: Node) -> Iterator[SchemaViolation]:
     """Yield the reasons why kustomize would reject this normalized kustomization."""
-    yield from _check_value(content, FORM, "")
+    yield from _check_value(content, KUSTOMIZATION_SCHEMA, "")
 
     kind = content.text("kind") or "Kustomization"
-    if kind not in VERSIONS:
-        yield content.nearest("kind")[0].place, f"kind is {kind!r}, expected {' or '.join(VERSIONS)}"
-    elif content.text("apiVersion") not in ("", VERSIONS[kind]):
-        message = f"apiVersion is {content.text('apiVersion')!r}, expected {VERSIONS[kind]} for a {kind}"
-        yield content.nearest("apiVersion")[0].place, message
+    if kind not in API_VERSIONS:
+        yield content.find_nearest("kind")[0].place, f"kind is {kind!r}, expected {' or '.join(API_VERSIONS)}"
+    elif content.text("apiVersion") not in ("", API_VERSIONS[kind]):
+        message = f"apiVersion is {content.text('apiVersion')!r}, expected {API_VERSIONS[kind]} for a {kind}"
+        yield content.find_nearest("apiVersion")[0].place, message
 
     if all(key in ("apiVersion", "kind") or node.value is None for key, node in content.entries().items()):
         yield content.place, "is empty"
 
 
-def _check_value(node: Node, shape: Shape, path: str) -> Iterator[Problem]:
+def _check_value(node: Node, shape: Shape, path: str) -> Iterator[SchemaViolation]:
     if node.value is None or shape == ANY:
         return
     if isinstance(shape, dict):
@@ -102,7 +107,7 @@ def _check_value(node: Node, shape: Shape, path: str) -> Iterator[Problem]:
         yield node.place, f"{path} is {_describe(node)}, expected {shape}"
 
 
-def _check_mapping(node: Node, shape: dict[str, Shape], path: str) -> Iterator[Problem]:
+def _check_mapping(node: Node, shape: dict[str, Shape], path: str) -> Iterator[SchemaViolation]:
     if not isinstance(node.value, dict):
         yield node.place, f"{path} is {_describe(node)}, expected a mapping"
         return
@@ -119,11 +124,11 @@ def _check_mapping(node: Node, shape: dict[str, Shape], path: str) -> Iterator[P
 
 def _has_type(node: Node, shape: str) -> bool:
     value = node.value
-    if shape == TEXTS:
+    if shape == TEXT_MAP:
         return isinstance(value, dict) and all(isinstance(child.value, str | None) for child in value.values())
     if shape == NUMBER:
         return isinstance(value, int) and not isinstance(value, bool)
-    return isinstance(value, bool if shape == FLAG else str)
+    return isinstance(value, bool if shape == BOOLEAN else str)
 
 
 def _describe(node: Node) -> str:

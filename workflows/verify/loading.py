@@ -8,85 +8,87 @@ import os
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.kube.access import ARGO, CLUSTER
+from guards.kube.access import ARGO_GROUP, CLUSTER
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.manifests.metadata import SYNC_WAVE
 from workflows.verify.appliers import arrivals
-from workflows.verify.appliers.argo_cds import settings_of
-from workflows.verify.appliers.context import Context
+from workflows.verify.appliers.argo_cds import find_setting_nodes
+from workflows.verify.appliers.context import RenderContext
 from workflows.verify.appliers.model import Applier, Engine
-from workflows.verify.appliers.places import Places
-from workflows.verify.appliers.unnamed import unnamed
+from workflows.verify.appliers.places import RepoPaths
+from workflows.verify.appliers.unnamed import build_manual_appliers
 from workflows.verify.charts import Charts
 from workflows.verify.kustomize import program
 from workflows.verify.kustomize.builder import Builder
-from workflows.verify.objects import Object, grouped
+from workflows.verify.objects import Object, group_pairs
 from workflows.verify.sources import Sources
-from workflows.verify.tree import OPTIONS, PLACEHOLDER, Tree, brings_appliers, is_component
+from workflows.verify.tree import BUILD_OPTIONS_KEY, CLUSTERCTL_VARIABLE, Tree, is_component, may_have_unread_appliers
 
-UNRESTRICTED = "LoadRestrictionsNone"
+NO_LOAD_RESTRICTIONS = "LoadRestrictionsNone"
 
 
-def load(sources: Sources, folder: str, top: str | None, remotes: set[str], helm: str | None) -> Tree:
+def load_tree(sources: Sources, folder: str, top: str | None, remotes: set[str], helm: str | None) -> Tree:
     """Load the GitOps repository in `folder`, including the files outside that folder that its kustomizations use.
 
     Raises TooMany if the repository exceeds a size limit.
     """
-    files = list(sources.files.under(folder))
+    files = list(sources.files.list_files(folder))
     charts = Charts(files, helm, top or folder, sources.files)
     templates = {path for path in files if charts.is_template(path)}
     files = [path for path in files if path not in templates]
 
-    paths = sources.manifests(files)
+    paths = sources.select_manifests(files)
     documents = []
     for path in paths:
         documents += sources.documents(path) or []
     kustomized = _kustomization_folders(sources, paths)
     tree = Tree(folder, paths, documents, sources, kustomized, charts, templates)
 
-    restricted = not any(UNRESTRICTED in str(node.value) for node in settings_of(documents, OPTIONS))
-    kustomize = program.installed(top or folder)
-    context = Context(
+    restricted = not any(
+        NO_LOAD_RESTRICTIONS in str(node.value) for node in find_setting_nodes(documents, BUILD_OPTIONS_KEY)
+    )
+    kustomize = program.find_build_command(top or folder)
+    context = RenderContext(
         sources=sources,
-        paths=[path for path in paths if charts.of(path) is None],
+        paths=[path for path in paths if charts.find_chart(path) is None],
         files=files,
-        places=Places(folder, paths, top, remotes),
+        repo_paths=RepoPaths(folder, paths, top, remotes),
         builder=Builder(sources, restricted=restricted, kustomize=kustomize),
         flux_builder=Builder(sources, restricted=False, kustomize=kustomize),
         charts=charts,
-        known=tree.written,
+        all_objects=tree.raw_objects,
         folder=folder,
     )
     tree.appliers = list(_find_appliers(tree, context))
-    tree.elsewhere = context.elsewhere
-    tree.subjects = tree.appliers
+    tree.external_sources = context.external_sources
+    tree.checked_appliers = tree.appliers
     return tree
 
 
-def _find_appliers(tree: Tree, context: Context) -> Iterator[Applier]:
+def _find_appliers(tree: Tree, context: RenderContext) -> Iterator[Applier]:
     """Yield everything that applies objects: Applications, Kustomizations, HelmReleases and plain folders.
 
     A folder that no Argo CD or Flux object refers to is normally assumed to be applied too. It is marked as unused only
     if Argo CD or Flux deploys the Clusters or pools, and `verify` could read every Argo CD and Flux object.
     """
     roots = _find_root_kustomizations(tree, context)
-    plain_files = [path for path in context.paths if not tree.governed(path)]
-    entry_points = unnamed(context, roots, plain_files, tree.folder)
-    context.known = [*_objects_of(entry_points), *tree.written]
-    gitops_appliers = arrivals.named(entry_points, context)
+    plain_files = [path for path in context.paths if not tree.is_under_kustomization(path)]
+    entry_points = build_manual_appliers(context, roots, plain_files, tree.folder)
+    context.all_objects = [*_objects_of(entry_points), *tree.raw_objects]
+    gitops_appliers = arrivals.find_gitops_appliers(entry_points, context)
     yield from gitops_appliers
 
     # If Argo CD or Flux deploys only other things, such as workflows, the clusters may still be applied by hand.
     applies_machines = any(item.is_pool or item.is_a(CLUSTER) for item in _objects_of(gitops_appliers))
-    are_all_known = applies_machines and not context.anywhere and not brings_appliers(tree)
+    are_all_known = applies_machines and not context.may_apply_any_folder and not may_have_unread_appliers(tree)
     engine = Engine.FLUX if _has_only_flux(tree) else Engine.UNKNOWN
     for applier in _find_unreferenced(tree, context, gitops_appliers, roots, plain_files):
         yield from _classify_unreferenced(replace(applier, engine=engine), are_all_known)
 
     unreferenced_charts = context.charts.folders - context.charts.used
     unused_charts = sorted(chart for chart in unreferenced_charts if _makes_objects(tree, chart))
-    if builds := context.charts.alone(unused_charts):
-        yield Applier("charts", engine, builds, reached=not are_all_known)
+    if builds := context.charts.build_unused(unused_charts):
+        yield Applier("charts", engine, builds, is_deployed=not are_all_known)
 
 
 def _objects_of(appliers: list[Applier]) -> Iterator[Object]:
@@ -95,23 +97,23 @@ def _objects_of(appliers: list[Applier]) -> Iterator[Object]:
 
 
 def _find_unreferenced(
-    tree: Tree, context: Context, gitops_appliers: list[Applier], roots: list[str], plain_files: list[str]
+    tree: Tree, context: RenderContext, gitops_appliers: list[Applier], roots: list[str], plain_files: list[str]
 ) -> list[Applier]:
     """Return the kustomizations among `roots`, and the folders of `plain_files`, that Argo CD and Flux do not read."""
     used_files = set()
     used_folders = set()
     for applier in gitops_appliers:
         used_files |= applier.files
-        used_folders |= applier.kustomized
+        used_folders |= applier.kustomize_folders
     unused_roots = [folder for folder in roots if folder not in used_folders]
     unused_files = [path for path in plain_files if path not in used_files]
-    return unnamed(context, unused_roots, unused_files, tree.folder)
+    return build_manual_appliers(context, unused_roots, unused_files, tree.folder)
 
 
 def _has_only_flux(tree: Tree) -> bool:
-    has_argo_cd = any(item.kind.startswith("Application") and item.group == ARGO for item in tree.written)
-    has_flux = any(".fluxcd." in f".{item.group}" for item in tree.written)
-    return has_flux and not has_argo_cd and not any(item.annotation(SYNC_WAVE) for item in tree.written)
+    has_argo_cd = any(item.kind.startswith("Application") and item.group == ARGO_GROUP for item in tree.raw_objects)
+    has_flux = any(".fluxcd." in f".{item.group}" for item in tree.raw_objects)
+    return has_flux and not has_argo_cd and not any(item.annotation(SYNC_WAVE) for item in tree.raw_objects)
 
 
 def _makes_objects(tree: Tree, chart: str) -> bool:
@@ -128,22 +130,22 @@ def _classify_unreferenced(applier: Applier, are_all_known: bool) -> Iterator[Ap
     Each clusterctl template in the folder is yielded separately, and never counts as deployed.
     """
     build = applier.builds[0]
-    unfilled = [item for item in build.objects if PLACEHOLDER in item.name]
+    unfilled = [item for item in build.objects if CLUSTERCTL_VARIABLE in item.name]
     templates = {item.path for item in unfilled if applier.label.startswith("folder")}
     if not templates:
         # A kustomization with an Application or a Flux Kustomization in it is applied by hand, to bootstrap GitOps.
         bootstraps = bool(build.folders) and any(map(arrivals.is_applier, build.objects))
-        yield replace(applier, reached=bootstraps or not are_all_known)
+        yield replace(applier, is_deployed=bootstraps or not are_all_known)
         return
 
     manifests = [item for item in build.objects if item.path not in templates]
     without_templates = replace(build, objects=manifests, files=build.files - templates)
-    yield replace(applier, builds=[without_templates], reached=not are_all_known)
+    yield replace(applier, builds=[without_templates], is_deployed=not are_all_known)
 
-    objects_by_template = grouped((item.path, item) for item in build.objects if item.path in templates)
+    objects_by_template = group_pairs((item.path, item) for item in build.objects if item.path in templates)
     for path, items in objects_by_template.items():
         template_build = replace(build, objects=items, files={path})
-        yield Applier(f"template {path}", applier.engine, [template_build], reached=False)
+        yield Applier(f"template {path}", applier.engine, [template_build], is_deployed=False)
 
 
 def _kustomization_folders(sources: Sources, paths: list[str]) -> set[str]:
@@ -151,10 +153,10 @@ def _kustomization_folders(sources: Sources, paths: list[str]) -> set[str]:
     return {folder for folder in named if sources.kustomization(folder) is not None}
 
 
-def _find_root_kustomizations(tree: Tree, context: Context) -> list[str]:
+def _find_root_kustomizations(tree: Tree, context: RenderContext) -> list[str]:
     """Return the folders of the kustomizations that no other kustomization includes."""
-    candidates = sorted(folder for folder in tree.kustomized if not is_component(tree.sources, folder))
+    candidates = sorted(folder for folder in tree.kustomize_folders if not is_component(tree.sources, folder))
     included = set()
     for folder in candidates:
-        included |= context.builder.own(folder).folders - {folder}
+        included |= context.builder.build_without_fallback(folder).folders - {folder}
     return [folder for folder in candidates if folder not in included]  # a cycle yields its first folder

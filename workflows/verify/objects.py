@@ -6,53 +6,53 @@ from functools import cached_property
 from typing import Any, TypeVar
 
 from guards.kube.access import (
-    ARGO,
+    ARGO_GROUP,
     CLUSTER,
-    CONTROL_PLANE,
-    INFRASTRUCTURE,
+    CONTROL_PLANE_GROUP,
+    INFRA_GROUP,
     MACHINE_DEPLOYMENT,
     MACHINE_HEALTH_CHECK,
-    SIDERO,
+    SIDERO_GROUP,
     WORKFLOW_TEMPLATE_KIND,
     Kind,
 )
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
-from workflows.yamls.located import Node, Place
+from workflows.yamls.located import Node, SourceLocation
 
 K = TypeVar("K")
 T = TypeVar("T")
 
-FLUX = "kustomize.toolkit.fluxcd.io"
-FLUX_HELM = "helm.toolkit.fluxcd.io"
-FLUX_SOURCE = "source.toolkit.fluxcd.io"
-AUTOSCALER = "cluster.x-k8s.io/cluster-api-autoscaler-node-group"
+FLUX_KUSTOMIZE_GROUP = "kustomize.toolkit.fluxcd.io"
+FLUX_HELM_GROUP = "helm.toolkit.fluxcd.io"
+FLUX_SOURCE_GROUP = "source.toolkit.fluxcd.io"
+AUTOSCALER_PREFIX = "cluster.x-k8s.io/cluster-api-autoscaler-node-group"
 MACHINE_KINDS = ("MachineDeployment", "MachinePool", "MachineSet", "Machine")
 
-APPLIERS = {
-    (ARGO, "Application"),
-    (ARGO, "ApplicationSet"),
-    (FLUX, "Kustomization"),
-    (FLUX_HELM, "HelmRelease"),
+APPLIER_KINDS = {
+    (ARGO_GROUP, "Application"),
+    (ARGO_GROUP, "ApplicationSet"),
+    (FLUX_KUSTOMIZE_GROUP, "Kustomization"),
+    (FLUX_HELM_GROUP, "HelmRelease"),
 }
 """The (group, kind) pairs of the Argo CD and Flux objects that apply other objects."""
 
-EVENT_SOURCE = Kind("EventSource", ARGO, "eventsources", ("v1alpha1",))
-SENSOR = Kind("Sensor", ARGO, "sensors", ("v1alpha1",))
+EVENT_SOURCE = Kind("EventSource", ARGO_GROUP, "eventsources", ("v1alpha1",))
+SENSOR = Kind("Sensor", ARGO_GROUP, "sensors", ("v1alpha1",))
 CLUSTER_CLASS = Kind("ClusterClass", CLUSTER.group, "clusterclasses", CLUSTER.versions)
 BOOTSTRAP_TEMPLATES = tuple(dict.fromkeys(adapter.bootstrap_template for adapter in registry.ADAPTERS))
 CONTROL_PLANE_TEMPLATES = {adapter.template.name: adapter.kind.name for adapter in registry.ADAPTERS}
 """Maps the kind of a ClusterClass's control-plane template to the kind of the control plane created from it."""
 
-HOSTS = {
+MACHINE_KIND_BY_HOST = {
     ("metal3.io", "BareMetalHost"): "Metal3Machine",
-    (SIDERO, "Server"): "MetalMachine",
+    (SIDERO_GROUP, "Server"): "MetalMachine",
     ("tinkerbell.org", "Hardware"): "TinkerbellMachine",
-    (INFRASTRUCTURE, "HetznerBareMetalHost"): "HetznerBareMetalMachine",
+    (INFRA_GROUP, "HetznerBareMetalHost"): "HetznerBareMetalMachine",
 }
 """Maps the (group, kind) of a physical host to the kind of the machines that run on it."""
 
-JUDGED = (
+CHECKED_KINDS = (
     CLUSTER,
     CLUSTER_CLASS,
     MACHINE_DEPLOYMENT,
@@ -65,17 +65,17 @@ JUDGED = (
     SENSOR,
 )
 """The Kubernetes kinds that `verify` checks. If a repository has none of them, there is nothing to verify."""
-_CHECKED_GROUP_KINDS = {(kind.group, kind.name) for kind in JUDGED}
+_CHECKED_GROUP_KINDS = {(kind.group, kind.name) for kind in CHECKED_KINDS}
 
 ANY_NAMESPACE = ""
 """The placeholder namespace of an object that specifies none. Its Application or Kustomization sets the real one."""
 
 
-def same_namespace(namespace: str, other: str) -> bool:
+def may_be_same_namespace(namespace: str, other: str) -> bool:
     return namespace == other or ANY_NAMESPACE in (namespace, other)
 
 
-Key = tuple[str, str, str, str]
+ObjectKey = tuple[str, str, str, str]
 """An object's identity in the API server: (group, kind, namespace, name)."""
 
 
@@ -84,7 +84,7 @@ class Object:
     """A Kubernetes object as it would be applied: read from a file and patched by its kustomizations."""
 
     root: Node
-    names: tuple[tuple[str, str], ...] = ()
+    former_names: tuple[tuple[str, str], ...] = ()
     """The object's earlier (namespace, name) pairs, before kustomizations changed them. The first is the original."""
 
     @cached_property
@@ -108,7 +108,7 @@ class Object:
         return self.root.text("metadata", "namespace")
 
     @cached_property
-    def key(self) -> Key:
+    def key(self) -> ObjectKey:
         return self.group, self.kind, self.namespace, self.name
 
     @property
@@ -118,7 +118,7 @@ class Object:
 
     @cached_property
     def plain(self) -> Any:
-        return self.root.plain()
+        return self.root.to_python()
 
     def __str__(self) -> str:
         return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
@@ -132,8 +132,8 @@ class Object:
 
         For an unknown API version, return the adapter of the kind's preferred version.
         """
-        adapters = [adapter for adapter in registry.of_kind(self.kind) if self.is_a(adapter.kind)]
-        return (registry.of_version(self.kind, self.version) or adapters[0]) if adapters else None
+        adapters = [adapter for adapter in registry.adapters_for_kind(self.kind) if self.is_a(adapter.kind)]
+        return (registry.adapter_for_version(self.kind, self.version) or adapters[0]) if adapters else None
 
     @property
     def is_pool(self) -> bool:
@@ -146,21 +146,21 @@ class Object:
 
     @property
     def is_host(self) -> bool:
-        return (self.group, self.kind) in HOSTS
+        return (self.group, self.kind) in MACHINE_KIND_BY_HOST
 
     @property
-    def is_empty(self) -> bool:
+    def is_scaled_to_zero(self) -> bool:
         """Return whether this is a MachineDeployment with 0 replicas that the cluster autoscaler does not manage."""
-        autoscaler_max = self.annotation(f"{AUTOSCALER}-max-size")
+        autoscaler_max = self.annotation(f"{AUTOSCALER_PREFIX}-max-size")
         return self.is_a(MACHINE_DEPLOYMENT) and self.root.text("spec", "replicas") == "0" and not autoscaler_max
 
     @property
     def is_control_plane(self) -> bool:
         """Return whether this is a control plane of any provider."""
-        return self.group == CONTROL_PLANE and self.kind.endswith("ControlPlane")
+        return self.group == CONTROL_PLANE_GROUP and self.kind.endswith("ControlPlane")
 
     @cached_property
-    def judged(self) -> bool:
+    def is_checked_kind(self) -> bool:
         """Return whether this is one of the kinds that `verify` checks."""
         return (self.group, self.kind) in _CHECKED_GROUP_KINDS or self.is_machine_template
 
@@ -175,19 +175,19 @@ class Object:
     def label(self, key: str) -> str:
         return self.root.text("metadata", "labels", key)
 
-    def place(self, *path: str | int) -> Place:
+    def place(self, *path: str | int) -> SourceLocation:
         """Return the source location of the value at the path, or of its nearest parent if it is absent."""
-        return self.root.nearest(*path)[0].place
+        return self.root.find_nearest(*path)[0].place
 
-    def changed(self, root: Node) -> "Object":
+    def with_root(self, root: Node) -> "Object":
         """Return a copy of the object whose YAML content is replaced by `root`.
 
-        The object's current namespace and name are added to the copy's list of former names (`names`).
+        The object's current namespace and name are added to the copy's list of former names (`former_names`).
         """
-        return replace(self, root=root, names=(*self.names, (self.namespace, self.name)))
+        return replace(self, root=root, former_names=(*self.former_names, (self.namespace, self.name)))
 
 
-def grouped(pairs: Iterable[tuple[K, T]]) -> dict[K, list[T]]:
+def group_pairs(pairs: Iterable[tuple[K, T]]) -> dict[K, list[T]]:
     """Group values by key, preserving their order."""
     groups: dict[K, list[T]] = {}
     for key, value in pairs:

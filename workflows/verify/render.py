@@ -8,28 +8,28 @@ import os
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
-from guards.core.wording import plural
-from workflows.verify.findings import RULES, Finding, Level
-from workflows.verify.form import Form
-from workflows.verify.shell import printable
+from guards.core.wording import format_count
+from workflows.verify.findings import RULES, Level, VerifyFinding
+from workflows.verify.form import ReportFormat
+from workflows.verify.shell import escape_unprintable
 
 if TYPE_CHECKING:
     from workflows.verify.judge import Report
 
-SIGNS = {Level.ERROR: "✖", Level.WARNING: "⚠"}
+LEVEL_SYMBOLS = {Level.ERROR: "✖", Level.WARNING: "⚠"}
 SARIF_SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
 
 
-def rendered(report: "Report", form: Form, comparison_error: str = "") -> str:
+def render_report(report: "Report", form: ReportFormat, comparison_error: str = "") -> str:
     """Return the report in the given format.
 
     `comparison_error` says why the comparison with the `--since` commit failed. The CI formats show it as an error.
     """
-    if form is Form.JSON:
-        return json.dumps(document(report), indent=2)
-    if form is Form.SARIF:
-        return json.dumps(sarif(report, comparison_error), indent=2)
-    if form is Form.TABLE:
+    if form is ReportFormat.JSON:
+        return json.dumps(to_json_document(report), indent=2)
+    if form is ReportFormat.SARIF:
+        return json.dumps(to_sarif(report, comparison_error), indent=2)
+    if form is ReportFormat.TABLE:
         return "\n".join(map(_format_table_entry, report.findings))
 
     commands = [_format_annotation(finding) for finding in report.findings]
@@ -38,38 +38,38 @@ def rendered(report: "Report", form: Form, comparison_error: str = "") -> str:
     return "\n".join(commands)
 
 
-def summary(report: "Report") -> str:
+def format_summary(report: "Report") -> str:
     errors = report.count(Level.ERROR)
     warnings = report.count(Level.WARNING)
-    parts = [f"{plural(errors, 'error')}, {plural(warnings, 'warning')} in {_checked_counts(report)}"]
-    if report.unreached:
-        parts.append(f"{plural(report.unreached, 'object')} not applied")
-    if report.left_out:
-        parts.append(f"{plural(report.left_out, 'file')} excluded")
-    if report.elsewhere:
-        parts.append(f"{plural(report.elsewhere, 'finding')} in other files")
+    parts = [f"{format_count(errors, 'error')}, {format_count(warnings, 'warning')} in {_checked_counts(report)}"]
+    if report.undeployed_objects:
+        parts.append(f"{format_count(report.undeployed_objects, 'object')} not applied")
+    if report.excluded_files:
+        parts.append(f"{format_count(report.excluded_files, 'file')} excluded")
+    if report.omitted_findings:
+        parts.append(f"{format_count(report.omitted_findings, 'finding')} in other files")
     return ", ".join(parts)
 
 
 def _checked_counts(report: "Report") -> str:
-    return f"{plural(report.objects, 'object')} of {plural(report.files, 'file')}"
+    return f"{format_count(report.objects, 'object')} of {format_count(report.files, 'file')}"
 
 
-def _format_table_entry(finding: Finding) -> str:
-    where = f"{printable(finding.place.path)}:{finding.place.line}"
-    return f"{SIGNS[finding.level]} {where}  {finding.rule}\n  {printable(finding.sentence)}\n  next: {finding.next}"
+def _format_table_entry(finding: VerifyFinding) -> str:
+    where = f"{escape_unprintable(finding.place.path)}:{finding.place.line}"
+    return f"{LEVEL_SYMBOLS[finding.level]} {where}  {finding.rule}\n  {escape_unprintable(finding.sentence)}\n  next: {finding.next}"
 
 
-def _format_annotation(finding: Finding) -> str:
+def _format_annotation(finding: VerifyFinding) -> str:
     """Format a finding as a GitHub Actions workflow command, which Forgejo and Gitea also read."""
     file = _percent_encode(_utf8(finding.place.path), also=":,")
-    message = _percent_encode(f"{printable(finding.sentence)}. Next: {finding.next}")
+    message = _percent_encode(f"{escape_unprintable(finding.sentence)}. Next: {finding.next}")
     return f"::{finding.level} file={file},line={finding.place.line},title={finding.rule}::{message}"
 
 
 def _format_comparison_error(report: "Report", comparison_error: str) -> str:
-    fetch = f". Next: {report.fetch}" if report.fetch else ""
-    message = printable(f"changes were not verified: {comparison_error}")
+    fetch = f". Next: {report.fetch_command}" if report.fetch_command else ""
+    message = escape_unprintable(f"changes were not verified: {comparison_error}")
     return f"::error title=since::{_percent_encode(message)}{_percent_encode(fetch)}"
 
 
@@ -82,7 +82,7 @@ def _utf8(path: str) -> str:
     return os.fsencode(path).decode(errors="replace")
 
 
-def document(report: "Report") -> dict[str, Any]:
+def to_json_document(report: "Report") -> dict[str, Any]:
     return {
         "findings": [
             {
@@ -100,13 +100,13 @@ def document(report: "Report") -> dict[str, Any]:
         "warnings": report.count(Level.WARNING),
         "files": report.files,
         "objects": report.objects,
-        "unreached": report.unreached,
-        "leftOut": report.left_out,
-        "changesUnseen": report.unseen,
+        "unreached": report.undeployed_objects,
+        "leftOut": report.excluded_files,
+        "changesUnseen": report.comparison_error,
     }
 
 
-def sarif(report: "Report", comparison_error: str = "") -> dict[str, Any]:
+def to_sarif(report: "Report", comparison_error: str = "") -> dict[str, Any]:
     rule_ids = list(RULES)
     driver = {
         "name": "capi-rollout verify",
@@ -115,7 +115,7 @@ def sarif(report: "Report", comparison_error: str = "") -> dict[str, Any]:
 
     invocation: dict[str, Any] = {"executionSuccessful": not comparison_error}
     if comparison_error:
-        text = f"changes were not verified: {comparison_error}. Next: {report.fetch}"
+        text = f"changes were not verified: {comparison_error}. Next: {report.fetch_command}"
         invocation["toolExecutionNotifications"] = [{"level": "error", "message": {"text": text}}]
 
     results = [_sarif_result(finding, rule_ids) for finding in report.findings]
@@ -126,7 +126,7 @@ def sarif(report: "Report", comparison_error: str = "") -> dict[str, Any]:
     }
 
 
-def _sarif_result(finding: Finding, rule_ids: list[str]) -> dict[str, Any]:
+def _sarif_result(finding: VerifyFinding, rule_ids: list[str]) -> dict[str, Any]:
     uri = quote(os.fsencode(finding.place.path))
     location = {"artifactLocation": {"uri": uri}, "region": {"startLine": finding.place.line}}
     return {

@@ -4,13 +4,13 @@ import os
 from typing import NamedTuple
 
 from guards.shared.text import did_you_mean
-from workflows.verify.files import Files, Unreadable
+from workflows.verify.files import FileReader, UnreadableFile
 from workflows.yamls.located import Node
-from workflows.yamls.reading import NotYaml, documents
+from workflows.yamls.reading import InvalidYaml, parse_documents
 
-NAME = ".capi-rollout-verify.yaml"
-EXAMPLES = {"exclude": "samples", "unrelated": "apps"}
-KEYS = tuple(EXAMPLES)
+SETTINGS_FILE = ".capi-rollout-verify.yaml"
+EXAMPLE_PATHS = {"exclude": "samples", "unrelated": "apps"}
+KEYS = tuple(EXAMPLE_PATHS)
 
 
 class BadSettings(Exception):
@@ -24,15 +24,15 @@ class Settings(NamedTuple):
     """The paths that never concern machines, so that `plan --git` accepts a change there that it cannot evaluate."""
 
 
-def settings(files: Files, folder: str) -> Settings:
+def read_settings(files: FileReader, folder: str) -> Settings:
     """Read the settings file, if there is one. Raises BadSettings."""
-    path = os.path.normpath(f"{folder}/{NAME}")
+    path = os.path.normpath(f"{folder}/{SETTINGS_FILE}")
     try:
-        text = files.text(path)
-        content = next(documents(text or "", path), None)
-    except Unreadable as error:
+        text = files.read_text(path)
+        content = next(parse_documents(text or "", path), None)
+    except UnreadableFile as error:
         raise BadSettings(f"{path}: {error}") from error
-    except NotYaml as error:
+    except InvalidYaml as error:
         raise BadSettings(f"{path}:{error.place.line}: is not YAML: {error}") from error
     return _parse_settings(content, path) if content is not None else Settings()
 
@@ -47,6 +47,6 @@ def _parse_settings(content: Node, path: str) -> Settings:
             suggestion = did_you_mean(key, KEYS)
             raise BadSettings(f"{path}:{node.place.line}: {key} is unknown, expected {' or '.join(KEYS)}{suggestion}")
         if not node.items() or not all(isinstance(item.value, str) and item.value for item in node.items()):
-            raise BadSettings(f"{path}:{node.place.line}: {key} is not a list of paths, like [{EXAMPLES[key]}]")
+            raise BadSettings(f"{path}:{node.place.line}: {key} is not a list of paths, like [{EXAMPLE_PATHS[key]}]")
         paths[key] = tuple(item.text() for item in node.items())
     return Settings(**paths)

@@ -12,47 +12,47 @@ from functools import cached_property
 from itertools import chain
 from operator import attrgetter
 
-from guards.judge.findings import Finding as Unchecked
-from workflows.verify.appliers.argo_cds import ArgoCds
-from workflows.verify.appliers.model import Applier, Elsewhere
+from guards.judge.findings import RuleFinding as Unchecked
+from workflows.verify.appliers.argo_cds import ArgoCdInstances
+from workflows.verify.appliers.model import Applier, ExternalSource
 from workflows.verify.charts import Charts
-from workflows.verify.configs import Entry, entries_in
-from workflows.verify.edits.effect import Consequence, Effect, consequences
-from workflows.verify.edits.values import Path
-from workflows.verify.objects import Object, grouped, objects_in
+from workflows.verify.configs import ClusterEntry, find_cluster_entries
+from workflows.verify.edits.effect import Consequence, Effect, predict_consequences
+from workflows.verify.edits.values import FieldPath
+from workflows.verify.objects import Object, group_pairs, objects_in
 from workflows.verify.sources import Sources
 from workflows.yamls.located import Node
 
-OPTIONS = "kustomize.buildOptions"
-PLACEHOLDER = "${"
+BUILD_OPTIONS_KEY = "kustomize.buildOptions"
+CLUSTERCTL_VARIABLE = "${"
 """The text that marks an object's name as part of a `clusterctl generate` template, which is never applied as it is."""
 
-BRINGS = re.compile(r"kind\W+(Application|ApplicationSet|Kustomization|HelmRelease)\b")
+APPLIER_KIND_PATTERN = re.compile(r"kind\W+(Application|ApplicationSet|Kustomization|HelmRelease)\b")
 """Matches text such as `kind: Application`, to detect Argo CD or Flux objects in templates that are not rendered."""
 
-Applied = tuple[Applier, Object]
+AppliedObject = tuple[Applier, Object]
 """A pair of an Applier (an Application, Kustomization or folder) and one Kubernetes object that it applies."""
 name_of: Callable[[Object], str] = attrgetter("name")
 
 
 @dataclass(frozen=True)
-class Pair:
+class ObjectChange:
     """An object that exists before and after a change."""
 
-    now: Applied
-    was: Applied
+    after: AppliedObject
+    before: AppliedObject
 
-    def __iter__(self) -> Iterator[Applied]:
-        return iter((self.now, self.was))
+    def __iter__(self) -> Iterator[AppliedObject]:
+        return iter((self.after, self.before))
 
     @cached_property
     def consequences(self) -> list[Consequence]:
         """Return what the change does to the machines, if the object is a pool."""
-        _, item = self.now
-        _, old = self.was
-        return consequences(item, old) if item.is_pool else []
+        _, item = self.after
+        _, old = self.before
+        return predict_consequences(item, old) if item.is_pool else []
 
-    def paths(self, *effects: Effect) -> list[Path]:
+    def paths_with_effect(self, *effects: Effect) -> list[FieldPath]:
         return [consequence.path for consequence in self.consequences if consequence.effect in effects]
 
 
@@ -65,47 +65,47 @@ class Tree:
     documents: list[Node]
     """All YAML documents as written, including patches and Helm values."""
     sources: Sources
-    kustomized: set[str]
+    kustomize_folders: set[str]
     """Folders with a kustomization."""
     charts: Charts
-    templates: set[str]
+    chart_templates: set[str]
     """The paths of the Helm charts' template files, which are not valid YAML until they are rendered."""
     appliers: list[Applier] = field(default_factory=list)
-    elsewhere: list[Elsewhere] = field(default_factory=list)
-    subjects: list[Applier] = field(default_factory=list)
+    external_sources: list[ExternalSource] = field(default_factory=list)
+    checked_appliers: list[Applier] = field(default_factory=list)
     """The Argo CD Applications, Flux Kustomizations and plain folders whose objects `verify` is checking.
 
     The repository's other objects are not checked, but references to them can still be resolved.
     """
-    reached: bool = True
+    checks_deployed: bool = True
     """Whether `verify` is currently checking the deployed manifests or the unused ones.
 
     True selects those that Argo CD or Flux deploys. False selects those that nothing deploys.
     """
-    in_git: Callable[[str], bool] = lambda path: True
+    is_trackable: Callable[[str], bool] = lambda path: True
     """A function that returns whether a path can be committed, that is, whether git does not ignore it."""
-    is_open: Callable[[str], bool] = lambda path: True
+    is_plaintext: Callable[[str], bool] = lambda path: True
     """A predicate for whether a file is, or may be, committed to git without git-level encryption."""
     not_checked: list[Unchecked] = field(default_factory=list)
     """What the rules could not check for lack of an input. The copies of a tree share the list."""
-    verdicts: dict[object, object] = field(default_factory=dict, repr=False)
+    talosctl_cache: dict[object, object] = field(default_factory=dict, repr=False)
     """The cached results of talosctl, keyed by its whole input. Several trees may share the cache."""
-    comparisons: "list[tuple[Tree, list[Pair]]]" = field(default_factory=list, init=False, repr=False)
+    comparisons: "list[tuple[Tree, list[ObjectChange]]]" = field(default_factory=list, init=False, repr=False)
     """A cache of the earlier trees that this one was compared with, each with the objects that exist in both."""
-    _indexes: dict[tuple[Callable[[Object], str], bool], dict[str, list[Applied]]] = field(default_factory=dict)
+    _indexes: dict[tuple[Callable[[Object], str], bool], dict[str, list[AppliedObject]]] = field(default_factory=dict)
 
     @cached_property
-    def written(self) -> list[Object]:
+    def raw_objects(self) -> list[Object]:
         """Return all objects as written in their files, before any build."""
         return list(chain.from_iterable(map(objects_in, self.documents)))
 
     @cached_property
-    def entries(self) -> dict[str, list[Entry]]:
+    def cluster_entries(self) -> dict[str, list[ClusterEntry]]:
         """Return the clusters of the config files, by name."""
-        return grouped((entry.name, entry) for entry in entries_in(self.documents))
+        return group_pairs((entry.name, entry) for entry in find_cluster_entries(self.documents))
 
     @cached_property
-    def applied(self) -> list[Applied]:
+    def applied_objects(self) -> list[AppliedObject]:
         """Return every object as it would be applied, paired with its applier.
 
         An object that has several appliers appears once for each.
@@ -113,92 +113,96 @@ class Tree:
         return _applied_by(self.appliers)
 
     @cached_property
-    def judged(self) -> list[Applied]:
+    def checked_objects(self) -> list[AppliedObject]:
         """Return the objects being checked, each paired with its applier."""
-        return _applied_by(self.subjects)
+        return _applied_by(self.checked_appliers)
 
-    def meant(self, applier: Applier, name: str, is_match: Callable[[Object], bool]) -> list[Applied]:
+    def resolve_reference(self, applier: Applier, name: str, is_match: Callable[[Object], bool]) -> list[AppliedObject]:
         """Return the objects that a reference to `name` may point to. The filter `is_match` limits the candidates.
 
         The closest matches win: first those deployed by `applier` (an Application, Kustomization or folder), then those
         deployed to the same cluster, then all others.
         """
-        named = self.around(applier, name_of).get(name, [])
+        named = self.index_visible_objects(applier, name_of).get(name, [])
         candidates = [(owner, item) for owner, item in named if is_match(item)]
-        return closest(applier, candidates) or candidates
+        return closest_candidates(applier, candidates) or candidates
 
-    def around(self, applier: Applier, key: Callable[[Object], str]) -> dict[str, list[Applied]]:
+    def index_visible_objects(self, applier: Applier, key: Callable[[Object], str]) -> dict[str, list[AppliedObject]]:
         """Return the objects that the applier's manifests can refer to, grouped by `key(object)`.
 
         Deployed manifests can refer only to objects that are deployed too. The result is cached, because there may be a
         thousand clusters.
         """
-        return self._index_objects(key, applier.reached)
+        return self._index_objects(key, applier.is_deployed)
 
-    def named(self, name: str) -> list[Applied]:
+    def find_by_name(self, name: str) -> list[AppliedObject]:
         """Return the objects with this name, whether or not the tree shows what deploys them."""
         return self._index_objects(name_of, reached=False).get(name, [])
 
-    def _index_objects(self, key: Callable[[Object], str], reached: bool) -> dict[str, list[Applied]]:
+    def _index_objects(self, key: Callable[[Object], str], reached: bool) -> dict[str, list[AppliedObject]]:
         if (key, reached) not in self._indexes:
-            visible = [(applier, item) for applier, item in self.applied if applier.reached or not reached]
-            self._indexes[key, reached] = grouped((key(item), (applier, item)) for applier, item in visible)
+            visible = [(applier, item) for applier, item in self.applied_objects if applier.is_deployed or not reached]
+            self._indexes[key, reached] = group_pairs((key(item), (applier, item)) for applier, item in visible)
         return self._indexes[key, reached]
 
     def is_substituted(self, item: Object) -> bool:
         """Return whether one of the object's appliers may replace a variable in it."""
-        named = self._index_objects(name_of, self.reached).get(item.name, [])
+        named = self._index_objects(name_of, self.checks_deployed).get(item.name, [])
         appliers = [applier for applier, other in named if other is item]
-        return not appliers or any(applier.substitutes(item) for applier in appliers)
+        return not appliers or any(applier.may_substitute(item) for applier in appliers)
 
     @cached_property
-    def argo_cds(self) -> ArgoCds:
+    def argo_cds(self) -> ArgoCdInstances:
         """Return the Argo CD instances that are configured in this repository."""
-        return ArgoCds(self.appliers, self.documents, self.written)
+        return ArgoCdInstances(self.appliers, self.documents, self.raw_objects)
 
     @cached_property
-    def used(self) -> set[str]:
+    def used_files(self) -> set[str]:
         """Return the files that are read to build any Application, Kustomization, HelmRelease or plain folder."""
         return set(chain.from_iterable(applier.files for applier in self.appliers))
 
     @cached_property
-    def used_behind_links(self) -> set[str]:
-        return {os.path.realpath(path) for path in self.used}
+    def used_real_paths(self) -> set[str]:
+        return {os.path.realpath(path) for path in self.used_files}
 
-    def of(self, *, reached: bool) -> "Tree":
+    def select_appliers(self, *, reached: bool) -> "Tree":
         """Return a copy of this repository model in which the `verify` rules check only some of the manifests.
 
         With `reached=True` they check the manifests that Argo CD or Flux applies. With `reached=False` they check all
         others.
         """
-        subjects = [applier for applier in self.appliers if applier.reached is reached]
-        return replace(self, subjects=subjects, reached=reached)
+        subjects = [applier for applier in self.appliers if applier.is_deployed is reached]
+        return replace(self, checked_appliers=subjects, checks_deployed=reached)
 
-    def governed(self, path: str) -> bool:
+    def is_under_kustomization(self, path: str) -> bool:
         """Return whether the file's folder or one of its parents has a kustomization.
 
         Such a file is applied only if a kustomization lists it.
         """
-        return any(folder in self.kustomized for folder in folders_above(path, self.folder))
+        return any(folder in self.kustomize_folders for folder in folders_above(path, self.folder))
 
 
-def closest(applier: Applier, candidates: list[Applied]) -> list[Applied]:
+def closest_candidates(applier: Applier, candidates: list[AppliedObject]) -> list[AppliedObject]:
     """Return the candidates that `applier` applies itself, or else those that are applied to the same cluster."""
     of_same_applier = [(owner, item) for owner, item in candidates if owner is applier]
-    return of_same_applier or [(owner, item) for owner, item in candidates if owner.realm == applier.realm]
+    return of_same_applier or [(owner, item) for owner, item in candidates if owner.destination == applier.destination]
 
 
-def brings_appliers(tree: Tree) -> bool:
+def may_have_unread_appliers(tree: Tree) -> bool:
     """Return whether `verify` may be missing some Applications, Kustomizations or HelmReleases.
 
     Helm charts that were not rendered, and the Flux operator's ResourceSets, can create them.
     """
-    if any(item.kind == "ResourceSet" and BRINGS.search(json.dumps(item.plain)) for item in tree.written):
+    if any(
+        item.kind == "ResourceSet" and APPLIER_KIND_PATTERN.search(json.dumps(item.plain)) for item in tree.raw_objects
+    ):
         return True
-    return not tree.charts.renders and any(BRINGS.search(tree.sources.text(path) or "") for path in tree.templates)
+    return not tree.charts.renders and any(
+        APPLIER_KIND_PATTERN.search(tree.sources.text(path) or "") for path in tree.chart_templates
+    )
 
 
-def _applied_by(appliers: list[Applier]) -> list[Applied]:
+def _applied_by(appliers: list[Applier]) -> list[AppliedObject]:
     applied = []
     for applier in appliers:
         applied += [(applier, item) for item in applier.objects]

@@ -29,10 +29,10 @@ _MERGE_TAG = "tag:yaml.org,2002:merge"
 
 class Ambiguity(NamedTuple):
     line: int
-    what: str
+    description: str
 
 
-def ambiguous_change(new: str, old: str) -> Ambiguity | None:
+def find_ambiguous_change(new: str, old: str) -> Ambiguity | None:
     """Return the first ambiguity that only one of two versions of a file has."""
     return _ambiguous_line(new, old) or _ambiguous_merge(new, old)
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from guards.shared.files import MIB as MIB
 from guards.shared.files import read_limited
-from workflows.yamls.located import Node, Place
-from workflows.yamls.reading import Budget, NotYaml, TooMany, documents
+from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.reading import InvalidYaml, ValueQuota, YamlLimitExceeded, parse_documents
 
 MAX_BYTES = 4 * MIB
 """The maximum size of an input file, and of its text after aliases are expanded."""
@@ -19,7 +19,7 @@ BOM = "\N{ZERO WIDTH NO-BREAK SPACE}"
 class OverLimit(Exception):
     """Valid YAML that is too large or too deeply nested."""
 
-    def __init__(self, place: Place, reason: str) -> None:
+    def __init__(self, place: SourceLocation, reason: str) -> None:
         super().__init__(reason)
         self.place = place
 
@@ -36,22 +36,22 @@ def parse(text: str, path: str, before: int = 0) -> list[Node]:
 
     `before` is the number of lines that precede the text in its file, and is added to the line numbers.
     """
-    first_line = Place(path, before + 1)
-    budget = Budget()
-    budget.left = MAX_VALUES
+    first_line = SourceLocation(path, before + 1)
+    budget = ValueQuota()
+    budget.remaining = MAX_VALUES
 
     try:
-        roots = list(documents(text, path, before, budget))
-    except NotYaml as error:
+        roots = list(parse_documents(text, path, before, budget))
+    except InvalidYaml as error:
         if explanation := _explain(error, _line_at(text, error.place.line - before)):
-            raise NotYaml(error.place, explanation) from error
+            raise InvalidYaml(error.place, explanation) from error
         raise
-    except TooMany as error:
+    except YamlLimitExceeded as error:
         raise OverLimit(first_line, f"too large: the limit is {MAX_VALUES:,} values") from error
     except RecursionError as error:
         raise _too_deep(first_line) from error
     except UnicodeEncodeError as error:
-        raise NotYaml(first_line, "a character that UTF-8 cannot encode") from error
+        raise InvalidYaml(first_line, "a character that UTF-8 cannot encode") from error
 
     _check_expanded(roots, first_line)
     return roots
@@ -62,7 +62,7 @@ def _line_at(text: str, number: int) -> str:
     return remaining[0] if remaining else ""  # the parser can fail after the last line
 
 
-def _explain(error: NotYaml, line: str) -> str | None:
+def _explain(error: InvalidYaml, line: str) -> str | None:
     """Return a clearer message if the line has a common mistake."""
     if re.match(r" *\t", line):
         return "the line is indented with a tab; use spaces"
@@ -73,7 +73,7 @@ def _explain(error: NotYaml, line: str) -> str | None:
     return None
 
 
-def _check_expanded(level: list[Node], start: Place) -> None:
+def _check_expanded(level: list[Node], start: SourceLocation) -> None:
     """Raise OverLimit if expanding the YAML aliases makes the documents too large or too deep.
 
     Even a small file can do that.
@@ -95,5 +95,5 @@ def _check_expanded(level: list[Node], start: Place) -> None:
         raise OverLimit(start, f"too large with its aliases expanded: the limit is {MAX_BYTES // MIB} MiB")
 
 
-def _too_deep(place: Place) -> OverLimit:
+def _too_deep(place: SourceLocation) -> OverLimit:
     return OverLimit(place, f"nested too deeply: the limit is {MAX_LEVELS} levels")

@@ -7,11 +7,11 @@ from typing import Any
 from pydantic import BaseModel, ValidationError
 
 from guards.shared.text import did_you_mean
-from workflows.yamls.located import Node, Place
+from workflows.yamls.located import Node, SourceLocation
 
 Keys = Sequence[str | int]
 
-EXPECTED = {
+EXPECTED_BY_ERROR_TYPE = {
     "string_type": "a string (quote it if it looks like a number)",
     "int_type": "an integer",
     "bool_type": "true or false",
@@ -23,7 +23,7 @@ EXPECTED = {
 """A description of the expected value, by pydantic error type."""
 
 
-def mistakes(
+def format_validation_errors(
     root: Node,
     model: type[BaseModel],
     error: ValidationError,
@@ -35,7 +35,7 @@ def mistakes(
     A value that is used in several places is reported once, at its definition. `forms` maps a regex pattern to its
     description. `nested` maps a key that users often put one level too high to its correct parent.
     """
-    messages: list[tuple[Place, str]] = []
+    messages: list[tuple[SourceLocation, str]] = []
     reported = set()
     for problem in sorted(error.errors(), key=lambda problem: len(problem["loc"])):
         node, path = _locate(root, problem["loc"])
@@ -68,9 +68,9 @@ def _describe_error(
     elif kind == "string_pattern_mismatch":
         expected = forms[context["pattern"]]
     else:
-        expected = EXPECTED[kind].format(**context)
+        expected = EXPECTED_BY_ERROR_TYPE[kind].format(**context)
     # Show what the user typed: YAML has already turned a version such as 1.10 into the number 1.1.
-    seen = node.typed if kind == "string_type" and node.typed else _describe_value(problem["input"])
+    seen = node.raw_text if kind == "string_type" and node.raw_text else _describe_value(problem["input"])
     return f"seen {seen}, expected {expected}"
 
 
@@ -104,7 +104,7 @@ def _locate(root: Node, keys: Keys) -> tuple[Node, str]:
     node = root
     path = ""
     for key in keys:
-        node, absent = node.nearest(key)
+        node, absent = node.find_nearest(key)
         if not isinstance(key, int):
             path += f".{key}"
         elif not absent:

@@ -1,5 +1,12 @@
 """Parse YAML into nodes with source locations. The parser is in `guards`, which reads Talos patches with it."""
 
-from guards.shared.yaml_reading import LEVELS, Budget, NotYaml, TooMany, documents, plain_value
+from guards.shared.yaml_reading import (
+    MAX_YAML_DEPTH,
+    InvalidYaml,
+    ValueQuota,
+    YamlLimitExceeded,
+    parse_documents,
+    parse_plain_scalar,
+)
 
-__all__ = ["LEVELS", "Budget", "NotYaml", "TooMany", "documents", "plain_value"]
+__all__ = ["MAX_YAML_DEPTH", "InvalidYaml", "ValueQuota", "YamlLimitExceeded", "parse_documents", "parse_plain_scalar"]

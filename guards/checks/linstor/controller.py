@@ -121,7 +121,7 @@ class Listing:
     pools: list[PoolRow]
     resources: list[ResourceRow]
     definitions: list[DefinitionRow]
-    group_of: Mapping[str, GroupRow | None]
+    group_by_definition: Mapping[str, GroupRow | None]
     """The group of each definition. None if it was deleted between two requests."""
     defaults: Properties
     """The controller's own properties, which apply unless a group or a definition overrides them."""
@@ -135,43 +135,45 @@ _DEFINITIONS = TypeAdapter(list[DefinitionRow])
 _PROPERTIES = TypeAdapter(Properties)
 
 
-def listing(client: Client, namespace: str) -> Listing:
+def read_listing(client: Client, namespace: str) -> Listing:
     """Return all of the controller's objects. Raises KubeError.
 
     The requests are not atomic. Each object is read before those that it refers to, so a volume that is created in
     between is either absent or complete.
     """
-    resources = get(client, namespace, "view/resources", _RESOURCES)
-    definitions = get(client, namespace, "resource-definitions", _DEFINITIONS)
-    groups = {group.name: group for group in get(client, namespace, "resource-groups", _GROUPS)}
+    resources = fetch_json(client, namespace, "view/resources", _RESOURCES)
+    definitions = fetch_json(client, namespace, "resource-definitions", _DEFINITIONS)
+    groups = {group.name: group for group in fetch_json(client, namespace, "resource-groups", _GROUPS)}
     return Listing(
         resources=resources,
         definitions=definitions,
-        group_of={definition.name: groups.get(definition.resource_group_name) for definition in definitions},
-        defaults=get(client, namespace, "controller/properties", _PROPERTIES),
-        pools=get(client, namespace, "view/storage-pools", _POOLS),
-        nodes=get(client, namespace, "nodes", _NODES),
+        group_by_definition={definition.name: groups.get(definition.resource_group_name) for definition in definitions},
+        defaults=fetch_json(client, namespace, "controller/properties", _PROPERTIES),
+        pools=fetch_json(client, namespace, "view/storage-pools", _POOLS),
+        nodes=fetch_json(client, namespace, "nodes", _NODES),
     )
 
 
-def get(client: Client, namespace: str, path: str, schema: TypeAdapter[T]) -> T:
+def fetch_json(client: Client, namespace: str, path: str, schema: TypeAdapter[T]) -> T:
     """Return the parsed response to a GET of `/v1/PATH`. Raises KubeError."""
     path = f"/v1/{path}"
     try:
         return schema.validate_json(fetch(client, namespace, path))
     except ValidationError:
-        raise Malformed(describe(namespace, path), "the response does not match version 1 of LINSTOR's API") from None
+        raise Malformed(
+            describe_request(namespace, path), "the response does not match version 1 of LINSTOR's API"
+        ) from None
 
 
 def fetch(client: Client, namespace: str, path: str) -> bytes:
     """Return the body of the response to a GET. Raises KubeError."""
     try:
-        return client.raw(f"/api/v1/namespaces/{namespace}/services/{LINSTOR_SERVICE}/proxy{path}")
+        return client.get_raw(f"/api/v1/namespaces/{namespace}/services/{LINSTOR_SERVICE}/proxy{path}")
     except KubeError as error:
-        raise _redact_error(error, describe(namespace, path), namespace) from None
+        raise _redact_error(error, describe_request(namespace, path), namespace) from None
 
 
-def describe(namespace: str, path: str) -> str:
+def describe_request(namespace: str, path: str) -> str:
     return f"GET {path} of Service {namespace}/{LINSTOR_SERVICE}"
 
 

@@ -11,10 +11,10 @@ from dataclasses import dataclass, field
 from guards.checks.linstor.controller import Properties
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
-from guards.kube.fields import items, required, strings, text
+from guards.kube.fields import get_list, get_str, get_str_dict, require_str
 from guards.kube.ports import Object
 
-DRIVER = "linstor.csi.linbit.com"
+CSI_DRIVER = "linstor.csi.linbit.com"
 _STORAGE_CLASS = Kind("StorageClass", "storage.k8s.io", "storageclasses", ("v1",))
 _CLUSTER = Kind("LinstorCluster", "piraeus.io", "linstorclusters", ("v1",))
 _VALID_COUNT = re.compile(r"[1-9][0-9]?")
@@ -31,37 +31,37 @@ class StorageClass:
     properties: Mapping[str, str] = field(default_factory=dict)
 
 
-def storage_classes(client: Client) -> dict[str, StorageClass]:
+def read_storage_classes(client: Client) -> dict[str, StorageClass]:
     """Return the StorageClasses by name. Raises KubeError."""
     return dict(client.list(_STORAGE_CLASS, CLUSTER_WIDE, ANY_LABELS, _parse_storage_class))
 
 
-def controller_properties(client: Client) -> Properties:
+def read_controller_properties(client: Client) -> Properties:
     """Return the properties that the LinstorCluster sets on the controller. Raises KubeError."""
     properties = {}
     property_lists = client.list(
-        _CLUSTER, CLUSTER_WIDE, ANY_LABELS, lambda cluster: list(items(cluster, "spec", "properties"))
+        _CLUSTER, CLUSTER_WIDE, ANY_LABELS, lambda cluster: list(get_list(cluster, "spec", "properties"))
     )
     for rows in property_lists:
         for row in rows:
-            properties[text(row, "name")] = text(row, "value")
+            properties[get_str(row, "name")] = get_str(row, "value")
     return Properties.model_validate(properties)
 
 
 def _parse_storage_class(item: Object) -> tuple[str, StorageClass]:
     """Return the name of a StorageClass, and its parameters as LINSTOR's CSI driver would interpret them."""
-    name = required(item, "metadata", "name")
-    if text(item, "provisioner") != DRIVER:
+    name = require_str(item, "metadata", "name")
+    if get_str(item, "provisioner") != CSI_DRIVER:
         return name, StorageClass()
 
     parameters = {}
     properties = {}
     counts = set()
-    for key, value in strings(item, "parameters").items():
-        if key.startswith((f"property.{DRIVER}/", "DrbdOptions/")):
-            properties[key.removeprefix(f"property.{DRIVER}/")] = value
+    for key, value in get_str_dict(item, "parameters").items():
+        if key.startswith((f"property.{CSI_DRIVER}/", "DrbdOptions/")):
+            properties[key.removeprefix(f"property.{CSI_DRIVER}/")] = value
             continue
-        parameter = key.removeprefix(f"{DRIVER}/").lower()  # the driver needs no prefix, and ignores the case
+        parameter = key.removeprefix(f"{CSI_DRIVER}/").lower()  # the driver needs no prefix, and ignores the case
         parameters[parameter] = value
         if parameter in ("placementcount", "autoplace"):
             counts.add(value or "1")

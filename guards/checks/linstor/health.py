@@ -3,12 +3,12 @@
 from fnmatch import fnmatchcase
 from itertools import combinations
 
-from guards.checks.linstor.state import Node, State, Volume
-from guards.checks.outcome import SHOWN, Outcome
-from guards.checks.outcome import State as Result
+from guards.checks.linstor.state import LinstorState, Node, Volume
+from guards.checks.outcome import MAX_NAMED_FAILURES, CheckOutcome
+from guards.checks.outcome import CheckState as Result
 
 
-def evaluate(state: State, may_be_missing: str = "") -> Outcome:
+def evaluate(state: LinstorState, may_be_missing: str = "") -> CheckOutcome:
     """Return a passing outcome if no volume and no storage node has a problem.
 
     `may_be_missing` has comma-separated name patterns. A volume that matches one is ignored if it has no replica at
@@ -21,34 +21,34 @@ def evaluate(state: State, may_be_missing: str = "") -> Outcome:
         if not is_ignored:
             volumes.append(volume)
 
-    problems = [problem for problem in map(volume_problem, volumes) if problem]
+    problems = [problem for problem in map(describe_volume_fault, volumes) if problem]
     problems += [problem for problem in map(_describe_node_fault, state.nodes.values()) if problem]
     if not problems:
-        return Outcome(Result.PASSING, f"all {len(volumes)} LINSTOR volumes have their copies")
+        return CheckOutcome(Result.PASSING, f"all {len(volumes)} LINSTOR volumes have their copies")
 
-    suffix = f"; and {len(problems) - SHOWN} more" if problems[SHOWN:] else ""
-    return Outcome(Result.FAILING, "; ".join(problems[:SHOWN]) + suffix)
+    suffix = f"; and {len(problems) - MAX_NAMED_FAILURES} more" if problems[MAX_NAMED_FAILURES:] else ""
+    return CheckOutcome(Result.FAILING, "; ".join(problems[:MAX_NAMED_FAILURES]) + suffix)
 
 
-def shortage(volume: Volume) -> str:
+def describe_shortage(volume: Volume) -> str:
     """Describe a volume's lack of copies, or return "" if it has enough.
 
     `linstor node lost` deletes a node together with its replicas. No faulty replica remains, so only the count shows
     the loss.
     """
     count = len(volume.copies)
-    return f"{volume} has {count} of {volume.wanted} up-to-date copies" if count < volume.wanted else ""
+    return f"{volume} has {count} of {volume.desired_copies} up-to-date copies" if count < volume.desired_copies else ""
 
 
-def volume_problem(volume: Volume) -> str:
+def describe_volume_fault(volume: Volume) -> str:
     """Describe a volume's first problem: a faulty replica, too few copies or a lost connection. Empty if none."""
     active_replicas = [replica for replica in volume.replicas if replica.active]
     for replica in active_replicas:
-        if fault := volume.fault(replica):
-            problem = shortage(volume) or f"{volume} has a faulty replica"
+        if fault := volume.describe_fault(replica):
+            problem = describe_shortage(volume) or f"{volume} has a faulty replica"
             return f"{problem} (on {replica.node.name}, {fault})"
 
-    if missing := shortage(volume):
+    if missing := describe_shortage(volume):
         return missing
     if not volume.replicated:
         return ""
@@ -65,7 +65,7 @@ def volume_problem(volume: Volume) -> str:
 def _describe_node_fault(node: Node) -> str:
     """Describe why a node with storage pools cannot serve them, or return "" if it can."""
     # With `deletionPolicy: Retain`, a LINSTOR node outlives its Kubernetes Node. That is harmless unless it still
-    # has replicas, which `volume_problem` reports.
+    # has replicas, which `describe_volume_fault` reports.
     if not node.pools or not node.in_kubernetes:
         return ""
     if not node.is_live:

@@ -35,16 +35,16 @@ _Samples = Mapping[str, list[tuple[dict[str, str], float]]]
 """The labels and the value of each sample, by metric."""
 
 
-def listing(client: Client, namespace: str, class_names: Mapping[str, str]) -> Listing:
+def read_listing(client: Client, namespace: str, class_names: Mapping[str, str]) -> Listing:
     """Return the controller's objects, as far as its metrics show them. Raises KubeError.
 
     `class_names` has the StorageClass of each resource that has a PersistentVolume.
     """
-    classes = declared.storage_classes(client)
+    classes = declared.read_storage_classes(client)
     class_by_resource: dict[str, StorageClass] = defaultdict(StorageClass)
     for resource, name in class_names.items():
         class_by_resource[resource] = classes.get(name, StorageClass())
-    defaults = declared.controller_properties(client)
+    defaults = declared.read_controller_properties(client)
 
     body = controller.fetch(client, namespace, _METRICS_PATH)
     try:
@@ -57,11 +57,11 @@ def listing(client: Client, namespace: str, class_names: Mapping[str, str]) -> L
             pools=pools,
             resources=resources,
             definitions=[DefinitionRow(name=name, resource_group_name=group.name) for name, group in groups.items()],
-            group_of=groups,
+            group_by_definition=groups,
             defaults=defaults,
         )
     except (KeyError, ValueError):  # the error would quote the response
-        request = controller.describe(namespace, _METRICS_PATH)
+        request = controller.describe_request(namespace, _METRICS_PATH)
         raise Malformed(request, "the response does not match LINSTOR's metrics") from None
 
 

@@ -12,12 +12,21 @@ from datetime import UTC, datetime
 
 from guards.checks.linstor import controller, metrics
 from guards.checks.linstor.controller import DefinitionRow, GroupRow, Listing, NodeRow, PoolRow, Properties, ResourceRow
-from guards.checks.linstor.declared import DRIVER
-from guards.checks.linstor.state import Node, Pool, Replica, Satellite, State, Volume
+from guards.checks.linstor.declared import CSI_DRIVER
+from guards.checks.linstor.state import LinstorState, Node, Replica, Satellite, StoragePool, Volume
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import NotServed, Unreachable
-from guards.kube.fields import annotation, at, instant, is_deleting, items, required, text, texts
+from guards.kube.fields import (
+    get_annotation,
+    get_field,
+    get_list,
+    get_str,
+    get_str_list,
+    get_time,
+    is_deleting,
+    require_str,
+)
 from guards.kube.ports import Object
 
 SATELLITE = Kind("LinstorSatellite", "piraeus.io", "linstorsatellites", ("v1",))
@@ -48,7 +57,7 @@ class _KubernetesNode:
     created_at: datetime | None
 
 
-def read_state(client: Client, namespace: str) -> State:
+def read_state(client: Client, namespace: str) -> LinstorState:
     """Join LINSTOR's objects with the Nodes, satellites and PersistentVolumes of Kubernetes. Raises KubeError."""
     # Each object is read before those that it refers to, so that a new volume is either absent or complete.
     parsed_volumes = client.list(_PERSISTENT_VOLUME, CLUSTER_WIDE, ANY_LABELS, _parse_persistent_volume)
@@ -58,9 +67,9 @@ def read_state(client: Client, namespace: str) -> State:
     from_metrics = any(satellite.api_tls for satellite in satellites.values())
     if from_metrics:
         class_names = {user.resource: user.storage_class for user in persistent_volumes}
-        listing = metrics.listing(client, namespace, class_names)
+        listing = metrics.read_listing(client, namespace, class_names)
     else:
-        listing = controller.listing(client, namespace)
+        listing = controller.read_listing(client, namespace)
     if not listing.nodes:  # LINSTOR answers a request that it denies with an empty list
         raise Unreachable(f"LINSTOR in {namespace} lists no node: it is not set up, or denies access")
 
@@ -74,8 +83,12 @@ def read_state(client: Client, namespace: str) -> State:
         volumes = [_fill_gaps_of_metrics(volume, listing) for volume in volumes]
 
     delay = _period_seconds(listing.defaults.balancing_interval) + _period_seconds(listing.defaults.balancing_grace)
-    return State(
-        namespace=namespace, nodes=nodes, volumes=tuple(volumes), balancing_delay=delay, from_metrics=from_metrics
+    return LinstorState(
+        namespace=namespace,
+        nodes=nodes,
+        volumes=tuple(volumes),
+        balancing_delay_seconds=delay,
+        from_metrics=from_metrics,
     )
 
 
@@ -111,7 +124,7 @@ def _build_volumes(
         if not rows:  # it stays for its snapshots; if a PersistentVolume needs it, it is added below
             continue
 
-        group = listing.group_of[definition.name]
+        group = listing.group_by_definition[definition.name]
         if group is None:
             raise _inconsistency_error(f"resource {definition.name}")
         replicas = tuple(_build_replica(row, rows, nodes[row.node_name], node_by_host) for row in rows)
@@ -129,7 +142,7 @@ def _fill_gaps_of_metrics(volume: Volume, listing: Listing) -> Volume:
     """
     online = frozenset(replica.node.name for replica in volume.replicas if replica.node.online)
     replicas = tuple(replace(replica, peers=online) if replica.node.online else replica for replica in volume.replicas)
-    group = listing.group_of.get(volume.resource)
+    group = listing.group_by_definition.get(volume.resource)
     has_count = group is not None and group.place_count is not None
     return replace(volume, replicas=replicas, count_unknown=volume.replicated and not has_count)
 
@@ -140,46 +153,48 @@ def _inconsistency_error(subject: str) -> Unreachable:
 
 def _parse_persistent_volume(item: Object) -> _PersistentVolume | None:
     """Return a PersistentVolume of LINSTOR in any phase, because a Released one still has its data."""
-    if text(item, "spec", "csi", "driver") != DRIVER:
+    if get_str(item, "spec", "csi", "driver") != CSI_DRIVER:
         return None
-    claim = text(item, "spec", "claimRef", "name")
+    claim = get_str(item, "spec", "claimRef", "name")
     return _PersistentVolume(
-        resource=required(item, "spec", "csi", "volumeHandle").partition("/")[0],  # it may end in /NUMBER
-        claim=claim and f"{text(item, 'spec', 'claimRef', 'namespace')}/{claim}",
-        storage_class=text(item, "spec", "storageClassName"),
-        evacuation_action=annotation(item, controller.EVACUATION_ACTION),
+        resource=require_str(item, "spec", "csi", "volumeHandle").partition("/")[0],  # it may end in /NUMBER
+        claim=claim and f"{get_str(item, 'spec', 'claimRef', 'namespace')}/{claim}",
+        storage_class=get_str(item, "spec", "storageClassName"),
+        evacuation_action=get_annotation(item, controller.EVACUATION_ACTION),
     )
 
 
 def _parse_satellite(item: Object) -> tuple[str, Satellite]:
-    name = required(item, "metadata", "name")
-    if at(item, "spec", "clusterRef", "externalController"):
+    name = require_str(item, "metadata", "name")
+    if get_field(item, "spec", "clusterRef", "externalController"):
         raise NotServed(
             f"LinstorSatellite {name} uses an external controller, which the entry does not support; "
             "see docs/storage.md#linstor"
         )
 
-    pools = items(item, "spec", "storagePools")
+    pools = get_list(item, "spec", "storagePools")
     return name, Satellite(
-        api_tls=bool(text(item, "spec", "clusterRef", "clientSecretName")),
-        policy=text(item, "spec", "deletionPolicy") or "Retain",
-        pools=frozenset(text(pool, "name") for pool in pools),
-        pools_with_devices=frozenset(text(pool, "name") for pool in pools if texts(pool, "source", "hostDevices")),
+        api_tls=bool(get_str(item, "spec", "clusterRef", "clientSecretName")),
+        deletion_policy=get_str(item, "spec", "deletionPolicy") or "Retain",
+        pools=frozenset(get_str(pool, "name") for pool in pools),
+        pools_with_devices=frozenset(
+            get_str(pool, "name") for pool in pools if get_str_list(pool, "source", "hostDevices")
+        ),
     )
 
 
 def _parse_kubernetes_node(item: Object) -> tuple[str, _KubernetesNode]:
     ready = False
     down_since = None
-    for condition in items(item, "status", "conditions"):
-        if text(condition, "type") != "Ready":
+    for condition in get_list(item, "status", "conditions"):
+        if get_str(condition, "type") != "Ready":
             continue
-        if text(condition, "status") == "True":
+        if get_str(condition, "status") == "True":
             ready = not is_deleting(item)
         else:
-            down_since = instant(condition, "lastTransitionTime")
-    created_at = instant(item, "metadata", "creationTimestamp")
-    return required(item, "metadata", "name"), _KubernetesNode(ready, down_since, created_at)
+            down_since = get_time(condition, "lastTransitionTime")
+    created_at = get_time(item, "metadata", "creationTimestamp")
+    return require_str(item, "metadata", "name"), _KubernetesNode(ready, down_since, created_at)
 
 
 def _build_node(
@@ -199,11 +214,13 @@ def _build_node(
     )
 
 
-def _build_pool(row: PoolRow) -> Pool:
+def _build_pool(row: PoolRow) -> StoragePool:
     failed = any(report.ret_code & _ERROR_BITS == _ERROR_BITS for report in row.reports)
     # Listing clears the errors of a thick pool, so a missing volume group may show only as a lack of capacity.
     usable = not failed and (row.total_capacity or 0) > 0
-    return Pool(name=row.storage_pool_name, provider=row.provider_kind, usable=usable, free_kib=row.free_capacity or 0)
+    return StoragePool(
+        name=row.storage_pool_name, provider=row.provider_kind, usable=usable, free_kib=row.free_capacity or 0
+    )
 
 
 def _build_replica(
@@ -255,7 +272,7 @@ def _build_volume(
         resource=definition.name,
         claim=users[0].claim if users else "",
         group=group.name,
-        wanted=max(group.place_count or 0, 1) if replicated else 1,
+        desired_copies=max(group.place_count or 0, 1) if replicated else 1,
         replicated=replicated,
         replicas=replicas,
         allowed_pools=frozenset(group.pools),
@@ -271,7 +288,7 @@ def _build_missing_volume(user: _PersistentVolume) -> Volume:
         resource=user.resource,
         claim=user.claim,
         group="",
-        wanted=1,
+        desired_copies=1,
         replicated=False,
         replicas=(),
         allowed_pools=frozenset(),

@@ -14,7 +14,7 @@ from datetime import datetime
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Pool:
+class StoragePool:
     """A storage pool with disks."""
 
     name: str
@@ -39,7 +39,7 @@ class Satellite:
 
     api_tls: bool
     """Whether its controller's API needs a client certificate."""
-    policy: str
+    deletion_policy: str
     """Its `deletionPolicy`, such as `Retain`."""
     pools: frozenset[str]
     pools_with_devices: frozenset[str]
@@ -54,7 +54,7 @@ class Node:
     online: bool
     """Whether LINSTOR's controller is connected to the node's satellite."""
     takes_replicas: bool
-    pools: Mapping[str, Pool]
+    pools: Mapping[str, StoragePool]
     satellite: Satellite | None
     in_kubernetes: bool
     ready: bool
@@ -107,7 +107,7 @@ class Volume:
     claim: str
     """`NAMESPACE/NAME` of the claim that has or had it. Empty if there is none."""
     group: str
-    wanted: int
+    desired_copies: int
     """The number of copies that the volume should have."""
     replicated: bool
     """Whether it uses DRBD."""
@@ -121,7 +121,7 @@ class Volume:
     deleted_by_evacuation: bool
     """Whether Piraeus deletes the volume instead of moving it when it evacuates a Node."""
     count_unknown: bool = False
-    """Whether nothing tells how many replicas it should have. `wanted` is then 1."""
+    """Whether nothing tells how many replicas it should have. `desired_copies` is then 1."""
 
     @property
     def name(self) -> str:
@@ -136,9 +136,13 @@ class Volume:
     @property
     def copies(self) -> list[Replica]:
         """The replicas that have all the data, and will keep it."""
-        return [replica for replica in self.disks if replica.active and not replica.leaving and not self.fault(replica)]
+        return [
+            replica
+            for replica in self.disks
+            if replica.active and not replica.leaving and not self.describe_fault(replica)
+        ]
 
-    def fault(self, replica: Replica) -> str:
+    def describe_fault(self, replica: Replica) -> str:
         """Return why a replica does not work, or "" if it does."""
         node = replica.node
         if not node.in_kubernetes:
@@ -160,17 +164,17 @@ class Volume:
 
 
 @dataclass(frozen=True, slots=True)
-class State:
+class LinstorState:
     """LINSTOR's nodes and volumes, as read at one moment."""
 
     namespace: str
     nodes: Mapping[str, Node]
     volumes: tuple[Volume, ...]
-    balancing_delay: int
+    balancing_delay_seconds: int
     """The longest time in seconds until balancing replaces a lost replica, unless another one is created meanwhile."""
     from_metrics: bool = False
     """Whether this state comes from the metrics and the StorageClasses, because the API needs a client certificate."""
 
-    def command(self, arguments: str) -> str:
+    def cli_command(self, arguments: str) -> str:
         """Return the command that runs LINSTOR's client in the workload cluster."""
         return f"kubectl -n {self.namespace} exec deploy/linstor-controller -- linstor {arguments}"

@@ -7,23 +7,23 @@ Nothing here lifts a hold: only an operator can weigh it against the date.
 from dataclasses import dataclass
 from datetime import datetime
 
-from guards.core.explain.other_runs import next_run, stop_active_run
+from guards.core.explain.other_runs import simulate_next_run, stop_run_step
 from guards.core.gate import commands
-from guards.core.gate.conditions.canary import settings
+from guards.core.gate.conditions.canary import canary_settings
 from guards.core.gate.conditions.checks import longest_stable_for
-from guards.core.gate.conditions.windows import earliest_start, needed
-from guards.core.gate.machines.accounting import is_held
-from guards.core.gate.machines.order import by_priority, living
+from guards.core.gate.conditions.windows import earliest_start, required_window_time
+from guards.core.gate.machines.accounting import is_pool_held
+from guards.core.gate.machines.order import exclude_deleting, sort_by_deletion_order
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.parameters import Scope
-from guards.shared.naming import CERTIFICATE_NOTICE, PATIENCE
-from guards.shared.remedies import Remedy, Step, new_run
+from guards.shared.naming import CERTIFICATE_NOTICE_PERIOD, WAIT_OVERDUE_AFTER
+from guards.shared.remedies import Remedy, Step, new_run_remedy
 
 
 @dataclass(frozen=True, slots=True)
-class Rotation:
+class CertificateRotation:
     """The pending replacement of control-plane machines whose certificates have a known expiry."""
 
     pool: Pool
@@ -37,7 +37,7 @@ class Rotation:
     """The status message, such as "the certificates of cp-1 expire at ... unless it is replaced"."""
 
 
-def held_rotation(poll: Poll) -> Rotation | None:
+def find_held_rotation(poll: Poll) -> CertificateRotation | None:
     """Return the rotation that the gate or a pause holds, whatever the scope of the run."""
     snapshot = poll.snapshot
     # Without its RolloutPermit, the binding rejects every removal.
@@ -45,7 +45,7 @@ def held_rotation(poll: Poll) -> Rotation | None:
     for pool in snapshot.pools_of(Scope.CONTROL_PLANE):
         if not any(machine.certificates_expire_at for machine in snapshot.machines_in(pool)):
             continue
-        if is_held(snapshot, pool) or lacks_permits or is_paused(poll, pool):
+        if is_pool_held(snapshot, pool) or lacks_permits or is_paused(poll, pool):
             return _build_rotation(poll, pool)
     return None
 
@@ -55,7 +55,7 @@ def is_paused(poll: Poll, pool: Pool) -> bool:
     return poll.snapshot.cluster.paused or pool.is_paused
 
 
-def _build_rotation(poll: Poll, pool: Pool) -> Rotation | None:
+def _build_rotation(poll: Poll, pool: Pool) -> CertificateRotation | None:
     """Describe the earliest expiry among the machines to replace. None if none of them has a known one."""
     now = poll.snapshot.server_time
     machines = _machines_to_replace(poll, pool)
@@ -66,19 +66,19 @@ def _build_rotation(poll: Poll, pool: Pool) -> Rotation | None:
     expires_at, name = min(dates)
     if expires_at <= now:
         text = f"the certificates of {name} expired at {_format_time(expires_at)}"
-        return Rotation(pool, expires_at, is_due=True, is_late=True, text=text)
+        return CertificateRotation(pool, expires_at, is_due=True, is_late=True, text=text)
 
     text = f"the certificates of {name} expire at {_format_time(expires_at)}"
     # The windows and the timed waits apply only to a pool that the gate holds.
-    if is_held(poll.snapshot, pool) and (reason := _why_late(poll, pool, machines)):
-        return Rotation(pool, expires_at, is_due=True, is_late=True, text=f"{text}; {reason}")
-    is_due = expires_at - now < max(pool.rotates_before, CERTIFICATE_NOTICE)
-    return Rotation(pool, expires_at, is_due=is_due, is_late=False, text=f"{text} unless it is replaced")
+    if is_pool_held(poll.snapshot, pool) and (reason := _why_late(poll, pool, machines)):
+        return CertificateRotation(pool, expires_at, is_due=True, is_late=True, text=f"{text}; {reason}")
+    is_due = expires_at - now < max(pool.rotates_before, CERTIFICATE_NOTICE_PERIOD)
+    return CertificateRotation(pool, expires_at, is_due=is_due, is_late=False, text=f"{text} unless it is replaced")
 
 
 def _machines_to_replace(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the machines that the provider wants to replace, in its order."""
-    machines = by_priority(poll.snapshot, pool, living(poll.snapshot.machines_in(pool)))
+    machines = sort_by_deletion_order(poll.snapshot, pool, exclude_deleting(poll.snapshot.machines_in(pool)))
     return [machine for machine in machines if machine.outdated or _needs_rotation(poll, pool, machine)]
 
 
@@ -99,14 +99,14 @@ def _why_late(poll: Poll, pool: Pool, machines: list[Machine]) -> str:
         if wait.until and wait.pool == pool.reference:
             next_start_at = max(next_start_at, wait.until)
 
-    pause_between = max(settings(poll, pool).soak, longest_stable_for(poll, pool))
+    pause_between = max(canary_settings(poll, pool).soak, longest_stable_for(poll, pool))
     for machine in machines:
         start = earliest_start(poll, pool, next_start_at)
         if start is None:
             return ""  # the run fails with `no-window`, and that message has the date
-        end = start + needed(poll, pool)
-        # An unplanned wait, such as a failing check, alerts the operator only after `PATIENCE`, so allow for that.
-        if machine.certificates_expire_at and end + PATIENCE > machine.certificates_expire_at:
+        end = start + required_window_time(poll, pool)
+        # An unplanned wait, such as a failing check, alerts the operator only after `WAIT_OVERDUE_AFTER`, so allow for that.
+        if machine.certificates_expire_at and end + WAIT_OVERDUE_AFTER > machine.certificates_expire_at:
             # Only the day is shown, so that the text does not change at every poll.
             return f"the replacement of {machine.name} is expected on {end:%Y-%m-%d}, which is too late"
         next_start_at = end + pause_between
@@ -117,24 +117,24 @@ def _format_time(instant: datetime) -> str:
     return f"{instant:%Y-%m-%d %H:%M} UTC"
 
 
-def expiry_note(poll: Poll) -> str:
+def describe_due_expiry(poll: Poll) -> str:
     """Return the date of a rotation that is due, for a message about something else. Empty if there is none."""
-    rotation = held_rotation(poll)
+    rotation = find_held_rotation(poll)
     return rotation.text if rotation and rotation.is_due else ""
 
 
-def rotation_finding(poll: Poll, rotation: Rotation, *, active: bool) -> Finding:
+def rotation_finding(poll: Poll, rotation: CertificateRotation, *, active: bool) -> Finding:
     """Return the date with its remedies. `active` means that a run is in progress, whose settings are fixed."""
     remedies = _rotation_remedies(poll, rotation, active=active)
     return Finding("certificates", rotation.text, subject=rotation.pool.reference, remedies=remedies)
 
 
-def _rotation_remedies(poll: Poll, rotation: Rotation, *, active: bool) -> tuple[Remedy, ...]:
+def _rotation_remedies(poll: Poll, rotation: CertificateRotation, *, active: bool) -> tuple[Remedy, ...]:
     """Return how to start a run that replaces the machines before their certificates expire.
 
     A pending approval, a failing check and a pause are left out, because their own findings have the remedies.
     """
-    if not (rotation.is_due and is_held(poll.snapshot, rotation.pool)):
+    if not (rotation.is_due and is_pool_held(poll.snapshot, rotation.pool)):
         return ()
 
     steps = []
@@ -144,18 +144,18 @@ def _rotation_remedies(poll: Poll, rotation: Rotation, *, active: bool) -> tuple
         return ()  # another run would be no faster than this one
 
     if active:
-        steps.append(stop_active_run(poll))
-    submit = commands.submit(next_run(poll), acknowledge=active or poll.parameters.acknowledges)
-    return (new_run(submit, *steps, text=f"start a run that rolls out {rotation.pool}"),)
+        steps.append(stop_run_step(poll))
+    submit = commands.submit(simulate_next_run(poll), acknowledge=active or poll.parameters.acknowledges)
+    return (new_run_remedy(submit, *steps, text=f"start a run that rolls out {rotation.pool}"),)
 
 
-def _speed_up_changes(poll: Poll, rotation: Rotation) -> list[str]:
+def _speed_up_changes(poll: Poll, rotation: CertificateRotation) -> list[str]:
     """Return the changes to the config file that would speed up a late rotation."""
     if not rotation.is_late:
         return []
     changes = []
     if poll.parameters.windows:
         changes.append("add an earlier or longer window to `windows`")
-    if settings(poll, rotation.pool).soak:
+    if canary_settings(poll, rotation.pool).soak:
         changes.append("shorten `soak`")
     return changes

@@ -12,37 +12,37 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from operator import itemgetter
 
-from guards.core.explain.etcd_hook import provider_stages
-from guards.core.explain.lost_host import giving_up, looking_into
+from guards.core.explain.etcd_hook import provider_deletion_findings
+from guards.core.explain.lost_host import abandon_host_remedies, investigation_remedy
 from guards.core.gate import commands
 from guards.core.model import Machine, Teardown
-from guards.core.poll import Poll, age, others
+from guards.core.poll import Poll, find_unavailable_machines, timestamp_age
 from guards.core.verdict import Finding
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.parameters import Scope
 from guards.shared.naming import SKIP_DRAIN, SKIP_VOLUMES
-from guards.shared.remedies import Remedy, Risk, inspection, safe
+from guards.shared.remedies import Remedy, Risk, inspection_remedy, safe_remedy
 from guards.shared.resources import MACHINES
 
-MOST = 3
+MAX_REPORTED_DELETIONS = 3
 """How many stuck deletions are reported at a time, the oldest first."""
 _ETCD_HOOKS = ("kcp-cleanup", "tcp-cleanup", "rke2-cleanup", "etcd")
 """Parts of the names of the pre-terminate hooks in which control-plane providers remove an etcd member."""
 
-Stage = Callable[[Poll, Machine, Teardown], tuple[str, list[Remedy]]]
+StageExplainer = Callable[[Poll, Machine, Teardown], tuple[str, list[Remedy]]]
 """A function that returns what a deletion waits for, and the remedies."""
 
 
-def stuck_deletions(poll: Poll) -> Iterator[Finding]:
+def find_stuck_deletions(poll: Poll) -> Iterator[Finding]:
     """Yield a finding for each Machine that has been deleting for too long."""
     overdue = []
-    for machine in others(poll.snapshot):
-        if machine.deleting_since and age(machine.deleting_since, poll) >= _stuck_threshold(poll, machine):
+    for machine in find_unavailable_machines(poll.snapshot):
+        if machine.deleting_since and timestamp_age(machine.deleting_since, poll) >= _stuck_threshold(poll, machine):
             overdue.append((machine.deleting_since, machine))
     overdue.sort(key=itemgetter(0))
 
-    provider_findings = {finding.machine: finding for finding in provider_stages(poll)}
-    for since, machine in overdue[:MOST]:
+    provider_findings = {finding.machine: finding for finding in provider_deletion_findings(poll)}
+    for since, machine in overdue[:MAX_REPORTED_DELETIONS]:
         finding = _describe_stuck_deletion(poll, machine, since)
         provider_finding = provider_findings.get(machine.name)
         if provider_finding is None:
@@ -55,9 +55,9 @@ def stuck_deletions(poll: Poll) -> Iterator[Finding]:
 
 def deletion_findings(poll: Poll) -> Iterator[Finding]:
     """Yield the stuck deletions, and the stage of the others if their control-plane provider reports one."""
-    stuck = {finding.machine: finding for finding in stuck_deletions(poll)}
+    stuck = {finding.machine: finding for finding in find_stuck_deletions(poll)}
     yield from stuck.values()
-    for finding in provider_stages(poll):
+    for finding in provider_deletion_findings(poll):
         if finding.machine not in stuck:
             yield finding
 
@@ -71,7 +71,7 @@ def _describe_stuck_deletion(poll: Poll, machine: Machine, since: datetime) -> F
     awaited, remedies = explain_stage(poll, machine, teardown)
 
     # If an earlier stage took most of the time, this one may still end by itself, so it is too soon to skip it.
-    if teardown.since and age(teardown.since, poll) < _stuck_threshold(poll, machine) / 2:
+    if teardown.since and timestamp_age(teardown.since, poll) < _stuck_threshold(poll, machine) / 2:
         remedies = [remedy for remedy in remedies if remedy.loss is Risk.NOTHING]
 
     gist = f"has been deleting since {since:%Y-%m-%d %H:%M} UTC, and waits for {awaited}"
@@ -92,7 +92,7 @@ def _explain_drain(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[s
     unblock = f"let the pods of {machine.name} be evicted, which storage may prevent until it has another copy"
     skip = f"if the data of {machine.name} exists elsewhere, skip its drain, which kills its pods and can lose data"
     return f"the drain of Node {machine.node}", [
-        inspection(unblock, commands.describe_machines(poll, machine)),
+        inspection_remedy(unblock, commands.describe_machines(poll, machine)),
         Remedy(skip, _annotate_command(poll, machine, f"{SKIP_DRAIN}=true"), Risk.DATA),
     ]
 
@@ -101,24 +101,24 @@ def _explain_volume_detach(poll: Poll, machine: Machine, _teardown: Teardown) ->
     unblock = f"find out why the CSI driver does not detach the volumes of {machine.name}"
     skip = f"stop waiting for the volumes of {machine.name}, which can lose data that it has not written yet"
     return f"the volumes of Node {machine.node} to detach", [
-        inspection(unblock, commands.describe_machines(poll, machine)),
+        inspection_remedy(unblock, commands.describe_machines(poll, machine)),
         Remedy(skip, _annotate_command(poll, machine, f"{SKIP_VOLUMES}=true"), Risk.DATA),
     ]
 
 
 def _explain_hooks(poll: Poll, machine: Machine, teardown: Teardown) -> tuple[str, list[Remedy]]:
     """Describe a wait for deletion hooks, and offer to remove each hook that does not protect etcd."""
-    awaited = f"the hook {few(teardown.hooks)}" if teardown.hooks else "a hook"
+    awaited = f"the hook {join_truncated(teardown.hooks)}" if teardown.hooks else "a hook"
     removable = [hook for hook in teardown.hooks if not _may_be_etcd_hook(poll, machine, hook)]
     if teardown.hooks and not removable:
         text = f"do not remove the hook of {machine.name}, which may guard etcd, but check the control-plane provider"
-        return awaited, [inspection(text, commands.PROVIDERS)]
+        return awaited, [inspection_remedy(text, commands.GET_PROVIDERS)]
 
     repair = f"repair the controller that owns the hook of {machine.name}"
-    remedies = [inspection(repair, commands.describe_machines(poll, machine))]
+    remedies = [inspection_remedy(repair, commands.describe_machines(poll, machine))]
     for hook in removable:
         text = f"if you have done its work, remove the hook {hook.partition('/')[2]}, which may protect data"
-        remedies.append(Remedy(text, _annotate_command(poll, machine, f"{hook}-"), commands.loss_of_removing(machine)))
+        remedies.append(Remedy(text, _annotate_command(poll, machine, f"{hook}-"), commands.removal_risk(machine)))
     return awaited, remedies
 
 
@@ -133,14 +133,14 @@ def _may_be_etcd_hook(poll: Poll, machine: Machine, hook: str) -> bool:
 
 def _explain_infrastructure(poll: Poll, machine: Machine, teardown: Teardown) -> tuple[str, list[Remedy]]:
     awaited = f"its infrastructure: {teardown.infrastructure} keeps a finalizer"
-    return awaited, [looking_into(poll, machine, teardown), *giving_up(poll, machine, teardown)]
+    return awaited, [investigation_remedy(poll, machine, teardown), *abandon_host_remedies(poll, machine, teardown)]
 
 
 def _explain_bootstrap(poll: Poll, _machine: Machine, teardown: Teardown) -> tuple[str, list[Remedy]]:
     config = teardown.bootstrap
     skip = f"remove the finalizers of {config}, which skips the bootstrap provider's cleanup"
     return f"its bootstrap configuration: {config} keeps a finalizer", [
-        inspection(f"check the provider of {config}", commands.PROVIDERS),
+        inspection_remedy(f"check the provider of {config}", commands.GET_PROVIDERS),
         Remedy(skip, commands.drop_finalizers(poll, config), Risk.SAFEGUARDS),
     ]
 
@@ -148,8 +148,8 @@ def _explain_bootstrap(poll: Poll, _machine: Machine, teardown: Teardown) -> tup
 def _explain_node_deletion(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
     # A printed `kubectl delete node` would reach the management cluster, which may have a Node of that name.
     return f"the deletion of Node {machine.node}", [
-        inspection("read why Cluster API's controller cannot delete the Node", commands.CORE_CONTROLLER),
-        safe(f"delete Node {machine.node} in the workload cluster, since its host is already released"),
+        inspection_remedy("read why Cluster API's controller cannot delete the Node", commands.GET_CORE_CONTROLLER),
+        safe_remedy(f"delete Node {machine.node} in the workload cluster, since its host is already released"),
     ]
 
 
@@ -160,17 +160,19 @@ def _explain_pause(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[s
     else:
         subject = f"Cluster {poll.snapshot.cluster.name}"
         command = ""
-    return f"the paused {subject}", [safe(f"resume {subject} once the reason for its pause is gone", command)]
+    return f"the paused {subject}", [safe_remedy(f"resume {subject} once the reason for its pause is gone", command)]
 
 
 def _explain_unknown_stage(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
     return "Cluster API's controller, or for another controller's finalizer", [
-        inspection("check Cluster API's controller and its log", commands.CORE_CONTROLLER),
-        inspection(f"check who owns the finalizers of {machine.name}", commands.describe_machines(poll, machine)),
+        inspection_remedy("check Cluster API's controller and its log", commands.GET_CORE_CONTROLLER),
+        inspection_remedy(
+            f"check who owns the finalizers of {machine.name}", commands.describe_machines(poll, machine)
+        ),
     ]
 
 
-_STAGES: Mapping[str, Stage] = {
+_STAGES: Mapping[str, StageExplainer] = {
     "WaitingForPreDrainHook": _explain_hooks,
     "DrainingNode": _explain_drain,
     "WaitingForVolumeDetach": _explain_volume_detach,

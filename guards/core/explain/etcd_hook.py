@@ -12,11 +12,11 @@ from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, inspection
+from guards.shared.remedies import Remedy, inspection_remedy
 from guards.shared.values import Deletion
 
 
-def provider_stages(poll: Poll) -> Iterator[Finding]:
+def provider_deletion_findings(poll: Poll) -> Iterator[Finding]:
     """Yield a finding for each control-plane Machine that is draining or waiting at the etcd pre-terminate hook."""
     for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         for deletion in pool.deletions:
@@ -36,10 +36,10 @@ def _describe_stage(deletion: Deletion, pool: Pool, poll: Poll) -> tuple[str, tu
         case "quorum-hold":
             peers = [machine for machine in poll.snapshot.machines_in(pool) if machine.name != deletion.machine]
             text = f"do not remove the hook of {deletion.machine}, but repair the other members"
-            repair = inspection(text, commands.talosctl(peers, "service etcd"))
+            repair = inspection_remedy(text, commands.talosctl(peers, "service etcd"))
             return f"is held by the provider to keep etcd's quorum{detail}", (repair,)
         case "unserved-hook":
             describe = commands.kubectl(poll, f"describe {pool.resource} {pool.name}")
-            check = inspection(f"check the provider's pod and {pool}", describe)
+            check = inspection_remedy(f"check the provider's pod and {pool}", describe)
             return f"waits at an etcd hook that is not being served{detail}", (check,)
     return f"waits for the provider to remove its etcd member{detail}", ()

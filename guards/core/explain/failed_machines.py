@@ -8,31 +8,31 @@ or decide to wipe it.
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from guards.core.explain.manual_repairs import manual_delete, with_same_owner
+from guards.core.explain.manual_repairs import manual_delete_remedy, sibling_machines
 from guards.core.explain.other_runs import is_starting
 from guards.core.gate import commands
 from guards.core.gate.conditions.records import open_replacements
-from guards.core.gate.machines.damage import keeps_disks, recorded_last_copies
+from guards.core.gate.machines.damage import hosts_keep_disks, recorded_last_copies
 from guards.core.gate.machines.health import is_down, never_had_a_node
-from guards.core.gate.machines.order import certainly_first, living
-from guards.core.gate.machines.removals import is_empty
+from guards.core.gate.machines.order import count_deleted_first, exclude_deleting
+from guards.core.gate.machines.removals import holds_no_data
 from guards.core.model import Machine, Pool, Ready
 from guards.core.poll import Poll, is_available
-from guards.core.wording import names
+from guards.core.wording import join_machine_names
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, Risk, Step, new_run
+from guards.shared.remedies import Remedy, Risk, Step, new_run_remedy
 from guards.shared.resources import MACHINES
 
 
 @dataclass(frozen=True, slots=True)
-class Failure:
+class FailedMachine:
     """A machine that is down, that its pool needs, and that no ordinary run will replace."""
 
     pool: Pool
     machine: Machine
 
 
-def failures_in(poll: Poll, pool: Pool, *, is_outage: bool) -> Iterator[Failure]:
+def find_failed_machines(poll: Poll, pool: Pool, *, is_outage: bool) -> Iterator[FailedMachine]:
     """Yield the pool's failed machines.
 
     `is_outage` means that the budget is exceeded, several machines with data are down, or a repair run is offered.
@@ -43,14 +43,14 @@ def failures_in(poll: Poll, pool: Pool, *, is_outage: bool) -> Iterator[Failure]
     for machine in down:
         if machine.maintenance_marks:
             continue
-        may_have_last_copy = machine in recorded_last_copies(poll) or (is_outage and not is_empty(poll, machine))
+        may_have_last_copy = machine in recorded_last_copies(poll) or (is_outage and not holds_no_data(poll, machine))
         if held_by_quorum or not machine.outdated or may_have_last_copy:
-            yield Failure(pool, machine)
+            yield FailedMachine(pool, machine)
 
 
 def _needed_down_machines(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the pool's machines that are down, except those that are starting, leaving, or surplus without a Node."""
-    machines = living(poll.snapshot.machines_in(pool))
+    machines = exclude_deleting(poll.snapshot.machines_in(pool))
     hosted = [machine for machine in machines if not never_had_a_node(machine)]
     if len(hosted) >= pool.replicas:  # the pool is complete without the machines that never had a Node
         machines = hosted
@@ -58,24 +58,24 @@ def _needed_down_machines(poll: Poll, pool: Pool) -> list[Machine]:
     return [machine for machine in down if not is_starting(poll, machine)]
 
 
-def keeping_its_data(poll: Poll, failure: Failure) -> Iterator[Remedy]:
+def data_keeping_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy]:
     """Yield the remedies that remove the cause of the failure. `poll` is that of the run to start afterwards."""
     pool, machine = failure.pool, failure.machine
-    submit = commands.submit_for(poll, pool, acknowledge=True)
-    yield commands.repairing(poll, machine)
+    submit = commands.submit_for_pool(poll, pool, acknowledge=True)
+    yield commands.repair_remedy(poll, machine)
 
     # A machine that still waits for its bootstrap data would not be helped by another host.
     if not machine.awaits_bootstrap_data:
         is_hostless_worker = never_had_a_node(machine)
         if is_hostless_worker or not (machine.node or machine.has_host):
-            yield new_run(submit, Step(f"{machine.name} waits for a host, so add one"))
-        if is_hostless_worker and len(living(poll.snapshot.machines_in(pool))) <= pool.replicas:
-            loss = Risk.DATA if keeps_disks(poll) else Risk.NOTHING
-            yield new_run(submit, *_scale_down_steps(poll, pool, machine), loss=loss)
+            yield new_run_remedy(submit, Step(f"{machine.name} waits for a host, so add one"))
+        if is_hostless_worker and len(exclude_deleting(poll.snapshot.machines_in(pool))) <= pool.replicas:
+            loss = Risk.DATA if hosts_keep_disks(poll) else Risk.NOTHING
+            yield new_run_remedy(submit, *_scale_down_steps(poll, pool, machine), loss=loss)
 
     if not machine.outdated and _may_have_a_bad_spec(poll, pool, machine):
         revert = f"revert or correct the last change to {pool} without lowering its replicas"
-        yield new_run(submit, Step(f"if the spec is at fault, {revert}"))
+        yield new_run_remedy(submit, Step(f"if the spec is at fault, {revert}"))
 
 
 def _may_have_a_bad_spec(poll: Poll, pool: Pool, machine: Machine) -> bool:
@@ -84,7 +84,7 @@ def _may_have_a_bad_spec(poll: Poll, pool: Pool, machine: Machine) -> bool:
     The spec is not suspected if the machine has completed its start, and another machine is available with the same
     spec.
     """
-    if is_empty(poll, machine) or not machine.node:
+    if holds_no_data(poll, machine) or not machine.node:
         return True
     if any(record.successor == machine.name for record in open_replacements(poll)):
         return True
@@ -99,29 +99,29 @@ def _scale_down_steps(poll: Poll, pool: Pool, hostless: Machine) -> list[Step]:
     if not at_risk:
         return [Step(f"{condition}, {scale}")]
 
-    text = f"{condition}, mark it, or a scale-down may take a worker with data ({names(at_risk)})"
-    marks = [Step(text, commands.mark(poll, hostless.name))]
+    text = f"{condition}, mark it, or a scale-down may take a worker with data ({join_machine_names(at_risk)})"
+    marks = [Step(text, commands.mark_for_deletion(poll, hostless.name))]
     for worker in at_risk:
         if worker.goes_first:
-            marks.append(Step(text, commands.unmark(poll, worker.name)))
+            marks.append(Step(text, commands.unmark_for_deletion(poll, worker.name)))
     return [*marks, Step(scale)]
 
 
 def _workers_at_risk(poll: Poll, pool: Pool, hostless: Machine) -> list[Machine]:
     """Return the workers with data that a scale-down by one may take without a permit."""
-    peers = with_same_owner(poll, pool, hostless)
+    peers = sibling_machines(poll, pool, hostless)
     if len(peers) < pool.replicas:
         return []  # only a MachineSet that has all the pool's replicas scales down without a permit
     hosted = [peer for peer in peers if not never_had_a_node(peer)]
-    return [peer for peer in hosted if not certainly_first(poll.snapshot, pool, [hostless, peer], {hostless.uid})]
+    return [peer for peer in hosted if not count_deleted_first(poll.snapshot, pool, [hostless, peer], {hostless.uid})]
 
 
-def wiping(poll: Poll, failure: Failure) -> Iterator[Remedy]:
+def wipe_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy]:
     """Yield how to replace a machine whose Node has failed. The gate does not hold a manual delete."""
     pool, machine = failure.pool, failure.machine
     condition_text = f"if {machine.name} is beyond repair and its data exists elsewhere"
     if pool.scope is Scope.CONTROL_PLANE:
-        yield manual_delete(poll, machine, condition_text)
+        yield manual_delete_remedy(poll, machine, condition_text)
     elif machine.node and machine.node_ready is not Ready.TRUE:
         delete = commands.kubectl(poll, f"delete {MACHINES} {machine.name}")
         yield Remedy(f"{condition_text}, delete it, which skips all checks", delete, Risk.DATA)

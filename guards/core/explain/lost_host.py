@@ -1,8 +1,8 @@
 """The remedies for an infrastructure object whose provider does not release it, as when its host has died.
 
 A Machine's deletion ends only when the infrastructure provider has removed its finalizer from the infrastructure
-object, such as a MetalMachine. The operator can either fix what blocks the provider (`looking_into`), or abandon the
-host and remove the finalizer by hand (`giving_up`).
+object, such as a MetalMachine. The operator can either fix what blocks the provider (`investigation_remedy`), or abandon the
+host and remove the finalizer by hand (`abandon_host_remedies`).
 """
 
 import shlex
@@ -10,11 +10,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from guards.core.gate import commands
-from guards.core.gate.machines.order import living
+from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine, Teardown
 from guards.core.poll import Poll
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, Step, inspection
+from guards.shared.remedies import Remedy, Step, inspection_remedy
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,19 +30,19 @@ class _ProviderAdvice:
     """
 
 
-def looking_into(poll: Poll, machine: Machine, teardown: Teardown) -> Remedy:
+def investigation_remedy(poll: Poll, machine: Machine, teardown: Teardown) -> Remedy:
     """Return the remedy that lets the provider finish the deletion."""
     return _provider_advice(poll, machine, teardown).investigate
 
 
-def giving_up(poll: Poll, machine: Machine, teardown: Teardown) -> Iterator[Remedy]:
+def abandon_host_remedies(poll: Poll, machine: Machine, teardown: Teardown) -> Iterator[Remedy]:
     """Yield how to end the deletion without the provider. The last control-plane machine is never given up.
 
     The host may still run with its disks, so it must leave etcd, be retired and be powered off, in that order.
     """
     steps = [Step(f"if the host of {machine.name} is lost, check that its data exists elsewhere")]
     if machine.scope is Scope.CONTROL_PLANE:
-        peers = living(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
+        peers = exclude_deleting(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
         if not peers:
             return  # its disks have the only copy of etcd's data
         steps.append(_etcd_removal_step(poll, machine, peers))
@@ -54,7 +54,7 @@ def giving_up(poll: Poll, machine: Machine, teardown: Teardown) -> Iterator[Reme
         "that its successor needs another host"
     )
     drop_finalizers = commands.drop_finalizers(poll, teardown.infrastructure)
-    yield Remedy(text, drop_finalizers, commands.loss_of_removing(machine), tuple(steps))
+    yield Remedy(text, drop_finalizers, commands.removal_risk(machine), tuple(steps))
 
 
 def _etcd_removal_step(poll: Poll, machine: Machine, peers: list[Machine]) -> Step:
@@ -77,13 +77,15 @@ def _provider_advice(poll: Poll, machine: Machine, teardown: Teardown) -> _Provi
         namespace, host_name, _ = path.split("/")
         return _metal3_advice(namespace, host_name)
 
-    describe = commands.kubectl(poll, f"describe {commands.resource(teardown.infrastructure)}")
+    describe = commands.kubectl(poll, f"describe {commands.format_resource(teardown.infrastructure)}")
     retire = (
         "keep the provider from allocating the host or powering it on, and remove any ownerReferences of the host's "
         "object, or it is deleted too (docs/troubleshooting.md#give-up-a-host)"
     )
     return _ProviderAdvice(
-        investigate=inspection(f"repair what keeps the provider from releasing the host of {machine.name}", describe),
+        investigate=inspection_remedy(
+            f"repair what keeps the provider from releasing the host of {machine.name}", describe
+        ),
         retire=Step(retire),
     )
 
@@ -99,7 +101,7 @@ def _sidero_advice(teardown: Teardown, server: str) -> _ProviderAdvice:
     retire = "withdraw its Server, also in git, so that Sidero neither allocates it nor powers it on"
     patch = shlex.quote('{"spec":{"accepted":false}}')
     return _ProviderAdvice(
-        investigate=inspection(check, commands.PROVIDERS),
+        investigate=inspection_remedy(check, commands.GET_PROVIDERS),
         retire=Step(retire, f"kubectl patch server.metal.sidero.dev {shlex.quote(server)} --type merge -p {patch}"),
     )
 
@@ -117,6 +119,8 @@ def _metal3_advice(namespace: str, name: str) -> _ProviderAdvice:
     retire = "pause its BareMetalHost and remove its owner, so that it is not allocated, deprovisioned or deleted"
     patch = shlex.quote('{"metadata":{"annotations":{"baremetalhost.metal3.io/paused":"lost"},"ownerReferences":null}}')
     return _ProviderAdvice(
-        investigate=inspection(f"repair the BMC or the cleaning of BareMetalHost {name}", f"{kubectl} describe {host}"),
+        investigate=inspection_remedy(
+            f"repair the BMC or the cleaning of BareMetalHost {name}", f"{kubectl} describe {host}"
+        ),
         retire=Step(retire, f"{kubectl} patch {host} --type merge -p {patch}"),
     )

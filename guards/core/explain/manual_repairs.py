@@ -7,41 +7,41 @@ nothing while etcd is unhealthy, the operator must delete the Machine.
 
 from collections.abc import Iterator
 
-from guards.core.explain.unused import passed_over
+from guards.core.explain.unused import passed_over_members
 from guards.core.gate import commands
-from guards.core.gate.conditions.checks import check_wait, checks_of, is_failing
-from guards.core.gate.conditions.maintenance import in_the_way
-from guards.core.gate.conditions.repairs import blocking_request
+from guards.core.gate.conditions.checks import checks_for_pools, find_check_wait, is_failing_check
+from guards.core.gate.conditions.maintenance import find_maintenance_blockers
+from guards.core.gate.conditions.repairs import find_scale_down_blockers
 from guards.core.gate.machines.health import is_down
-from guards.core.gate.machines.order import certainly_first, is_skipped, living
-from guards.core.gate.machines.removals import Loss, loss_of
+from guards.core.gate.machines.order import count_deleted_first, exclude_deleting, is_skipped_by_update
+from guards.core.gate.machines.removals import Loss, classify_loss
 from guards.core.gate.plan import Turn, plan
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available
 from guards.core.verdict import Finding
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, Risk, Step, safe, several
+from guards.shared.remedies import Remedy, Risk, Step, multi_command_remedy, safe_remedy
 from guards.shared.resources import MACHINES
 
 
-def repairs(poll: Poll) -> Iterator[Finding]:
+def manual_repair_findings(poll: Poll) -> Iterator[Finding]:
     """Yield manual repair instructions for broken machines that no controller removes by itself."""
-    for finding in manual_repairs(poll):
+    for finding in find_blocked_repairs(poll):
         # A repair run's own holds ask for the marks that it needs, and another mark could get it refused.
         if poll.parameters.repair and finding.rule == "delete-machine":
             continue
         yield finding
-    for machine in living(poll.snapshot.machines_of(Scope.CONTROL_PLANE)):
+    for machine in exclude_deleting(poll.snapshot.machines_of(Scope.CONTROL_PLANE)):
         if machine.leaving:
             yield _advise_deleting(poll, machine, "is leaving etcd and is not deleted yet", f"if {machine.name} stays")
 
 
-def manual_repairs(poll: Poll) -> Iterator[Finding]:
+def find_blocked_repairs(poll: Poll) -> Iterator[Finding]:
     """Yield instructions for the unavailable machines that stay until an operator marks or deletes them."""
     for turn in plan(poll):
         yield from _pool_repair_findings(poll, turn)
-    for machine in passed_over(poll):
+    for machine in passed_over_members(poll):
         condition = f"if a retry does not remove {machine.name}{_last_copy_note(poll)}"
         yield _advise_deleting(poll, machine, "may go, but the provider has not removed it", condition)
 
@@ -51,10 +51,10 @@ def _pool_repair_findings(poll: Poll, turn: Turn) -> Iterator[Finding]:
     pool = turn.pool
     next_to_go_uids: set[str] = set()
     for removal in turn.removals:
-        if removal.free:
+        if removal.keeps_availability:
             next_to_go_uids.update(machine.uid for machine in removal.machines)
 
-    machines = living(poll.snapshot.machines_in(pool))
+    machines = exclude_deleting(poll.snapshot.machines_in(pool))
     for machine in machines:
         if not machine.outdated and len(machines) <= pool.replicas:
             continue  # the controller has no reason to remove it, even with a mark
@@ -74,11 +74,11 @@ def _needs_help(poll: Poll, pool: Pool, machine: Machine) -> bool:
     if machine.maintenance_marks:
         return False
     never_joined = pool.scope is Scope.CONTROL_PLANE and not machine.node and is_down(machine, poll)
-    if not never_joined and loss_of(poll, machine) is Loss.HEALTHY:
+    if not never_joined and classify_loss(poll, machine) is Loss.HEALTHY:
         return False  # it is healthy, or may only be rebooting
     if machine.leaving:
         return False
-    if is_skipped(pool, machine):
+    if is_skipped_by_update(pool, machine):
         return False  # an in-place update passes it over even with a mark
     return machine.name not in pool.remediating
 
@@ -96,58 +96,63 @@ def _goes_before_healthy_peers(poll: Poll, pool: Pool, machine: Machine) -> bool
     """Return whether the machine has a MachineSet that removes it before any healthy machine."""
     if not machine.machine_set:
         return False
-    healthy = [peer for peer in with_same_owner(poll, pool, machine) if loss_of(poll, peer) is Loss.HEALTHY]
-    return bool(certainly_first(poll.snapshot, pool, [machine, *healthy], {machine.uid}))
+    healthy = [peer for peer in sibling_machines(poll, pool, machine) if classify_loss(poll, peer) is Loss.HEALTHY]
+    return bool(count_deleted_first(poll.snapshot, pool, [machine, *healthy], {machine.uid}))
 
 
-def with_same_owner(poll: Poll, pool: Pool, machine: Machine) -> list[Machine]:
+def sibling_machines(poll: Poll, pool: Pool, machine: Machine) -> list[Machine]:
     """Return the machines among which this one's MachineSet or control plane picks the next to remove."""
-    return [peer for peer in living(poll.snapshot.machines_in(pool)) if peer.machine_set == machine.machine_set]
+    return [
+        peer for peer in exclude_deleting(poll.snapshot.machines_in(pool)) if peer.machine_set == machine.machine_set
+    ]
 
 
 def _advise_marking(poll: Poll, pool: Pool, machine: Machine) -> Finding:
     """Return the advice to move the `delete-machine` annotation from any healthy sibling to this failed machine."""
     steps = []
-    for peer in with_same_owner(poll, pool, machine):
+    for peer in sibling_machines(poll, pool, machine):
         if peer.goes_first and is_available(peer):
-            steps.append(commands.unmark(poll, peer.name))
+            steps.append(commands.unmark_for_deletion(poll, peer.name))
     if not machine.goes_first or not steps:  # the remedy needs at least one command
-        steps.append(commands.mark(poll, machine.name))
+        steps.append(commands.mark_for_deletion(poll, machine.name))
 
-    mark = several(f"if {machine.name} does not recover, make it go first", steps)
+    mark = multi_command_remedy(f"if {machine.name} does not recover, make it go first", steps)
     text = "is unavailable, but the controller may remove a healthy machine first"
     return Finding("delete-machine", text, subject=f"Machine {machine.name}", remedies=(mark,))
 
 
 def _advise_deleting(poll: Poll, machine: Machine, cause: str, condition: str) -> Finding:
     return Finding(
-        "manual-delete", cause, subject=f"Machine {machine.name}", remedies=(manual_delete(poll, machine, condition),)
+        "manual-delete",
+        cause,
+        subject=f"Machine {machine.name}",
+        remedies=(manual_delete_remedy(poll, machine, condition),),
     )
 
 
 def _last_copy_note(poll: Poll) -> str:
     """Return a warning to append if a check of the control plane fails. Empty otherwise."""
     reasons = []
-    for check in checks_of(poll, [Scope.CONTROL_PLANE]):
-        wait = check_wait(poll, check, None, "")
-        if wait and is_failing(wait):
+    for check in checks_for_pools(poll, [Scope.CONTROL_PLANE]):
+        wait = find_check_wait(poll, check, None, "")
+        if wait and is_failing_check(wait):
             reasons.append(wait.reason)
-    return f" (its disks may hold the last copy, because {few(reasons)})" if reasons else ""
+    return f" (its disks may hold the last copy, because {join_truncated(reasons)})" if reasons else ""
 
 
-def manual_delete(poll: Poll, machine: Machine, condition: str) -> Remedy:
+def manual_delete_remedy(poll: Poll, machine: Machine, condition: str) -> Remedy:
     """Return the steps that delete a control-plane Machine. They keep quorum only if the operator heeds the checks.
 
     `condition` is the condition with which the instruction begins, such as "if cp-1 does not recover".
     """
-    peers = [peer for peer in living(poll.snapshot.machines_of(Scope.CONTROL_PLANE)) if peer is not machine]
+    peers = [peer for peer in exclude_deleting(poll.snapshot.machines_of(Scope.CONTROL_PLANE)) if peer is not machine]
     # talosctl can reach only the peers that have joined. The output of `etcd members` still lists every member.
     joined = [peer for peer in peers if peer.addresses or peer.node]
     if not joined:
         reason = f"{machine.name} is the only control-plane machine"
         if peers:
             reason += " that has joined"
-        return safe(f"{reason}, so do not delete it: etcd's data would go with it")
+        return safe_remedy(f"{reason}, so do not delete it: etcd's data would go with it")
 
     health = "that all other members are healthy and have one leader"
     majority = "check that they are a majority of the members"
@@ -161,7 +166,7 @@ def manual_delete(poll: Poll, machine: Machine, condition: str) -> Remedy:
     return Remedy(text, commands.kubectl(poll, f"delete {MACHINES} {machine.name}"), Risk.QUORUM, checks)
 
 
-def ways_out(poll: Poll) -> Iterator[Finding]:
+def suggest_overrides(poll: Poll) -> Iterator[Finding]:
     """Yield the override commands with which an operator can replace an unavailable machine without a run.
 
     They are the last resort if no run, not even a repair run, would permit its removal.
@@ -173,18 +178,18 @@ def ways_out(poll: Poll) -> Iterator[Finding]:
         if turn.hold and turn.hold.rule in ("quorum", "override", "unknown"):
             continue  # an override would endanger etcd, exists already, or would rest on an unknown state
         text = f"replace {machine.name} without a run, which skips its checks and hooks and can lose its data"
-        override = commands.overriding(poll, machine, text)
+        override = commands.override_remedy(poll, machine, text)
         yield Finding("override", "is unavailable", subject=f"Machine {machine.name}", remedies=(override,))
 
 
 def _first_to_override(poll: Poll, turn: Turn) -> Machine | None:
     """Return the first unavailable machine that the controller would remove if the gate let it."""
     for removal in turn.removals:
-        if not removal.only_unavailable:
+        if not removal.takes_only_unavailable:
             continue
-        if blocking_request(poll, turn.pool, removal):
+        if find_scale_down_blockers(poll, turn.pool, removal):
             continue  # the controller does not request this removal while those machines are down
-        if in_the_way(poll, turn.pool, removal):
+        if find_maintenance_blockers(poll, turn.pool, removal):
             continue  # a machine is under maintenance
         if removal.machines:
             return removal.machines[0]

@@ -6,20 +6,20 @@ therefore only informational, so that an operator can repeat the same command.
 
 from collections.abc import Iterator
 
-from guards.core.gate.conditions.preconditions import RULES_OF, outcomes, pools_to_replace
-from guards.core.gate.machines.damage import damage
-from guards.core.gate.machines.roster import key_of
+from guards.core.gate.conditions.preconditions import RULES_BY_PROBE, pools_to_replace, precondition_outcomes
+from guards.core.gate.machines.damage import damaged_uids
+from guards.core.gate.machines.roster import pool_key_of
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.canary import parse_canary, pool_key
-from guards.shared.check_specs import decode
+from guards.shared.check_specs import decode_checks
 from guards.shared.hooks import pool_name
 from guards.shared.preconditions import is_waived
 from guards.shared.text import did_you_mean
 
 
-def unused_machine_names(poll: Poll) -> Iterator[Finding]:
+def unused_name_findings(poll: Poll) -> Iterator[Finding]:
     """Yield why a named machine stays, for a repair run or for a run that has nothing to roll out."""
     for name in poll.parameters.repair_machines:
         if reason := _why_not_replaced(poll, name):
@@ -37,7 +37,7 @@ def _why_not_replaced(poll: Poll, name: str) -> str:
         return "it is not in this run's scope"
 
     if poll.parameters.repair:
-        if machine.uid in damage(poll):
+        if machine.uid in damaged_uids(poll):
             return ""
         return "it is available, and a repair run removes no such machine"
     if not machine.outdated:
@@ -45,20 +45,20 @@ def _why_not_replaced(poll: Poll, name: str) -> str:
     return "this run rolls nothing out"
 
 
-def unknown_pools(poll: Poll) -> Iterator[Finding]:
+def unknown_pool_findings(poll: Poll) -> Iterator[Finding]:
     """Yield the settings for a MachineDeployment that does not exist. Hooks for one fail the run instead."""
     parameters = poll.parameters
     if not parameters.enforce:
         return
 
     # The empty key stands for all pools, and the snapshot omits the exempt ones.
-    known_keys = {"", Scope.CONTROL_PLANE, *map(key_of, poll.snapshot.pools), *parameters.exempt}
+    known_keys = {"", Scope.CONTROL_PLANE, *map(pool_key_of, poll.snapshot.pools), *parameters.exempt}
     keys_by_effect = {
         "its place in the worker order has no effect": [
             pool_key(Scope.WORKERS, name) for name in parameters.worker_order
         ],
         "its soak time and approval have no effect": list(parse_canary(parameters.canary)),
-        "its checks apply to all pools": [check.pool for check in decode(parameters.checks)],
+        "its checks apply to all pools": [check.pool for check in decode_checks(parameters.checks)],
     }
 
     worker_pool_names = [pool.name for pool in poll.snapshot.pools_of(Scope.WORKERS)]
@@ -68,7 +68,7 @@ def unknown_pools(poll: Poll) -> Iterator[Finding]:
             yield Finding("no-effect", f"MachineDeployment {name} does not exist, so {effect}{hint}")
 
 
-def unused_waivers(poll: Poll) -> Iterator[Finding]:
+def unused_waiver_findings(poll: Poll) -> Iterator[Finding]:
     """Yield a finding for each waiver `RULE/NAME` whose name matches no result of that rule.
 
     Rules that were not evaluated at this poll are skipped.
@@ -76,10 +76,10 @@ def unused_waivers(poll: Poll) -> Iterator[Finding]:
     if not poll.parameters.waive or not pools_to_replace(poll.snapshot):
         return
 
-    results = outcomes(poll)
+    results = precondition_outcomes(poll)
     evaluated_rules = {result.rule for result in results}
     for probe in poll.snapshot.probed.outcomes:
-        evaluated_rules.update(RULES_OF[probe])
+        evaluated_rules.update(RULES_BY_PROBE[probe])
 
     for waiver in poll.parameters.waive:
         rule, _, name = waiver.partition("/")

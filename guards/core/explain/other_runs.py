@@ -1,26 +1,26 @@
 """Find the runs that could work on a cluster that is over its budget, by asking the gate's own holds about each.
 
-A remedy should suggest only a run that would get somewhere. `next_run` builds the poll that a run with other parameters
-would see, and `gets_a_permit` evaluates the real holds on it, so the advice cannot drift from the gate.
+A remedy should suggest only a run that would get somewhere. `simulate_next_run` builds the poll that a run with other parameters
+would see, and `would_get_permit` evaluates the real holds on it, so the advice cannot drift from the gate.
 """
 
 from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.checks import checks_of
-from guards.core.gate.conditions.records import is_guarded, open_replacements
-from guards.core.gate.machines.accounting import gate_of, unavailable
+from guards.core.gate.conditions.checks import checks_for_pools
+from guards.core.gate.conditions.records import has_data_safeguards, open_replacements
+from guards.core.gate.machines.accounting import count_worst_case_down, gate_of
 from guards.core.gate.machines.health import never_had_a_node
-from guards.core.gate.machines.order import living
-from guards.core.gate.machines.removals import Removal, is_empty
+from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.removals import Removal, holds_no_data
 from guards.core.gate.plan import all_holds, plan
 from guards.core.model import Machine, Pool
-from guards.core.poll import Poll, age, budget_of, is_available, is_hidden, is_ready, may_be_starting
+from guards.core.poll import Poll, budget_of, is_available, is_hidden, is_ready, may_be_starting, timestamp_age
 from guards.core.replacements import Replacement
 from guards.parameters import SCOPES, BudgetScope, Scope
-from guards.shared.remedies import Remedy, Risk, Step, new_run
-from guards.shared.rules import traits
+from guards.shared.remedies import Remedy, Risk, Step, new_run_remedy
+from guards.shared.rules import look_up_rule
 
 
 def is_over_budget(poll: Poll, *scopes: Scope) -> bool:
@@ -49,11 +49,11 @@ def _count_down_or_missing(poll: Poll, pool: Pool) -> int:
     spare = min(surplus, sum(never_had_a_node(machine) for machine in down))
 
     unfilled = max(0, pool.replicas - len(machines))
-    missing = min(unfilled, unavailable(poll, pool))
+    missing = min(unfilled, count_worst_case_down(poll, pool))
     return len(down) - spare + missing
 
 
-def next_run(poll: Poll, **parameters: object) -> Poll:
+def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
     """Return the poll as a new run with these parameters would see it. It has no waits."""
     scope = Scope.WORKERS if poll.snapshot.unsupported_control_plane else Scope.ALL
     defaults = {"scope": scope, "repair": False, "repair_machines": (), "acknowledge": False}
@@ -63,7 +63,7 @@ def next_run(poll: Poll, **parameters: object) -> Poll:
     return Poll(poll.snapshot, run_state, poll.parameters.model_copy(update=defaults | parameters))
 
 
-def stop_active_run(poll: Poll) -> Step:
+def stop_run_step(poll: Poll) -> Step:
     """Return the step without which a new run would queue behind the active one."""
     return Step("stop the active run", commands.cli(poll, "stop"))
 
@@ -73,7 +73,7 @@ def is_starting(poll: Poll, machine: Machine) -> bool:
     if not _has_time_to_start(poll, machine):
         return False
     never_ran = not machine.node or (machine.never_available and machine.node_never_ready)
-    return never_ran or is_empty(poll, machine)
+    return never_ran or holds_no_data(poll, machine)
 
 
 def may_come_up(poll: Poll, machine: Machine) -> bool:
@@ -90,7 +90,7 @@ def may_come_up(poll: Poll, machine: Machine) -> bool:
 
 
 def _has_time_to_start(poll: Poll, machine: Machine) -> bool:
-    return may_be_starting(machine, poll) and age(machine.created_at, poll) < poll.parameters.stuck_after
+    return may_be_starting(machine, poll) and timestamp_age(machine.created_at, poll) < poll.parameters.stuck_after
 
 
 def was_seen_ready(poll: Poll, successor: Machine) -> bool:
@@ -99,7 +99,7 @@ def was_seen_ready(poll: Poll, successor: Machine) -> bool:
     return any(record.successor == successor.name and record.was_ready for record in stored)
 
 
-def gets_a_permit(poll: Poll, pool: Pool, machines: set[str]) -> bool:
+def would_get_permit(poll: Poll, pool: Pool, machines: set[str]) -> bool:
     """Return whether one of the named machines would get a permit once the temporary holds have ended."""
     for turn in plan(poll):
         if turn.pool.uid != pool.uid:
@@ -113,7 +113,7 @@ def gets_a_permit(poll: Poll, pool: Pool, machines: set[str]) -> bool:
 
 def _has_lasting_hold(poll: Poll, pool: Pool, removal: Removal) -> bool:
     """Return whether the removal is held by a rule that waiting will not satisfy."""
-    rules = {hold.rule for hold in all_holds(poll, pool, removal) if not traits(hold.rule).is_transient}
+    rules = {hold.rule for hold in all_holds(poll, pool, removal) if not look_up_rule(hold.rule).is_transient}
     if rules == {"replacement"}:  # an open replacement is expected to close once its successor is available
         return not _are_successors_available(poll)
     return bool(rules)
@@ -124,32 +124,32 @@ def _are_successors_available(poll: Poll) -> bool:
     return all(record.available_at or record.successor in available for record in open_replacements(poll))
 
 
-def frees_the_next_machine(poll: Poll, record: Replacement) -> bool:
+def is_only_data_safeguard(poll: Poll, record: Replacement) -> bool:
     """Return whether only this record keeps a run from wiping another machine before the copies are rebuilt."""
-    if checks_of(poll, [record.pool]):
+    if checks_for_pools(poll, [record.pool]):
         return False  # the checks hold the next machine with or without the record
-    if not is_guarded(poll, record.pool):
+    if not has_data_safeguards(poll, record.pool):
         return False  # the record does not wait for any copies
-    for machine in living(poll.snapshot.machines):
+    for machine in exclude_deleting(poll.snapshot.machines):
         if machine.outdated and machine.node and machine.name != record.successor:
             return True
     return False
 
 
-def control_plane_run(poll: Poll) -> Iterator[Remedy]:
+def suggest_control_plane_run(poll: Poll) -> Iterator[Remedy]:
     """Yield a run of the control plane alone, if only the workers are over their budget and it would get a permit."""
     if is_over_budget(poll, Scope.CONTROL_PLANE):
         return
-    run_poll = next_run(poll, scope=Scope.CONTROL_PLANE, budget_scope=BudgetScope.SCOPE)
+    run_poll = simulate_next_run(poll, scope=Scope.CONTROL_PLANE, budget_scope=BudgetScope.SCOPE)
     for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
-        if unavailable(run_poll, pool):
+        if count_worst_case_down(run_poll, pool):
             continue
-        if not gets_a_permit(run_poll, pool, {machine.name for machine in run_poll.snapshot.machines_in(pool)}):
+        if not would_get_permit(run_poll, pool, {machine.name for machine in run_poll.snapshot.machines_in(pool)}):
             continue
 
         text = "roll out only the control plane"
         if poll.parameters.budget_scope is BudgetScope.CLUSTER:  # the workers have used up the shared budget
             command = commands.submit(run_poll, "--budget-scope scope", acknowledge=True)
-            yield new_run(command, text=f"{text}, with a budget of its own", loss=Risk.SAFEGUARDS)
+            yield new_run_remedy(command, text=f"{text}, with a budget of its own", loss=Risk.SAFEGUARDS)
         else:
-            yield new_run(commands.submit(run_poll, acknowledge=True), text=text)
+            yield new_run_remedy(commands.submit(run_poll, acknowledge=True), text=text)

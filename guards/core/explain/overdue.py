@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator
 
-from guards.core.explain.retry_runs import retry_runs
-from guards.core.explain.skipping import closing, skipping_pending_hooks
+from guards.core.explain.retry_runs import suggest_retries
+from guards.core.explain.skipping import skip_hooks_remedies, skip_or_close_remedies
 from guards.core.gate import commands
-from guards.core.gate.conditions.blame import subject_of
-from guards.core.gate.conditions.checks import is_failing
-from guards.core.gate.conditions.hooks import is_due
+from guards.core.gate.conditions.blame import blame_key
+from guards.core.gate.conditions.checks import is_failing_check
+from guards.core.gate.conditions.hooks import are_after_hooks_due
 from guards.core.gate.conditions.overrides import unless_last_copy
 from guards.core.gate.conditions.records import open_replacements, pool_reference
 from guards.core.gate.plan import plan
@@ -15,54 +15,54 @@ from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
-from guards.shared.remedies import Purpose, Remedy, Step, by_loss, safe
-from guards.shared.rules import traits
+from guards.shared.remedies import Purpose, Remedy, Step, safe_remedy, sort_by_risk
+from guards.shared.rules import look_up_rule
 
 
-def remedies_of(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
+def remedies_for_wait(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     """Return how to remove the cause of the wait, followed by how to skip it."""
     own_remedies = [remedy for remedy in wait.remedies if remedy.purpose is not Purpose.EXPLAIN]
     refers_to_explain = len(own_remedies) < len(wait.remedies)
-    retries = retry_runs(poll, _holding_records(poll, wait), active=True)
+    retries = suggest_retries(poll, _holding_records(poll, wait), active=True)
     remedies = [*_cause_remedies(poll, wait), *retries, *own_remedies]
 
     # A wait that tells the operator to see `explain` must get a further remedy here: a retry if one is possible, and
     # otherwise a way to skip the wait.
     if not own_remedies or (refers_to_explain and not retries):
         remedies += _skip_remedies(poll, wait)
-    return by_loss(remedies)
+    return sort_by_risk(remedies)
 
 
 def _cause_remedies(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     """Return the advice that addresses the wait's cause: undo the hooks that are suspected, or else the rule's own."""
-    if undo := undo_hooks(poll, wait):
+    if undo := undo_hook_remedies(poll, wait):
         return undo
-    advice = traits(wait.rule).advice
-    return (safe(advice),) if advice else ()
+    advice = look_up_rule(wait.rule).advice
+    return (safe_remedy(advice),) if advice else ()
 
 
 def _holding_records(poll: Poll, wait: Wait) -> list[Replacement]:
     """Return the open replacements whose successor may be why this check fails, or this hook does not finish."""
-    if is_failing(wait) and wait.rule == "check":
+    if is_failing_check(wait) and wait.rule == "check":
         return [record for record in open_replacements(poll) if not record.awaits_only_workloads]
-    if is_failing(wait):
+    if is_failing_check(wait):
         return list(open_replacements(poll))
     if wait.rule == "hook":
-        return [record for record in open_replacements(poll) if is_due(poll, record)]
+        return [record for record in open_replacements(poll) if are_after_hooks_due(poll, record)]
     return []
 
 
-def undo_hooks(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
+def undo_hook_remedies(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     """Return the advice for a check that began to fail when `beforeMachine` hooks ran. Empty for any other wait."""
     if wait.rule != "check":
         return ()
-    hooks = poll.run_state.blamed.get(subject_of(wait))
+    hooks = poll.run_state.blamed.get(blame_key(wait))
     if not hooks:
         return ()
 
     undo = Step(f"if the hooks {hooks} make the check fail, waiting does not help: undo their work")
     change = "change the hooks or the check to keep that from recurring, export and apply, and stop and submit again"
-    return safe(change, "", undo), safe("if they are not the cause, repair what the check reports")
+    return safe_remedy(change, "", undo), safe_remedy("if they are not the cause, repair what the check reports")
 
 
 def _skip_remedies(poll: Poll, wait: Wait) -> Iterator[Remedy]:
@@ -72,15 +72,15 @@ def _skip_remedies(poll: Poll, wait: Wait) -> Iterator[Remedy]:
         # `wait.before` names the removal that the wait delays. If it is empty, the wait delays the end of a
         # replacement.
         if not wait.before and pool_reference(poll, record) == wait.pool:
-            yield from closing(poll, record)
-        elif wait.rule == "hook" and is_due(poll, record):
-            yield from skipping_pending_hooks(poll, record)
+            yield from skip_or_close_remedies(poll, record)
+        elif wait.rule == "hook" and are_after_hooks_due(poll, record):
+            yield from skip_hooks_remedies(poll, record)
 
     if held_machines := _held_machines(poll, wait):
         text = f"override the gate, which may destroy data: it skips the checks and hooks of {wait.before}"
         for record in started_records[:2]:
-            text += f", and {record.closing_discards}"
-        yield from unless_last_copy(poll, held_machines, commands.overriding(poll, held_machines[0], text))
+            text += f", and {record.discarded_by_closing}"
+        yield from unless_last_copy(poll, held_machines, commands.override_remedy(poll, held_machines[0], text))
 
 
 def _held_machines(poll: Poll, wait: Wait) -> tuple[Machine, ...]:

@@ -9,27 +9,33 @@ and that the command must therefore name with `--machine`.
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from guards.core.explain.other_runs import frees_the_next_machine
-from guards.core.explain.repair_attempts import Attempt, is_reusable, lacking_a_host, prepared, surplus_of
+from guards.core.explain.other_runs import is_only_data_safeguard
+from guards.core.explain.repair_attempts import (
+    RepairAttempt,
+    count_surplus,
+    has_reusable_host,
+    machines_awaiting_host,
+    simulate_attempt,
+)
 from guards.core.gate import commands
-from guards.core.gate.conditions.checks import checks_of
-from guards.core.gate.machines.accounting import holds_scale_down
-from guards.core.gate.machines.damage import down_with_data
-from guards.core.gate.machines.order import living
-from guards.core.gate.machines.removals import is_empty
-from guards.core.gate.machines.roster import key_of
+from guards.core.gate.conditions.checks import checks_for_pools
+from guards.core.gate.machines.accounting import scale_down_needs_permit
+from guards.core.gate.machines.damage import down_machines_with_data
+from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.removals import holds_no_data
+from guards.core.gate.machines.roster import pool_key_of
 from guards.core.model import Machine
 from guards.core.poll import Poll
-from guards.core.wording import names
-from guards.shared.remedies import Remedy, Risk, Step, new_run
+from guards.core.wording import join_machine_names
+from guards.shared.remedies import Remedy, Risk, Step, new_run_remedy
 
 
-def offer(poll: Poll, attempt: Attempt) -> Remedy:
+def attempt_as_remedy(poll: Poll, attempt: RepairAttempt) -> Remedy:
     """Return the remedy that carries out the attempt."""
-    run_poll, scaled_pool = prepared(poll, attempt)
+    run_poll, scaled_pool = simulate_attempt(poll, attempt)
     named_machines = run_poll.parameters.repair_machines
-    goal = _describe_goal(poll, attempt, named_machines, shrinks=surplus_of(poll, scaled_pool) > 0)
-    submit = Step(f"start a repair run to {goal}", commands.submit_named(run_poll))
+    goal = _describe_goal(poll, attempt, named_machines, shrinks=count_surplus(poll, scaled_pool) > 0)
+    submit = Step(f"start a repair run to {goal}", commands.submit_named_machines(run_poll))
     first_instruction, *later_instructions = [*_instructions_before_the_run(poll, attempt, named_machines), [submit]]
 
     # The condition, such as "if the data of w-1 exists elsewhere, ", is put in front of the first instruction.
@@ -40,58 +46,60 @@ def offer(poll: Poll, attempt: Attempt) -> Remedy:
 
     *earlier_steps, submit_step = steps
     risk = _assess_risk(poll, attempt, named_machines)
-    return new_run(submit_step.command, *earlier_steps, text=submit_step.text, loss=risk)
+    return new_run_remedy(submit_step.command, *earlier_steps, text=submit_step.text, loss=risk)
 
 
-def _instructions_before_the_run(poll: Poll, attempt: Attempt, named_machines: Sequence[str]) -> Iterator[list[Step]]:
+def _instructions_before_the_run(
+    poll: Poll, attempt: RepairAttempt, named_machines: Sequence[str]
+) -> Iterator[list[Step]]:
     """Yield the instructions that precede the run. The steps of one instruction share their text."""
     pool = attempt.pool
-    if attempt.marks and (marks := list(_marking_commands(poll, attempt))):
-        yield [Step(f"make {names(attempt.targets)} go first", command) for command in marks]
-    if attempt.outdates:
+    if attempt.marks_targets and (marks := list(_marking_commands(poll, attempt))):
+        yield [Step(f"make {join_machine_names(attempt.targets)} go first", command) for command in marks]
+    if attempt.changes_template:
         commit = f"change the template of {pool} in git, or set its rollout.after"
         yield [Step(f"{commit}, so that all its machines are outdated")]
-    if attempt.scales_by:
-        replicas = pool.replicas + attempt.scales_by
+    if attempt.replica_change:
+        replicas = pool.replicas + attempt.replica_change
         yield [Step(f"set replicas of {pool} to {replicas} in git{_scaling_note(poll, attempt, named_machines)}")]
-    for record in attempt.closes:
-        yield [Step(commands.how_to_close(record), commands.close(poll, record))]
+    for record in attempt.records_to_close:
+        yield [Step(commands.describe_closing(record), commands.close_replacement(poll, record))]
 
 
-def _marking_commands(poll: Poll, attempt: Attempt) -> Iterator[str]:
+def _marking_commands(poll: Poll, attempt: RepairAttempt) -> Iterator[str]:
     """Yield the commands after which exactly the targets have the `delete-machine` annotation."""
-    for machine in living(poll.snapshot.machines_in(attempt.pool)):
+    for machine in exclude_deleting(poll.snapshot.machines_in(attempt.pool)):
         is_target = machine in attempt.targets
         if is_target and not machine.goes_first:
-            yield commands.mark(poll, machine.name)
+            yield commands.mark_for_deletion(poll, machine.name)
         elif machine.goes_first and not is_target:
-            yield commands.unmark(poll, machine.name)
+            yield commands.unmark_for_deletion(poll, machine.name)
 
 
-def _scaling_note(poll: Poll, attempt: Attempt, named_machines: Sequence[str]) -> str:
+def _scaling_note(poll: Poll, attempt: RepairAttempt, named_machines: Sequence[str]) -> str:
     """Return the reason for the change of replicas, or a warning about it, as the end of a sentence."""
     if not attempt.scales_down:
         return " for now, so that Cluster API removes only one machine"
 
-    also_down = [machine for machine in down_with_data(poll) if machine not in attempt.targets]
-    if named_machines and also_down and not holds_scale_down(poll.snapshot, attempt.pool):
-        return f", which may need no permit, and then only your checks protect a last copy on {names(also_down)}"
-    if is_reusable(poll, attempt.targets[0]):
+    also_down = [machine for machine in down_machines_with_data(poll) if machine not in attempt.targets]
+    if named_machines and also_down and not scale_down_needs_permit(poll.snapshot, attempt.pool):
+        return f", which may need no permit, and then only your checks protect a last copy on {join_machine_names(also_down)}"
+    if has_reusable_host(poll, attempt.targets[0]):
         return f", so that Cluster API removes a machine, and back to {attempt.pool.replicas} after the repair"
     return ""
 
 
-def _describe_goal(poll: Poll, attempt: Attempt, named_machines: Sequence[str], *, shrinks: bool) -> str:
+def _describe_goal(poll: Poll, attempt: RepairAttempt, named_machines: Sequence[str], *, shrinks: bool) -> str:
     """Return what the run does to the targets. `shrinks` means that a removed machine gets no successor."""
     targets = attempt.targets
     if not shrinks:
-        goal = f"replace {names(targets)}"
+        goal = f"replace {join_machine_names(targets)}"
     elif len(targets) > 1:
-        goal = f"remove one of {names(targets)}"
+        goal = f"remove one of {join_machine_names(targets)}"
     else:
-        goal = f"remove {names(targets)}"
+        goal = f"remove {join_machine_names(targets)}"
 
-    if not named_machines and is_empty(poll, targets[0]):
+    if not named_machines and holds_no_data(poll, targets[0]):
         return f"{goal}, which never held data"
     if not shrinks and any(target.kubelet_silent for target in targets):  # the host itself may be dead
         hosts = "their hosts" if len(targets) > 1 else "its host"
@@ -99,7 +107,7 @@ def _describe_goal(poll: Poll, attempt: Attempt, named_machines: Sequence[str], 
     return goal
 
 
-def _describe_condition(poll: Poll, attempt: Attempt, named_machines: Sequence[str]) -> str:
+def _describe_condition(poll: Poll, attempt: RepairAttempt, named_machines: Sequence[str]) -> str:
     """Return what the operator must know to be true, as the start of a sentence."""
     target = attempt.targets[0]
     conditions = []
@@ -111,27 +119,27 @@ def _describe_condition(poll: Poll, attempt: Attempt, named_machines: Sequence[s
     elif named_machines:
         conditions.append(f"the data of {', '.join(named_machines)} exists elsewhere")
 
-    if checks_of(poll, [key_of(attempt.pool)]) and not is_empty(poll, target):
+    if checks_for_pools(poll, [pool_key_of(attempt.pool)]) and not holds_no_data(poll, target):
         conditions.append("the checks pass")
     return f"if {' and '.join(conditions)}, " if conditions else ""
 
 
-def _machine_with_lost_host(poll: Poll, attempt: Attempt, named_machines: Sequence[str]) -> Machine | None:
+def _machine_with_lost_host(poll: Poll, attempt: RepairAttempt, named_machines: Sequence[str]) -> Machine | None:
     """Return the machine whose host the pool does without from now on. None if the pool keeps its size."""
     target = attempt.targets[0]
-    if not attempt.scales_down or is_reusable(poll, target):
+    if not attempt.scales_down or has_reusable_host(poll, target):
         return None
-    if named_machines and (hostless := lacking_a_host(poll, attempt.pool)):
+    if named_machines and (hostless := machines_awaiting_host(poll, attempt.pool)):
         return hostless[0]  # it can take the host that the target frees
     return target
 
 
-def _assess_risk(poll: Poll, attempt: Attempt, named_machines: Sequence[str]) -> Risk:
+def _assess_risk(poll: Poll, attempt: RepairAttempt, named_machines: Sequence[str]) -> Risk:
     """Return the worst that the operator can lose by following the attempt."""
     if named_machines:  # a machine must be named only if it may have the last copy
         return Risk.DATA
-    if any(frees_the_next_machine(poll, record) for record in attempt.closes):
+    if any(is_only_data_safeguard(poll, record) for record in attempt.records_to_close):
         return Risk.DATA
-    if attempt.closes:
+    if attempt.records_to_close:
         return Risk.SAFEGUARDS
     return Risk.NOTHING

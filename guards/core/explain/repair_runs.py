@@ -1,6 +1,6 @@
 """Search for the repair runs that would get a permit, by asking the gate's own holds about each attempt.
 
-An `Attempt` is a repair run together with the steps that the operator takes before it. In each pool, the search starts
+An `RepairAttempt` is a repair run together with the steps that the operator takes before it. In each pool, the search starts
 with the least effort and stops at the first level that works:
 
 1. `_commit_variants` tries no commit, then a new template, then undoing a pending scale-down.
@@ -13,39 +13,45 @@ with the least effort and stops at the first level that works:
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from guards.core.explain.other_runs import gets_a_permit, is_starting, next_run
-from guards.core.explain.repair_attempts import Attempt, is_reusable, lacking_a_host, prepared, surplus_of
-from guards.core.explain.repair_offers import offer
-from guards.core.gate.conditions.data_safety import most_open
+from guards.core.explain.other_runs import is_starting, simulate_next_run, would_get_permit
+from guards.core.explain.repair_attempts import (
+    RepairAttempt,
+    count_surplus,
+    has_reusable_host,
+    machines_awaiting_host,
+    simulate_attempt,
+)
+from guards.core.explain.repair_offers import attempt_as_remedy
+from guards.core.gate.conditions.data_safety import max_open_replacements
 from guards.core.gate.conditions.records import open_replacements
-from guards.core.gate.machines.accounting import gate_of, holds_scale_down
+from guards.core.gate.machines.accounting import gate_of, scale_down_needs_permit
 from guards.core.gate.machines.health import DOWN_AFTER, is_down
-from guards.core.gate.machines.order import living, pools_in_order
-from guards.core.gate.machines.removals import is_empty
+from guards.core.gate.machines.order import exclude_deleting, pools_in_order
+from guards.core.gate.machines.removals import holds_no_data
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.parameters import Scope
 from guards.shared.remedies import Remedy
 
-MOST_OFFERS = 3
+MAX_OFFERS = 3
 
 _Targets = tuple[Machine, ...]
 
 
-def repair_runs(poll: Poll) -> Iterator[Remedy]:
+def suggest_repair_runs(poll: Poll) -> Iterator[Remedy]:
     """Yield a remedy for each repair run that would get a permit.
 
     Closing a replacement discards its safeguards, so that is tried only if no repair run works without it.
     """
-    run_poll = next_run(poll, repair=True, repair_after=DOWN_AFTER)
+    run_poll = simulate_next_run(poll, repair=True, repair_after=DOWN_AFTER)
     named_machines = poll.parameters.repair_machines
     failed_records = _failed_replacements(run_poll)
     attempts = _search_pools(run_poll, named_machines, closes=())
     if not attempts and failed_records:
         attempts = _search_pools(run_poll, named_machines, closes=failed_records)
     for attempt in attempts:
-        yield offer(run_poll, attempt)
+        yield attempt_as_remedy(run_poll, attempt)
 
 
 def _failed_replacements(poll: Poll) -> tuple[Replacement, ...]:
@@ -57,17 +63,17 @@ def _failed_replacements(poll: Poll) -> tuple[Replacement, ...]:
     return tuple(record for record in closable if record.successor in down)
 
 
-def _search_pools(poll: Poll, named_machines: Sequence[str], closes: tuple[Replacement, ...]) -> list[Attempt]:
+def _search_pools(poll: Poll, named_machines: Sequence[str], closes: tuple[Replacement, ...]) -> list[RepairAttempt]:
     """Return the first attempts that work once the replacements in `closes` are closed, in the order of the pools."""
-    attempts: list[Attempt] = []
+    attempts: list[RepairAttempt] = []
     for pool in pools_in_order(poll):
-        attempts += _search_pool(poll, Attempt(pool, closes=closes), named_machines)
-        if len(attempts) >= MOST_OFFERS:
+        attempts += _search_pool(poll, RepairAttempt(pool, records_to_close=closes), named_machines)
+        if len(attempts) >= MAX_OFFERS:
             break
-    return attempts[:MOST_OFFERS]
+    return attempts[:MAX_OFFERS]
 
 
-def _search_pool(poll: Poll, base: Attempt, named_machines: Sequence[str]) -> list[Attempt]:
+def _search_pool(poll: Poll, base: RepairAttempt, named_machines: Sequence[str]) -> list[RepairAttempt]:
     """Return the attempts that work in one pool with the least preparation."""
     down = _repairable_machines(poll, base.pool)
     for variant in _commit_variants(poll, base, down):
@@ -80,7 +86,7 @@ def _search_pool(poll: Poll, base: Attempt, named_machines: Sequence[str]) -> li
 def _repairable_machines(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the machines that are down, and are neither leaving, starting nor under maintenance."""
     machines = []
-    for machine in living(poll.snapshot.machines_in(pool)):
+    for machine in exclude_deleting(poll.snapshot.machines_in(pool)):
         if not is_down(machine, poll) or machine.leaving:
             continue
         if not is_starting(poll, machine) and not machine.maintenance_marks:
@@ -88,38 +94,38 @@ def _repairable_machines(poll: Poll, pool: Pool) -> list[Machine]:
     return machines
 
 
-def _commit_variants(poll: Poll, base: Attempt, down: list[Machine]) -> Iterator[Attempt]:
+def _commit_variants(poll: Poll, base: RepairAttempt, down: list[Machine]) -> Iterator[RepairAttempt]:
     """Yield `base`, and then the variants that need a commit: a new template, an undone scale-down, or both."""
     pool = base.pool
     is_rolling_out = any(machine_set.outdated and machine_set.replicas for machine_set in pool.sets)
     new_template_may_help = is_rolling_out and not all(machine.outdated for machine in down)
     yield base
     if new_template_may_help:
-        yield replace(base, outdates=True)
-    surplus = surplus_of(poll, pool)
+        yield replace(base, changes_template=True)
+    surplus = count_surplus(poll, pool)
     if pool.scope is Scope.WORKERS and surplus > 0:
-        yield replace(base, scales_by=surplus)
+        yield replace(base, replica_change=surplus)
         if new_template_may_help:
-            yield replace(base, scales_by=surplus, outdates=True)
+            yield replace(base, replica_change=surplus, changes_template=True)
 
 
 def _target_variants(
-    poll: Poll, base: Attempt, down: list[Machine], named_machines: Sequence[str]
-) -> Iterator[list[Attempt]]:
+    poll: Poll, base: RepairAttempt, down: list[Machine], named_machines: Sequence[str]
+) -> Iterator[list[RepairAttempt]]:
     """Yield `base` with each group of targets that is worth a try. A list is tried only if the one before it fails."""
-    empty = tuple(machine for machine in down if is_empty(poll, machine))
+    empty = tuple(machine for machine in down if holds_no_data(poll, machine))
     with_data = [machine for machine in down if machine not in empty]
     # The operator's choice comes first: the named machines, and then the marked ones.
     with_data.sort(key=lambda machine: (machine.name not in named_machines, not machine.goes_first))
-    lacks_a_host = bool(lacking_a_host(poll, base.pool))
+    lacks_a_host = bool(machines_awaiting_host(poll, base.pool))
 
     scale_downs = []
-    if not base.scales_by and _may_shrink(poll, base.pool):
+    if not base.replica_change and _may_shrink(poll, base.pool):
         # A scale-down makes sense if a host seems dead, or if another machine is waiting for a free host.
-        dispensable = [(machine,) for machine in with_data[:MOST_OFFERS] if machine.kubelet_silent or lacks_a_host]
-        scale_downs = _attempts_for_targets(replace(base, scales_by=-1), empty, *dispensable)
+        dispensable = [(machine,) for machine in with_data[:MAX_OFFERS] if machine.kubelet_silent or lacks_a_host]
+        scale_downs = _attempts_for_targets(replace(base, replica_change=-1), empty, *dispensable)
 
-    if surplus_of(poll, base.pool) > base.scales_by:  # a scale-down is pending already
+    if count_surplus(poll, base.pool) > base.replica_change:  # a scale-down is pending already
         yield _attempts_for_targets(base, empty, *_scale_down_targets(with_data, named_machines))
         if lacks_a_host:
             yield scale_downs
@@ -129,7 +135,7 @@ def _target_variants(
         yield _attempts_for_targets(base, empty_and_outdated, replaceable) + scale_downs
 
 
-def _attempts_for_targets(base: Attempt, *groups: _Targets) -> list[Attempt]:
+def _attempts_for_targets(base: RepairAttempt, *groups: _Targets) -> list[RepairAttempt]:
     return [replace(base, targets=group) for group in groups if group]
 
 
@@ -138,14 +144,14 @@ def _scale_down_targets(with_data: list[Machine], named_machines: Sequence[str])
     chosen = tuple(machine for machine in with_data if machine.name in named_machines)
     if not chosen:
         chosen = tuple(machine for machine in with_data if machine.goes_first)
-    alternatives = [(machine,) for machine in with_data[:MOST_OFFERS] if (machine,) != chosen]
+    alternatives = [(machine,) for machine in with_data[:MAX_OFFERS] if (machine,) != chosen]
     return [chosen, *alternatives]
 
 
-def _replacement_targets(base: Attempt, with_data: list[Machine], named_machines: Sequence[str]) -> _Targets:
+def _replacement_targets(base: RepairAttempt, with_data: list[Machine], named_machines: Sequence[str]) -> _Targets:
     """Return the machines with data that one run could replace, or the named ones among them if there are any."""
     replaceable = tuple(with_data)
-    if base.pool.scope is not Scope.CONTROL_PLANE and not base.outdates:
+    if base.pool.scope is not Scope.CONTROL_PLANE and not base.changes_template:
         # Cluster API does not ask to replace a worker that is up to date.
         replaceable = tuple(machine for machine in with_data if machine.outdated)
     chosen = tuple(machine for machine in replaceable if machine.name in named_machines)
@@ -159,29 +165,31 @@ def _may_shrink(poll: Poll, pool: Pool) -> bool:
     """
     if pool.scope is not Scope.WORKERS or not pool.replicas:
         return False
-    surplus = surplus_of(poll, pool)
+    surplus = count_surplus(poll, pool)
     if surplus < 0:
         return False
-    if holds_scale_down(poll.snapshot, pool):
-        return surplus < most_open(next_run(poll), Scope.WORKERS)
+    if scale_down_needs_permit(poll.snapshot, pool):
+        return surplus < max_open_replacements(simulate_next_run(poll), Scope.WORKERS)
     # An up-to-date MachineSet that has all the pool's replicas would scale down without a permit.
     return all(machine_set.outdated or machine_set.replicas < pool.replicas for machine_set in pool.sets)
 
 
-def _attempts_with_a_permit(poll: Poll, candidates: list[Attempt]) -> list[Attempt]:
+def _attempts_with_a_permit(poll: Poll, candidates: list[RepairAttempt]) -> list[RepairAttempt]:
     """Return the candidates that would get a permit, with marks on their targets only where they need them."""
     viable_attempts = []
     for candidate in candidates:
-        for attempt in (candidate, replace(candidate, marks=True)):
-            run_poll, pool = prepared(poll, attempt)
-            if gets_a_permit(run_poll, pool, attempt.target_names):
+        for attempt in (candidate, replace(candidate, marks_targets=True)):
+            run_poll, pool = simulate_attempt(poll, attempt)
+            if would_get_permit(run_poll, pool, attempt.target_names):
                 viable_attempts.append(attempt)
                 break
     return viable_attempts
 
 
-def _without_needless_scaling(poll: Poll, attempts: list[Attempt]) -> list[Attempt]:
+def _without_needless_scaling(poll: Poll, attempts: list[RepairAttempt]) -> list[RepairAttempt]:
     """Leave out a scale-down that is only a means to remove an empty worker, if another attempt does that directly."""
-    if any(not attempt.scales_down and is_empty(poll, attempt.targets[0]) for attempt in attempts):
-        return [attempt for attempt in attempts if not (attempt.scales_down and is_reusable(poll, attempt.targets[0]))]
+    if any(not attempt.scales_down and holds_no_data(poll, attempt.targets[0]) for attempt in attempts):
+        return [
+            attempt for attempt in attempts if not (attempt.scales_down and has_reusable_host(poll, attempt.targets[0]))
+        ]
     return attempts

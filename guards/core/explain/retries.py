@@ -8,11 +8,11 @@ from guards.parameters import Scope
 
 DEFAULT_SYNC_PERIOD = timedelta(minutes=10)
 """The default sync period of Cluster API's controllers. A resync ends any back-off."""
-LONGEST_BACK_OFF = timedelta(minutes=17)
+MAX_BACK_OFF = timedelta(minutes=17)
 """The upper bound for a controller's back-off: controller-runtime waits at most 1,000 s after a rejected write."""
-JITTER = 1.1
+SYNC_JITTER_FACTOR = 1.1
 """The factor by which controller-runtime may lengthen the sync period: up to a tenth."""
-RECONCILE = timedelta(seconds=24)
+RECONCILE_DELAY = timedelta(seconds=24)
 """The estimated time from a controller's periodic resync until it has reconciled the object, including the wait in its
 work queue.
 """
@@ -24,7 +24,7 @@ core controller manages.
 """
 
 
-def backs_off(pool: Pool) -> bool:
+def uses_back_off(pool: Pool) -> bool:
     """Return whether the pool's controller waits longer and longer between retries while the gate rejects its writes.
 
     The Talos control-plane provider does not: it retries every 10 s.
@@ -32,20 +32,20 @@ def backs_off(pool: Pool) -> bool:
     return not (pool.scope is Scope.CONTROL_PLANE and pool.provider == "talos")
 
 
-def back_off(poll: Poll, pool: Pool) -> timedelta:
+def expected_back_off(poll: Poll, pool: Pool) -> timedelta:
     """Return the expected delay before a controller that is backing off uses a newly granted permit."""
-    if not backs_off(pool):
+    if not uses_back_off(pool):
         return timedelta(0)
     sync_period = _sync_period(poll, pool) or DEFAULT_SYNC_PERIOD
-    return min(sync_period, LONGEST_BACK_OFF)
+    return min(sync_period, MAX_BACK_OFF)
 
 
-def longest_delay(poll: Poll, pool: Pool) -> timedelta:
+def max_retry_delay(poll: Poll, pool: Pool) -> timedelta:
     """Return the longest delay before a controller that is backing off uses a newly granted permit."""
     sync_period = _sync_period(poll, pool)
     if not sync_period:
-        return LONGEST_BACK_OFF
-    return min(sync_period * JITTER + RECONCILE, LONGEST_BACK_OFF)
+        return MAX_BACK_OFF
+    return min(sync_period * SYNC_JITTER_FACTOR + RECONCILE_DELAY, MAX_BACK_OFF)
 
 
 def _sync_period(poll: Poll, pool: Pool) -> timedelta:

@@ -13,19 +13,19 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import NamedTuple
 
-from guards.core.explain.other_runs import next_run, stop_active_run, was_seen_ready
+from guards.core.explain.other_runs import simulate_next_run, stop_run_step, was_seen_ready
 from guards.core.gate import commands
-from guards.core.gate.conditions.checks import checks_of, is_failing, what_else_is_missing
-from guards.core.gate.conditions.hooks import hooks_in, successor_of
-from guards.core.gate.conditions.records import closing_waits_of, open_replacements, retried_records
-from guards.core.gate.conditions.upgrade_cycle import blocked_replicas
-from guards.core.gate.machines.accounting import gate_of, members
-from guards.core.gate.machines.health import changed_at, is_down
-from guards.core.gate.machines.order import by_priority, living
-from guards.core.gate.machines.removals import removals
+from guards.core.gate.conditions.checks import checks_for_pools, describe_other_outages, is_failing_check
+from guards.core.gate.conditions.hooks import configured_hooks, find_successor
+from guards.core.gate.conditions.records import completion_waits, open_replacements, retried_records
+from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
+from guards.core.gate.machines.accounting import gate_of, machines_in_set
+from guards.core.gate.machines.health import is_down, spec_applied_at
+from guards.core.gate.machines.order import exclude_deleting, sort_by_deletion_order
+from guards.core.gate.machines.removals import predict_removals
 from guards.core.gate.machines.retried import is_retried
-from guards.core.gate.machines.roster import pool_of
-from guards.core.gate.machines.versions import could_join_now, never_created, waits_for_control_plane
+from guards.core.gate.machines.roster import find_record_pool
+from guards.core.gate.machines.versions import could_join_now, find_blocking_skew, waits_for_control_plane
 from guards.core.model import Machine, MachineSet, Pool, Ready
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
@@ -34,14 +34,14 @@ from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.hooks import Phase
 from guards.shared.preconditions import PER_MACHINE_RULES
-from guards.shared.remedies import Purpose, Remedy, Risk, Step, new_run
+from guards.shared.remedies import Purpose, Remedy, Risk, Step, new_run_remedy
 from guards.shared.storage import Disks, parse_storage
 
 NO_FAILING_CHECK = "no-failing-check"
 """The key of a `new-run` finding if no check failed after an open replacement. It is stored, for `explain`."""
 
 
-def retry_runs(poll: Poll, records: Iterable[Replacement], *, active: bool = False) -> tuple[Remedy, ...]:
+def suggest_retries(poll: Poll, records: Iterable[Replacement], *, active: bool = False) -> tuple[Remedy, ...]:
     """Return the retry of each record's successor that may hold data, if no other machine is missing.
 
     If workers are missing that Cluster API holds back for the control plane's upgrade, return how to get them.
@@ -49,8 +49,8 @@ def retry_runs(poll: Poll, records: Iterable[Replacement], *, active: bool = Fal
     """
     remedies: list[Remedy] = []
     for record in records:
-        successor = successor_of(poll, record)
-        pool = pool_of(poll, record)
+        successor = find_successor(poll, record)
+        pool = find_record_pool(poll, record)
         if successor is None or pool is None or pool.exempt:
             continue
         if not record.was_ready:
@@ -58,7 +58,7 @@ def retry_runs(poll: Poll, records: Iterable[Replacement], *, active: bool = Fal
         if not record.gone_at or successor.maintenance_marks:
             continue
 
-        if any(what_else_is_missing(poll, successor)):
+        if any(describe_other_outages(poll, successor)):
             remedies += _missing_worker_remedies(poll)
         else:
             remedies.append(_build_retry(poll, record, pool, successor, active=active))
@@ -68,12 +68,12 @@ def retry_runs(poll: Poll, records: Iterable[Replacement], *, active: bool = Fal
 def _missing_worker_remedies(poll: Poll) -> list[Remedy]:
     """Return how to complete the first pool that waits for the control plane's upgrade, but could join before it."""
     for pool in poll.snapshot.pools:
-        if blocked_replicas(poll, pool) and could_join_now(poll.snapshot, pool):
-            return [commands.creating_during_the_upgrade(poll, pool)]
+        if count_blocked_replicas(poll, pool) and could_join_now(poll.snapshot, pool):
+            return [commands.skip_upgrade_wait_remedy(poll, pool)]
     return []
 
 
-def after_a_commit(poll: Poll, ending: Finding) -> Finding:
+def with_revert_retry(poll: Poll, ending: Finding) -> Finding:
     """Return the finding that asks for a new run after a commit, with a retry as its first remedy if one is needed.
 
     That is the case if the commit reverts a change whose successor makes a check fail. An ordinary run would wait for
@@ -81,11 +81,11 @@ def after_a_commit(poll: Poll, ending: Finding) -> Finding:
     """
     failing_records = []
     for record in open_replacements(poll):
-        if any(is_failing(wait) for wait in closing_waits_of(poll, record)):
+        if any(is_failing_check(wait) for wait in completion_waits(poll, record)):
             failing_records.append(record)
     if not failing_records:
         return replace(ending, key=NO_FAILING_CHECK)
-    retries = [retry for retry in retry_runs(poll, failing_records) if retry.finishes_a_revert]
+    retries = [retry for retry in suggest_retries(poll, failing_records) if retry.finishes_a_revert]
     return replace(ending, remedies=(*retries, *ending.remedies))
 
 
@@ -99,7 +99,7 @@ def _build_retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine
     if waits_for_control_plane(poll.snapshot, pool) and could_join_now(poll.snapshot, pool):
         # Let the worker be created during the control plane's upgrade. Reverting that upgrade instead would downgrade
         # the members that already have the new version.
-        steps += commands.creating_during_the_upgrade(poll, pool).steps
+        steps += commands.skip_upgrade_wait_remedy(poll, pool).steps
 
     steps += _marking_steps(poll, record, pool, successor)
     if needs_shutdown:
@@ -108,7 +108,7 @@ def _build_retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine
         steps.append(Step(f"{text}; a run removes it after {delay}"))
 
     if active:
-        steps.append(stop_active_run(poll))
+        steps.append(stop_run_step(poll))
     elif commits:
         steps.append(Step("stop the active run, if the commit has started one", commands.cli(poll, "stop")))
     steps.append(_submit_step(poll, successor, defers_checks=needs_shutdown or not record.awaits_only_workloads))
@@ -131,7 +131,7 @@ def _as_remedy(poll: Poll, record: Replacement, successor: Machine, steps: list[
 
     opening = replace(steps[0], text=f"{condition}, {steps[0].text}")
     *before, submit = [opening, *steps[1:]]
-    return new_run(submit.command, *before, text=submit.text, loss=loss)
+    return new_run_remedy(submit.command, *before, text=submit.text, loss=loss)
 
 
 def _submit_step(poll: Poll, successor: Machine, *, defers_checks: bool) -> Step:
@@ -143,7 +143,7 @@ def _submit_step(poll: Poll, successor: Machine, *, defers_checks: bool) -> Step
     text = f"start a run that replaces {successor.name}"
     if defers_checks:
         text += ", and defers the pending hooks and failing checks"
-    return Step(text, commands.submit_named(next_run(poll, repair_machines=tuple(names))))
+    return Step(text, commands.submit_named_machines(simulate_next_run(poll, repair_machines=tuple(names))))
 
 
 def _is_reverted(poll: Poll, pool: Pool, successor: Machine) -> bool:
@@ -157,7 +157,7 @@ def _is_reverted(poll: Poll, pool: Pool, successor: Machine) -> bool:
     peers = [machine for machine in poll.snapshot.machines_in(pool) if machine is not successor]
     if not peers:
         return True  # nothing tells a revert from a correction here, and the retry finishes either
-    return any(not peer.outdated and changed_at(peer) < changed_at(successor) for peer in peers)
+    return any(not peer.outdated and spec_applied_at(peer) < spec_applied_at(successor) for peer in peers)
 
 
 def _is_best_first_remedy(poll: Poll, record: Replacement, successor: Machine) -> bool:
@@ -201,8 +201,8 @@ def _find_prerequisites(poll: Poll, pool: Pool, successor: Machine) -> _Prerequi
 def _other_commits(poll: Poll, pool: Pool, successor: Machine) -> list[str]:
     """Return the commits after which the successor goes alone, and Cluster API creates the next one."""
     commits = []
-    if any(successor in removal.machines and len(removal.machines) > 1 for removal in removals(poll, pool)):
-        count = len(living(poll.snapshot.machines_in(pool)))  # a scale-down would take another machine along
+    if any(successor in removal.machines and len(removal.machines) > 1 for removal in predict_removals(poll, pool)):
+        count = len(exclude_deleting(poll.snapshot.machines_in(pool)))  # a scale-down would take another machine along
         commits.append(f"set replicas of {pool} to {count} until the retry has ended")
     if waits_for_control_plane(poll.snapshot, pool) and not could_join_now(poll.snapshot, pool):
         commits.append("revert the control plane's version, because Cluster API creates no worker before that upgrade")
@@ -224,18 +224,18 @@ def _can_return_to(poll: Poll, pool: Pool, machine_set: MachineSet) -> bool:
     """Return whether a revert makes this MachineSet current again, and Cluster API would create its machines."""
     if pool.from_topology:
         return False  # the topology controller clones the templates under new names, which yields a new MachineSet
-    for machine in members(poll.snapshot, pool, machine_set):
+    for machine in machines_in_set(poll.snapshot, pool, machine_set):
         reverted = replace(pool, version=machine.version)
         for control_plane in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
-            if never_created(reverted, control_plane):
+            if find_blocking_skew(reverted, control_plane):
                 return False
     return True
 
 
 def _marking_steps(poll: Poll, record: Replacement, pool: Pool, successor: Machine) -> list[Step]:
     """Return the steps after which the successor's owner picks no other machine."""
-    machines = living(poll.snapshot.machines_in(pool))
-    is_next = successor.outdated and by_priority(poll.snapshot, pool, machines)[0] is successor
+    machines = exclude_deleting(poll.snapshot.machines_in(pool))
+    is_next = successor.outdated and sort_by_deletion_order(poll.snapshot, pool, machines)[0] is successor
     if pool.scope is Scope.CONTROL_PLANE and is_next:
         return []
 
@@ -245,10 +245,10 @@ def _marking_steps(poll: Poll, record: Replacement, pool: Pool, successor: Machi
         text += ", and remove the annotation once its update has begun"
     steps = []
     if peers and not successor.goes_first:
-        steps.append(Step(text, commands.mark(poll, successor.name)))
+        steps.append(Step(text, commands.mark_for_deletion(poll, successor.name)))
     for peer in peers:
         if peer.goes_first:
-            steps.append(Step(text, commands.unmark(poll, peer.name)))
+            steps.append(Step(text, commands.unmark_for_deletion(poll, peer.name)))
     return steps
 
 
@@ -265,6 +265,6 @@ def _storage_verifies_copies(poll: Poll, record: Replacement) -> bool:
     if any(waiver.partition("/")[0] in PER_MACHINE_RULES for waiver in poll.parameters.waive):
         return False
 
-    hooks = hooks_in(poll, record.pool, Phase.AFTER_MACHINE)
-    checks = [check.name.partition("/")[0] for check in checks_of(poll, [record.pool])]
+    hooks = configured_hooks(poll, record.pool, Phase.AFTER_MACHINE)
+    checks = [check.name.partition("/")[0] for check in checks_for_pools(poll, [record.pool])]
     return set(entries).issuperset((*hooks, *checks))

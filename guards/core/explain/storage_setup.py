@@ -5,19 +5,19 @@ the rollout, so the run reports the failure in advance, and the operator can cor
 """
 
 from guards.core.gate.conditions.records import open_replacements
-from guards.core.gate.conditions.volumes import against_a_wipe, to_be_wiped
+from guards.core.gate.conditions.volumes import find_wipe_blockers, machines_to_wipe
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.machines.removals import could_go
+from guards.core.gate.machines.removals import removal_candidates
 from guards.core.gate.plan import Turn, plan
 from guards.core.outcomes import Outcome, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.shared.preconditions import Probe
 
-MOST_NAMED = 3
+MAX_WARNINGS = 3
 
 
-def setup_ahead(poll: Poll) -> list[Finding]:
+def upcoming_storage_failures(poll: Poll) -> list[Finding]:
     """Return the `storage-setup` failures of the machines that wait for their turn."""
     if not poll.snapshot.probed.outcomes.get(Probe.STORAGE):
         return []
@@ -30,7 +30,7 @@ def setup_ahead(poll: Poll) -> list[Finding]:
 
     findings = []
     for turn in turns:
-        outcomes = against_a_wipe(poll, turn.pool, to_be_wiped(poll, turn.pool))
+        outcomes = find_wipe_blockers(poll, turn.pool, machines_to_wipe(poll, turn.pool))
         if turn is turns[0]:
             outcomes = _without_current_failures(poll, turn, outcomes)
         for outcome in outcomes:
@@ -41,7 +41,7 @@ def setup_ahead(poll: Poll) -> list[Finding]:
                 reported_keys.add(key)
                 text = f"will be held when its turn comes: {outcome.text}"
                 findings.append(Finding(outcome.rule, text, subject=outcome.pool, remedies=outcome.remedies, key=key))
-    return findings[:MOST_NAMED]
+    return findings[:MAX_WARNINGS]
 
 
 def _without_current_failures(poll: Poll, turn: Turn, outcomes: list[Outcome]) -> list[Outcome]:
@@ -51,6 +51,6 @@ def _without_current_failures(poll: Poll, turn: Turn, outcomes: list[Outcome]) -
     if any(record.departed_at for record in records):
         return []
 
-    next_machines = could_go(poll, turn.pool, turn.removals[0]) if turn.removals else []
-    current_failures = {(outcome.rule, outcome.name) for outcome in against_a_wipe(poll, turn.pool, next_machines)}
+    next_machines = removal_candidates(poll, turn.pool, turn.removals[0]) if turn.removals else []
+    current_failures = {(outcome.rule, outcome.name) for outcome in find_wipe_blockers(poll, turn.pool, next_machines)}
     return [outcome for outcome in outcomes if (outcome.rule, outcome.name) not in current_failures]

@@ -13,15 +13,15 @@ from guards.core.replacements import Replacement
 from guards.parameters import Parameters, Scope
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION, NUDGE_ANNOTATION, SKIP_CHECKS, STABLE_CONTROL_PLANE
-from guards.shared.remedies import Purpose, Remedy, Risk, inspection, safe
+from guards.shared.remedies import Purpose, Remedy, Risk, inspection_remedy, safe_remedy
 from guards.shared.resources import CLUSTERS, MACHINE_DEPLOYMENTS, MACHINES
-from guards.shared.workload_access import KUBECONFIGS, connected_key
+from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_key
 
-DOCTOR = "capi-rollout doctor"
-CHECK_INSTALLATION = inspection("check the installation", DOCTOR)
-CORE_CONTROLLER = "kubectl get pods -A -o wide -l cluster.x-k8s.io/provider=cluster-api"
-PROVIDERS = "kubectl get deployments -A -l cluster.x-k8s.io/provider"
-KEPT_BY_FLUX = "--field-manager=flux-client-side-apply"
+DOCTOR_COMMAND = "capi-rollout doctor"
+CHECK_INSTALLATION = inspection_remedy("check the installation", DOCTOR_COMMAND)
+GET_CORE_CONTROLLER = "kubectl get pods -A -o wide -l cluster.x-k8s.io/provider=cluster-api"
+GET_PROVIDERS = "kubectl get deployments -A -l cluster.x-k8s.io/provider"
+FLUX_MANAGER_FLAG = "--field-manager=flux-client-side-apply"
 """The kubectl flag that keeps Flux from undoing a change.
 
 A Flux sync removes fields whose field manager is named kubectl*.
@@ -42,17 +42,17 @@ def _namespace_flag(parameters: Parameters) -> str:
 
 def submit(poll: Poll, flags: str = "", *, scope: Scope | None = None, acknowledge: bool = False) -> str:
     """Return the command for another run, which has this run's scope unless `scope` is given."""
-    rerun_flags = repeated(poll.parameters, scope, acknowledge=acknowledge)
+    rerun_flags = format_rerun_flags(poll.parameters, scope, acknowledge=acknowledge)
     return cli(poll, "submit", f"{flags} {rerun_flags}".strip())
 
 
 def submit_without_a_poll(parameters: Parameters, scope: Scope) -> str:
     """Return the command for a run of this scope, for a caller that has not read the Cluster."""
-    flags = repeated(parameters, scope)
+    flags = format_rerun_flags(parameters, scope)
     return cli_hint("submit", parameters.cluster_name, parameters.cluster_namespace, flags, _namespace_flag(parameters))
 
 
-def submit_named(poll: Poll) -> str:
+def submit_named_machines(poll: Poll) -> str:
     """Return the command for a run with this poll's scope, `repair` and named machines."""
     parameters = poll.parameters
     flags = []
@@ -64,13 +64,13 @@ def submit_named(poll: Poll) -> str:
     return cli(poll, "submit", " ".join(flags))
 
 
-def submit_for(poll: Poll, pool: Pool, *, acknowledge: bool = False) -> str:
+def submit_for_pool(poll: Poll, pool: Pool, *, acknowledge: bool = False) -> str:
     """Return the command for another run, with a wider scope if this run's does not cover the pool."""
     wider_scope = None if poll.parameters.covers(pool.scope) else Scope.ALL
     return submit(poll, scope=wider_scope, acknowledge=acknowledge)
 
 
-def repeated(parameters: Parameters, scope: Scope | None = None, *, acknowledge: bool = False) -> str:
+def format_rerun_flags(parameters: Parameters, scope: Scope | None = None, *, acknowledge: bool = False) -> str:
     """Return the `submit` flags that repeat a run: its `--scope`, and its `--repair` or `--acknowledge`.
 
     `--machine` is never repeated. Naming a machine can lose data, so a remedy that does so must warn of it.
@@ -102,27 +102,27 @@ def describe_machines(poll: Poll, *machines: Machine) -> str:
     return kubectl(poll, f"describe {MACHINES} {' '.join(machine.name for machine in machines)}")
 
 
-def repairing(poll: Poll, machine: Machine) -> Remedy:
+def repair_remedy(poll: Poll, machine: Machine) -> Remedy:
     """Return the remedy that keeps a failed machine and its data."""
-    return inspection(f"repair {machine.name}", describe_machines(poll, machine))
+    return inspection_remedy(f"repair {machine.name}", describe_machines(poll, machine))
 
 
-def override(poll: Poll, machine: Machine) -> str:
+def override_gate(poll: Poll, machine: Machine) -> str:
     """Return the `gate open` command that allows one machine's removal, bypassing whatever blocks it."""
     return cli(poll, "gate open", f"--machine {machine.name} --reason REASON")
 
 
-def overriding(poll: Poll, machine: Machine, text: str) -> Remedy:
+def override_remedy(poll: Poll, machine: Machine, text: str) -> Remedy:
     """Return the remedy that overrides the gate for one machine. `text` must say which safeguards are skipped.
 
     For a machine under maintenance, return the remedy that ends the maintenance instead.
     """
     if machine.maintenance_marks:
         return end_maintenance(poll, machine)
-    return Remedy(text, override(poll, machine), loss_of_removing(machine))
+    return Remedy(text, override_gate(poll, machine), removal_risk(machine))
 
 
-def loss_of_removing(machine: Machine) -> Risk:
+def removal_risk(machine: Machine) -> Risk:
     """Return what is at risk if the machine is removed without the gate's rules."""
     return Risk.QUORUM if machine.scope is Scope.CONTROL_PLANE else Risk.DATA
 
@@ -132,16 +132,16 @@ def see_explain(poll: Poll) -> Remedy:
 
 
 def check_machines(poll: Poll) -> Remedy:
-    return inspection("check the machines", kubectl(poll, f"get {MACHINES}"))
+    return inspection_remedy("check the machines", kubectl(poll, f"get {MACHINES}"))
 
 
 def check_cluster(poll: Poll) -> Remedy:
-    return inspection("check the Cluster", kubectl(poll, f"describe {CLUSTERS} {poll.snapshot.cluster.name}"))
+    return inspection_remedy("check the Cluster", kubectl(poll, f"describe {CLUSTERS} {poll.snapshot.cluster.name}"))
 
 
 def lift_hold(poll: Poll) -> Remedy:
     command = kubectl(poll, f"annotate {CLUSTERS} {poll.snapshot.cluster.name} {HOLD_ANNOTATION}-")
-    return safe("remove the hold annotation", command)
+    return safe_remedy("remove the hold annotation", command)
 
 
 def end_maintenance(poll: Poll, machine: Machine) -> Remedy:
@@ -151,34 +151,34 @@ def end_maintenance(poll: Poll, machine: Machine) -> Remedy:
     """
     marks = " ".join(f"{annotation}-" for annotation in machine.maintenance_marks)
     text = f"end the maintenance of {machine.name} once the work is done and its Node is Ready"
-    return safe(text, kubectl(poll, f"annotate {MACHINES} {machine.name} {marks}"))
+    return safe_remedy(text, kubectl(poll, f"annotate {MACHINES} {machine.name} {marks}"))
 
 
-def nudge(poll: Poll, pool: Pool) -> str:
+def nudge_controller(poll: Poll, pool: Pool) -> str:
     """Return a kubectl command that annotates the pool, which ends its controller's back-off."""
     return kubectl(poll, f"annotate {pool.resource} {pool.name} {NUDGE_ANNOTATION}=$(date +%s) --overwrite")
 
 
-def mark(poll: Poll, machine: str) -> str:
+def mark_for_deletion(poll: Poll, machine: str) -> str:
     """Return the kubectl command that annotates this Machine to be removed before the others in its pool."""
     return kubectl(poll, f"annotate {MACHINES} {machine} {DELETE_MACHINE}=true")
 
 
-def unmark(poll: Poll, machine: str) -> str:
+def unmark_for_deletion(poll: Poll, machine: str) -> str:
     """Return the kubectl command that removes the `delete-machine` annotation from a Machine."""
     return kubectl(poll, f"annotate {MACHINES} {machine} {DELETE_MACHINE}-")
 
 
-def creating_during_the_upgrade(poll: Poll, workers: Pool) -> Remedy:
+def skip_upgrade_wait_remedy(poll: Poll, workers: Pool) -> Remedy:
     """Return the remedy that makes Cluster API create this pool's machines before the control plane is upgraded."""
     skipped_checks = filter(None, (*workers.skipped_checks, STABLE_CONTROL_PLANE))
     value = shlex.quote(",".join(skipped_checks))
-    annotate = f"annotate {MACHINE_DEPLOYMENTS} {workers.name} {SKIP_CHECKS}={value} --overwrite {KEPT_BY_FLUX}"
+    annotate = f"annotate {MACHINE_DEPLOYMENTS} {workers.name} {SKIP_CHECKS}={value} --overwrite {FLUX_MANAGER_FLAG}"
     text = f"let Cluster API create the machines of {workers} during the control plane's upgrade (undo that afterwards)"
     return Remedy(text, kubectl(poll, annotate), Risk.SAFEGUARDS)
 
 
-def resource(target: Reference) -> str:
+def format_resource(target: Reference) -> str:
     """Return kubectl's arguments for an object of any provider's kind."""
     return f"{shlex.quote(target.kind_and_group.lower())} {shlex.quote(target.name)}"
 
@@ -186,10 +186,10 @@ def resource(target: Reference) -> str:
 def drop_finalizers(poll: Poll, target: Reference) -> str:
     """Return the kubectl command that removes all finalizers of an object."""
     patch = '{"metadata":{"finalizers":null}}'
-    return kubectl(poll, f"patch {resource(target)} --type merge -p '{patch}'")
+    return kubectl(poll, f"patch {format_resource(target)} --type merge -p '{patch}'")
 
 
-def resume(poll: Poll) -> str:
+def resume_workflow(poll: Poll) -> str:
     """Return the `argo resume` command for this Workflow."""
     return f"argo resume -n {poll.parameters.workflow_namespace} {poll.parameters.workflow_name}"
 
@@ -201,20 +201,20 @@ def unmark_connected(poll: Poll) -> str:
     """
     cluster = poll.snapshot.cluster
     patch = json.dumps({"data": {connected_key(cluster.namespace, cluster.name): None}}, separators=(",", ":"))
-    secret = f"-n {poll.parameters.workflow_namespace} patch secret {KUBECONFIGS}"
+    secret = f"-n {poll.parameters.workflow_namespace} patch secret {KUBECONFIGS_SECRET}"
     return f"kubectl {secret} --type merge -p {shlex.quote(patch)}"
 
 
-def close(poll: Poll, record: Replacement) -> str:
-    """Return the command that deletes an open record. Print `Replacement.closing_discards` with it."""
+def close_replacement(poll: Poll, record: Replacement) -> str:
+    """Return the command that deletes an open record. Print `Replacement.discarded_by_closing` with it."""
     # While no run is active, the stored record can be older than the poll's.
     stored_records = poll.snapshot.gate.records.replacements if poll.snapshot.gate else ()
     since = next((stored.since for stored in stored_records if stored.name == record.name), record.since)
     return cli(poll, "gate skip", f"--replacement {record.name} --since {since}")
 
 
-def how_to_close(record: Replacement) -> str:
-    return f"close {record}, which discards {record.closing_discards}"
+def describe_closing(record: Replacement) -> str:
+    return f"close {record}, which discards {record.discarded_by_closing}"
 
 
 def skip_hooks(poll: Poll, record: Replacement, machine: str) -> str:

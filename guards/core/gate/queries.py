@@ -3,20 +3,20 @@
 from collections.abc import Iterator
 from datetime import timedelta
 
-from guards.core.gate.conditions.baselines import kept_baseline
-from guards.core.gate.conditions.checks import is_failing
-from guards.core.gate.conditions.comparisons import comparison_of
+from guards.core.gate.conditions.baselines import find_stored_baseline
+from guards.core.gate.conditions.checks import is_failing_check
+from guards.core.gate.conditions.comparisons import build_comparison
 from guards.core.gate.conditions.departures import with_pending_hooks
-from guards.core.gate.conditions.workloads import needs_a_baseline
-from guards.core.gate.machines.removals import Removal, could_go
-from guards.core.gate.machines.tracking import tracked
+from guards.core.gate.conditions.workloads import needs_baseline
+from guards.core.gate.machines.removals import Removal, removal_candidates
+from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.plan import Turn, plan
 from guards.core.poll import Poll
 from guards.core.workloads import WorkloadQueries
 
-MOST_RIVALS = 2
+MAX_EXTRA_BASELINES = 2
 """How many further baselines are read in case the controller picks another machine than the expected one."""
-SOON = timedelta(minutes=5)
+BASELINE_LEAD_TIME = timedelta(minutes=5)
 """How long before the end of a removal's waits the run begins to read its baseline."""
 
 
@@ -24,8 +24,8 @@ def workload_queries(poll: Poll) -> WorkloadQueries:
     """Return the Nodes whose baselines will be needed soon, and the comparisons that the replacements need."""
     comparisons = []
     # A complete replacement is included, because it needs its answer until the RolloutPermit has dropped its record.
-    for record in tracked(poll).replacements:
-        if comparison := comparison_of(poll, with_pending_hooks(poll, record)):
+    for record in tracked_records(poll).replacements:
+        if comparison := build_comparison(poll, with_pending_hooks(poll, record)):
             comparisons.append(comparison)
     return WorkloadQueries(nodes=tuple(_nodes_without_a_baseline(poll)), comparisons=tuple(comparisons))
 
@@ -36,9 +36,9 @@ def _nodes_without_a_baseline(poll: Poll) -> Iterator[str]:
         for removal in turn.removals:
             if not _may_go_soon(poll, turn, removal):
                 continue
-            limit = len(removal.machines) + MOST_RIVALS
-            for machine in could_go(poll, turn.pool, removal)[:limit]:
-                if needs_a_baseline(poll, removal, machine) and not kept_baseline(poll, machine.name):
+            limit = len(removal.machines) + MAX_EXTRA_BASELINES
+            for machine in removal_candidates(poll, turn.pool, removal)[:limit]:
+                if needs_baseline(poll, removal, machine) and not find_stored_baseline(poll, machine.name):
                     yield machine.node
 
 
@@ -49,7 +49,7 @@ def _may_go_soon(poll: Poll, turn: Turn, removal: Removal) -> bool:
         return removal in turn.allowed
 
     for wait in waits:
-        ends_late = wait.until is not None and wait.until > poll.snapshot.server_time + SOON
-        if wait.suspends or is_failing(wait) or ends_late:
+        ends_late = wait.until is not None and wait.until > poll.snapshot.server_time + BASELINE_LEAD_TIME
+        if wait.suspends or is_failing_check(wait) or ends_late:
             return False
     return True

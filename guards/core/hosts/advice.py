@@ -11,23 +11,23 @@ from datetime import timedelta
 
 from guards.core.freed import DataRisk, FreedHost, HostStage
 from guards.core.gate import commands
-from guards.core.hosts.last_copies import data_risks, heartbeat_risks, is_expendable, needs_storage_read
-from guards.core.hosts.reboots import RESEND_AFTER, why_by_hand
-from guards.core.hosts.tracking import is_any_host_awaited, is_needed, left_hosts
-from guards.core.poll import Poll, age
+from guards.core.hosts.last_copies import data_risks, heartbeat_risks, is_safe_to_wipe, needs_storage_read
+from guards.core.hosts.reboots import REBOOT_RESEND_DELAY, why_manual_reboot
+from guards.core.hosts.tracking import is_any_host_awaited, is_needed_for_successor, vacated_hosts
+from guards.core.poll import Poll, timestamp_age
 from guards.core.verdict import Finding, Wait
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
-from guards.shared.preconditions import how_to_waive
-from guards.shared.remedies import Remedy, Risk, Step, inspection, new_run, safe
+from guards.shared.preconditions import waiver_instructions
+from guards.shared.remedies import Remedy, Risk, Step, inspection_remedy, new_run_remedy, safe_remedy
 
-SERVER = "server.metal.sidero.dev"
+SERVER_RESOURCE = "server.metal.sidero.dev"
 
 
 def host_waits(poll: Poll) -> list[Wait]:
     """Return an urgent wait for each host that needs an operator, as long as a Machine waits for it."""
     waits = []
-    for host in left_hosts(poll):
+    for host in vacated_hosts(poll):
         if not _is_awaited(poll, host):
             continue
         problem = _describe_problem(poll, host)
@@ -40,7 +40,7 @@ def host_waits(poll: Poll) -> list[Wait]:
 
 def spare_host_findings(poll: Poll) -> Iterator[Finding]:
     """Yield a note for each host that needs an operator although no Machine waits for it, as after a scale-down."""
-    for host in left_hosts(poll):
+    for host in vacated_hosts(poll):
         if _is_awaited(poll, host):
             continue
         problem = _describe_problem(poll, host)
@@ -49,7 +49,7 @@ def spare_host_findings(poll: Poll) -> Iterator[Finding]:
             yield Finding("freed-host", f"{host} {problem}", remedies=remedies, key=_notification_key(poll, host))
 
 
-def urgent_spare_hosts(poll: Poll) -> list[Finding]:
+def urgent_spare_host_findings(poll: Poll) -> list[Finding]:
     """Return the findings of `spare_host_findings` that must page an operator although no Machine is waiting.
 
     There are two cases. A host that has booted its old installation brings back its Node and its etcd member. And a
@@ -57,13 +57,13 @@ def urgent_spare_hosts(poll: Poll) -> list[Finding]:
     Machine.
     """
     urgent = set()
-    for host in left_hosts(poll):
+    for host in vacated_hosts(poll):
         if host.stage is HostStage.RETURNED or _blocking_data_risks(poll, host):
             urgent.add(_notification_key(poll, host))
     return [finding for finding in spare_host_findings(poll) if finding.key in urgent]
 
 
-def hosts_to_keep(poll: Poll) -> Iterator[Finding]:
+def last_copy_host_findings(poll: Poll) -> Iterator[Finding]:
     """Yield a warning for each host that may have a last copy, for the final message of a run that fails.
 
     Without the warning, the operator would see a Machine that waits for a host, and might reset the host and so wipe
@@ -75,7 +75,7 @@ def hosts_to_keep(poll: Poll) -> Iterator[Finding]:
             awaits_reboot = bool(host.installation) or reboots_by_hand
         else:
             awaits_reboot = host.stage is HostStage.RELEASED
-        if not awaits_reboot or not is_needed(poll, host):
+        if not awaits_reboot or not is_needed_for_successor(poll, host):
             continue
 
         risks = data_risks(poll, host)
@@ -89,13 +89,13 @@ def _describe_risks(risks: tuple[DataRisk, ...]) -> str:
 
 
 def _rescue_remedy(host: FreedHost) -> Remedy:
-    return safe(f"if no other copy returns, rescue the data from {host} (docs/hosts.md#a-withheld-reboot)")
+    return safe_remedy(f"if no other copy returns, rescue the data from {host} (docs/hosts.md#a-withheld-reboot)")
 
 
 def _blocking_data_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
     """Return the risks to the data, if they are what keeps the host from its successor."""
     still_runs = host.stage is HostStage.RELEASED or (host.stage is HostStage.REBOOTED and host.obstacle)
-    return data_risks(poll, host) if still_runs and is_needed(poll, host) else ()
+    return data_risks(poll, host) if still_runs and is_needed_for_successor(poll, host) else ()
 
 
 def _blocking_heartbeat_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
@@ -105,7 +105,7 @@ def _blocking_heartbeat_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ..
 
 def _is_awaited(poll: Poll, host: FreedHost) -> bool:
     """Return whether the host is needed for a successor, and a Machine is waiting for a host."""
-    return is_needed(poll, host) and is_any_host_awaited(poll)
+    return is_needed_for_successor(poll, host) and is_any_host_awaited(poll)
 
 
 def _notification_key(poll: Poll, host: FreedHost) -> str:
@@ -123,15 +123,15 @@ def host_remedies(poll: Poll) -> list[Remedy]:
     if not is_any_host_awaited(poll):
         return []
     remedies: list[Remedy] = []
-    for host in left_hosts(poll):
-        if _describe_problem(poll, host) or age(host.since, poll) >= poll.parameters.repair_after:
+    for host in vacated_hosts(poll):
+        if _describe_problem(poll, host) or timestamp_age(host.since, poll) >= poll.parameters.repair_after:
             remedies += _build_remedies(poll, host)
     return remedies
 
 
 def _describe_problem(poll: Poll, host: FreedHost) -> str:
     """Return why the host needs an operator, as the end of a sentence about it. Empty if it does not, or not yet."""
-    waited = age(host.since, poll)
+    waited = timestamp_age(host.since, poll)
     if host.stage is HostStage.RETURNED:
         return "has started its old installation again, instead of booting from the network"
     if host.stage is HostStage.WIPING:
@@ -141,12 +141,12 @@ def _describe_problem(poll: Poll, host: FreedHost) -> str:
         return _describe_risks(risks)
     if host.stage is HostStage.REBOOTED:
         return _describe_failed_reboot(poll, host, waited)
-    if host.stage is HostStage.RELEASED and (reason := why_by_hand(poll, host)):
+    if host.stage is HostStage.RELEASED and (reason := why_manual_reboot(poll, host)):
         is_storage_unread = needs_storage_read(poll, host) and host.storage_risks is None
-        if is_storage_unread and waited < RESEND_AFTER:
+        if is_storage_unread and waited < REBOOT_RESEND_DELAY:
             return ""  # nobody is asked to wipe it before the run has looked at the data
         return f"is free and has no BMC, so it must be rebooted by hand ({reason})"
-    if host.obstacle and (waited >= RESEND_AFTER or _blocking_heartbeat_risks(poll, host)):
+    if host.obstacle and (waited >= REBOOT_RESEND_DELAY or _blocking_heartbeat_risks(poll, host)):
         return f"has no BMC, and the run cannot reboot it: {host.obstacle}"
     return ""
 
@@ -163,15 +163,15 @@ def _describe_failed_reboot(poll: Poll, host: FreedHost, waited: timedelta) -> s
 
 def _build_remedies(poll: Poll, host: FreedHost) -> tuple[Remedy, ...]:
     """Return what an operator can do about the host at its current stage."""
-    describe = f"kubectl describe {SERVER} {host.server}"
+    describe = f"kubectl describe {SERVER_RESOURCE} {host.server}"
     if host.stage is HostStage.WIPING:
         text = f"read the errors of Sidero's agent on the console of {host}, and its events"
-        return (inspection(text, describe),)
+        return (inspection_remedy(text, describe),)
     if host.stage is HostStage.RETURNED:
         return (_old_installation_remedy(poll, host),)
     if host.stage is HostStage.REBOOTED and not host.obstacle:
         check = f"check the power, console and network link of {host}, and that it boots from the network first"
-        return (safe(check, describe),)
+        return (safe_remedy(check, describe),)
     return (*_data_risk_remedies(poll, host), _manual_reboot_remedy(poll, host))
 
 
@@ -183,16 +183,16 @@ def _data_risk_remedies(poll: Poll, host: FreedHost) -> list[Remedy]:
 
     remedies = [remedy for risk in risks for remedy in risk.remedies]
     remedies.append(_rescue_remedy(host))
-    if all(risk.name for risk in risks) and not why_by_hand(poll, host):
-        waivers = [Step(how_to_waive("last-copy", risk.name)) for risk in risks]
+    if all(risk.name for risk in risks) and not why_manual_reboot(poll, host):
+        waivers = [Step(waiver_instructions("last-copy", risk.name)) for risk in risks]
         stop = Step("stop the run", commands.cli(poll, "stop"))
-        remedies.append(new_run(commands.submit(poll), *waivers, stop, loss=Risk.DATA))
+        remedies.append(new_run_remedy(commands.submit(poll), *waivers, stop, loss=Risk.DATA))
     return remedies
 
 
 def _manual_reboot_remedy(poll: Poll, host: FreedHost, *earlier_steps: Step) -> Remedy:
     """Return the remedy that reboots the host by hand. Its text lists what the operator must verify first."""
-    is_safe = is_expendable(poll, host)
+    is_safe = is_safe_to_wipe(poll, host)
     conditions = [] if is_safe else [f"the data of {host.machine} exists elsewhere"]
     loss = Risk.NOTHING if is_safe else Risk.DATA
     if host.scope is Scope.CONTROL_PLANE and host.obstacle:
@@ -219,7 +219,7 @@ def _reboot_command(host: FreedHost) -> str:
         return ""
     address = shlex.quote(host.addresses[0])
     talosctl = f"talosctl -e {address} -n {address}"
-    is_free = f"kubectl get {SERVER} {host.server} -o jsonpath={{.status.inUse}} | grep -qx false"
+    is_free = f"kubectl get {SERVER_RESOURCE} {host.server} -o jsonpath={{.status.inUse}} | grep -qx false"
     is_this_host = f"{talosctl} get systeminformation -o yaml | grep -qi {host.server}"
     return f"{is_free} && {is_this_host} && {talosctl} reboot --mode powercycle --wait=false"
 

@@ -8,16 +8,16 @@ withholds the reboot. A user can accept a risk that has a name with the waiver `
 from collections.abc import Iterable
 
 from guards.core.freed import DataRisk, FreedHost, HostStage
-from guards.core.gate.conditions.heartbeats import lacks_heartbeat, missing_heartbeats
-from guards.core.gate.machines.roster import is_departing, pool_of
-from guards.core.hosts.peers import machines_that_are_down, serving_machines
-from guards.core.hosts.tracking import is_needed, left_hosts, replacement_of
+from guards.core.gate.conditions.heartbeats import cluster_heartbeat_waits, is_heartbeat_failure
+from guards.core.gate.machines.roster import find_record_pool, is_departing
+from guards.core.hosts.peers import down_machine_names, serving_machine_names
+from guards.core.hosts.tracking import find_host_replacement, is_needed_for_successor, vacated_hosts
 from guards.core.poll import Poll
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.shared.preconditions import is_waived
-from guards.shared.remedies import Risk, safe
+from guards.shared.remedies import Risk, safe_remedy
 
-MOST_RISKS = 3
+MAX_RISKS = 3
 """How many risks are named for one host. They are stored in the Lease."""
 
 
@@ -29,13 +29,13 @@ def data_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
     risks = _lost_peer_risks(poll, host)
     if poll.parameters.storage:  # without `storage` entries, any stored risks are left over from an earlier run
         risks += host.storage_risks or ()
-    return unwaived(poll, risks)
+    return drop_waived_risks(poll, risks)
 
 
-def unwaived(poll: Poll, risks: Iterable[DataRisk]) -> tuple[DataRisk, ...]:
+def drop_waived_risks(poll: Poll, risks: Iterable[DataRisk]) -> tuple[DataRisk, ...]:
     """Return the first few of the risks that the user has not accepted."""
     remaining = [risk for risk in risks if not (risk.name and _is_accepted(poll, risk.name))]
-    return tuple(remaining[:MOST_RISKS])
+    return tuple(remaining[:MAX_RISKS])
 
 
 def _is_accepted(poll: Poll, name: str) -> bool:
@@ -51,16 +51,16 @@ def _lost_peer_risks(poll: Poll, host: FreedHost) -> list[DataRisk]:
         return []  # there is no earlier state to compare with, and no run reboots it
 
     risks = []
-    failed = [name for name in machines_that_are_down(poll) if name not in host.down_before]
+    failed = [name for name in down_machine_names(poll) if name not in host.down_before]
     if failed:
-        fix = safe(f"bring {few(failed)} back with its disks; deleting a Machine restores no data")
-        text = f"{few(failed)} has failed or was paused since the permit"
+        fix = safe_remedy(f"bring {join_truncated(failed)} back with its disks; deleting a Machine restores no data")
+        text = f"{join_truncated(failed)} has failed or was paused since the permit"
         risks.append(DataRisk(name="", text=text, remedies=(fix,)))
     if host.serving is None:
         cause = "the Lease had no room for the names of the Machines that served at the permit"
-        return [*risks, DataRisk(name=pool_name(poll, host), text=cause)] if host.installation else risks
+        return [*risks, DataRisk(name=waiver_name_for_host(poll, host), text=cause)] if host.installation else risks
 
-    accounted_for = {host.machine, *failed, *serving_machines(poll)}
+    accounted_for = {host.machine, *failed, *serving_machine_names(poll)}
     for name in host.serving:
         if name not in accounted_for:
             risks.append(DataRisk(name=name, text=f"{name} was deleted or has lost its Node since the permit"))
@@ -72,9 +72,9 @@ def why_peers_may_be_dead(poll: Poll, host: FreedHost) -> str:
 
     The Ready condition is not enough, because a dead machine's Node stays Ready for most of a minute.
     """
-    if _is_accepted(poll, pool_name(poll, host)):
+    if _is_accepted(poll, waiver_name_for_host(poll, host)):
         return ""
-    return next((wait.reason for wait in missing_heartbeats(poll)), "")
+    return next((wait.reason for wait in cluster_heartbeat_waits(poll)), "")
 
 
 def heartbeat_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
@@ -82,24 +82,24 @@ def heartbeat_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
     if poll.run_state.observes:
         return ()
     risks = []
-    for wait in filter(lacks_heartbeat, missing_heartbeats(poll)):
+    for wait in filter(is_heartbeat_failure, cluster_heartbeat_waits(poll)):
         fixes = tuple(remedy for remedy in wait.remedies if remedy.loss is Risk.NOTHING)
-        risks.append(DataRisk(name=pool_name(poll, host), text=wait.reason, remedies=fixes))
-    return unwaived(poll, risks)
+        risks.append(DataRisk(name=waiver_name_for_host(poll, host), text=wait.reason, remedies=fixes))
+    return drop_waived_risks(poll, risks)
 
 
 def awaits_first_heartbeats(poll: Poll) -> bool:
     """Return whether a new pod is yet to see each kubelet's renewal. That takes seconds, and needs no operator."""
-    return any(not lacks_heartbeat(wait) for wait in missing_heartbeats(poll))
+    return any(not is_heartbeat_failure(wait) for wait in cluster_heartbeat_waits(poll))
 
 
-def pool_name(poll: Poll, host: FreedHost) -> str:
+def waiver_name_for_host(poll: Poll, host: FreedHost) -> str:
     """Return the NAME for the waiver `last-copy/NAME`, with which a user accepts an unknown state of the data.
 
     This is the name of the host's pool, or of its Machine if the pool is unknown.
     """
-    record = replacement_of(poll, host)
-    pool = pool_of(poll, record) if record else None
+    record = find_host_replacement(poll, host)
+    pool = find_record_pool(poll, record) if record else None
     return pool.name if pool else host.machine
 
 
@@ -107,14 +107,14 @@ def needs_storage_read(poll: Poll, host: FreedHost) -> bool:
     """Return whether the host still needs a reboot, and the storage systems must be asked about its data."""
     if not poll.parameters.storage:
         return False
-    if not host.node or not is_needed(poll, host):
+    if not host.node or not is_needed_for_successor(poll, host):
         return False
     if host.stage is HostStage.REBOOTED:
         return bool(host.obstacle)
     return host.stage in (HostStage.RELEASED, HostStage.RETURNED)
 
 
-def is_expendable(poll: Poll, host: FreedHost) -> bool:
+def is_safe_to_wipe(poll: Poll, host: FreedHost) -> bool:
     """Return whether an operator may be told that a wipe loses nothing."""
     if not host.permitted or host.serving is None:
         return False
@@ -129,7 +129,7 @@ def leaving_nodes(poll: Poll) -> frozenset[str]:
 
     Otherwise two freed hosts that still run could each be wiped because the other one has a copy.
     """
-    nodes = {host.node for host in left_hosts(poll)}
+    nodes = {host.node for host in vacated_hosts(poll)}
     nodes -= {machine.node for machine in poll.snapshot.machines}  # another host has taken the name
     nodes |= {machine.node for machine in poll.snapshot.machines if is_departing(machine)}
     return frozenset(filter(None, nodes))

@@ -13,11 +13,11 @@ from guards.core.gate.machines.roster import is_departing
 from guards.core.model import Machine, Ready
 from guards.core.poll import Poll
 
-MOST_PEERS = 20
+MAX_STORED_PEERS = 20
 """The most peers whose names are stored in the Lease. The limit does not apply to a host that a run will reboot."""
 
 
-def machines_that_are_down(poll: Poll) -> list[str]:
+def down_machine_names(poll: Poll) -> list[str]:
     """Return the Machines that may hold data and whose Node is not known to be Ready, apart from those that leave."""
     down = []
     for machine in poll.snapshot.machines:
@@ -27,7 +27,7 @@ def machines_that_are_down(poll: Poll) -> list[str]:
     return down
 
 
-def serving_machines(poll: Poll) -> list[str]:
+def serving_machine_names(poll: Poll) -> list[str]:
     """Return the names of the Machines whose Node is known to be Ready, apart from those that leave."""
     return [machine.name for machine in poll.snapshot.machines if _is_up(machine) and not is_departing(machine)]
 
@@ -38,11 +38,11 @@ def _is_up(machine: Machine) -> bool:
 
 def with_peers(poll: Poll, host: FreedHost) -> FreedHost:
     """Return the host with the names of the Machines that are serving now, and of those that are down."""
-    serving = tuple(serving_machines(poll))
-    is_worth_storing = bool(host.installation) or len(serving) <= MOST_PEERS
+    serving = tuple(serving_machine_names(poll))
+    is_worth_storing = bool(host.installation) or len(serving) <= MAX_STORED_PEERS
     return replace(
         host,
-        down_before=tuple(machines_that_are_down(poll)),
+        down_before=tuple(down_machine_names(poll)),
         serving=serving if is_worth_storing else None,
     )
 

@@ -9,25 +9,25 @@ Each `why_*` function tests one requirement. It returns the reason against the r
 from collections.abc import Collection, Iterable
 from datetime import timedelta
 
-from guards.core.evidence import EtcdView, Round, Target, Unanswered
+from guards.core.evidence import EtcdView, FailedQuery, TalosAnswers, TalosTarget
 from guards.core.freed import FreedHost, HostStage, ServerState
-from guards.core.gate.machines.order import living
-from guards.core.hosts.tracking import is_needed, left_hosts
+from guards.core.gate.machines.order import exclude_deleting
+from guards.core.hosts.tracking import is_needed_for_successor, vacated_hosts
 from guards.core.model import ClusterFacts
-from guards.core.poll import Poll, age
+from guards.core.poll import Poll, timestamp_age
 from guards.parameters import Scope
 from guards.shared.values import Installation
 
-RESEND_AFTER = timedelta(minutes=2)
+REBOOT_RESEND_DELAY = timedelta(minutes=2)
 """How long to wait before repeating a reboot request. Talos acknowledges a request first, and may then drop it."""
-MOST_REBOOTS = 3
+MAX_REBOOT_REQUESTS = 3
 
 
-def why_by_hand(poll: Poll, host: FreedHost) -> str:
+def why_manual_reboot(poll: Poll, host: FreedHost) -> str:
     """Return why no run reboots this host, or "" if one does."""
     if not poll.parameters.reboot_freed:
         return "hosts.rebootFreed is not set"
-    if not is_needed(poll, host):
+    if not is_needed_for_successor(poll, host):
         return f"no new Machine is to replace {host.machine}"
     if not host.permitted:
         return f"{host.machine} left without a permit"
@@ -40,20 +40,20 @@ def why_by_hand(poll: Poll, host: FreedHost) -> str:
     return ""
 
 
-def due_hosts(poll: Poll) -> list[FreedHost]:
+def hosts_to_contact(poll: Poll) -> list[FreedHost]:
     """Return the hosts to contact now: for a first reboot, or to see what has come of the last one."""
     due = []
-    for host in left_hosts(poll):
-        needs_request = host.stage is HostStage.RELEASED and not why_by_hand(poll, host)
+    for host in vacated_hosts(poll):
+        needs_request = host.stage is HostStage.RELEASED and not why_manual_reboot(poll, host)
         # Even if a spare host has ended the replacement, the old installation must not return unnoticed.
-        waited = age(host.rebooted_at or host.since, poll)
-        needs_follow_up = host.stage is HostStage.REBOOTED and waited >= RESEND_AFTER
+        waited = timestamp_age(host.rebooted_at or host.since, poll)
+        needs_follow_up = host.stage is HostStage.REBOOTED and waited >= REBOOT_RESEND_DELAY
         if needs_request or needs_follow_up:
             due.append(host)
     return due
 
 
-def old_installation(host: FreedHost, answers: Iterable[Installation | Unanswered]) -> Installation | str:
+def find_old_installation(host: FreedHost, answers: Iterable[Installation | FailedQuery]) -> Installation | str:
     """Return the answer from the Talos installation that was recorded before the permit.
 
     If it has not answered, return a message that says what answered at each address. The host's UUID alone is not
@@ -61,7 +61,7 @@ def old_installation(host: FreedHost, answers: Iterable[Installation | Unanswere
     """
     mismatches = []
     for answer in answers:
-        if isinstance(answer, Unanswered):
+        if isinstance(answer, FailedQuery):
             mismatches.append(answer.text)
         elif not answer.runs_on(host.server):
             mismatches.append(f"{answer.address}: another host answers")
@@ -74,11 +74,11 @@ def old_installation(host: FreedHost, answers: Iterable[Installation | Unanswere
 
 def has_booted_again(host: FreedHost, answer: Installation) -> bool:
     """Return whether the old installation has started again since a run asked it to reboot."""
-    return host.reboots > 0 and not answer.booted_with(host.boot_time)
+    return host.reboots > 0 and not answer.is_same_boot(host.boot_time)
 
 
-def why_no_more(host: FreedHost) -> str:
-    return f"it has not acted on {MOST_REBOOTS} reboot requests" if host.reboots >= MOST_REBOOTS else ""
+def why_reboots_exhausted(host: FreedHost) -> str:
+    return f"it has not acted on {MAX_REBOOT_REQUESTS} reboot requests" if host.reboots >= MAX_REBOOT_REQUESTS else ""
 
 
 def why_not_released(server: ServerState | None) -> str:
@@ -96,7 +96,7 @@ def why_not_released(server: ServerState | None) -> str:
     return ""
 
 
-def why_stopped(cluster: ClusterFacts) -> str:
+def why_cluster_stopped(cluster: ClusterFacts) -> str:
     """Return how an operator has stopped all changes to the Cluster, or "" if nobody has."""
     if cluster.hold is not None:
         return f"Cluster {cluster.name} is on hold"
@@ -107,7 +107,7 @@ def why_stopped(cluster: ClusterFacts) -> str:
     return ""
 
 
-def why_still_needed(poll: Poll, host: FreedHost, sidero_nodes: Collection[str] | None) -> str:
+def why_host_must_stay_up(poll: Poll, host: FreedHost, sidero_nodes: Collection[str] | None) -> str:
     """Return why the host's network boot would fail, or would end this pod, or "" if neither.
 
     `sidero_nodes` are the Nodes on which Sidero serves network boots, or None if it has no Service in this cluster.
@@ -123,19 +123,19 @@ def why_still_needed(poll: Poll, host: FreedHost, sidero_nodes: Collection[str] 
     return ""
 
 
-def etcd_peers(poll: Poll, host: FreedHost) -> list[Target]:
+def etcd_peers(poll: Poll, host: FreedHost) -> list[TalosTarget]:
     """Return the machines to ask about etcd before this host is rebooted. There are none for a worker."""
     if host.scope is not Scope.CONTROL_PLANE:
         return []
-    peers = living(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
+    peers = exclude_deleting(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
     return [
-        Target(uid=peer.uid, name=peer.name, node=peer.node, addresses=peer.addresses, control_plane=True)
+        TalosTarget(uid=peer.uid, name=peer.name, node=peer.node, addresses=peer.addresses, control_plane=True)
         for peer in peers
         if peer.node
     ]
 
 
-def why_etcd_needs_it(answers: Round) -> str:
+def why_etcd_needs_host(answers: TalosAnswers) -> str:
     """Return why etcd may lose quorum without the host, or "" if the other machines have it among themselves.
 
     The provider deletes a Machine even if its member could not leave, so the host may still vote.

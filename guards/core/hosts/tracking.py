@@ -16,29 +16,35 @@ from dataclasses import replace
 
 from guards.core.freed import FreedHost, HostStage, ServerState
 from guards.core.gate.conditions.records import open_replacements
-from guards.core.gate.machines.accounting import REVOCATION_GRACE, expected_to_go, gate_of, is_for, usable_by
+from guards.core.gate.machines.accounting import (
+    REVOCATION_GRACE,
+    find_pool_able_to_use,
+    gate_of,
+    is_permit_for,
+    machines_about_to_go,
+)
 from guards.core.gate.machines.attribution import has_permit
-from guards.core.gate.machines.order import living
-from guards.core.gate.machines.roster import is_departing, pool_of
+from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.roster import find_record_pool, is_departing
 from guards.core.gate.plan import plan
 from guards.core.hosts.peers import with_peers, without_permitted_peers
 from guards.core.model import Machine
 from guards.core.permits import MACHINE
-from guards.core.poll import Poll, others
+from guards.core.poll import Poll, find_unavailable_machines
 from guards.core.replacements import Cause, Replacement
 from guards.core.run_state import Progress, RunState
 from guards.shared.preconditions import Probe, parse_probes
 
-MOST_HOSTS = 20
+MAX_TRACKED_HOSTS = 20
 """The most hosts without a Machine that the Lease keeps. Hosts that nobody wipes would otherwise pile up."""
 
 
-def left_hosts(poll: Poll) -> list[FreedHost]:
+def vacated_hosts(poll: Poll) -> list[FreedHost]:
     """Return the hosts whose Machine is gone, oldest first."""
     return [host for host in poll.run_state.freed_hosts.values() if host.stage is not HostStage.IN_USE]
 
 
-def replacement_of(poll: Poll, host: FreedHost) -> Replacement | None:
+def find_host_replacement(poll: Poll, host: FreedHost) -> Replacement | None:
     """Return the open replacement in which the host's Machine has left."""
     for record in open_replacements(poll):
         # If a MachineHealthCheck deletes the waiting successor, only the record's name still refers to this Machine.
@@ -47,30 +53,30 @@ def replacement_of(poll: Poll, host: FreedHost) -> Replacement | None:
     return None
 
 
-def is_needed(poll: Poll, host: FreedHost) -> bool:
+def is_needed_for_successor(poll: Poll, host: FreedHost) -> bool:
     """Return whether a new Machine is to take the place of the one that has left this host."""
-    record = replacement_of(poll, host)
+    record = find_host_replacement(poll, host)
     return record is not None and not record.scale_down
 
 
-def reads_servers(poll: Poll) -> bool:
+def can_read_servers(poll: Poll) -> bool:
     """Return whether the run may read Sidero's Servers. Only `preconditions.hosts` grants that."""
     return Probe.HOSTS in parse_probes(poll.parameters.preconditions)
 
 
 def is_any_host_awaited(poll: Poll) -> bool:
     """Return whether any Machine is waiting for a host."""
-    return any(not machine.has_host for machine in living(others(poll.snapshot)))
+    return any(not machine.has_host for machine in exclude_deleting(find_unavailable_machines(poll.snapshot)))
 
 
-def note_awaited_hosts(poll: Poll) -> RunState:
+def record_awaited_hosts(poll: Poll) -> RunState:
     """Record the current time if a Machine is waiting for a freed host.
 
     The Machine's startup time counts from then, so that a long wait for a host does not make it look failed.
     """
     machines = {machine.name for machine in poll.snapshot.machines}
     is_any_freed = any(host.machine not in machines for host in poll.run_state.freed_hosts.values())
-    if is_any_freed and reads_servers(poll) and is_any_host_awaited(poll):
+    if is_any_freed and can_read_servers(poll) and is_any_host_awaited(poll):
         return replace(poll.run_state, host_awaited_at=poll.snapshot.server_time)
     return poll.run_state
 
@@ -81,7 +87,7 @@ def with_departures(poll: Poll) -> Poll:
         return poll
 
     hosts = dict(poll.run_state.freed_hosts)
-    for machine in others(poll.snapshot):
+    for machine in find_unavailable_machines(poll.snapshot):
         if machine.server and is_departing(machine) and not _is_recorded(hosts, machine):
             hosts[machine.server] = _new_host_entry(poll, machine)
     if not hosts:
@@ -89,9 +95,9 @@ def with_departures(poll: Poll) -> Poll:
 
     hosts = without_permitted_peers(poll, _update_from_machines(poll, hosts))
     vacated = [host for host in hosts.values() if host.stage is not HostStage.IN_USE]
-    for host in vacated[:-MOST_HOSTS]:
+    for host in vacated[:-MAX_TRACKED_HOSTS]:
         del hosts[host.server]
-    return poll.remembering(freed_hosts=hosts)
+    return poll.with_run_state(freed_hosts=hosts)
 
 
 def _update_from_machines(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[str, FreedHost]:
@@ -110,7 +116,7 @@ def _update_from_machines(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[st
             continue  # another Machine has the host now
         elif host.stage is HostStage.IN_USE:
             host = _advance_to_stage(poll, host, HostStage.LEFT)
-        elif not reads_servers(poll) and replacement_of(poll, host) is None:
+        elif not can_read_servers(poll) and find_host_replacement(poll, host) is None:
             continue  # nothing shows that this host lacks a BMC, and no Machine waits for it
         tracked[server] = host
     return tracked
@@ -122,7 +128,7 @@ def _left_with_a_permit(poll: Poll, host: FreedHost, machine: Machine | None) ->
     The cause in the replacement's record is not enough. It outlasts a revoked permit, and the removal of a successor
     reuses the record.
     """
-    record = replacement_of(poll, host)
+    record = find_host_replacement(poll, host)
     if record is None:
         return False
     if machine is None:
@@ -136,15 +142,15 @@ def _left_after_revocation(poll: Poll, host: FreedHost, record: Replacement, mac
     """Return whether the Machine may have left when its permit was no longer usable."""
     snapshot = poll.snapshot
     left_at = (machine and machine.deleting_since) or snapshot.server_time
-    pool = pool_of(poll, record)
+    pool = find_record_pool(poll, record)
 
     permits_lapsed = []
     for permit in gate_of(snapshot).permits:
         had_ended = permit.revoked_at is not None and left_at - permit.revoked_at >= REVOCATION_GRACE
         if (permit.kind, permit.name) == (MACHINE, host.machine):
             permits_lapsed.append(had_ended)
-        elif pool and any(is_for(permit, machine_set) for machine_set in pool.sets):
-            permits_lapsed.append(had_ended and usable_by(permit, snapshot) is not None)
+        elif pool and any(is_permit_for(permit, machine_set) for machine_set in pool.sets):
+            permits_lapsed.append(had_ended and find_pool_able_to_use(permit, snapshot) is not None)
     return bool(permits_lapsed) and all(permits_lapsed)
 
 
@@ -160,7 +166,7 @@ def with_next_hosts(poll: Poll) -> Poll:
     allowed = _allowed_machines(poll)
     next_machines = list(allowed)
     for pool in poll.snapshot.pools:
-        next_machines += expected_to_go(poll, pool)
+        next_machines += machines_about_to_go(poll, pool)
 
     for machine in next_machines:
         if not machine.server or is_departing(machine):
@@ -176,7 +182,7 @@ def with_next_hosts(poll: Poll) -> Poll:
         if machine in allowed:
             host = with_peers(poll, host)
         hosts[machine.server] = host
-    return poll.remembering(freed_hosts=hosts)
+    return poll.with_run_state(freed_hosts=hosts)
 
 
 def _allowed_machines(poll: Poll) -> list[Machine]:
@@ -191,7 +197,7 @@ def with_servers(poll: Poll, servers: Mapping[str, ServerState]) -> Poll:
     """Return the poll with each host whose Machine is gone at the stage that Sidero reports."""
     hosts = dict(poll.run_state.freed_hosts)
     progress = dict(poll.run_state.progress)
-    for host in left_hosts(poll):
+    for host in vacated_hosts(poll):
         server = servers.get(host.server)
         if server is None or not server.accepted or server.has_power_management:
             del hosts[host.server]  # an operator has withdrawn it, or Sidero reboots it
@@ -205,11 +211,11 @@ def with_servers(poll: Poll, servers: Mapping[str, ServerState]) -> Poll:
             hosts[host.server] = replace(host, obstacle="Sidero still reports it as in use")
         elif host.stage is HostStage.LEFT:
             hosts[host.server] = _advance_to_stage(poll, host, HostStage.RELEASED)
-    return poll.remembering(freed_hosts=hosts, progress=progress)
+    return poll.with_run_state(freed_hosts=hosts, progress=progress)
 
 
 def with_host(poll: Poll, host: FreedHost) -> Poll:
-    return poll.remembering(freed_hosts={**poll.run_state.freed_hosts, host.server: host})
+    return poll.with_run_state(freed_hosts={**poll.run_state.freed_hosts, host.server: host})
 
 
 def _is_recorded(hosts: Mapping[str, FreedHost], machine: Machine) -> bool:

@@ -12,14 +12,14 @@ from itertools import combinations
 from guards.core.model import Machine, Pool, Ready
 from guards.core.outcomes import Outcome, Status
 from guards.shared.labels import Selector
-from guards.shared.remedies import Remedy, in_workload_cluster, inspection, safe
+from guards.shared.remedies import Remedy, in_workload_cluster, inspection_remedy, safe_remedy
 
 DRAIN_LABEL = "cluster.x-k8s.io/drain"
 _FINISHED_PHASES = ("Succeeded", "Failed")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Budget:
+class DisruptionBudget:
     """A PodDisruptionBudget with the status that the disruption controller has written."""
 
     namespace: str
@@ -67,7 +67,7 @@ class Pod:
 
 
 @dataclass(frozen=True, slots=True)
-class Obstacle:
+class DrainObstacle:
     """A PodDisruptionBudget that blocks a pod's eviction no matter how long the drain waits."""
 
     budget: str
@@ -83,7 +83,7 @@ Longhorn creates a budget for each Node, so testing every budget against every p
 """
 
 
-def namespaces_to_inspect(budgets: Iterable[Budget]) -> list[str]:
+def namespaces_to_inspect(budgets: Iterable[DisruptionBudget]) -> list[str]:
     """Return the namespaces whose pods must be listed to find out whether a drain would be blocked.
 
     These have a PodDisruptionBudget that currently allows no eviction, or two that may select the same pod.
@@ -102,17 +102,17 @@ def namespaces_to_inspect(budgets: Iterable[Budget]) -> list[str]:
     return sorted(namespaces)
 
 
-def obstacles(budgets: Sequence[Budget], pods: Sequence[Pod]) -> dict[Obstacle, set[str]]:
+def find_drain_obstacles(budgets: Sequence[DisruptionBudget], pods: Sequence[Pod]) -> dict[DrainObstacle, set[str]]:
     """Return each PodDisruptionBudget problem that blocks a drain, with the names of the affected Nodes.
 
     `pods` must include all pods of the budgets' namespaces, because each budget is evaluated over all the pods that it
     selects.
     """
-    blocked_nodes: dict[Obstacle, set[str]] = {}
+    blocked_nodes: dict[DrainObstacle, set[str]] = {}
     index = _index_pods(pods)
     refusals = {}
 
-    budgets_by_pod: dict[int, dict[str, Budget]] = {}
+    budgets_by_pod: dict[int, dict[str, DisruptionBudget]] = {}
     for budget in sorted(budgets, key=str):
         selected = [pod for pod in _candidate_pods(budget, index) if budget.selects(pod)]
         refusals[str(budget)] = _find_permanent_refusal(budget, selected, index)
@@ -127,8 +127,8 @@ def obstacles(budgets: Sequence[Budget], pods: Sequence[Pod]) -> dict[Obstacle, 
         refusal = refusals[str(budget)]
         if overlapping:
             cause = f"selects a pod that {overlapping[0]} selects too, and the Eviction API refuses such a pod"
-            fix = safe(f"delete {budget} or {overlapping[0]}, or narrow its selector")
-            overlap = Obstacle(str(budget), Status.FAILED, cause=cause, fix=fix)
+            fix = safe_remedy(f"delete {budget} or {overlapping[0]}, or narrow its selector")
+            overlap = DrainObstacle(str(budget), Status.FAILED, cause=cause, fix=fix)
             blocked_nodes.setdefault(overlap, set()).add(pod.node)
         elif refusal and (pod.ready or not budget.evicts_unhealthy):
             blocked_nodes.setdefault(refusal, set()).add(pod.node)
@@ -144,7 +144,7 @@ def _index_pods(pods: Iterable[Pod]) -> _PodIndex:
     return index
 
 
-def _candidate_pods(budget: Budget, index: _PodIndex) -> list[Pod]:
+def _candidate_pods(budget: DisruptionBudget, index: _PodIndex) -> list[Pod]:
     """Return the pods that have the rarest of the budget's labels."""
     labels = budget.selector.labels if budget.selector else {}
     groups = [index.get((budget.namespace, *label), []) for label in labels.items()]
@@ -152,7 +152,7 @@ def _candidate_pods(budget: Budget, index: _PodIndex) -> list[Pod]:
 
 
 def budget_outcomes(
-    pool: Pool, drained: Sequence[Machine], blocked_nodes: Mapping[Obstacle, set[str]]
+    pool: Pool, drained: Sequence[Machine], blocked_nodes: Mapping[DrainObstacle, set[str]]
 ) -> Iterator[Outcome]:
     """Yield an unmet precondition for machines that cannot be drained because of a PodDisruptionBudget.
 
@@ -187,30 +187,34 @@ def _is_subject_to_budgets(pod: Pod) -> bool:
     return not (skipped or pod.terminating or pod.phase in ("Pending", *_FINISHED_PHASES))
 
 
-def _allows_eviction_now(budget: Budget) -> bool:
+def _allows_eviction_now(budget: DisruptionBudget) -> bool:
     return budget.observed and budget.allowed > 0
 
 
-def _find_permanent_refusal(budget: Budget, selected: Sequence[Pod], index: _PodIndex) -> Obstacle | None:
+def _find_permanent_refusal(
+    budget: DisruptionBudget, selected: Sequence[Pod], index: _PodIndex
+) -> DrainObstacle | None:
     """Return why the PodDisruptionBudget would allow no eviction even if all its pods were healthy.
 
     None if it would allow one.
     """
     name = str(budget)
     command = f"kubectl -n {budget.namespace} describe pdb {budget.name}"
-    describe = in_workload_cluster(inspection(f"check {name}", command))
+    describe = in_workload_cluster(inspection_remedy(f"check {name}", command))
     if _allows_eviction_now(budget):
         return None
     if budget.sync_failed:  # the controller then leaves observedGeneration as it was
-        return Obstacle(name, Status.FAILED, cause="cannot be computed by its controller (SyncFailed)", fix=describe)
+        return DrainObstacle(
+            name, Status.FAILED, cause="cannot be computed by its controller (SyncFailed)", fix=describe
+        )
     if not budget.observed:
-        return Obstacle(name, Status.UNKNOWN, cause="has no status for its current spec yet", fix=describe)
+        return DrainObstacle(name, Status.UNKNOWN, cause="has no status for its current spec yet", fix=describe)
     if not budget.expected:
-        return Obstacle(
+        return DrainObstacle(
             name,
             Status.FAILED,
             cause="expects no pods and allows no eviction",
-            fix=safe(f"set minAvailable of {name} to a number"),
+            fix=safe_remedy(f"set minAvailable of {name} to a number"),
         )
 
     alive = [pod for pod in selected if pod.phase not in _FINISHED_PHASES]
@@ -221,10 +225,10 @@ def _find_permanent_refusal(budget: Budget, selected: Sequence[Pod], index: _Pod
 
     cause = f"requires {budget.desired} of {max_healthy} pods to stay healthy"
     advice = _advice_for_managed_budget(budget, alive, index) or f"add a replica, or relax the budget {name}"
-    return Obstacle(name, Status.FAILED, cause=cause, fix=safe(advice))
+    return DrainObstacle(name, Status.FAILED, cause=cause, fix=safe_remedy(advice))
 
 
-def _advice_for_managed_budget(budget: Budget, selected: Sequence[Pod], index: _PodIndex) -> str:
+def _advice_for_managed_budget(budget: DisruptionBudget, selected: Sequence[Pod], index: _PodIndex) -> str:
     """Return the advice for a budget that Longhorn or CloudNativePG manages. Empty for any other."""
     owners = {pod.controller for pod in selected}
     waiver = f"disruption-budget/{budget.namespace}"

@@ -17,7 +17,7 @@ class HostState(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Problem:
+class HostProblem:
     """A reason why a new machine cannot use a host, and how to fix it."""
 
     cause: str
@@ -40,7 +40,7 @@ class Host:
     state: HostState
     machine: str = ""
     """The name of the Machine that uses this host. Empty unless that Machine is in the Cluster's namespace."""
-    power: Problem | None = None
+    power: HostProblem | None = None
     """The reason why the host cannot be power-cycled. None if no problem is known."""
     needs_reboot: bool = False
     """Whether the provider has no power management for the host, and wipes it at its next reboot."""
@@ -51,7 +51,7 @@ class Host:
 
 
 @dataclass(frozen=True, slots=True)
-class Claim:
+class HostClaim:
     """A machine, in any cluster, that is waiting for a bare-metal host."""
 
     name: str
@@ -63,10 +63,10 @@ class Claim:
 
 
 @dataclass(frozen=True, slots=True)
-class Template:
+class TemplateMatch:
     """The result of matching a pool's infrastructure template against the bare-metal hosts."""
 
-    misfits: Mapping[str, Problem] = field(default_factory=dict)
+    misfits: Mapping[str, HostProblem] = field(default_factory=dict)
     """Maps the name of each host that does not fit the pool's new machines to the reason.
 
     Such a host is unusable even if it is free.
@@ -80,8 +80,8 @@ class Inventory:
     """Every host of one provider that the Cluster could use."""
 
     hosts: tuple[Host, ...]
-    waiting: tuple[Claim, ...]
-    templates: Mapping[str, Template]
+    waiting: tuple[HostClaim, ...]
+    templates: Mapping[str, TemplateMatch]
     """The hosts that each pool's infrastructure template cannot use, keyed by the pool's `Kind name`.
 
     Only this provider's pools that have machines to replace are included.

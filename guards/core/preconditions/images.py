@@ -20,7 +20,7 @@ _IMAGE_FACTORY_PATH = re.compile(r"/(image|[-a-z]*installer[-a-z]*)/[0-9a-f]{64}
 
 
 @dataclass(frozen=True, slots=True)
-class Problem:
+class ImageProblem:
     """The reason why a machine image was not found.
 
     The `cause` text never includes a URL's credentials or query string.
@@ -38,13 +38,13 @@ class Image:
 
     label: str
     """The image's URL or reference for messages, without credentials or query string."""
-    sources: tuple[str | Problem, ...]
+    sources: tuple[str | ImageProblem, ...]
     """The URLs from which a machine tries to pull the image, in order.
 
     A URL that cannot be checked is replaced by a Problem that gives the reason.
     """
     in_registry: bool = False
-    lists: str = ""
+    checksum_for: str = ""
     """For a checksum file, the name of the file whose checksum it must have."""
     implied: bool = False
     """Whether the step pods need not be able to reach it."""
@@ -65,7 +65,7 @@ class Mirror:
     """Whether the registry itself is not tried after its mirrors."""
 
 
-def host_of(url: str) -> str:
+def parse_url_host(url: str) -> str:
     """Return the host and port of an http(s) URL; empty for any other text."""
     try:
         parts = urlsplit(url)
@@ -75,39 +75,39 @@ def host_of(url: str) -> str:
     return parts.netloc.rpartition("@")[2] if valid else ""
 
 
-def public(url: str) -> str:
+def redact_url(url: str) -> str:
     """Return an http(s) URL without user information, query and fragment."""
-    host = host_of(url)
+    host = parse_url_host(url)
     if not host:
         return "(URL not shown)"
     parts = urlsplit(url)
     return f"{parts.scheme}://{host}{parts.path}"
 
 
-def source(url: str) -> str | Problem:
+def check_source_url(url: str) -> str | ImageProblem:
     """Return the URL if it can be requested anonymously, otherwise a Problem with the reason."""
-    if not host_of(url):
-        return Problem(Status.SKIPPED, "the address is not a valid http or https URL")
+    if not parse_url_host(url):
+        return ImageProblem(Status.SKIPPED, "the address is not a valid http or https URL")
     if "@" in urlsplit(url).netloc:
-        return Problem(Status.SKIPPED, f"{host_of(url)} needs credentials")
+        return ImageProblem(Status.SKIPPED, f"{parse_url_host(url)} needs credentials")
     return url
 
 
-def at_url(url: str) -> Image:
+def image_from_url(url: str) -> Image:
     """Return the machine image that an http(s):// or oci:// URL points to."""
     if url.startswith("oci://"):
-        return in_registry(url.removeprefix("oci://"), mirrors={}, private=())
-    return Image(public(url), (source(url),))
+        return image_from_reference(url.removeprefix("oci://"), mirrors={}, private=())
+    return Image(redact_url(url), (check_source_url(url),))
 
 
-def in_registry(reference: str, mirrors: Mapping[str, Mirror], private: Iterable[str]) -> Image:
+def image_from_reference(reference: str, mirrors: Mapping[str, Mirror], private: Iterable[str]) -> Image:
     """Return an Image with the URLs at which to look up a container image: first at its mirrors, then at its registry.
 
     `private` lists the hosts that need credentials or special TLS settings. The lookup skips them.
     """
     match = _IMAGE_REFERENCE.fullmatch(reference)
     if not match:
-        invalid = Problem(Status.FAILED, "it is not a valid image reference", "correct it in git")
+        invalid = ImageProblem(Status.FAILED, "it is not a valid image reference", "correct it in git")
         return Image("(reference not shown)", (invalid,))
 
     host = match["host"] or "docker.io"
@@ -123,12 +123,12 @@ def in_registry(reference: str, mirrors: Mapping[str, Mirror], private: Iterable
         urls.append(f"https://{_api_host(host)}/v2{path}")
 
     private_hosts = {_api_host(registry) for registry in private}
-    sources: list[str | Problem] = []
+    sources: list[str | ImageProblem] = []
     for url in urls:
-        if host_of(url) in private_hosts:
-            sources.append(Problem(Status.SKIPPED, f"{host_of(url)} needs credentials or TLS settings"))
+        if parse_url_host(url) in private_hosts:
+            sources.append(ImageProblem(Status.SKIPPED, f"{parse_url_host(url)} needs credentials or TLS settings"))
         else:
-            sources.append(source(url))
+            sources.append(check_source_url(url))
     return Image(reference, tuple(sources), in_registry=True)
 
 
@@ -141,36 +141,36 @@ def _api_root(endpoint: str, overrides_path: bool) -> str:
     return base if overrides_path or base.endswith("/v2") else f"{base}/v2"
 
 
-def judge(url: str, code: int) -> Problem | None:
+def interpret_http_status(url: str, code: int) -> ImageProblem | None:
     """Convert the HTTP status of an image lookup into a Problem, or None if the image exists."""
     if code == 200:
         return None
     if code in (401, 403):
-        return Problem(Status.SKIPPED, f"{host_of(url)} needs credentials (HTTP {code})")
+        return ImageProblem(Status.SKIPPED, f"{parse_url_host(url)} needs credentials (HTTP {code})")
 
-    cause = f"{host_of(url)} returns HTTP {code}"
+    cause = f"{parse_url_host(url)} returns HTTP {code}"
     if code == 400 and _IMAGE_FACTORY_PATH.search(url):
         fix = (
             "the Image Factory cannot build the schematic; remove the extensions that this Talos version lacks, in git"
         )
-        return Problem(Status.FAILED, cause, fix)
-    return Problem(Status.FAILED, cause) if code in (404, 410) else unanswered(url, cause)
+        return ImageProblem(Status.FAILED, cause, fix)
+    return ImageProblem(Status.FAILED, cause) if code in (404, 410) else inconclusive_problem(url, cause)
 
 
-def unanswered(url: str, cause: str) -> Problem:
+def inconclusive_problem(url: str, cause: str) -> ImageProblem:
     """Return the problem for a lookup that does not show whether the image exists, such as a timeout."""
     fix = "the Image Factory builds an image on its first request, so wait, or make it reachable from the step pods"
-    return Problem(Status.UNKNOWN, cause, fix if _IMAGE_FACTORY_PATH.search(url) else "")
+    return ImageProblem(Status.UNKNOWN, cause, fix if _IMAGE_FACTORY_PATH.search(url) else "")
 
 
-def unlisted(checksums: bytes, name: str) -> Problem | None:
+def check_checksum_file(checksums: bytes, name: str) -> ImageProblem | None:
     """Return a Problem if a checksum file lists files, but not this one. A file with only a checksum fits any."""
     if len(checksums.split()) < 2 or name.encode() in checksums:
         return None
-    return Problem(Status.FAILED, "it has no line for the OS image", "add one, or correct the address in git")
+    return ImageProblem(Status.FAILED, "it has no line for the OS image", "add one, or correct the address in git")
 
 
-def combined(problems: Sequence[Problem]) -> Problem:
+def merge_problems(problems: Sequence[ImageProblem]) -> ImageProblem:
     """Merge the failed lookups at all of an image's URLs into one Problem.
 
     The image counts as missing only if every URL lacks it.
@@ -178,4 +178,4 @@ def combined(problems: Sequence[Problem]) -> Problem:
     statuses = {problem.status for problem in problems}
     status = next(status for status in (Status.SKIPPED, Status.UNKNOWN, Status.FAILED) if status in statuses)
     fix = next((problem.fix for problem in problems if problem.status is status and problem.fix), "")
-    return Problem(status, ", ".join(dict.fromkeys(problem.cause for problem in problems)), fix)
+    return ImageProblem(status, ", ".join(dict.fromkeys(problem.cause for problem in problems)), fix)

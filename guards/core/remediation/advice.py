@@ -8,25 +8,25 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from guards.core.evidence import Answer, Round, Target, Unanswered
-from guards.core.lease_state import LeaseState, open_act, spent
+from guards.core.evidence import FailedQuery, TalosAnswer, TalosAnswers, TalosTarget
+from guards.core.lease_state import LeaseState, find_budgeted_actions, find_unconfirmed_action
 from guards.core.model import Machine, Ready, Snapshot
-from guards.core.poll import Poll, age, is_hidden
-from guards.core.remediation.case import Case, beside
-from guards.core.remediation.ladder import Rung, rung
-from guards.core.remediation.objections import objections
-from guards.core.remediation.talos_objections import may_come_up
+from guards.core.poll import Poll, is_hidden, timestamp_age
+from guards.core.remediation.case import RemediationCase, required_healthy_scopes
+from guards.core.remediation.ladder import EscalationStep, choose_escalation_step
+from guards.core.remediation.objections import find_action_objections
+from guards.core.remediation.talos_objections import may_still_be_booting
 from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
-from guards.shared.remedies import safe
+from guards.shared.remedies import safe_remedy
 
 
 @dataclass(frozen=True, slots=True)
-class Order:
+class RemediationOrder:
     """A remediation action that no rule forbids, with its target machine."""
 
-    rung: Rung
+    step: EscalationStep
     machine: Machine
     why: str
     """A one-line summary of the evidence that justifies the reboot or delete (invariant `named-evidence`)."""
@@ -36,16 +36,16 @@ class Order:
 class Advice:
     """The decision, at one poll, on whether to reboot or delete a stuck machine of the control plane or the workers."""
 
-    order: Order | None = None
+    order: RemediationOrder | None = None
     findings: tuple[Finding, ...] = ()
     exhausted: bool = False
     """Whether the run has no reboot or delete left that could help. The run then ends and reports `findings`."""
 
 
-NOTHING = Advice()
+NO_ADVICE = Advice()
 
 
-def suspects(snapshot: Snapshot, scope: Scope) -> tuple[Machine, ...]:
+def find_down_machines(snapshot: Snapshot, scope: Scope) -> tuple[Machine, ...]:
     """Return the scope's machines that are confirmed not Ready and are neither deleting nor updating."""
     return tuple(machine for machine in snapshot.machines_of(scope) if _is_unexpectedly_down(machine))
 
@@ -56,14 +56,14 @@ def _is_unexpectedly_down(machine: Machine) -> bool:
     return machine.ready is not Ready.TRUE and not is_hidden(machine)
 
 
-def targets(poll: Poll, scope: Scope) -> tuple[Target, ...]:
+def list_talos_targets(poll: Poll, scope: Scope) -> tuple[TalosTarget, ...]:
     """Return the machines whose Talos API must be queried before a remediation action in `scope`."""
     to_query = []
-    for peer_scope in beside(poll, scope):
+    for peer_scope in required_healthy_scopes(poll, scope):
         for machine in poll.snapshot.machines_of(peer_scope):
             is_control_plane = machine.scope is Scope.CONTROL_PLANE
             to_query.append(
-                Target(
+                TalosTarget(
                     uid=machine.uid,
                     name=machine.name,
                     node=machine.node,
@@ -85,48 +85,50 @@ def stuck_since(machine: Machine, poll: Poll, lease_state: LeaseState) -> dateti
     """
     progressed_at = poll.run_state.milestones[machine.uid].at
     seen_down_at = poll.run_state.down_since[machine.uid]
-    ready_changed_at = poll.now - age(machine.ready_since or poll.snapshot.server_time, poll)
-    remediated_at = [record.at for record in lease_state.acts if record.uid == machine.uid and not record.given_back]
+    ready_changed_at = poll.now - timestamp_age(machine.ready_since or poll.snapshot.server_time, poll)
+    remediated_at = [
+        record.at for record in lease_state.acts if record.uid == machine.uid and not record.is_refused_reboot
+    ]
     return max(progressed_at, seen_down_at, ready_changed_at, *remediated_at)
 
 
-def candidate(poll: Poll, lease_state: LeaseState, scope: Scope) -> Machine | None:
+def find_stuck_machine(poll: Poll, lease_state: LeaseState, scope: Scope) -> Machine | None:
     """Return the scope's first machine that has been down for `stuckAfter` without any progress, or None."""
-    for machine in suspects(poll.snapshot, scope):
+    for machine in find_down_machines(poll.snapshot, scope):
         if poll.now - stuck_since(machine, poll, lease_state) >= poll.parameters.stuck_after:
             return machine
     return None
 
 
-def advise(poll: Poll, lease_state: LeaseState, scope: Scope, answers: Round) -> Advice:
+def decide_remediation(poll: Poll, lease_state: LeaseState, scope: Scope, answers: TalosAnswers) -> Advice:
     """Decide whether to reboot or delete a stuck machine, given a poll and the machines' Talos API responses.
 
     The caller must first update the run state with this poll and these responses.
     """
-    pending = open_act(lease_state)
+    pending = find_unconfirmed_action(lease_state)
     if pending is not None:
         return Advice(findings=(Finding("act", f"{pending}: waiting for confirmation"),))
-    stuck = candidate(poll, lease_state, scope)
+    stuck = find_stuck_machine(poll, lease_state, scope)
     if stuck is None:
-        return NOTHING
+        return NO_ADVICE
 
     # A machine that was down before the run started does not end it while the other machines are being replaced.
     is_tolerated = stuck.uid in poll.run_state.down_before and _makes_progress(poll, scope)
-    next_action = rung(stuck, poll, lease_state, answers)
+    next_action = choose_escalation_step(stuck, poll, lease_state, answers)
     if isinstance(next_action, Finding):
         findings = _explain_inaction(stuck, poll, lease_state, [next_action])
         return Advice(findings=findings, exhausted=not is_tolerated)
 
-    case = Case(stuck, next_action, poll, lease_state, answers)
+    case = RemediationCase(stuck, next_action, poll, lease_state, answers)
     over_budget = list(_check_remediation_budget(poll, lease_state))
-    if over_budget and not may_come_up(case):
+    if over_budget and not may_still_be_booting(case):
         findings = _explain_inaction(stuck, poll, lease_state, over_budget)
         return Advice(findings=findings, exhausted=not is_tolerated)
 
-    reasons_to_wait = list(objections(case)) or over_budget
+    reasons_to_wait = list(find_action_objections(case)) or over_budget
     if reasons_to_wait:
         return Advice(findings=_explain_inaction(stuck, poll, lease_state, reasons_to_wait))
-    return Advice(Order(next_action, stuck, evidence(case)))
+    return Advice(RemediationOrder(next_action, stuck, describe_evidence(case)))
 
 
 def _makes_progress(poll: Poll, scope: Scope) -> bool:
@@ -139,12 +141,12 @@ def _makes_progress(poll: Poll, scope: Scope) -> bool:
 
 def _check_remediation_budget(poll: Poll, lease_state: LeaseState) -> Iterator[Finding]:
     """Yield a finding if `maxRemediations` is used up."""
-    done = spent(lease_state, poll.snapshot)
+    done = find_budgeted_actions(lease_state, poll.snapshot)
     allowed = poll.parameters.max_remediations
     if len(done) >= allowed:
         latest = "; ".join(str(record) for record in done[-3:])
         text = f"maxRemediations is {allowed} per generation and in 24 h, {len(done)} done ({latest})"
-        yield Finding("R-budget", text, remedies=(safe("repair the stuck machine manually"),))
+        yield Finding("R-budget", text, remedies=(safe_remedy("repair the stuck machine manually"),))
 
 
 def _explain_inaction(
@@ -161,7 +163,7 @@ def _last_milestone(machine: Machine, poll: Poll) -> str:
     return str(poll.run_state.milestones[machine.uid].rank)
 
 
-def evidence(case: Case) -> str:
+def describe_evidence(case: RemediationCase) -> str:
     """Return one line with the evidence that justifies a reboot or delete.
 
     It gives how long the machine has been stuck, how it and its peers responded, its UID and resourceVersion, and the
@@ -171,8 +173,8 @@ def evidence(case: Case) -> str:
     poll = case.poll
 
     facts = []
-    if case.rung.reason:
-        facts.append(case.rung.reason)
+    if case.step.reason:
+        facts.append(case.step.reason)
     if case.deletion and case.deletion.endless_drain:
         facts.append("its drain has no timeout (nodeDrainTimeoutSeconds)")
 
@@ -184,18 +186,18 @@ def evidence(case: Case) -> str:
     return "; ".join(facts)
 
 
-def _describe_talos_status(case: Case) -> str:
-    if not isinstance(case.answer, Answer):
+def _describe_talos_status(case: RemediationCase) -> str:
+    if not isinstance(case.answer, TalosAnswer):
         return "no answer"
     booted_at = datetime.fromtimestamp(case.answer.boot_time, UTC)
     return f"stage {case.answer.stage}, booted at {booted_at:%Y-%m-%d %H:%M:%S} UTC"
 
 
-def _describe_peers(case: Case) -> str:
+def _describe_peers(case: RemediationCase) -> str:
     """Say how many other machines and etcd members have answered."""
     stuck_uid = case.machine.uid
-    peers = sum(isinstance(answer, Answer) for uid, answer in case.answers.machines.items() if uid != stuck_uid)
-    members = sum(not isinstance(view, Unanswered) for uid, view in case.answers.etcd.items() if uid != stuck_uid)
+    peers = sum(isinstance(answer, TalosAnswer) for uid, answer in case.answers.machines.items() if uid != stuck_uid)
+    members = sum(not isinstance(view, FailedQuery) for uid, view in case.answers.etcd.items() if uid != stuck_uid)
     status = f"{peers} others available and answering"
     if members:
         status += f", etcd confirmed by {members} members"

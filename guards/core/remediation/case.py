@@ -3,27 +3,27 @@
 from dataclasses import dataclass
 from functools import cached_property
 
-from guards.core.evidence import Answer, Round, Unanswered
+from guards.core.evidence import FailedQuery, TalosAnswer, TalosAnswers
 from guards.core.lease_state import Action, LeaseState
 from guards.core.model import Machine
 from guards.core.poll import Poll
-from guards.core.remediation.ladder import Rung
+from guards.core.remediation.ladder import EscalationStep
 from guards.parameters import BudgetScope, Scope
 from guards.shared.values import Deletion
 
 
 @dataclass(frozen=True)  # no slots=True: it has a cached property
-class Case:
+class RemediationCase:
     """The input of a rule: a stuck machine, the proposed action, and the latest data from Kubernetes and Talos."""
 
     machine: Machine
-    rung: Rung
+    step: EscalationStep
     poll: Poll
     lease_state: LeaseState
-    answers: Round
+    answers: TalosAnswers
 
     @property
-    def answer(self) -> Answer | Unanswered | None:
+    def answer(self) -> TalosAnswer | FailedQuery | None:
         """Return the stuck machine's Talos API response. None if it was not queried."""
         return self.answers.machines.get(self.machine.uid)
 
@@ -34,7 +34,7 @@ class Case:
         None if the proposed action is a reboot, or if the control-plane provider does not remove etcd members in a
         pre-terminate hook.
         """
-        if self.rung.action is not Action.DELETE:
+        if self.step.action is not Action.DELETE:
             return None
         for pool in self.poll.snapshot.pools:
             for deletion in pool.deletions:
@@ -57,14 +57,14 @@ class Case:
 
     @property
     def _scopes(self) -> tuple[Scope, ...]:
-        return beside(self.poll, self.machine.scope)
+        return required_healthy_scopes(self.poll, self.machine.scope)
 
 
-def beside(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
+def required_healthy_scopes(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
     """Return the scopes that must be healthy before a stuck machine in `scope` is rebooted or deleted.
 
     A stuck worker needs a healthy control plane, or no replacement would be created. A stuck control-plane machine
     needs healthy workers only if both scopes share one budget. Otherwise the workers are ignored, because
     the stuck machine may be the reason why one is missing.
     """
-    return poll.scopes if poll.parameters.budget_scope is BudgetScope.CLUSTER else poll.up_to(scope)
+    return poll.scopes if poll.parameters.budget_scope is BudgetScope.CLUSTER else poll.scopes_up_to(scope)

@@ -6,30 +6,30 @@ from guards.core.evidence import Credential
 from guards.parameters import Parameters
 from guards.shared.durations import format_duration
 
-ADMIN = "os:admin"
-OPERATOR = "os:operator"
-VALID_FOR = timedelta(minutes=10)
+ADMIN_ROLE = "os:admin"
+OPERATOR_ROLE = "os:operator"
+MIN_VALIDITY = timedelta(minutes=10)
 """The minimum remaining validity of a credential, so that it is refused up front and cannot expire mid-action."""
 
 
-def unusable(credential: Credential, now: datetime, parameters: Parameters) -> str | None:
+def why_credential_unusable(credential: Credential, now: datetime, parameters: Parameters) -> str | None:
     """Return why the credential must not be used and how to fix that, or None if it is usable."""
     roles = ", ".join(credential.roles) or "no role"
-    issue_command = f"talosctl config new --roles {OPERATOR}"
+    issue_command = f"talosctl config new --roles {OPERATOR_ROLE}"
 
-    if ADMIN in credential.roles and not parameters.allow_talos_admin:
+    if ADMIN_ROLE in credential.roles and not parameters.allow_talos_admin:
         return (
             f"the Talos credential has {roles}: os:operator is enough ({issue_command}), or "
             "submit with --allow-talos-admin"
         )
-    if ADMIN not in credential.roles and OPERATOR not in credential.roles:
-        return f"the Talos credential has {roles}, a reboot needs {OPERATOR}: {issue_command}"
+    if ADMIN_ROLE not in credential.roles and OPERATOR_ROLE not in credential.roles:
+        return f"the Talos credential has {roles}, a reboot needs {OPERATOR_ROLE}: {issue_command}"
 
     remaining = credential.not_after - now
-    if remaining < VALID_FOR:
+    if remaining < MIN_VALIDITY:
         expiry = f"expires in {format_duration(remaining)}" if remaining > timedelta(0) else "has expired"
         return (
             f"the Talos credential {expiry} ({credential.not_after:%Y-%m-%d %H:%M} UTC), "
-            f"{format_duration(VALID_FOR)} needed: {issue_command}"
+            f"{format_duration(MIN_VALIDITY)} needed: {issue_command}"
         )
     return None

@@ -7,14 +7,14 @@ the run exits with code 1.
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
-from guards.core.evidence import Answer, EtcdView, Round, same_host
-from guards.core.lease_state import Action, LeaseState, State
+from guards.core.evidence import EtcdView, TalosAnswer, TalosAnswers, is_same_host
+from guards.core.lease_state import Action, ActionState, LeaseState
 from guards.core.model import Machine, Ready, Snapshot
 from guards.core.poll import Poll
-from guards.core.remediation.advice import Order
+from guards.core.remediation.advice import RemediationOrder
 from guards.parameters import BudgetScope, Remediate, Scope
 
-EVIDENCE_AGE = timedelta(seconds=10)
+MAX_EVIDENCE_AGE = timedelta(seconds=10)
 """How old the snapshot and the Talos responses may be when a reboot or delete is sent."""
 
 
@@ -22,7 +22,7 @@ class Violated(AssertionError):
     """Raised when an action would violate a safety invariant. The message names the invariants and the action."""
 
 
-def assert_before_act(order: Order, poll: Poll, answers: Round, lease_state: LeaseState) -> None:
+def assert_action_is_safe(order: RemediationOrder, poll: Poll, answers: TalosAnswers, lease_state: LeaseState) -> None:
     """Raise Violated if the planned reboot or delete (`order`) would break a safety invariant.
 
     The action must already be recorded in the Lease as intended.
@@ -33,10 +33,10 @@ def assert_before_act(order: Order, poll: Poll, answers: Round, lease_state: Lea
         *_check_order(order, poll, answers),
     ]
     if violated:
-        raise Violated(f"{order.rung.action} of Machine {order.machine.name} would violate {'; '.join(violated)}")
+        raise Violated(f"{order.step.action} of Machine {order.machine.name} would violate {'; '.join(violated)}")
 
 
-def too_old(snapshot: Snapshot, answers: Round, now: datetime, server_ahead: timedelta) -> bool:
+def is_evidence_too_old(snapshot: Snapshot, answers: TalosAnswers, now: datetime, server_ahead: timedelta) -> bool:
     """Return whether the snapshot or the Talos responses are too old to show that the peers are available.
 
     The age is measured on both the pod's clock and the API server's, and the larger one counts. The pod's clock alone
@@ -45,10 +45,10 @@ def too_old(snapshot: Snapshot, answers: Round, now: datetime, server_ahead: tim
     oldest = min(snapshot.taken_at, answers.begun_at)
     age_on_the_pod = now - oldest
     age_on_the_server = (now + server_ahead) - (oldest + snapshot.server_ahead)
-    return max(age_on_the_pod, age_on_the_server) > EVIDENCE_AGE
+    return max(age_on_the_pod, age_on_the_server) > MAX_EVIDENCE_AGE
 
 
-def _check_cluster(order: Order, poll: Poll, answers: Round) -> Iterator[str]:
+def _check_cluster(order: RemediationOrder, poll: Poll, answers: TalosAnswers) -> Iterator[str]:
     """Yield the invariants that fail because the cluster cannot spare the machine."""
     machine = order.machine
     snapshot = poll.snapshot
@@ -62,16 +62,16 @@ def _check_cluster(order: Order, poll: Poll, answers: Round) -> Iterator[str]:
         yield "available-peers (another machine is missing, is not confirmed available, or does not answer)"
     if machine.scope is Scope.CONTROL_PLANE and not _have_quorum(peers, answers):
         yield "etcd-quorum (too few healthy etcd members would remain)"
-    if order.rung.action is Action.DELETE and _is_unsafe_to_delete(machine, snapshot):
+    if order.step.action is Action.DELETE and _is_unsafe_to_delete(machine, snapshot):
         yield "etcd-quorum (the provider's hook would not remove its etcd member)"
 
 
-def _check_recorded_actions(order: Order, poll: Poll, lease_state: LeaseState) -> Iterator[str]:
+def _check_recorded_actions(order: RemediationOrder, poll: Poll, lease_state: LeaseState) -> Iterator[str]:
     """Yield the invariants that the reboots and deletes in the Lease violate. They include the planned action."""
-    planned = (order.machine.uid, order.rung.action)
+    planned = (order.machine.uid, order.step.action)
     actions = []
     for record in lease_state.acts:
-        if record.action is Action.REBOOT and record.state is State.REFUSED:
+        if record.action is Action.REBOOT and record.state is ActionState.REFUSED:
             continue  # it has done nothing to the machine
         actions.append(record)
 
@@ -81,12 +81,12 @@ def _check_recorded_actions(order: Order, poll: Poll, lease_state: LeaseState) -
     if sum((record.uid, record.action) == planned for record in actions) != 1:
         yield "once-only (not exactly one action of this kind on this Machine)"
 
-    intended = [(record.uid, record.action) for record in lease_state.acts if record.state is State.INTENDED]
+    intended = [(record.uid, record.action) for record in lease_state.acts if record.state is ActionState.INTENDED]
     if intended != [planned]:
         yield "recorded-intent (no recorded intent, or more than this one)"
 
 
-def _check_order(order: Order, poll: Poll, answers: Round) -> Iterator[str]:
+def _check_order(order: RemediationOrder, poll: Poll, answers: TalosAnswers) -> Iterator[str]:
     """Yield the invariants that fail because the order has the wrong machine, the wrong action or no evidence."""
     machine = order.machine
     if not _is_in_acting_scope(machine, poll):
@@ -95,7 +95,7 @@ def _check_order(order: Order, poll: Poll, answers: Round) -> Iterator[str]:
         yield "exact-object (no UID or resourceVersion for the preconditions)"
     if not _is_confirmed_down(machine, answers):
         yield "confirmed-down (it is not confirmed down)"
-    if order.rung.action is Action.DELETE and poll.parameters.remediate is Remediate.REBOOT:
+    if order.step.action is Action.DELETE and poll.parameters.remediate is Remediate.REBOOT:
         yield "allowed-action (remediate is reboot)"
     if _may_host_this_pod(machine, poll, answers):
         yield "own-node (the node this runs on)"
@@ -103,7 +103,7 @@ def _check_order(order: Order, poll: Poll, answers: Round) -> Iterator[str]:
         yield "named-evidence (no evidence named)"
 
 
-def _is_confirmed_available(machine: Machine, answers: Round) -> bool:
+def _is_confirmed_available(machine: Machine, answers: TalosAnswers) -> bool:
     """Return whether both Cluster API and the machine's own Talos API show that it is up."""
     if machine.ready is not Ready.TRUE or machine.stale or machine.unread:
         return False
@@ -116,10 +116,10 @@ def _is_confirmed_available(machine: Machine, answers: Round) -> bool:
     if machine.scope is not Scope.CONTROL_PLANE and machine.available is not Ready.TRUE:
         return False
     answer = answers.machines.get(machine.uid)
-    return isinstance(answer, Answer) and answer.stage in ("booting", "running")
+    return isinstance(answer, TalosAnswer) and answer.stage in ("booting", "running")
 
 
-def _have_quorum(peers: list[Machine], answers: Round) -> bool:
+def _have_quorum(peers: list[Machine], answers: TalosAnswers) -> bool:
     """Return whether the peers keep etcd's quorum without the machine to remediate."""
     responses = [answers.etcd.get(peer.uid) for peer in peers if peer.scope is Scope.CONTROL_PLANE]
     views = [response for response in responses if isinstance(response, EtcdView)]
@@ -143,7 +143,7 @@ def _have_quorum(peers: list[Machine], answers: Round) -> bool:
 def _is_unsafe_to_delete(machine: Machine, snapshot: Snapshot) -> bool:
     for pool in snapshot.pools:
         for deletion in pool.deletions:
-            if deletion.machine == machine.name and deletion.unsafe:
+            if deletion.machine == machine.name and deletion.unsafe_reason:
                 return True
     return False
 
@@ -155,21 +155,21 @@ def _is_in_acting_scope(machine: Machine, poll: Poll) -> bool:
     return poll.snapshot.cluster.uid == poll.run_state.cluster_uid  # another Cluster may have taken the name
 
 
-def _is_confirmed_down(machine: Machine, answers: Round) -> bool:
+def _is_confirmed_down(machine: Machine, answers: TalosAnswers) -> bool:
     """Return whether Cluster API currently reports the machine as not Ready, and Talos does not contradict it."""
     answer = answers.machines.get(machine.uid)
-    if isinstance(answer, Answer) and answer.ready:
+    if isinstance(answer, TalosAnswer) and answer.ready:
         return False  # Talos contradicts Cluster API
     if machine.stale or machine.unread:
         return False
     return machine.ready is not Ready.TRUE and not machine.updating
 
 
-def _may_host_this_pod(machine: Machine, poll: Poll, answers: Round) -> bool:
+def _may_host_this_pod(machine: Machine, poll: Poll, answers: TalosAnswers) -> bool:
     pod_node = poll.parameters.node_name
     if not pod_node:
         return True  # the pod could be on any machine
     answer = answers.machines.get(machine.uid)
-    if isinstance(answer, Answer) and same_host(pod_node, answer.hostname):
+    if isinstance(answer, TalosAnswer) and is_same_host(pod_node, answer.hostname):
         return True
-    return any(same_host(pod_node, name) for name in (machine.node, *machine.hostnames))
+    return any(is_same_host(pod_node, name) for name in (machine.node, *machine.hostnames))

@@ -3,20 +3,27 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from guards.core.evidence import Answer, NoAnswer, Round, Unanswered, same_host
+from guards.core.evidence import FailedQuery, NoAnswerReason, TalosAnswer, TalosAnswers, is_same_host
 from guards.core.gate import commands
-from guards.core.lease_state import REFUSALS, Action, LeaseState, State, act_on, refusals
+from guards.core.lease_state import (
+    MAX_REFUSED_REBOOTS,
+    Action,
+    ActionState,
+    LeaseState,
+    find_action,
+    find_refused_reboots,
+)
 from guards.core.model import Machine, Snapshot
 from guards.core.poll import Poll
-from guards.core.remediation.quorum import is_member
+from guards.core.remediation.quorum import is_etcd_member
 from guards.core.verdict import Finding
 from guards.parameters import Remediate, Scope
 from guards.shared.durations import format_duration
-from guards.shared.remedies import inspection
+from guards.shared.remedies import inspection_remedy
 
 
 @dataclass(frozen=True, slots=True)
-class Rung:
+class EscalationStep:
     """The next remediation action in the escalation from reboot to delete."""
 
     action: Action
@@ -26,43 +33,47 @@ class Rung:
     """The machine's boot time before the reboot, in Unix seconds."""
 
 
-def rung(machine: Machine, poll: Poll, lease_state: LeaseState, answers: Round) -> Rung | Finding:
+def choose_escalation_step(
+    machine: Machine, poll: Poll, lease_state: LeaseState, answers: TalosAnswers
+) -> EscalationStep | Finding:
     """Return the next remediation action (reboot or delete) for a stuck machine.
 
     If this run has nothing left to try, return a Finding that explains why.
     """
-    earlier_delete = act_on(lease_state, machine.uid, Action.DELETE)
+    earlier_delete = find_action(lease_state, machine.uid, Action.DELETE)
     if earlier_delete is not None:
         return _no_action_left(machine, poll, f"{earlier_delete}: it is not repeated")
 
-    earlier_reboot = act_on(lease_state, machine.uid, Action.REBOOT)
+    earlier_reboot = find_action(lease_state, machine.uid, Action.REBOOT)
     if earlier_reboot is None:
         return _choose_first_action(machine, poll, lease_state, answers)
 
     # A reboot that may never have happened is no reason to escalate.
-    if earlier_reboot.state not in (State.PROVEN, State.NOT_BACK):
+    if earlier_reboot.state not in (ActionState.PROVEN, ActionState.NOT_BACK):
         return _no_action_left(machine, poll, f"{earlier_reboot}: it is not repeated")
     return _escalate_to_delete(machine, poll, answers, f"{earlier_reboot} did not fix it")
 
 
-def _choose_first_action(machine: Machine, poll: Poll, lease_state: LeaseState, answers: Round) -> Rung | Finding:
+def _choose_first_action(
+    machine: Machine, poll: Poll, lease_state: LeaseState, answers: TalosAnswers
+) -> EscalationStep | Finding:
     """Return the remediation action for a stuck machine that has not been rebooted yet.
 
     This is normally a reboot. If the machine's Talos API has stayed unreachable, escalate to deleting it, if allowed.
     """
-    refused = refusals(lease_state, machine.uid)
-    if len(refused) >= REFUSALS:
+    refused = find_refused_reboots(lease_state, machine.uid)
+    if len(refused) >= MAX_REFUSED_REBOOTS:
         reason = f"Talos has refused {len(refused)} reboots (the last at {refused[-1].at:%H:%M:%S} UTC)"
         return _no_action_left(machine, poll, reason)
 
     answer = answers.machines.get(machine.uid)
-    if isinstance(answer, Answer):
-        return Rung(Action.REBOOT, reason="", boot_time=answer.boot_time)
+    if isinstance(answer, TalosAnswer):
+        return EscalationStep(Action.REBOOT, reason="", boot_time=answer.boot_time)
     if is_unreachable(answer) and has_stayed_silent(machine, poll):
         silent_for = format_duration(poll.now - poll.run_state.silent_since[machine.uid])
         return _escalate_to_delete(machine, poll, answers, f"cannot be rebooted: unreachable for {silent_for}")
     # A machine that does not answer cannot be rebooted. Propose it anyway, so that the rules say why it is forbidden.
-    return Rung(Action.REBOOT, reason="")
+    return EscalationStep(Action.REBOOT, reason="")
 
 
 def has_stayed_silent(machine: Machine, poll: Poll) -> bool:
@@ -75,17 +86,17 @@ def has_stayed_silent(machine: Machine, poll: Poll) -> bool:
     return since is not None and poll.now - since >= poll.parameters.stuck_after
 
 
-def _escalate_to_delete(machine: Machine, poll: Poll, answers: Round, reason: str) -> Rung | Finding:
+def _escalate_to_delete(machine: Machine, poll: Poll, answers: TalosAnswers, reason: str) -> EscalationStep | Finding:
     """Return the delete of a machine that a reboot cannot help, or why it is not deleted."""
     if poll.parameters.remediate is Remediate.REBOOT:
         return _no_action_left(machine, poll, f"{reason}, and remediate is reboot, so it is not deleted")
 
     # A machine that is not known to be up to date counts as outdated.
     outdated = [*machine.outdated, *_why_spec_is_unknown(machine, poll.snapshot)]
-    if outdated and not left_etcd(machine, poll.snapshot, answers):
+    if outdated and not has_left_etcd(machine, poll.snapshot, answers):
         risk = "its replacement might be built from the old template again, so its controller must replace it"
         return _no_action_left(machine, poll, f"{reason}, and it is outdated ({outdated[0]}): {risk}")
-    return Rung(Action.DELETE, reason)
+    return EscalationStep(Action.DELETE, reason)
 
 
 def _why_spec_is_unknown(machine: Machine, snapshot: Snapshot) -> tuple[str, ...]:
@@ -96,7 +107,7 @@ def _why_spec_is_unknown(machine: Machine, snapshot: Snapshot) -> tuple[str, ...
     return ("its pool is not known",)
 
 
-def left_etcd(machine: Machine, snapshot: Snapshot, answers: Round) -> bool:
+def has_left_etcd(machine: Machine, snapshot: Snapshot, answers: TalosAnswers) -> bool:
     """Return whether a control-plane machine is proven to have left etcd.
 
     Remediation normally does not delete an outdated machine, but it may delete one that has left etcd.
@@ -104,37 +115,37 @@ def left_etcd(machine: Machine, snapshot: Snapshot, answers: Round) -> bool:
     if machine.scope is not Scope.CONTROL_PLANE:
         return False
     peers = [peer for peer in snapshot.machines_of(Scope.CONTROL_PLANE) if peer.uid != machine.uid]
-    return is_member(machine, peers, answers.etcd, answers.machines) is False  # None means that it is unknown
+    return is_etcd_member(machine, peers, answers.etcd, answers.machines) is False  # None means that it is unknown
 
 
 def _no_action_left(machine: Machine, poll: Poll, why: str) -> Finding:
     """Return the finding that remediation has nothing more to try, so that an operator must check the machine."""
-    check = inspection(f"check {machine.name}", commands.describe_machines(poll, machine))
+    check = inspection_remedy(f"check {machine.name}", commands.describe_machines(poll, machine))
     return Finding("R-ladder", why, remedies=(check,))
 
 
-def is_unreachable(answer: Answer | Unanswered | None) -> bool:
+def is_unreachable(answer: TalosAnswer | FailedQuery | None) -> bool:
     """Return whether the machine was queried and could not be reached over the network.
 
     A wrong certificate or a denied request means that a host responded. A machine that was not queried, for lack of an
     address or a credential, does not count either.
     """
-    return isinstance(answer, Unanswered) and answer.why is NoAnswer.UNREACHABLE
+    return isinstance(answer, FailedQuery) and answer.why is NoAnswerReason.UNREACHABLE
 
 
-def is_itself(machine: Machine, answer: Answer, all_machines: Iterable[Machine]) -> bool:
+def is_answer_from(machine: Machine, answer: TalosAnswer, all_machines: Iterable[Machine]) -> bool:
     """Return whether the response came from this machine.
 
     The hostname must match its Node or, if it has no Node yet, must not match any other machine's.
     """
     if machine.node:
-        return same_host(machine.node, answer.hostname)
-    return not any(same_host(other.node, answer.hostname) for other in all_machines)
+        return is_same_host(machine.node, answer.hostname)
+    return not any(is_same_host(other.node, answer.hostname) for other in all_machines)
 
 
-def is_maintenance(answer: Answer | Unanswered | None) -> bool:
+def is_in_maintenance_mode(answer: TalosAnswer | FailedQuery | None) -> bool:
     """Return whether the machine appears to be in Talos maintenance mode.
 
     Its certificate is not from the cluster's CA, so it was wiped, or its address now belongs to an unrelated machine.
     """
-    return isinstance(answer, Unanswered) and answer.why is NoAnswer.UNKNOWN_AUTHORITY
+    return isinstance(answer, FailedQuery) and answer.why is NoAnswerReason.UNKNOWN_AUTHORITY

@@ -11,12 +11,12 @@ from ipaddress import ip_address
 from itertools import combinations
 from urllib.parse import urlsplit
 
-from guards.core.evidence import Answer, Member, Unanswered, is_ip, same_host
+from guards.core.evidence import FailedQuery, Member, TalosAnswer, is_ip, is_same_host
 from guards.core.model import Machine
 
 
 @dataclass(frozen=True, slots=True)
-class Matches:
+class MemberMatches:
     """The result of matching etcd members to Machines."""
 
     members: Mapping[str, Member]
@@ -35,7 +35,7 @@ class _Identity:
     hostnames: frozenset[str]
 
     def has_name(self, hostname: str) -> bool:
-        return any(same_host(name, hostname) for name in self.hostnames)
+        return any(is_same_host(name, hostname) for name in self.hostnames)
 
     def is_at(self, host: str) -> bool:
         """Return whether the host of a peer URL, which is a name or an IP address, refers to this machine."""
@@ -47,13 +47,13 @@ class _Identity:
         return any(self.is_at(host) for host in _peer_hosts(member))
 
 
-def match(
+def match_members(
     target: Machine,
     other_machines: Sequence[Machine],
     members: Sequence[Member],
     reported_ids: Mapping[str, int],
-    answers: Mapping[str, Answer | Unanswered],
-) -> Matches:
+    answers: Mapping[str, TalosAnswer | FailedQuery],
+) -> MemberMatches:
     """Work out which etcd member belongs to which Machine.
 
     `target` is the stuck machine, which may have no member. `other_machines` are the rest of the control plane,
@@ -79,13 +79,13 @@ def match(
         listed = ", ".join(_describe_member(member) for member in unclaimed)
         doubts.append(f"{listed} belong to no machine but {target.name}, which has one at most")
     voters = sum(not member.learner for member in members)
-    return Matches(matched, voters, tuple(doubts))
+    return MemberMatches(matched, voters, tuple(doubts))
 
 
-def _identify(machine: Machine, answer: Answer | Unanswered | None) -> _Identity:
+def _identify(machine: Machine, answer: TalosAnswer | FailedQuery | None) -> _Identity:
     """Collect the machine's Node name, its addresses of type Hostname, and the name that Talos reports."""
     hostnames = {name for name in (machine.node, *machine.hostnames) if name}
-    if isinstance(answer, Answer):
+    if isinstance(answer, TalosAnswer):
         hostnames.add(answer.hostname)
     return _Identity(machine, frozenset(hostnames))
 

@@ -7,23 +7,25 @@ False. If any fact is unknown, the reboot or delete counts as unsafe.
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from guards.core.evidence import Answer, EtcdView, Unanswered
+from guards.core.evidence import EtcdView, FailedQuery, TalosAnswer
 from guards.core.model import Machine
-from guards.core.remediation.members import Matches, match
+from guards.core.remediation.members import MemberMatches, match_members
 from guards.core.verdict import Finding
-from guards.core.wording import names
+from guards.core.wording import join_machine_names
 
-Views = Mapping[str, EtcdView | Unanswered]
-Answers = Mapping[str, Answer | Unanswered]
-NOBODY: Answers = {}
+EtcdViewsByUid = Mapping[str, EtcdView | FailedQuery]
+AnswersByUid = Mapping[str, TalosAnswer | FailedQuery]
+NO_ANSWERS: AnswersByUid = {}
 
 
-def quorum(voters: int) -> int:
+def quorum_size(voters: int) -> int:
     """Return the quorum size for this number of voting members."""
     return voters // 2 + 1
 
 
-def why_not_lose(target: Machine, peers: Sequence[Machine], etcd: Views, answers: Answers = NOBODY) -> list[Finding]:
+def find_quorum_risks(
+    target: Machine, peers: Sequence[Machine], etcd: EtcdViewsByUid, answers: AnswersByUid = NO_ANSWERS
+) -> list[Finding]:
     """Return the reasons why rebooting or deleting `target` could cost etcd its quorum. Empty if it is safe.
 
     `peers` are all other control-plane machines. `answers` are their Talos API responses, which supply their host
@@ -44,12 +46,14 @@ def why_not_lose(target: Machine, peers: Sequence[Machine], etcd: Views, answers
     # By now, every member except the target's is known to be healthy.
     voters = matches.voters
     remaining = voters - 1 if target.uid in matches.members else voters
-    if voters < 2 or remaining < quorum(voters):
+    if voters < 2 or remaining < quorum_size(voters):
         return [Finding("Q-voters", f"etcd has {voters} voting members: without {target.name} there is no quorum")]
     return []
 
 
-def is_member(target: Machine, peers: Sequence[Machine], etcd: Views, answers: Answers = NOBODY) -> bool | None:
+def is_etcd_member(
+    target: Machine, peers: Sequence[Machine], etcd: EtcdViewsByUid, answers: AnswersByUid = NO_ANSWERS
+) -> bool | None:
     """Return whether the target is an etcd member, or None if the member lists are inconclusive."""
     if not peers or any(_peer_problems(peers, etcd)):
         return None
@@ -59,15 +63,17 @@ def is_member(target: Machine, peers: Sequence[Machine], etcd: Views, answers: A
     return target.uid in matches.members
 
 
-def _match_reported_members(target: Machine, peers: Sequence[Machine], etcd: Views, answers: Answers) -> Matches:
+def _match_reported_members(
+    target: Machine, peers: Sequence[Machine], etcd: EtcdViewsByUid, answers: AnswersByUid
+) -> MemberMatches:
     """Match the members to the machines. All of `peers` must have reported the same member list."""
     views = {uid: view for uid, view in etcd.items() if isinstance(view, EtcdView)}
     reported_ids = {machine.uid: views[machine.uid].member_id for machine in peers}
     members = views[peers[0].uid].members
-    return match(target, peers, members, reported_ids, answers)
+    return match_members(target, peers, members, reported_ids, answers)
 
 
-def _peer_problems(peers: Sequence[Machine], etcd: Views) -> Iterator[Finding]:
+def _peer_problems(peers: Sequence[Machine], etcd: EtcdViewsByUid) -> Iterator[Finding]:
     """Yield findings unless all these machines are healthy etcd voters that agree on the members and the leader."""
     views = []
     for machine in peers:
@@ -80,9 +86,9 @@ def _peer_problems(peers: Sequence[Machine], etcd: Views) -> Iterator[Finding]:
             yield Finding("Q-silent", f"{subject} does not answer: {view.text if view else 'it was not queried'}")
 
     if len({view.members for view in views}) > 1:
-        yield Finding("Q-lists", f"etcd: the members of {names(peers)} report different member lists")
+        yield Finding("Q-lists", f"etcd: the members of {join_machine_names(peers)} report different member lists")
     if len({view.leader for view in views}) > 1:
-        yield Finding("Q-leader", f"etcd: the members of {names(peers)} follow different leaders")
+        yield Finding("Q-leader", f"etcd: the members of {join_machine_names(peers)} follow different leaders")
 
 
 def _member_problems(subject: str, view: EtcdView) -> Iterator[Finding]:

@@ -8,25 +8,27 @@ other machines answer.
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from guards.core.evidence import Answer, Round
+from guards.core.evidence import TalosAnswer, TalosAnswers
 from guards.core.model import Machine
 from guards.core.remediation.ladder import is_unreachable
 from guards.core.run_state import RunState
 
-UNASKED = timedelta(minutes=5)
+MAX_QUERY_GAP = timedelta(minutes=5)
 """The longest allowed gap between two Talos queries of the machines.
 
 After a longer gap, the time for which a machine has been unreachable starts again from zero.
 """
 
 
-def note_answers(run_state: RunState, answers: Round, watched: tuple[Machine, ...], now: datetime) -> RunState:
+def record_silent_machines(
+    run_state: RunState, answers: TalosAnswers, watched: tuple[Machine, ...], now: datetime
+) -> RunState:
     """Return the run state, updated with the time since which each `watched` machine has been unreachable.
 
     `answers` holds the latest Talos responses.
     """
     previous_times = run_state.silent_since
-    if run_state.asked_at is not None and now - run_state.asked_at > UNASKED:
+    if run_state.asked_at is not None and now - run_state.asked_at > MAX_QUERY_GAP:
         previous_times = {}  # the machines may have been reachable in between
 
     silent_since = {}
@@ -36,7 +38,7 @@ def note_answers(run_state: RunState, answers: Round, watched: tuple[Machine, ..
     return replace(run_state, silent_since=silent_since, asked_at=now)
 
 
-def _is_silent(machine: Machine, answers: Round) -> bool:
+def _is_silent(machine: Machine, answers: TalosAnswers) -> bool:
     """Return whether both the machine's kubelet and its Talos API are unresponsive, while most other machines respond.
 
     If the kubelet still reports, only the route from this pod to the Talos API is broken.
@@ -48,11 +50,11 @@ def _is_silent(machine: Machine, answers: Round) -> bool:
     )
 
 
-def _others_answer(machine: Machine, answers: Round) -> bool:
+def _others_answer(machine: Machine, answers: TalosAnswers) -> bool:
     """Return whether most of the other machines responded to their Talos API queries. False if none was queried.
 
     If they are silent too, the fault may be in this pod's network and not in `machine`.
     """
     peer_answers = [answer for uid, answer in answers.machines.items() if uid != machine.uid]
-    responding = sum(isinstance(answer, Answer) for answer in peer_answers)
+    responding = sum(isinstance(answer, TalosAnswer) for answer in peer_answers)
     return 2 * responding > len(peer_answers)

@@ -6,13 +6,13 @@ the stuck machine (the "target") is down, and that the other machines (its "peer
 
 from collections.abc import Iterator
 
-from guards.core.evidence import Answer, same_host
+from guards.core.evidence import TalosAnswer, is_same_host
 from guards.core.lease_state import Action
-from guards.core.remediation.case import Case
-from guards.core.remediation.ladder import has_stayed_silent, is_maintenance, is_unreachable
+from guards.core.remediation.case import RemediationCase
+from guards.core.remediation.ladder import has_stayed_silent, is_in_maintenance_mode, is_unreachable
 from guards.core.verdict import Finding
 from guards.shared.durations import format_duration
-from guards.shared.remedies import safe
+from guards.shared.remedies import safe_remedy
 
 WORKING_STAGES = ("booting", "running")
 """The Talos machine stages in which a reboot or delete is allowed.
@@ -21,24 +21,24 @@ In any other stage, Talos is busy with an operation that must not be interrupted
 """
 
 
-def may_come_up(case: Case) -> bool:
+def may_still_be_booting(case: RemediationCase) -> bool:
     """Return whether the machine may still be starting: it never had a Node, or is installing or booting now."""
-    if isinstance(case.answer, Answer):
+    if isinstance(case.answer, TalosAnswer):
         return any(_check_stage(case, case.answer))
     return not case.machine.node
 
 
-def check_peer_answers(case: Case) -> Iterator[Finding]:
+def check_peer_answers(case: RemediationCase) -> Iterator[Finding]:
     """Forbid remediation unless every other machine responds on its Talos API.
 
     Each response must give that machine's own hostname, and show that Talos is booting or running.
     """
     for machine in case.peers:
         answer = case.answers.machines.get(machine.uid)
-        if not isinstance(answer, Answer):
+        if not isinstance(answer, TalosAnswer):
             reason = answer.text if answer else "not queried"
             yield Finding("R-silence", f"{machine.name} does not answer: {reason}")
-        elif not same_host(machine.node, answer.hostname):
+        elif not is_same_host(machine.node, answer.hostname):
             yield Finding(
                 "R-identity",
                 f"{answer.address} answers as {answer.hostname}, expected {machine.node} of {machine.name}",
@@ -47,29 +47,29 @@ def check_peer_answers(case: Case) -> Iterator[Finding]:
             yield Finding("R-stage", f"{machine.name}: Talos is in stage {answer.stage}, and may go down next")
 
 
-def check_target_answer(case: Case) -> Iterator[Finding]:
+def check_target_answer(case: RemediationCase) -> Iterator[Finding]:
     """Forbid the action unless the machine's Talos API response, or its lasting silence, confirms that it is stuck."""
     answer = case.answer
     if not case.machine.addresses:
         yield Finding("R-silence", "its Machine lists no IP address: its Talos API cannot be queried")
     if answer is None:
         yield Finding("R-silence", "it is not known to be unreachable: it was not queried")
-    elif isinstance(answer, Answer):
+    elif isinstance(answer, TalosAnswer):
         if answer.ready:
-            check = safe("check that Cluster API's controllers are running")
+            check = safe_remedy("check that Cluster API's controllers are running")
             yield Finding("R-sight", "Talos reports the machine and its Node as healthy", remedies=(check,))
         yield from _check_identity(case, answer)
         yield from _check_stage(case, answer)
-    elif is_maintenance(answer):
+    elif is_in_maintenance_mode(answer):
         yield Finding("R-maintenance", f"{answer.text}: a reboot or delete cannot help; insecure access is never used")
     elif not is_unreachable(answer):
         yield Finding("R-silence", f"it is not known to be unreachable: {answer.text}")
-    elif case.rung.action is Action.REBOOT or not has_stayed_silent(case.machine, case.poll):
+    elif case.step.action is Action.REBOOT or not has_stayed_silent(case.machine, case.poll):
         # An unreachable machine cannot be rebooted, and is deleted only once its silence has lasted.
         yield Finding("R-silence", f"{answer.text}; {_explain_silence(case)}")
 
 
-def _explain_silence(case: Case) -> str:
+def _explain_silence(case: RemediationCase) -> str:
     """Say when the machine's silence will count as a failed reboot, or why it does not count."""
     since = case.poll.run_state.silent_since.get(case.machine.uid)
     if since is not None:
@@ -80,16 +80,16 @@ def _explain_silence(case: Case) -> str:
     return "inconclusive while most other machines are unreachable too, or none is queried"
 
 
-def _check_identity(case: Case, answer: Answer) -> Iterator[Finding]:
+def _check_identity(case: RemediationCase, answer: TalosAnswer) -> Iterator[Finding]:
     """Forbid the action if another host responds at the machine's address."""
-    if case.machine.node and not same_host(case.machine.node, answer.hostname):
+    if case.machine.node and not is_same_host(case.machine.node, answer.hostname):
         yield Finding("R-identity", f"{answer.address} answers as {answer.hostname}, expected {case.machine.node}")
     for other in case.poll.snapshot.machines:
-        if other.uid != case.machine.uid and same_host(other.node, answer.hostname):
+        if other.uid != case.machine.uid and is_same_host(other.node, answer.hostname):
             yield Finding("R-identity", f"{answer.address} answers as {answer.hostname}, the node of {other.name}")
 
 
-def _check_stage(case: Case, answer: Answer) -> Iterator[Finding]:
+def _check_stage(case: RemediationCase, answer: TalosAnswer) -> Iterator[Finding]:
     """Forbid the action while Talos is busy, or has only just booted."""
     if answer.stage not in WORKING_STAGES:
         yield Finding("R-stage", f"Talos is in stage {answer.stage}, must be {' or '.join(WORKING_STAGES)}")

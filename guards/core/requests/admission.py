@@ -14,33 +14,33 @@ from guards.core.lease_state import LastRun
 from guards.core.model import Pool, Snapshot
 from guards.core.poll import Poll
 from guards.core.request_record import (
-    HARMLESS,
+    HARMLESS_ENDINGS,
     Ending,
     Origin,
     RequestRecord,
     RolloutRequest,
     Submission,
     control_plane_of,
-    is_of_run,
+    fingerprint_specs,
+    is_request_of_run,
     known_generation,
-    specs_of,
     with_generation,
     with_request,
 )
-from guards.core.requests.continuation import count_outdated, fruitless_runs, next_run_name
+from guards.core.requests.continuation import count_outdated, count_runs_without_progress, next_run_name
 from guards.core.rollout.rules.outlook import has_work_left, scopes_with_work
 from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.verdict import Decision, Finding, Result
 from guards.exits import Exit
 from guards.parameters import Scope
-from guards.shared.naming import RUN_KEPT
-from guards.shared.remedies import new_run
+from guards.shared.naming import RUN_RETENTION
+from guards.shared.remedies import new_run_remedy
 from guards.shared.rules import RuleId
 
 
-def declined(poll: Poll, record: RequestRecord, run: Submission, last: LastRun | None) -> Result | None:
+def decline_unrequested_run(poll: Poll, record: RequestRecord, run: Submission, last: LastRun | None) -> Result | None:
     """Return the result of a run that must not begin, or None. `last` is the result that the Lease keeps."""
-    if is_of_run(record, run.uid):
+    if is_request_of_run(record, run.uid):
         return None  # preflight runs again after a lost pod and after each wait
     if run.origin is Origin.BACKSTOP and run.name != next_run_name(poll.snapshot, record):
         return _superseded_result(poll, "a commit, a stop or another run came after the backstop had created this run")
@@ -104,9 +104,9 @@ def _predates_a_stop(pool: Pool, record: RequestRecord, run: Submission) -> bool
 def _why_possibly_repeated(poll: Poll, pool: Pool, record: RequestRecord, run: Submission) -> str:
     """Return why the event may be an old one although no run is recorded for it, or "" if it is new."""
     # A run that is terminated in the queue records nothing. While its Workflow exists, a repeated event cannot create
-    # another of the same name. After RUN_KEPT the Workflow is deleted, and that protection ends.
-    if pool.changed_at and run.created_at - pool.changed_at >= RUN_KEPT:
-        return f"{pool} has not changed for {RUN_KEPT.days} days"
+    # another of the same name. After RUN_RETENTION the Workflow is deleted, and that protection ends.
+    if pool.changed_at and run.created_at - pool.changed_at >= RUN_RETENTION:
+        return f"{pool} has not changed for {RUN_RETENTION.days} days"
     if known_generation(record, poll.snapshot):
         return ""
     if record.control_plane_uid:  # a restore makes an old change look new
@@ -120,10 +120,10 @@ def _why_possibly_repeated(poll: Poll, pool: Pool, record: RequestRecord, run: S
     return ""
 
 
-def overtaken(poll: Poll, record: RequestRecord) -> Result | None:
+def refuse_outdated_backstop_run(poll: Poll, record: RequestRecord) -> Result | None:
     """Refuse a run of the backstop if a commit has come between its preflight and its first supervising step."""
     request = record.request
-    if request is None or not is_of_run(record, poll.parameters.workflow_uid):
+    if request is None or not is_request_of_run(record, poll.parameters.workflow_uid):
         return None
     if request.submission.origin is not Origin.BACKSTOP or _are_specs_unchanged(request, poll.snapshot):
         return None
@@ -132,7 +132,7 @@ def overtaken(poll: Poll, record: RequestRecord) -> Result | None:
 
 def _are_specs_unchanged(request: RolloutRequest, snapshot: Snapshot) -> bool:
     """Return whether the pools in the request's scope still have the specs that it was made for."""
-    specs = specs_of(snapshot)
+    specs = fingerprint_specs(snapshot)
     if request.scope is not Scope.WORKERS and specs.control_plane != request.specs.control_plane:
         return False
     return request.scope is Scope.CONTROL_PLANE or specs.workers == request.specs.workers
@@ -144,12 +144,12 @@ def _superseded_result(poll: Poll, why: str) -> Result:
 
 
 def _refused_result(poll: Poll, rule: RuleId, why: str) -> Result:
-    start = new_run(commands.submit(poll), text="start a run if you want the rollout")
+    start = new_run_remedy(commands.submit(poll), text="start a run if you want the rollout")
     result = Result.failed(Exit.REFUSED, Finding(rule, why, remedies=(start,)), label=Decision.REFUSED.value)
     return replace(result, decision=Decision.REFUSED)
 
 
-def after_declining(poll: Poll, record: RequestRecord, run: Submission) -> RequestRecord:
+def record_declined_run(poll: Poll, record: RequestRecord, run: Submission) -> RequestRecord:
     """Return the record with the declined run's event marked as handled. The earlier request is kept."""
     if run.origin is not Origin.TRIGGER:
         # Nobody has terminated this run of the backstop, so another may follow it.
@@ -160,7 +160,7 @@ def after_declining(poll: Poll, record: RequestRecord, run: Submission) -> Reque
     is_stopped = record.ending is Ending.STOPPED
 
     # If only workers are left to roll, the backstop may still continue their interrupted run.
-    may_continue = record.ending in HARMLESS and scopes_with_work(poll) == {Scope.WORKERS}
+    may_continue = record.ending in HARMLESS_ENDINGS and scopes_with_work(poll) == {Scope.WORKERS}
     keeps_ending = is_stopped or may_continue
     if is_new and not keeps_ending and has_work_left(poll):
         # Record a failure, because `backstop: all` would otherwise start the rollout that was just declined.
@@ -168,9 +168,9 @@ def after_declining(poll: Poll, record: RequestRecord, run: Submission) -> Reque
     return with_generation(record, poll.snapshot, generation)
 
 
-def after_admitting(poll: Poll, record: RequestRecord, run: Submission) -> RequestRecord:
+def record_admitted_run(poll: Poll, record: RequestRecord, run: Submission) -> RequestRecord:
     """Return the record with this run's request."""
-    if is_of_run(record, run.uid):
+    if is_request_of_run(record, run.uid):
         return record
 
     snapshot = poll.snapshot
@@ -183,14 +183,14 @@ def after_admitting(poll: Poll, record: RequestRecord, run: Submission) -> Reque
     runs_without_progress = 0
     if run.origin is Origin.BACKSTOP:
         asked_scope = record.request.asked_scope if record.request else Scope.ALL
-        runs_without_progress = fruitless_runs(snapshot, record)
+        runs_without_progress = count_runs_without_progress(snapshot, record)
 
     request = RolloutRequest(
         submission=run,
         began_at=snapshot.server_time,
         scope=parameters.scope,
         asked_scope=asked_scope,
-        specs=specs_of(snapshot),
+        specs=fingerprint_specs(snapshot),
         is_repair=parameters.repair or bool(parameters.repair_machines),
         outdated=count_outdated(snapshot),
         fruitless=runs_without_progress,

@@ -17,33 +17,33 @@ from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
 from guards.core.poll import Poll, is_available
 from guards.core.request_record import (
-    HARMLESS,
+    HARMLESS_ENDINGS,
     Ending,
     Origin,
     RequestRecord,
     RolloutRequest,
     control_plane_of,
     fingerprint,
+    fingerprint_specs,
     known_generation,
-    specs_of,
     with_generation,
     with_request,
 )
-from guards.core.rollout.rules.outlook import has_work_left, next_scope, scopes_with_work
-from guards.core.rollout.tracking.completion import unfinished
+from guards.core.rollout.rules.outlook import has_work_left, scope_for_next_run, scopes_with_work
+from guards.core.rollout.tracking.completion import describe_unfinished
 from guards.parameters import BackstopStarts, Scope
-from guards.shared.naming import name_prefix
+from guards.shared.naming import run_name_prefix
 
-REST = timedelta(minutes=10)
+SPEC_QUIET_PERIOD = timedelta(minutes=10)
 """How long the specs must be unchanged before a commit counts as fully applied.
 
 Argo CD may apply the workers first, and change the control plane in a later sync wave.
 """
-MOST_FRUITLESS = 2
+MAX_RUNS_WITHOUT_PROGRESS = 2
 """The backstop gives up after this many of its runs in a row have replaced nothing."""
 
 
-def after_a_pass(poll: Poll, record: RequestRecord) -> RequestRecord:
+def record_backstop_pass(poll: Poll, record: RequestRecord) -> RequestRecord:
     """Return the record updated with the time since which work has been waiting for a run.
 
     Once the rollout is complete, the request is dropped, so that it cannot justify a run for a later change.
@@ -51,7 +51,7 @@ def after_a_pass(poll: Poll, record: RequestRecord) -> RequestRecord:
     snapshot = poll.snapshot
     if has_work_left(poll):
         return replace(record, waiting_since=record.waiting_since or snapshot.server_time)
-    if not has_rested(snapshot) or unfinished(snapshot, poll.scopes_with_pools):
+    if not have_specs_settled(snapshot) or describe_unfinished(snapshot, poll.scopes_with_pools):
         return replace(record, waiting_since=None)  # a failure stands until its machines are back
     return with_generation(with_request(record, snapshot, None), snapshot)
 
@@ -73,7 +73,7 @@ def arguments_of_next_run(
 
     if starts is BackstopStarts.ALL and _is_a_new_change(poll, record) and _can_start_unattended(poll):
         return _arguments_for_a_change(poll, record)
-    if request and record.ending in HARMLESS:
+    if request and record.ending in HARMLESS_ENDINGS:
         scope = _scope_to_continue(poll, request)
         if scope:
             return {**request.submission.arguments, "scope": scope.value}
@@ -89,7 +89,7 @@ def _allows_another_run(
     run_state = lease_state.progress if lease_state.progress_run == request.submission.uid else None
     if run_state and run_state.restored:
         return False
-    return fruitless_runs(snapshot, record) < MOST_FRUITLESS
+    return count_runs_without_progress(snapshot, record) < MAX_RUNS_WITHOUT_PROGRESS
 
 
 def _scope_to_continue(poll: Poll, request: RolloutRequest) -> Scope | None:
@@ -97,7 +97,7 @@ def _scope_to_continue(poll: Poll, request: RolloutRequest) -> Scope | None:
 
     For example, if the workers have changed since a run of the whole cluster, only the control plane continues.
     """
-    specs = specs_of(poll.snapshot)
+    specs = fingerprint_specs(poll.snapshot)
     scope = request.scope
     if scope is not Scope.WORKERS and specs.control_plane != request.specs.control_plane:
         return None
@@ -131,8 +131,8 @@ def _arguments_for_a_change(poll: Poll, record: RequestRecord) -> dict[str, str]
     """Return the arguments of a run for a new change, within any scope that a person has asked for."""
     request = record.request
     if request is None:
-        return {"scope": next_scope(poll).value}
-    scope = next_scope(poll) if request.asked_scope is Scope.ALL else request.asked_scope
+        return {"scope": scope_for_next_run(poll).value}
+    scope = scope_for_next_run(poll) if request.asked_scope is Scope.ALL else request.asked_scope
     # Only a run that has not finished its work passes on its limits.
     limits = {} if record.ending is Ending.SUCCEEDED else request.submission.arguments
     return {**limits, "scope": scope.value}
@@ -143,26 +143,28 @@ def _can_start_unattended(poll: Poll) -> bool:
     snapshot = poll.snapshot
     if poll.parameters.enforce and not plan(poll):
         return False  # only a replacement is open, such as one by a MachineHealthCheck
-    return has_rested(snapshot) and all(is_available(machine) for machine in snapshot.machines)
+    return have_specs_settled(snapshot) and all(is_available(machine) for machine in snapshot.machines)
 
 
-def has_rested(snapshot: Snapshot) -> bool:
-    """Return whether no pool's spec is known to have changed within `REST`."""
-    return all(snapshot.server_time - pool.changed_at >= REST for pool in snapshot.pools if pool.changed_at)
+def have_specs_settled(snapshot: Snapshot) -> bool:
+    """Return whether no pool's spec is known to have changed within `SPEC_QUIET_PERIOD`."""
+    return all(
+        snapshot.server_time - pool.changed_at >= SPEC_QUIET_PERIOD for pool in snapshot.pools if pool.changed_at
+    )
 
 
 def count_outdated(snapshot: Snapshot) -> int:
     return sum(bool(machine.outdated) for machine in snapshot.machines)
 
 
-def fruitless_runs(snapshot: Snapshot, record: RequestRecord) -> int:
+def count_runs_without_progress(snapshot: Snapshot, record: RequestRecord) -> int:
     """Count the backstop's latest runs that have replaced nothing."""
     request = record.request
     if request is None or request.submission.origin is not Origin.BACKSTOP:
         return 0
     if record.ending is Ending.HOLD or count_outdated(snapshot) < request.outdated:
         return 0
-    if specs_of(snapshot).workers != request.specs.workers and request.scope is not Scope.CONTROL_PLANE:
+    if fingerprint_specs(snapshot).workers != request.specs.workers and request.scope is not Scope.CONTROL_PLANE:
         return 0  # the numbers are those of two different commits
     return request.fruitless + 1
 
@@ -173,6 +175,6 @@ def next_run_name(snapshot: Snapshot, record: RequestRecord) -> str:
     Preflight computes the name again. If it differs, a commit, a stop or another run came in between, and the run ends.
     """
     earlier_run = record.request.submission.uid if record.request else ""
-    specs = specs_of(snapshot)
+    specs = fingerprint_specs(snapshot)
     facts = [snapshot.cluster.uid, earlier_run, str(record.ending), str(record.waiting_since)]
-    return name_prefix(snapshot.cluster.name) + fingerprint(*facts, specs.control_plane, specs.workers)
+    return run_name_prefix(snapshot.cluster.name) + fingerprint(*facts, specs.control_plane, specs.workers)

@@ -9,10 +9,10 @@ from guards.core.verdict import Finding
 from guards.parameters import Parameters, Scope
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import talosconfig_key
-from guards.shared.remedies import Remedy, Step, new_run, safe
-from guards.shared.workload_access import KUBECONFIGS
+from guards.shared.remedies import Remedy, Step, new_run_remedy, safe_remedy
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 
-NOTICE = timedelta(days=14)
+EXPIRY_WARNING_PERIOD = timedelta(days=14)
 """How long before its expiry a credential or certificate is reported."""
 
 
@@ -38,10 +38,10 @@ class _Expiry:
     remedy: Remedy
 
 
-def expiring(dates: ExpiryDates, parameters: Parameters, now: datetime) -> Iterator[Finding]:
+def expiry_findings(dates: ExpiryDates, parameters: Parameters, now: datetime) -> Iterator[Finding]:
     """Yield a finding for each credential or certificate that has expired, or will soon."""
     for expiry in _list_expiries(dates, parameters):
-        if expiry.at - now <= NOTICE:
+        if expiry.at - now <= EXPIRY_WARNING_PERIOD:
             verb = "expired" if expiry.at <= now else "will expire"
             text = f"{expiry.subject} {verb} at {expiry.at:%Y-%m-%d %H:%M} UTC"
             yield Finding("expiring", text, remedies=(expiry.remedy,), key=expiry.key)
@@ -74,10 +74,10 @@ def _list_expiries(dates: ExpiryDates, parameters: Parameters) -> Iterator[_Expi
 
 def _new_kubeconfig_remedy(parameters: Parameters, secret: str, file: str, *earlier_steps: Step) -> Remedy:
     """Return the remedy that replaces the kubeconfig in this Secret."""
-    if secret != KUBECONFIGS:  # `connect` does not write a user's own Secret
+    if secret != KUBECONFIGS_SECRET:  # `connect` does not write a user's own Secret
         return _store_secret_remedy(parameters, secret, file, *earlier_steps, Step(f"save a new kubeconfig as {file}"))
     connect = cli_hint("connect", f"{parameters.cluster_namespace}/{parameters.cluster_name}")
-    return safe("connect the cluster again", connect, *earlier_steps)
+    return safe_remedy("connect the cluster again", connect, *earlier_steps)
 
 
 def _store_secret_remedy(parameters: Parameters, secret: str, file: str, *earlier_steps: Step) -> Remedy:
@@ -85,11 +85,11 @@ def _store_secret_remedy(parameters: Parameters, secret: str, file: str, *earlie
     kubectl = f"kubectl -n {parameters.workflow_namespace}"
     content = f"{kubectl} create secret generic {secret} --from-file={file} --dry-run=client -o json"
     command = f"{content} | {kubectl} patch secret {secret} --patch-file /dev/stdin"
-    return safe("store it", command, *earlier_steps)
+    return safe_remedy("store it", command, *earlier_steps)
 
 
 def _rotation_remedy(parameters: Parameters) -> Remedy:
     """Return the remedy that renews the control plane's certificates by replacing its machines."""
     commit = Step("unless the control plane is outdated already, set its certificatesExpiryDays to 21 or more")
     submit = submit_without_a_poll(parameters, Scope.CONTROL_PLANE)
-    return new_run(submit, commit, text="start a run, unless one is active")
+    return new_run_remedy(submit, commit, text="start a run, unless one is active")

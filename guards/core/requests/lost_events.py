@@ -1,6 +1,6 @@
 """Find control-plane changes that never triggered a run, so that the periodic resync (`backstop`) can start one.
 
-Finished Workflows are kept for seven days (RUN_KEPT). If a more recent change has no Workflow, its trigger was missed.
+Finished Workflows are kept for seven days (RUN_RETENTION). If a more recent change has no Workflow, its trigger was missed.
 
 Older changes are left to an operator, for two reasons. Their Workflow may have run and been deleted since. And a new
 run might also roll out a later commit that changed only workers.
@@ -11,10 +11,10 @@ from datetime import datetime
 from enum import StrEnum
 
 from guards.core.request_record import RequestRecord
-from guards.shared.naming import CLUSTER_LABEL, RUN_KEPT, triggered_workflow
+from guards.shared.naming import CLUSTER_LABEL, RUN_RETENTION, triggered_workflow_name
 
 
-class Need(StrEnum):
+class RunNeed(StrEnum):
     """Whether a control plane needs a run."""
 
     START = "start"
@@ -47,11 +47,11 @@ class ControlPlaneGeneration:
     """
 
     @property
-    def run(self) -> str:
+    def workflow_name(self) -> str:
         """The name of the Workflow that this generation should have triggered."""
-        return triggered_workflow(self.name, self.uid, self.generation)
+        return triggered_workflow_name(self.name, self.uid, self.generation)
 
-    def is_in(self, record: RequestRecord) -> bool:
+    def is_recorded_in(self, record: RequestRecord) -> bool:
         """Return whether the record shows that this generation needs no triggered run, even if no Workflow is left."""
         return record.control_plane_uid == self.uid and record.generation >= self.generation
 
@@ -63,25 +63,25 @@ class ControlPlaneGeneration:
 class StartDecision:
     """Whether to start a run for a control plane, and why."""
 
-    need: Need
+    need: RunNeed
     why: str
     """The reason, as a phrase that follows the control plane's name, such as "is being deleted"."""
 
 
-def judge(generation: ControlPlaneGeneration, has_run: bool, now: datetime) -> StartDecision:
+def decide_start(generation: ControlPlaneGeneration, has_run: bool, now: datetime) -> StartDecision:
     """Decide whether the periodic resync should start a run for this control plane.
 
     A control plane that the Argo Events Sensor would ignore is ignored here too.
     """
     if generation.deleting:
-        return StartDecision(Need.NOTHING, "is being deleted")
+        return StartDecision(RunNeed.NOTHING, "is being deleted")
     if not generation.cluster:
         missing_link = f"label {CLUSTER_LABEL}" if generation.labelled else "owner reference"
-        return StartDecision(Need.NOTHING, f"has no {missing_link}, so no Cluster to supervise")
+        return StartDecision(RunNeed.NOTHING, f"has no {missing_link}, so no Cluster to supervise")
     if has_run:
-        return StartDecision(Need.NOTHING, f"already has run {generation.run}")
+        return StartDecision(RunNeed.NOTHING, f"already has run {generation.workflow_name}")
     if generation.changed_at is None:
-        return StartDecision(Need.UNKNOWN, "has no run, and no managedFields timestamp for its last spec change")
-    if now - generation.changed_at >= RUN_KEPT:
-        return StartDecision(Need.NOTHING, f"is older than {RUN_KEPT.days} days: its run would have expired")
-    return StartDecision(Need.START, f"has had no run since {generation.changed_at:%Y-%m-%d %H:%M:%S} UTC")
+        return StartDecision(RunNeed.UNKNOWN, "has no run, and no managedFields timestamp for its last spec change")
+    if now - generation.changed_at >= RUN_RETENTION:
+        return StartDecision(RunNeed.NOTHING, f"is older than {RUN_RETENTION.days} days: its run would have expired")
+    return StartDecision(RunNeed.START, f"has had no run since {generation.changed_at:%Y-%m-%d %H:%M:%S} UTC")

@@ -8,32 +8,39 @@ repeated daily or weekly instead of at every pass.
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
-from guards.core.explain.certificates import expiry_note
+from guards.core.explain.certificates import describe_due_expiry
 from guards.core.gate import commands
-from guards.core.gate.conditions.records import only_a_run_closes
+from guards.core.gate.conditions.records import needs_run_to_complete
 from guards.core.lease_state import LeaseState
 from guards.core.poll import Poll, is_available
-from guards.core.request_record import ENDED, HELD, RECOVERED, Ending, RequestRecord, specs_of
-from guards.core.requests.continuation import has_rested
+from guards.core.request_record import (
+    ENDED_TOPIC,
+    HELD_TOPIC,
+    RECOVERED_TOPIC,
+    Ending,
+    RequestRecord,
+    fingerprint_specs,
+)
+from guards.core.requests.continuation import have_specs_settled
 from guards.core.rollout.preflight import preflight
-from guards.core.rollout.rules.last_run import last_run
-from guards.core.rollout.rules.outlook import next_scope
+from guards.core.rollout.rules.last_run import check_last_run
+from guards.core.rollout.rules.outlook import scope_for_next_run
 from guards.core.rollout.rules.stopping import replacements_to_finish
 from guards.core.rollout.tracking.attention import REMINDER_INTERVAL
-from guards.core.rollout.tracking.completion import work_left
+from guards.core.rollout.tracking.completion import describe_work_left
 from guards.core.verdict import Finding
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.exits import Exit
-from guards.shared.remedies import Remedy, Step, new_run, safe
+from guards.shared.remedies import Remedy, Step, new_run_remedy, safe_remedy
 
-SILENCE = timedelta(minutes=15)
+MAX_LEASE_SILENCE = timedelta(minutes=15)
 """How long a run may leave its Lease unchanged before it is reported. A live run writes it every 15 seconds."""
-START = timedelta(minutes=40)
+START_GRACE = timedelta(minutes=40)
 """How long a run may take to reach its first poll, and how long a series of commits may delay a notice.
 
 The value leaves room for two more passes of the backstop within an hour.
 """
-WEEKLY = timedelta(days=7)
+WEEKLY_REMINDER = timedelta(days=7)
 
 _ENDING_TEXTS = {
     Ending.FAILED: "the last run failed",
@@ -69,21 +76,21 @@ class UnfinishedRun:
     """When its latest step began, or else when it was created."""
 
 
-def is_due(notice: Notice, record: RequestRecord, now: datetime) -> bool:
+def is_notice_due(notice: Notice, record: RequestRecord, now: datetime) -> bool:
     """Return whether the notice has never been sent, or was sent long enough ago for a reminder."""
     sent_at = record.notified.get(notice.topic)
-    interval = WEEKLY if notice.is_deliberate else REMINDER_INTERVAL
+    interval = WEEKLY_REMINDER if notice.is_deliberate else REMINDER_INTERVAL
     # If the clock has been set back, `sent_at` can be far in the future.
     return sent_at is None or abs(now - sent_at) >= interval
 
 
 def without_old_topics(record: RequestRecord, now: datetime) -> RequestRecord:
     """Return the record without the notifications that were sent a week ago or earlier."""
-    recent = {topic: sent_at for topic, sent_at in record.notified.items() if abs(now - sent_at) < WEEKLY}
+    recent = {topic: sent_at for topic, sent_at in record.notified.items() if abs(now - sent_at) < WEEKLY_REMINDER}
     return replace(record, notified=recent)
 
 
-def of_unfinished_runs(poll: Poll, runs: list[UnfinishedRun], lease_state: LeaseState) -> Notice | None:
+def stalled_run_notice(poll: Poll, runs: list[UnfinishedRun], lease_state: LeaseState) -> Notice | None:
     """Return a notice if the run at the head of the Cluster's queue shows no sign of life, or None."""
     run = min(runs, key=lambda run: (run.is_pending, run.moved_at))
     if run.is_in_the_fleets_queue:
@@ -94,27 +101,27 @@ def of_unfinished_runs(poll: Poll, runs: list[UnfinishedRun], lease_state: Lease
     # A run that was queued has had its turn only since the last poll of the run before it.
     idle_since = max(run.moved_at, last_result.at) if last_result else run.moved_at
     is_supervising = has_polled and last_result is not None and last_result.exit is None
-    timeout = SILENCE if is_supervising else START
+    timeout = MAX_LEASE_SILENCE if is_supervising else START_GRACE
     if poll.snapshot.server_time - idle_since < timeout:
         return None
 
     state = "has stopped polling" if has_polled else "has not begun to supervise the rollout"
     text = f"run {run.name} {state}, and has blocked every other run since {idle_since:%Y-%m-%d %H:%M} UTC"
     stop = Step("if it cannot go on, stop it", commands.cli(poll, "stop"))
-    remedies = (commands.see_explain(poll), new_run(commands.submit(poll), stop))
+    remedies = (commands.see_explain(poll), new_run_remedy(commands.submit(poll), stop))
     return Notice(f"stalled {run.uid}", (Finding("stalled-run", text, remedies=remedies),))
 
 
-def of_waiting_work(poll: Poll, record: RequestRecord, lease_state: LeaseState) -> Notice | None:
+def waiting_work_notice(poll: Poll, record: RequestRecord, lease_state: LeaseState) -> Notice | None:
     """Return a notice about work that no run is going to do, or None if a run may be about to start."""
     snapshot = poll.snapshot
     waiting_time = snapshot.server_time - (record.waiting_since or snapshot.server_time)
-    if not has_rested(snapshot) and waiting_time < START:
+    if not have_specs_settled(snapshot) and waiting_time < START_GRACE:
         return None  # the sync, the trigger or a person may be about to follow
 
     # Try the preflight of the run that the notice would suggest.
-    needs_acknowledgement = any(last_run(poll, lease_state))
-    arguments = {"scope": next_scope(poll), "acknowledge": needs_acknowledgement}
+    needs_acknowledgement = any(check_last_run(poll, lease_state))
+    arguments = {"scope": scope_for_next_run(poll), "acknowledge": needs_acknowledgement}
     next_run = replace(poll, parameters=poll.parameters.model_copy(update=arguments))
     verdict = preflight(next_run, lease_state, None, None)
     is_healthy = all(is_available(machine) for machine in snapshot.machines)
@@ -125,16 +132,16 @@ def of_waiting_work(poll: Poll, record: RequestRecord, lease_state: LeaseState) 
 
     is_stopped = record.ending is Ending.STOPPED
     undone = _describe_open_replacements(poll, is_healthy=is_healthy)
-    details = (undone, *work_left(poll, poll.scopes_with_pools), expiry_note(poll))
+    details = (undone, *describe_work_left(poll, poll.scopes_with_pools), describe_due_expiry(poll))
     summary = "; ".join(filter(None, details))
 
     remedies: list[Remedy] = []
     if is_stopped and undone and can_start:
-        remedies.append(safe("finish the current machine only", commands.cli(poll, "stop", "--after-machine")))
+        remedies.append(safe_remedy("finish the current machine only", commands.cli(poll, "stop", "--after-machine")))
 
     # A slow host looks like a bad commit, so nobody is asked to acknowledge while a machine is down.
     if can_start and (is_healthy or not needs_acknowledgement):
-        remedies.append(new_run(commands.submit(next_run)))
+        remedies.append(new_run_remedy(commands.submit(next_run)))
     remedies.append(commands.see_explain(poll))
 
     finding = Finding("stopped" if is_stopped else "no-run", f"{state}: {summary}", remedies=tuple(remedies))
@@ -146,24 +153,24 @@ def of_waiting_work(poll: Poll, record: RequestRecord, lease_state: LeaseState) 
 def _describe_idle_state(poll: Poll, record: RequestRecord, *, has_recovered: bool) -> tuple[str, str]:
     """Return the notice's topic, and a phrase that says why no run is active."""
     if has_recovered:
-        return RECOVERED, "the last run failed, and all machines are available again"
+        return RECOVERED_TOPIC, "the last run failed, and all machines are available again"
     if record.ending is Ending.HOLD and poll.snapshot.cluster.hold is None:
-        return RECOVERED, "the hold annotation is gone, and no run continues the rollout"
+        return RECOVERED_TOPIC, "the hold annotation is gone, and no run continues the rollout"
 
     if record.ending in _ENDING_TEXTS:
-        has_changed = record.request is not None and record.request.specs != specs_of(poll.snapshot)
+        has_changed = record.request is not None and record.request.specs != fingerprint_specs(poll.snapshot)
         is_announced_by_run = not has_changed or record.ending is Ending.CHANGED
-        topic = ENDED if is_announced_by_run else HELD
+        topic = ENDED_TOPIC if is_announced_by_run else HELD_TOPIC
         return topic, _ENDING_TEXTS[record.ending]
 
     state = "a change waits for a run" if poll.parameters.enforce else "no run watches the rollout"
-    return HELD, state
+    return HELD_TOPIC, state
 
 
 def _describe_open_replacements(poll: Poll, *, is_healthy: bool) -> str:
     """Describe the open replacements that may not complete without a run. Empty if there are none."""
     undone = []
     for record in replacements_to_finish(poll):
-        if record.departed_at and (only_a_run_closes(poll, record) or not is_healthy):
+        if record.departed_at and (needs_run_to_complete(poll, record) or not is_healthy):
             undone.append(f"{record} waits for {record.waiting_for}")
-    return few(undone) if undone else ""
+    return join_truncated(undone) if undone else ""

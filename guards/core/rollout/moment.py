@@ -6,25 +6,25 @@ functions have no earlier or later poll, so they report a failure wherever a run
 
 from dataclasses import replace
 
-from guards.core.explain.remedies import remedies
+from guards.core.explain.remedies import suggest_remedies
 from guards.core.gate import commands
-from guards.core.gate.machines.accounting import counted, gate_of
+from guards.core.gate.machines.accounting import gate_of, usable_permits
 from guards.core.lease_state import LeaseState, with_history
 from guards.core.poll import Poll, is_hidden
-from guards.core.rollout.preflight import SETTLED, preflight, without_gate
-from guards.core.rollout.rules.budget import missing_replicas, violations
-from guards.core.rollout.rules.counts import Counts, budgets, other_budget
-from guards.core.rollout.rules.preflight_waits import refused_too_soon
-from guards.core.rollout.rules.requirements import has_pools
-from guards.core.rollout.rules.waiting import unclosed
-from guards.core.rollout.tracking.completion import is_outdated, unfinished
+from guards.core.rollout.preflight import SETTLE_PERIOD, preflight, refuse_without_gate
+from guards.core.rollout.rules.budget import find_budget_violations, missing_replicas_finding
+from guards.core.rollout.rules.counts import BudgetCounts, count_budgets, count_other_scope
+from guards.core.rollout.rules.preflight_waits import wait_before_refusing
+from guards.core.rollout.rules.requirements import check_pools_exist
+from guards.core.rollout.rules.waiting import replacements_to_await
+from guards.core.rollout.tracking.completion import describe_unfinished, is_outdated
 from guards.core.rollout.tracking.connectivity import is_unreachable
-from guards.core.verdict import Decision, Finding, Result, led_by
-from guards.core.wording import few, names
+from guards.core.verdict import Decision, Finding, Result, prepend_remedies
+from guards.core.wording import join_machine_names, join_truncated
 from guards.exits import Exit
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
-from guards.shared.remedies import new_run, safe
+from guards.shared.remedies import new_run_remedy, safe_remedy
 
 
 def preflight_now(poll: Poll, lease_state: LeaseState, holder: str | None) -> Result:
@@ -32,13 +32,13 @@ def preflight_now(poll: Poll, lease_state: LeaseState, holder: str | None) -> Re
     result = preflight(poll, lease_state, newer_run=None, holder=holder)
     missing_gate = gate_of(poll.snapshot).missing if poll.parameters.enforce else ""
     if missing_gate and result.decision in (Decision.ROLL, Decision.REFUSED):
-        return without_gate(poll, missing_gate)
+        return refuse_without_gate(poll, missing_gate)
 
     stale_status = _why_status_is_stale(poll)
     if result.decision is Decision.ROLL and stale_status:  # the run would start, and then wait
         return replace(Result.failed(Exit.REFUSED, *stale_status), decision=result.decision)
 
-    wait_finding = refused_too_soon(poll, lease_state) if result.exit is Exit.REFUSED else None
+    wait_finding = wait_before_refusing(poll, lease_state) if result.exit is Exit.REFUSED else None
     if wait_finding is None:
         return result
     leading_finding = replace(wait_finding, text=f"a run would be {wait_finding.text}")
@@ -46,13 +46,13 @@ def preflight_now(poll: Poll, lease_state: LeaseState, holder: str | None) -> Re
     return replace(failed, decision=result.decision, commands=result.commands)
 
 
-def budget_now(poll: Poll) -> Result:
+def check_budget_now(poll: Poll) -> Result:
     """Return whether the unavailability budgets are known to hold."""
-    findings = [*has_pools(poll), *_why_status_is_unknown(poll), *violations(poll)]
+    findings = [*check_pools_exist(poll), *_why_status_is_unknown(poll), *find_budget_violations(poll)]
     findings = findings or _missing_replica_findings(poll) or _permits_over_budget(poll)
     if findings:
-        return Result.failed(Exit.REFUSED, *led_by(remedies(poll), findings))
-    return Result(Exit.DONE, "; ".join(counts.line() for counts in budgets(poll)))
+        return Result.failed(Exit.REFUSED, *prepend_remedies(suggest_remedies(poll), findings))
+    return Result(Exit.DONE, "; ".join(counts.describe() for counts in count_budgets(poll)))
 
 
 def _missing_replica_findings(poll: Poll) -> list[Finding]:
@@ -64,17 +64,17 @@ def _missing_replica_findings(poll: Poll) -> list[Finding]:
     findings = []
     for counts in _relevant_budgets(poll):
         strict_counts = replace(counts, scaling=(), uncreated=0)
-        if strict_counts.unexplained_slots > strict_counts.allowed:
-            findings.append(missing_replicas(strict_counts, poll, poll.now))
+        if strict_counts.unexcused_missing > strict_counts.allowed:
+            findings.append(missing_replicas_finding(strict_counts, poll, poll.now))
     return findings
 
 
-def _relevant_budgets(poll: Poll) -> list[Counts]:
+def _relevant_budgets(poll: Poll) -> list[BudgetCounts]:
     """Return the counts of the run's budgets. For a workers-only run, add those of the control plane."""
-    other_scope_counts = other_budget(poll)
+    other_scope_counts = count_other_scope(poll)
     if other_scope_counts and other_scope_counts.label == Scope.CONTROL_PLANE:
-        return [*budgets(poll), other_scope_counts]
-    return list(budgets(poll))
+        return [*count_budgets(poll), other_scope_counts]
+    return list(count_budgets(poll))
 
 
 def _permits_over_budget(poll: Poll) -> list[Finding]:
@@ -88,9 +88,10 @@ def _permits_over_budget(poll: Poll) -> list[Finding]:
 
 
 def _usable_permit_findings(poll: Poll) -> list[Finding]:
-    close = safe("if no run is active, revoke it", commands.cli(poll, "gate close"))
+    close = safe_remedy("if no run is active, revoke it", commands.cli(poll, "gate close"))
     return [
-        Finding("permit", f"the permit for {permit} may still be used", remedies=(close,)) for permit in counted(poll)
+        Finding("permit", f"the permit for {permit} may still be used", remedies=(close,))
+        for permit in usable_permits(poll)
     ]
 
 
@@ -99,7 +100,7 @@ def _why_status_is_unknown(poll: Poll) -> list[Finding]:
     if findings := _why_status_is_stale(poll):
         return findings
     if poll.snapshot.cluster.paused or any(machine.paused for machine in poll.machines):
-        text = f"{few(poll.paused)} is paused, so Cluster API does not report the state of its Nodes"
+        text = f"{join_truncated(poll.paused_objects)} is paused, so Cluster API does not report the state of its Nodes"
         return [Finding("paused", text, remedies=(commands.check_cluster(poll),))]
     return []
 
@@ -111,13 +112,15 @@ def _why_status_is_stale(poll: Poll) -> list[Finding]:
     if is_unreachable(poll.snapshot):
         return [Finding("G4", "Cluster API cannot reach the Nodes, so their state is unknown", cluster, remedies=check)]
     if hidden := [machine for machine in poll.machines if is_hidden(machine) and not machine.deleting_since]:
-        return [Finding("G4", f"the status of {names(hidden)} is out of date", subject=cluster, remedies=check)]
+        return [
+            Finding("G4", f"the status of {join_machine_names(hidden)} is out of date", subject=cluster, remedies=check)
+        ]
     return []
 
 
-def unsettled(poll: Poll, lease_state: LeaseState) -> list[Finding]:
+def why_unsettled(poll: Poll, lease_state: LeaseState) -> list[Finding]:
     """Return what keeps the cluster from being settled. Empty if preflight would find nothing to do."""
-    if findings := [*has_pools(poll), *_why_status_is_unknown(poll)]:
+    if findings := [*check_pools_exist(poll), *_why_status_is_unknown(poll)]:
         return findings
 
     result = preflight(poll, lease_state, newer_run=None, holder=None)
@@ -128,19 +131,22 @@ def unsettled(poll: Poll, lease_state: LeaseState) -> list[Finding]:
 
     poll = replace(poll, run_state=with_history(poll.run_state, lease_state))
     scopes = poll.scopes_with_pools
-    open_records = unclosed(poll, scopes[-1])
-    causes = [*unfinished(poll.snapshot, scopes), *(f"{record} is open" for record in open_records)]
-    text = "; ".join(causes) or f"a machine has changed within the last {format_duration(SETTLED)}, or is being updated"
+    open_records = replacements_to_await(poll, scopes[-1])
+    causes = [*describe_unfinished(poll.snapshot, scopes), *(f"{record} is open" for record in open_records)]
+    text = (
+        "; ".join(causes)
+        or f"a machine has changed within the last {format_duration(SETTLE_PERIOD)}, or is being updated"
+    )
 
-    suggestions = remedies(poll)
+    suggestions = suggest_remedies(poll)
     needs_a_run = open_records or any(is_outdated(poll.snapshot, pool) for pool in poll.pools)
     if poll.parameters.enforce and needs_a_run and not suggestions:
-        suggestions = (new_run(commands.submit(poll), text="if no run is active, start one"),)
+        suggestions = (new_run_remedy(commands.submit(poll), text="if no run is active, start one"),)
     return [Finding(rule="", text=text, remedies=suggestions)]
 
 
-def settled(poll: Poll) -> str:
-    """Return the status message for a cluster in which `unsettled` finds nothing."""
+def describe_settled(poll: Poll) -> str:
+    """Return the status message for a cluster in which `why_unsettled` finds nothing."""
     cluster = poll.snapshot.cluster
-    summary = "; ".join(counts.line() for counts in budgets(poll))
+    summary = "; ".join(counts.describe() for counts in count_budgets(poll))
     return f"Cluster {cluster.namespace}/{cluster.name} has settled: {summary}"

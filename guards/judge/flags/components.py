@@ -4,13 +4,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from guards.judge.flags.table import API_SERVER, CONTROLLER_MANAGER, KUBELET, SCHEDULER
-from guards.judge.successor import Part, Successor
-from guards.judge.talos.merging import MAIN, UNNAMED
-from guards.judge.talos.rendering import Rendering, rendered
-from guards.judge.talos_images import images_by_component, tag_of
-from guards.judge.versions import FIRST_KUBERNETES
+from guards.judge.successor import ConfigObject, Successor
+from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED
+from guards.judge.talos.rendering import Rendering, render_config
+from guards.judge.talos_images import image_tag, images_by_component
+from guards.judge.versions import MIN_KUBERNETES_IN_NAMES
 from guards.shared.located import Node
-from guards.talos.versions import Minor, minor
+from guards.talos.versions import MinorVersion, parse_minor_version
 
 _CONTROL_PLANE_KEYS = {API_SERVER: "apiServer", CONTROLLER_MANAGER: "controllerManager", SCHEDULER: "scheduler"}
 """The key of each component in kubeadm's clusterConfiguration, and in the `cluster` section of Talos."""
@@ -29,7 +29,7 @@ class Setting:
 
     name: str
     value: Node
-    of: Part
+    part: ConfigObject
     field: str
     """The path of the setting in its object, for messages."""
 
@@ -39,7 +39,7 @@ class Component:
     """A Kubernetes program on the new machine, such as the kubelet, with the settings that it is given."""
 
     name: str
-    version: Minor
+    version: MinorVersion
     flags: tuple[Setting, ...]
     """The flags in command-line order. Each `_` in a name is replaced by `-`, as the components do."""
     file_gates: tuple[Setting, ...] = ()
@@ -48,21 +48,21 @@ class Component:
     """False if the image's tag shows no Kubernetes version, so that the pool's version is assumed."""
 
 
-def components(successor: Successor) -> list[Component]:
+def find_components(successor: Successor) -> list[Component]:
     """Return the components of the machine that are given any flag or feature gate."""
-    version = minor(successor.version.text())
+    version = parse_minor_version(successor.version.text())
     if version is None:
         return []
-    if successor.talos:
+    if successor.talos_config:
         candidates = _talos_components(successor, version)
-    elif successor.kubeadm:
-        candidates = _kubeadm_components(successor, successor.kubeadm, version)
+    elif successor.kubeadm_config:
+        candidates = _kubeadm_components(successor, successor.kubeadm_config, version)
     else:
         return []
     return [component for component in candidates if component.flags or component.file_gates]
 
 
-def _kubeadm_components(successor: Successor, config: Part, version: Minor) -> Iterator[Component]:
+def _kubeadm_components(successor: Successor, config: ConfigObject, version: MinorVersion) -> Iterator[Component]:
     # A replacement always joins, so initConfiguration does not apply to it.
     flags = _kubeadm_flags(config, "joinConfiguration", "nodeRegistration", "kubeletExtraArgs")
     yield Component(KUBELET, version, tuple(flags))
@@ -72,29 +72,31 @@ def _kubeadm_components(successor: Successor, config: Part, version: Minor) -> I
             yield Component(name, version, tuple(flags))
 
 
-def _kubeadm_flags(config: Part, *path: str) -> Iterator[Setting]:
+def _kubeadm_flags(config: ConfigObject, *path: str) -> Iterator[Setting]:
     """Yield the flags at `path`, where v1beta1 has a map and v1beta2 a list."""
     field = ".".join(path)
     for name, value in config.spec.entries(*path).items():
         if value.value is not None:
-            yield Setting(name=_normalize_flag_name(name), value=value, of=config, field=field)
+            yield Setting(name=_normalize_flag_name(name), value=value, part=config, field=field)
     for entry in config.spec.items(*path):
         value = Node(entry.text("value"), entry.place)
-        yield Setting(name=_normalize_flag_name(entry.text("name")), value=value, of=config, field=field)
+        yield Setting(name=_normalize_flag_name(entry.text("name")), value=value, part=config, field=field)
 
 
-def _talos_components(successor: Successor, version: Minor) -> Iterator[Component]:
+def _talos_components(successor: Successor, version: MinorVersion) -> Iterator[Component]:
     yield _talos_component(successor, KUBELET, ("machine", "kubelet"), version)
     if successor.is_control_plane:
         for name, key in _CONTROL_PLANE_KEYS.items():
-            if not _is_disabled(rendered(successor), name):
+            if not _is_disabled(render_config(successor), name):
                 yield _talos_component(successor, name, ("cluster", key), version)
 
 
-def _talos_component(successor: Successor, name: str, section: tuple[str, str], pool_version: Minor) -> Component:
+def _talos_component(
+    successor: Successor, name: str, section: tuple[str, str], pool_version: MinorVersion
+) -> Component:
     """Collect a component's settings from its `section` of the main Talos document, and from its own document."""
-    rendering = rendered(successor)
-    main_kind, _ = MAIN
+    rendering = render_config(successor)
+    main_kind, _ = MAIN_DOCUMENT
     flags = list(_talos_settings(rendering, main_kind, *section, "extraArgs"))
     flags += _talos_settings(rendering, _DOCUMENT_KINDS[name], "extraArgs")
 
@@ -123,20 +125,20 @@ def _talos_settings(rendering: Rendering, kind: str, *path: str) -> Iterator[Set
     for name, node in document.entries(*path).items():
         values = node.items() if isinstance(node.value, list) else [node]  # a list repeats the flag
         for value in values:
-            patch = rendering.author(value)
+            patch = rendering.find_source_patch(value)
             if patch and value.value is not None:
                 yield Setting(
-                    name=_normalize_flag_name(name), value=value, of=patch.of, field=f"{field} of {patch.name}"
+                    name=_normalize_flag_name(name), value=value, part=patch.part, field=f"{field} of {patch.name}"
                 )
 
 
-def _image_version(successor: Successor, name: str) -> Minor | None:
+def _image_version(successor: Successor, name: str) -> MinorVersion | None:
     """Return the Kubernetes version in the tag of a component's image, or None if there is none."""
     images = images_by_component(successor)
     if name not in images:
         return None
-    version = minor(tag_of(images[name].image))
-    return version if version and FIRST_KUBERNETES <= version < (2, 0) else None
+    version = parse_minor_version(image_tag(images[name].image))
+    return version if version and MIN_KUBERNETES_IN_NAMES <= version < (2, 0) else None
 
 
 def _is_disabled(rendering: Rendering, name: str) -> bool:

@@ -18,7 +18,7 @@ _ALLOWED_LABELS = {
 }
 
 
-def is_forbidden(label: str) -> bool:
+def is_forbidden_label(label: str) -> bool:
     """Return whether this key is in a namespace of Kubernetes, and is not one that a kubelet may set itself."""
     if label in _ALLOWED_LABELS or _KUBELET_NAMESPACES.fullmatch(label):
         return False

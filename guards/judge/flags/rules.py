@@ -1,7 +1,7 @@
 """Find the flags, feature gates, admission plugins and Node labels that keep a Kubernetes component from starting.
 
 A setting that works today can be removed in the next version, and a feature gate can become *locked* to one value.
-`components` finds a new machine's settings, and `table` says from which version each is refused. Values can be secret,
+`find_components` finds a new machine's settings, and `table` says from which version each is refused. Values can be secret,
 so messages quote only names that Kubernetes itself defines or reserves.
 """
 
@@ -9,13 +9,13 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.judge.findings import Finding, Level
+from guards.judge.findings import Level, RuleFinding
 from guards.judge.flags import table
-from guards.judge.flags.components import Component, Setting, components
-from guards.judge.flags.labels import is_forbidden
+from guards.judge.flags.components import Component, Setting, find_components
+from guards.judge.flags.labels import is_forbidden_label
 from guards.judge.successor import Successor
-from guards.judge.talos.releases import label
-from guards.talos.versions import Minor, minor
+from guards.judge.talos.releases import format_minor
+from guards.talos.versions import MinorVersion, parse_minor_version
 
 _BOOLEANS = {
     **dict.fromkeys(("1", "t", "T", "true", "True", "TRUE"), True),
@@ -28,9 +28,9 @@ Fault = tuple[Setting, str]
 """A setting that stops a component, and how to describe it."""
 
 
-def removed_flag(successor: Successor) -> Iterator[Finding]:
+def removed_flag(successor: Successor) -> Iterator[RuleFinding]:
     """Report each setting with which a component of the new machine would not start."""
-    configured_components = components(successor)
+    configured_components = find_components(successor)
     for component in configured_components:
         for check in (_removed_flags, _removed_plugins, _refused_gates, _reserved_labels):
             for setting, description in check(component):
@@ -39,22 +39,22 @@ def removed_flag(successor: Successor) -> Iterator[Finding]:
     newest = max((component.version for component in configured_components), default=table.NEWEST)
     if newest > table.NEWEST:
         text = (
-            f"which flags and feature gates Kubernetes {label(newest)} has removed; this release knows them up to "
-            f"{label(table.NEWEST)}, so read the release notes of Kubernetes"
+            f"which flags and feature gates Kubernetes {format_minor(newest)} has removed; this release knows them up to "
+            f"{format_minor(table.NEWEST)}, so read the release notes of Kubernetes"
         )
-        yield Finding(Level.NOT_CHECKED, successor.pool, successor.version, text)
+        yield RuleFinding(Level.NOT_CHECKED, successor.pool, successor.version, text)
 
 
-def _make_finding(component: Component, setting: Setting, description: str) -> Finding:
+def _make_finding(component: Component, setting: Setting, description: str) -> RuleFinding:
     level = Level.ERROR
     text = (
-        f"{component.name} {label(component.version)} does not start with {description}; "
+        f"{component.name} {format_minor(component.version)} does not start with {description}; "
         f"remove it from {setting.field} in git"
     )
-    if not (component.certain and setting.of.certain):
+    if not (component.certain and setting.part.certain):
         level = Level.WARNING
         text = f"if a new machine gets this version and this setting, {text}"
-    return Finding(level, setting.of, setting.value, text, name=f"{component.name}/{setting.name}")
+    return RuleFinding(level, setting.part, setting.value, text, name=f"{component.name}/{setting.name}")
 
 
 def _removed_flags(component: Component) -> Iterator[Fault]:
@@ -76,7 +76,7 @@ def _reserved_labels(component: Component) -> Iterator[Fault]:
         return
     for flag, entry in _split_flag_values(component, "node-labels"):
         key = entry.partition("=")[0].strip()
-        if is_forbidden(key):
+        if is_forbidden_label(key):
             yield flag, f"the reserved label {key} in node-labels"
 
 
@@ -103,11 +103,11 @@ def _effective_gates(component: Component) -> dict[str, tuple[Setting, bool | No
     return gates
 
 
-def _emulated_version(component: Component) -> Minor | None:
+def _emulated_version(component: Component) -> MinorVersion | None:
     """Return the version whose locks apply; None if it is unknown. Emulation brings no removed flag or gate back."""
     oldest = component.version
     for _, entry in _split_flag_values(component, "emulated-version"):
-        version = minor(entry.rpartition("=")[2].strip())
+        version = parse_minor_version(entry.rpartition("=")[2].strip())
         if version is None:
             return None
         oldest = min(oldest, version)
@@ -124,6 +124,6 @@ def _split_flag_values(component: Component, *flag_names: str) -> Iterator[tuple
                 yield flag, entry.strip()
 
 
-def _is_in_effect(since: Minor | None, version: Minor) -> bool:
+def _is_in_effect(since: MinorVersion | None, version: MinorVersion) -> bool:
     """Return whether a change made in the version `since` applies to `version`. None stands for no change."""
     return since is not None and since <= version

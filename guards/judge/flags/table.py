@@ -6,9 +6,9 @@ deprecated or hidden is not listed. The programs of 1.26 to 1.28 were not tried,
 incomplete. To add a version, see "A new Kubernetes version" in CONTRIBUTING.md.
 """
 
-from guards.talos.versions import Minor
+from guards.talos.versions import MinorVersion
 
-NEWEST: Minor = (1, 36)
+NEWEST: MinorVersion = (1, 36)
 """The newest version that the table is known to cover completely. A newer one is also reported as not checked."""
 API_SERVER = "kube-apiserver"
 CONTROLLER_MANAGER = "kube-controller-manager"
@@ -16,7 +16,7 @@ SCHEDULER = "kube-scheduler"
 KUBELET = "kubelet"
 
 
-def _since(names_by_minor: dict[int, str]) -> dict[str, Minor]:
+def _since(names_by_minor: dict[int, str]) -> dict[str, MinorVersion]:
     """Return the version under which each name of a table is listed."""
     versions = {}
     for number, names in names_by_minor.items():

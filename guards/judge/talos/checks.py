@@ -8,22 +8,22 @@ import posixpath
 import re
 from collections.abc import Iterator
 
-from guards.judge.findings import Finding, Level
-from guards.judge.successor import Part, Successor
-from guards.judge.talos.merging import MAIN, UNNAMED
-from guards.judge.talos.patches import faults
-from guards.judge.talos.releases import TESTED, label
+from guards.judge.findings import Level, RuleFinding
+from guards.judge.successor import ConfigObject, Successor
+from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED
+from guards.judge.talos.patches import find_patch_faults
+from guards.judge.talos.releases import TESTED_TALOS, format_minor
 from guards.judge.talos.rendering import (
-    DATA,
-    HOSTNAME,
+    DATA_FIELD,
+    HOSTNAME_PATCH,
     PATCH_LISTS,
     Rendering,
-    declared,
+    declared_talos_version,
     is_generated,
 )
-from guards.judge.talos.reporting import patch_finding, report, soften_unless_metal, value_finding
+from guards.judge.talos.reporting import make_finding, patch_finding, soften_unless_metal, value_finding
 from guards.shared.located import Node
-from guards.talos.versions import minor
+from guards.talos.versions import parse_minor_version
 
 MACHINE_TYPES = {
     "init": "controlplane",
@@ -46,18 +46,18 @@ _RETIRED_INSTALLER = re.compile(r"ghcr\.io/siderolabs/installer:(v\d.*)")
 _FIX = "correct it in git"
 
 
-def unusable_spec(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
+def unusable_spec(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
     """Report the fields, apart from the patches' contents, that the bootstrap provider or Sidero would reject."""
-    for part in filter(None, (successor.talos, successor.server_class, rendering.server)):
+    for part in filter(None, (successor.talos_config, successor.server_class, rendering.server)):
         for key in PATCH_LISTS:
             node = part.spec.at(key)
             if node and not isinstance(node.value, list):
-                yield report(Level.ERROR, part, node, f"{key} is not a list; {_FIX}")
-    if successor.talos:
-        yield from _check_talos_config(successor.talos, live=successor.means.live)
+                yield make_finding(Level.ERROR, part, node, f"{key} is not a list; {_FIX}")
+    if successor.talos_config:
+        yield from _check_talos_config(successor.talos_config, live=successor.capabilities.live)
 
 
-def _check_talos_config(config: Part, *, live: bool) -> Iterator[Finding]:
+def _check_talos_config(config: ConfigObject, *, live: bool) -> Iterator[RuleFinding]:
     """Report an invalid `generateType` or `hostname.source`, and missing `data`."""
 
     def is_invalid(node: Node, allowed: tuple[str, ...]) -> bool:
@@ -68,39 +68,39 @@ def _check_talos_config(config: Part, *, live: bool) -> Iterator[Finding]:
     generate_type = config.spec.at("generateType")
     if generate_type and is_invalid(generate_type, (*MACHINE_TYPES, "none")):
         text = f"generateType is not controlplane, worker or none, {consequence}"
-        yield report(Level.ERROR, config, generate_type, text)
+        yield make_finding(Level.ERROR, config, generate_type, text)
 
     source = config.spec.at("hostname", "source")
     if source and is_invalid(source, _HOSTNAME_SOURCES):
         text = f"hostname.source is not MachineName or InfrastructureName, {consequence}"
-        yield report(Level.ERROR, config, source, text)
+        yield make_finding(Level.ERROR, config, source, text)
 
-    if not is_generated(config) and not config.spec.text(DATA):
+    if not is_generated(config) and not config.spec.text(DATA_FIELD):
         level = Level.ERROR if config.certain else Level.WARNING  # a ClusterClass may add the data
-        yield report(level, config, config.spec, f"generateType is none and data is empty, {consequence}")
+        yield make_finding(level, config, config.spec, f"generateType is none and data is empty, {consequence}")
 
 
-def malformed_patch(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
+def malformed_patch(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
     """Report each patch that is not YAML, has an unknown key in its first two levels, or deletes everything."""
-    version = label(declared(successor) or TESTED)
+    version = format_minor(declared_talos_version(successor) or TESTED_TALOS)
     for patch in rendering.patches:
-        if patch.name == DATA and patch.of.placeholder.match(patch.text):
+        if patch.name == DATA_FIELD and patch.part.placeholder.match(patch.text):
             continue
-        if patch.unreadable:
-            yield patch_finding(patch, Node(None, patch.unreadable.place), f"the patch {patch.unreadable}; {_FIX}")
+        if patch.parse_error:
+            yield patch_finding(patch, Node(None, patch.parse_error.place), f"the patch {patch.parse_error}; {_FIX}")
         for document in patch.documents:
-            for node, text in faults(document, version):
+            for node, text in find_patch_faults(document, version):
                 yield patch_finding(patch, node, f"{text}; {_FIX}")
 
 
-def json6902_on_several_documents(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
+def json6902_on_several_documents(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
     """Report each JSON6902 patch of a configuration with several documents, which Talos refuses.
 
     Talos treats an empty patch as JSON6902 too.
     """
     for step in rendering.steps:
         patch = step.patch
-        other_keys = [key for key in step.before if key != MAIN]
+        other_keys = [key for key in step.before if key != MAIN_DOCUMENT]
         if not patch.is_json6902 or not other_keys:
             continue
 
@@ -113,12 +113,12 @@ def json6902_on_several_documents(successor: Successor, rendering: Rendering) ->
             )
         else:
             text = f"the patch is empty, which Talos refuses beside {other_document}; remove it"
-        yield patch_finding(patch, patch.documents[0] if patch.documents else patch.at, text)
+        yield patch_finding(patch, patch.documents[0] if patch.documents else patch.node, text)
 
 
-def conflicting_documents(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
+def conflicting_documents(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
     """Report each setting that is both in the main document and in the newer document that replaces it."""
-    if not rendering.exact:
+    if not rendering.is_exact:
         return
 
     for path, kind in _SUPERSEDED_FIELDS.items():
@@ -129,17 +129,17 @@ def conflicting_documents(successor: Successor, rendering: Rendering) -> Iterato
         field = ".".join(path)
         if (kind, UNNAMED) in rendering.documents:
             yield from _report_conflict(successor, rendering, field, node, kind)
-        elif kind == "KubeletConfig" and (rendering.contract or TESTED) > TESTED:
+        elif kind == "KubeletConfig" and (rendering.contract or TESTED_TALOS) > TESTED_TALOS:
             text = f"a bootstrap provider built on Talos 1.14 generates a {kind}, which conflicts with {field}"
             yield value_finding(successor, rendering, node, f"{text}; then move the setting into it", Level.WARNING)
 
 
 def _report_conflict(
     successor: Successor, rendering: Rendering, field: str, node: Node, kind: str
-) -> Iterator[Finding]:
+) -> Iterator[RuleFinding]:
     """Report a field of the main document beside the document `kind`. The fix depends on what has set the field."""
     document = rendering.documents[kind, UNNAMED]
-    patch = rendering.author(node)
+    patch = rendering.find_source_patch(node)
     if patch is None:
         if rendering.contract and kind == "HostnameConfig":
             text = f"a {kind} conflicts with the generated {field}; set that to false, or raise talosVersion to v1.12"
@@ -147,12 +147,12 @@ def _report_conflict(
         return
 
     other_document = _describe_document(successor, rendering, kind, document)
-    if patch.name == HOSTNAME:
+    if patch.name == HOSTNAME_PATCH:
         text = (
             f"unless talosVersion is v1.12 or newer, the bootstrap provider sets {field}, which conflicts with "
             f"{other_document}; set talosVersion in git"
         )
-        yield patch_finding(patch, patch.at, text)
+        yield patch_finding(patch, patch.node, text)
     else:
         addition = ' with `auto: "off"`' if field.endswith(".hostname") else ""
         text = (
@@ -162,10 +162,10 @@ def _report_conflict(
         yield patch_finding(patch, node, text)
 
 
-def hostname_beside_auto(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
+def hostname_beside_auto(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
     """Report a HostnameConfig that has both a hostname and `auto: stable`."""
     document = rendering.documents.get(("HostnameConfig", UNNAMED))
-    if document is None or not rendering.exact:
+    if document is None or not rendering.is_exact:
         return
     node = document.at("hostname")
     if node and document.text("auto") == "stable":
@@ -176,7 +176,7 @@ def hostname_beside_auto(successor: Successor, rendering: Rendering) -> Iterator
         yield value_finding(successor, rendering, node, text)
 
 
-def kernel_arguments(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
+def kernel_arguments(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
     """Report `extraKernelArgs` that are combined with `grubUseUKICmdline: true`."""
     install = rendering.main.entries("machine", "install")
     node = install.get("extraKernelArgs")
@@ -185,7 +185,7 @@ def kernel_arguments(successor: Successor, rendering: Rendering) -> Iterator[Fin
 
     cmdline_setting = install.get("grubUseUKICmdline")
     uses_image_cmdline = cmdline_setting is not None and cmdline_setting.value is True
-    if uses_image_cmdline and rendering.exact:
+    if uses_image_cmdline and rendering.is_exact:
         text = (
             "Talos refuses machine.install.extraKernelArgs beside grubUseUKICmdline: true, which talosVersion v1.12 "
             "generates; build the arguments into the image, or set machine.install.grubUseUKICmdline: false"
@@ -193,17 +193,17 @@ def kernel_arguments(successor: Successor, rendering: Rendering) -> Iterator[Fin
         yield soften_unless_metal(successor, value_finding(successor, rendering, node, text))
 
 
-def unwritable_file(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
+def unwritable_file(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
     """Report each entry of `machine.files` that Talos cannot write. Talos fails only at boot, and then reboots."""
-    if not rendering.exact:
+    if not rendering.is_exact:
         return
 
     created_paths = set()
     for file in rendering.main.items("machine", "files"):
         verb = file.text("op")
         path = file.text("path")
-        author = rendering.author(file)
-        placeholder = (author.of if author else successor.pool).placeholder
+        author = rendering.find_source_patch(file)
+        placeholder = (author.part if author else successor.pool).placeholder
         if placeholder.search(verb) or placeholder.match(path.lstrip("/")):
             continue  # the operation or the top-level folder is not known yet
 
@@ -226,19 +226,19 @@ def _is_creatable_in_etc(path: str) -> bool:
     return folder == "/etc/kubernetes/manifests" or path == "/etc/cri/conf.d/20-customization.part"
 
 
-def retired_installer(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
+def retired_installer(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
     """Report the generic installer image in a version after Talos 1.13, for which it is not published."""
-    node = installer(rendering)
+    node = find_installer_node(rendering)
     if node is None:
         return
     match = _RETIRED_INSTALLER.fullmatch(node.text())
-    version = minor(match[1]) if match else None
+    version = parse_minor_version(match[1]) if match else None
     if version and version >= (1, 14):
         text = "ghcr.io/siderolabs/installer is not published from v1.14 on; use an installer of the Image Factory"
         yield soften_unless_metal(successor, value_finding(successor, rendering, node, text))
 
 
-def installer(rendering: Rendering) -> Node | None:
+def find_installer_node(rendering: Rendering) -> Node | None:
     """Return the configuration's installer image, or None if no patch sets one."""
     unattended = rendering.documents.get(("UnattendedInstallConfig", UNNAMED))
     return (unattended and unattended.at("installer", "image")) or rendering.main.at("machine", "install", "image")
@@ -249,10 +249,10 @@ def _describe_document(successor: Successor, rendering: Rendering, kind: str, do
     kind_name = kind if re.fullmatch(r"[A-Z][A-Za-z0-9]{0,39}Config", kind) else "document"
     precedes_all_patches = rendering.steps and (kind, UNNAMED) in rendering.steps[0].before
     if not (precedes_all_patches and rendering.contract):
-        patch = rendering.author(document)
-        return f"the {kind_name} from {patch.name} of {patch.of}" if patch else f"a {kind_name} from a patch"
+        patch = rendering.find_source_patch(document)
+        return f"the {kind_name} from {patch.name} of {patch.part}" if patch else f"a {kind_name} from a patch"
 
-    if declared(successor):
-        return f"the {kind_name} that talosVersion {label(rendering.contract)} generates"
+    if declared_talos_version(successor):
+        return f"the {kind_name} that talosVersion {format_minor(rendering.contract)} generates"
     provider = f"{'the' if successor.provider_talos else 'a'} bootstrap provider"
-    return f"the {kind_name} that {provider} built on Talos {label(rendering.contract)} generates by default"
+    return f"the {kind_name} that {provider} built on Talos {format_minor(rendering.contract)} generates by default"

@@ -6,28 +6,28 @@ the pool, the ServerClass or each Server. A missing disk is therefore an error o
 
 from collections.abc import Iterator
 
-from guards.judge.findings import Finding, Level
-from guards.judge.successor import Part, Successor
-from guards.judge.talos.merging import MAIN, UNNAMED, Documents
-from guards.judge.talos.releases import TESTED
+from guards.judge.findings import Level, RuleFinding
+from guards.judge.successor import ConfigObject, Successor
+from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED, Documents
+from guards.judge.talos.releases import TESTED_TALOS
 from guards.judge.talos.rendering import (
     Rendering,
-    on_servers,
-    rendered,
+    render_config,
+    render_per_server,
 )
-from guards.judge.talos.reporting import SIDERO_TEMPLATE, report
+from guards.judge.talos.reporting import SIDERO_TEMPLATE, make_finding
 
 _NO_DISK = "no patch sets machine.install.disk or diskSelector"
 
 
-def no_install_disk(successor: Successor) -> Iterator[Finding]:
+def no_install_disk(successor: Successor) -> Iterator[RuleFinding]:
     """Report a pool, or single Servers of it, for which no patch sets an install disk."""
-    config = successor.talos
+    config = successor.talos_config
     template = successor.infrastructure
-    pool_rendering = rendered(successor)
-    if config is None or not pool_rendering.exact:
+    pool_rendering = render_config(successor)
+    if config is None or not pool_rendering.is_exact:
         return
-    if (pool_rendering.contract or TESTED) > TESTED:  # a newer Talos may take its disk from another setting
+    if (pool_rendering.contract or TESTED_TALOS) > TESTED_TALOS:  # a newer Talos may take its disk from another setting
         return
 
     is_pinned = bool(template and template.spec.text("serverRef", "name"))
@@ -37,44 +37,44 @@ def no_install_disk(successor: Successor) -> Iterator[Finding]:
     elif not _has_disk(pool_rendering.documents) and _drops_the_disk(pool_rendering):
         # It is only a warning, because a machine that boots from a disk image installs nothing.
         text = f"a patch replaces machine.install or removes its disk, and then {_NO_DISK}"
-        yield Finding(Level.WARNING, config, config.spec, f"{text}; a server that boots from the network needs one")
+        yield RuleFinding(Level.WARNING, config, config.spec, f"{text}; a server that boots from the network needs one")
 
 
 def _check_sidero_servers(
-    successor: Successor, config: Part, pool_rendering: Rendering, *, is_pinned: bool
-) -> Iterator[Finding]:
+    successor: Successor, config: ConfigObject, pool_rendering: Rendering, *, is_pinned: bool
+) -> Iterator[RuleFinding]:
     """Check each of Sidero's Servers, whose own patches and ServerClass can set the disk too.
 
     `is_pinned` says that the machine template names one Server in `serverRef`, so that no ServerClass is needed.
     """
     known_server_count = 0
     servers_without_disk = []
-    for rendering in on_servers(successor):
+    for rendering in render_per_server(successor):
         if not rendering.server or not rendering.server.certain:
             continue
         known_server_count += 1
-        if rendering.exact and not _has_disk(rendering.documents):
+        if rendering.is_exact and not _has_disk(rendering.documents):
             servers_without_disk.append(rendering.server)
 
     has_all_patches = known_server_count > 0 and config.certain and (is_pinned or successor.server_class)
     if not has_all_patches:
         if not _has_disk(pool_rendering.documents):
             text = f"the install disk, because {_NO_DISK} and the ServerClass or its Servers are not at hand"
-            yield Finding(Level.NOT_CHECKED, config, config.spec, text, topic="the install disk")
+            yield RuleFinding(Level.NOT_CHECKED, config, config.spec, text, topic="the install disk")
         return
 
     fix = "Talos cannot be installed; set one in the pool's patches, its ServerClass or its Servers"
     if len(servers_without_disk) == known_server_count:  # one error for the pool replaces one for every Server
-        yield report(Level.ERROR, config, config.spec, f"{_NO_DISK}, so {fix}")
+        yield make_finding(Level.ERROR, config, config.spec, f"{_NO_DISK}, so {fix}")
         return
     for server in servers_without_disk:
-        yield report(Level.ERROR, server, server.spec, f"{_NO_DISK} for it, so {fix}")
+        yield make_finding(Level.ERROR, server, server.spec, f"{_NO_DISK} for it, so {fix}")
 
 
 def _has_disk(documents: Documents) -> bool:
     if ("UnattendedInstallConfig", UNNAMED) in documents:
         return True
-    install = documents[MAIN].at("machine", "install") if MAIN in documents else None
+    install = documents[MAIN_DOCUMENT].at("machine", "install") if MAIN_DOCUMENT in documents else None
     return bool(install and (install.text("disk") or install.at("diskSelector")))
 
 

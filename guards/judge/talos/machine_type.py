@@ -10,24 +10,24 @@ Sources: bootControlPlane of that provider, genConfigs of the bootstrap provider
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.judge.findings import Finding, Level
-from guards.judge.successor import Part, Successor
+from guards.judge.findings import Level, RuleFinding
+from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.checks import MACHINE_TYPES
 from guards.judge.talos.rendering import Rendering, is_generated
-from guards.judge.talos.reporting import report, value_finding
+from guards.judge.talos.reporting import make_finding, value_finding
 
 
-def wrong_machine_type(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
+def wrong_machine_type(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
     """Report a control plane whose next machine is not of type controlplane, or workers not of type worker."""
-    config = successor.talos
-    if config is None or config.only_founds:
+    config = successor.talos_config
+    if config is None or config.is_init_config:
         return
     for check in (_wrong_generate_type, _wrong_type_field):
         for finding in check(successor, rendering, config):
-            yield finding if finding.of.certain else replace(finding, level=Level.WARNING)
+            yield finding if finding.part.certain else replace(finding, level=Level.WARNING)
 
 
-def _wrong_generate_type(successor: Successor, rendering: Rendering, config: Part) -> Iterator[Finding]:
+def _wrong_generate_type(successor: Successor, rendering: Rendering, config: ConfigObject) -> Iterator[RuleFinding]:
     """Report a `generateType` that does not fit the pool."""
     node = config.spec.at("generateType")
     if node is None:
@@ -39,10 +39,10 @@ def _wrong_generate_type(successor: Successor, rendering: Rendering, config: Par
     if successor.is_control_plane and is_init_overridden:
         return
     if fault := _describe_mismatch(successor, node.text()):
-        yield report(Level.ERROR, config, node, f"generateType {fault}")
+        yield make_finding(Level.ERROR, config, node, f"generateType {fault}")
 
 
-def _wrong_type_field(successor: Successor, rendering: Rendering, config: Part) -> Iterator[Finding]:
+def _wrong_type_field(successor: Successor, rendering: Rendering, config: ConfigObject) -> Iterator[RuleFinding]:
     """Report a `machine.type`, from a patch or from `data`, that does not fit the pool."""
     node = rendering.main.at("machine", "type")
     if node and node.text():
@@ -51,12 +51,12 @@ def _wrong_type_field(successor: Successor, rendering: Rendering, config: Part) 
         return
 
     # The field can be missing only from a configuration that is given in `data`. Talos then starts a worker.
-    if is_generated(config) or not rendering.exact or not rendering.main.at("machine"):
+    if is_generated(config) or not rendering.is_exact or not rendering.main.at("machine"):
         return
-    if not successor.means.live and config.placeholder.search(config.spec.text("data")):
+    if not successor.capabilities.live and config.placeholder.search(config.spec.text("data")):
         return  # it may be filled in later
     if fault := _describe_mismatch(successor, machine_type=""):
-        yield report(Level.ERROR, config, config.spec, f"data: machine.type {fault}")
+        yield make_finding(Level.ERROR, config, config.spec, f"data: machine.type {fault}")
 
 
 def _describe_mismatch(successor: Successor, machine_type: str) -> str:

@@ -14,7 +14,7 @@ from guards.shared.located import Node
 
 Documents = Mapping[tuple[str, str], Node]
 """The documents of a configuration by kind and name."""
-MAIN = "", ""
+MAIN_DOCUMENT = "", ""
 """The key of the main document, which has neither."""
 UNNAMED = ""
 """The name in the key of a document that has only a kind, such as the HostnameConfig."""
@@ -22,14 +22,14 @@ UNNAMED = ""
 _Key = TypeVar("_Key")
 
 
-class NotFollowed(Exception):
+class UnpredictablePatch(Exception):
     """The result of a patch depends on generated values, or the patch is malformed."""
 
 
-def patched(documents: Documents, patch: Node) -> Documents:
+def apply_talos_patch(documents: Documents, patch: Node) -> Documents:
     """Return the documents after one document of a patch. Raises NotFollowed."""
     kind = patch.text("kind")
-    key = (kind, patch.text("name")) if kind else MAIN
+    key = (kind, patch.text("name")) if kind else MAIN_DOCUMENT
     document = documents.get(key)
     if isinstance(patch.value, list):
         for operation in patch.items():
@@ -37,7 +37,7 @@ def patched(documents: Documents, patch: Node) -> Documents:
     elif isinstance(patch.value, dict):
         document = _merge(document, patch)
     else:
-        raise NotFollowed
+        raise UnpredictablePatch
 
     result = dict(documents)
     _set_or_delete(result, key, document)
@@ -89,7 +89,7 @@ def _apply_operation(document: Node, operation: Node) -> Node:
         return document
     path = _split_pointer(operation.text("path"))
     if not path:
-        raise NotFollowed
+        raise UnpredictablePatch
 
     if verb in ("add", "replace"):
         value = operation.entries().get("value") or Node(None, operation.place)
@@ -98,7 +98,7 @@ def _apply_operation(document: Node, operation: Node) -> Node:
         return _with_value(document, path, None, operation)
     if verb in ("move", "copy"):
         return _move_or_copy(document, path, operation)
-    raise NotFollowed
+    raise UnpredictablePatch
 
 
 def _move_or_copy(document: Node, path: Sequence[str], operation: Node) -> Node:
@@ -109,7 +109,7 @@ def _move_or_copy(document: Node, path: Sequence[str], operation: Node) -> Node:
         # section, or a field whose value a rule examines.
         is_whole_section = len(path) <= 2
         if is_whole_section or any(key in ("image", "registries", "files") for key in path):
-            raise NotFollowed
+            raise UnpredictablePatch
         value = Node("generated", operation.place)
     elif operation.text("op") == "move":
         document = _with_value(document, source, None, operation)

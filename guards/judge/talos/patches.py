@@ -4,11 +4,11 @@ import difflib
 import re
 from collections.abc import Collection, Iterator
 
-from guards.judge.talos.releases import FIELDS, TESTED
+from guards.judge.talos.releases import SECTION_FIELDS, TESTED_TALOS
 from guards.shared.located import Node
-from guards.talos.versions import minor
+from guards.talos.versions import parse_minor_version
 
-VERBS = ("add", "replace", "remove", "move", "copy", "test")
+JSON6902_VERBS = ("add", "replace", "remove", "move", "copy", "test")
 """The operations of a JSON6902 patch."""
 SECTIONS = ("version", "debug", "persist", "machine", "cluster")
 """The top-level keys of the main document. All other documents have apiVersion and kind."""
@@ -20,15 +20,15 @@ Fault = tuple[Node, str]
 """A faulty value, and the description of what is wrong with it."""
 
 
-def faults(document: Node, talos_version: str) -> Iterator[Fault]:
+def find_patch_faults(document: Node, talos_version: str) -> Iterator[Fault]:
     """Yield the errors in a partial machine configuration, or in a list of JSON6902 operations."""
     if isinstance(document.value, list):
         for operation in document.items():
             yield from _operation_faults(operation)
     else:
-        version = minor(talos_version) or TESTED
-        # A newer Talos can have keys that FIELDS lacks.
-        yield from _strategic_faults(document, check_keys=version <= TESTED)
+        version = parse_minor_version(talos_version) or TESTED_TALOS
+        # A newer Talos can have keys that SECTION_FIELDS lacks.
+        yield from _strategic_faults(document, check_keys=version <= TESTED_TALOS)
 
 
 def _strategic_faults(document: Node, *, check_keys: bool) -> Iterator[Fault]:
@@ -46,7 +46,7 @@ def _strategic_faults(document: Node, *, check_keys: bool) -> Iterator[Fault]:
             if key not in SECTIONS:
                 sections = ", ".join(SECTIONS)
                 yield node, f"unknown key {_mask_key(key, node)}; expected {sections}, or apiVersion and kind"
-            elif key in FIELDS:
+            elif key in SECTION_FIELDS:
                 yield from _section_faults(key, node, check_keys=check_keys)
 
 
@@ -60,8 +60,8 @@ def _section_faults(name: str, section: Node, *, check_keys: bool) -> Iterator[F
     if not check_keys:
         return
     for key, node in section.entries().items():
-        if key not in FIELDS[name] and key != "$patch":
-            yield node, f"unknown key {name}.{_mask_key(key, node)}{_closest_key_hint(key, FIELDS[name])}"
+        if key not in SECTION_FIELDS[name] and key != "$patch":
+            yield node, f"unknown key {name}.{_mask_key(key, node)}{_closest_key_hint(key, SECTION_FIELDS[name])}"
 
 
 def _mask_key(key: str, node: Node) -> str:
@@ -78,8 +78,8 @@ def _operation_faults(entry: Node) -> Iterator[Fault]:
     """Yield the first fault of one JSON6902 operation, if it has any."""
     verb = entry.text("op")
     path = entry.text("path")
-    if verb not in VERBS or "path" not in entry.entries():
-        yield entry, f"an operation needs an op ({', '.join(VERBS)}) with a path"
+    if verb not in JSON6902_VERBS or "path" not in entry.entries():
+        yield entry, f"an operation needs an op ({', '.join(JSON6902_VERBS)}) with a path"
     elif path and not path.startswith("/"):
         yield entry, "the path of an operation must begin with /"
     elif verb in ("add", "replace") and "value" not in entry.entries():

@@ -11,9 +11,9 @@ from dataclasses import replace
 
 import yaml
 
-from guards.talos.talosctl import Base, Rejection, Talosctl
+from guards.talos.talosctl import BaseConfig, Rejection, Talosctl
 
-NO_CHANGE = "machine: {}"
+NO_OP_PATCH = "machine: {}"
 _DECODING_ERROR = re.compile(r"unknown keys found|not registered|cannot unmarshal|cannot construct")
 """Errors about an invalid key or type. Blanking cannot cause these, unlike errors about a missing value."""
 _PATH_ERROR = re.compile(r"rfc6902|failed to delete path|patch delete")
@@ -21,7 +21,7 @@ _DEFINING_KEYS = ("apiVersion", "kind", "op", "path", "from")
 """The keys without whose values the rest of a document, or of a JSON6902 operation, says nothing."""
 
 
-def blanked(text: str, placeholder: re.Pattern[str]) -> str:
+def blank_placeholders(text: str, placeholder: re.Pattern[str]) -> str:
     """Return the patch with null for each value that has a placeholder, so that talosctl still checks its key.
 
     It works on YAML's nodes, because loading and dumping would change values such as `off` and `0o644`.
@@ -35,9 +35,9 @@ def blanked(text: str, placeholder: re.Pattern[str]) -> str:
             if isinstance(document, yaml.SequenceNode):
                 document.value = [entry for entry in document.value if not _is_unknown_entry(entry, placeholder)]
             _blank_in_place(document, placeholder, set())
-        return str(yaml.serialize_all(known_documents)) if known_documents else NO_CHANGE
+        return str(yaml.serialize_all(known_documents)) if known_documents else NO_OP_PATCH
     except (yaml.YAMLError, RecursionError):  # a placeholder may stand for several lines
-        return NO_CHANGE
+        return NO_OP_PATCH
 
 
 def _is_unknown_entry(node: yaml.Node, placeholder: re.Pattern[str]) -> bool:
@@ -78,24 +78,24 @@ def _blank_in_place(node: yaml.Node, placeholder: re.Pattern[str], visited: set[
         node.value = entries
 
 
-def certain_rejection(
-    talosctl: Talosctl, base: Base, originals: Sequence[str], blanked_texts: Sequence[str]
+def find_certain_rejection(
+    talosctl: Talosctl, base: BaseConfig, originals: Sequence[str], blanked_texts: Sequence[str]
 ) -> Rejection | None:
     """Return talosctl's rejection, or None if it accepts the patches or the placeholders may be the only cause.
 
     `originals` has the base's data followed by the patches, and `blanked_texts` has the same without placeholders.
     Neither rejection alone is proof: `${VIP}` is an invalid address, and null in its place is a missing one.
     """
-    original_rejection = talosctl.rejection_of(base, originals[1:])
+    original_rejection = talosctl.find_rejection(base, originals[1:])
     if original_rejection is None or originals == blanked_texts:
         return original_rejection
 
-    rejection = talosctl.rejection_of(replace(base, data=blanked_texts[0]), blanked_texts[1:])
+    rejection = talosctl.find_rejection(replace(base, data=blanked_texts[0]), blanked_texts[1:])
     if rejection is None:
         return None
 
     if _DECODING_ERROR.search(rejection.message):
-        is_complete = originals[rejection.patch + 1] == blanked_texts[rejection.patch + 1]
+        is_complete = originals[rejection.patch_index + 1] == blanked_texts[rejection.patch_index + 1]
         # Blanking has renumbered the lines of an incomplete patch.
         return rejection if is_complete else replace(rejection, message=re.sub(r"line \d+:", "", rejection.message))
 
@@ -105,25 +105,25 @@ def certain_rejection(
 
     # A patch without placeholders may fail merely because it builds on something that blanking has removed.
     is_base_unknown = originals[0] != blanked_texts[0]
-    is_a_patch_unknown = NO_CHANGE in blanked_texts
+    is_a_patch_unknown = NO_OP_PATCH in blanked_texts
     if is_base_unknown or is_a_patch_unknown or _PATH_ERROR.search(rejection.message):
         return None
     return _rejection_of_a_complete_patch(talosctl, base, originals[1:], blanked_texts[1:])
 
 
 def _rejection_of_a_complete_patch(
-    talosctl: Talosctl, base: Base, originals: Sequence[str], blanked_texts: Sequence[str]
+    talosctl: Talosctl, base: BaseConfig, originals: Sequence[str], blanked_texts: Sequence[str]
 ) -> Rejection | None:
     """Return the errors that a patch without placeholders brings about, and that no later patch fixes."""
-    rejection = talosctl.rejection_of(base, blanked_texts)
+    rejection = talosctl.find_rejection(base, blanked_texts)
     final_errors = _error_lines(rejection)
-    while rejection and rejection.patch >= 0:
-        earlier = talosctl.rejection_of(base, blanked_texts[: rejection.patch])
+    while rejection and rejection.patch_index >= 0:
+        earlier = talosctl.find_rejection(base, blanked_texts[: rejection.patch_index])
         earlier_errors = _error_lines(earlier)
         new_errors = [
             error for error in _error_lines(rejection) if error in final_errors and error not in earlier_errors
         ]
-        if new_errors and originals[rejection.patch] == blanked_texts[rejection.patch]:
+        if new_errors and originals[rejection.patch_index] == blanked_texts[rejection.patch_index]:
             return replace(rejection, message="\n".join(new_errors))
         rejection = earlier
     return None

@@ -8,14 +8,14 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from guards.judge.findings import Finding, Level
+from guards.judge.findings import Level, RuleFinding
 from guards.judge.successor import Successor
-from guards.judge.talos.checks import installer
-from guards.judge.talos.releases import NEW_KEYS, NEW_KINDS, label
+from guards.judge.talos.checks import find_installer_node
+from guards.judge.talos.releases import NEW_KEYS, NEW_KINDS, format_minor
 from guards.judge.talos.rendering import Patch, Rendering, is_generated
 from guards.judge.talos.reporting import patch_finding, soften_unless_metal, value_finding
 from guards.shared.located import Node
-from guards.talos.versions import Minor, minor
+from guards.talos.versions import MinorVersion, parse_minor_version
 
 _OFFICIAL_INSTALLER = re.compile(r".*(?:siderolabs/installer|installer[\w-]*/[0-9a-f]{64}):(v1\.\d+)\.\d.*")
 _PROVIDER_VERSION = "the version of the Talos bootstrap provider"
@@ -25,51 +25,51 @@ class Feature(NamedTuple):
     """A document kind or a key in a patch that only newer versions of Talos know."""
 
     name: str
-    since: Minor
+    since: MinorVersion
     patch: Patch
-    at: Node
+    node: Node
 
 
-def too_new_for_the_provider(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
+def too_new_for_the_provider(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
     """Report each kind or key in the pool's patches that the bootstrap provider does not know yet.
 
     The provider parses a pool's patches with the Talos that it is built on, and only for a new Machine.
     """
-    config = successor.talos
+    config = successor.talos_config
     if config is None:
         return
 
     features: list[Feature] = []
     for patch in rendering.patches:
-        if patch.of is config and not patch.is_implied:  # Sidero's patches never reach the provider
-            features += new_features(patch)
+        if patch.part is config and not patch.is_implied:  # Sidero's patches never reach the provider
+            features += find_new_features(patch)
 
     if successor.provider_talos:
         yield from _report_unknown_features(features, successor.provider_talos)
     elif features:
         newest = max(features, key=lambda feature: feature.since)
-        text = f"{_PROVIDER_VERSION}; for {newest.name} it must be built on {label(newest.since)}"
-        yield Finding(Level.NOT_CHECKED, config, newest.at, text)
+        text = f"{_PROVIDER_VERSION}; for {newest.name} it must be built on {format_minor(newest.since)}"
+        yield RuleFinding(Level.NOT_CHECKED, config, newest.node, text)
     elif rendering.contract is None and is_generated(config) and not config.spec.text("talosVersion"):
         text = f"{_PROVIDER_VERSION}, which is the default of talosVersion"
-        yield Finding(Level.NOT_CHECKED, config, config.spec, text)
+        yield RuleFinding(Level.NOT_CHECKED, config, config.spec, text)
 
 
-def _report_unknown_features(features: list[Feature], provider: Minor) -> Iterator[Finding]:
+def _report_unknown_features(features: list[Feature], provider: MinorVersion) -> Iterator[RuleFinding]:
     for feature in features:
         if feature.since > provider:
             text = (
-                f"{feature.name} needs Talos {label(feature.since)}, but the bootstrap provider is built on "
-                f"{label(provider)}, so a new machine gets no configuration; upgrade the provider first, or remove it"
+                f"{feature.name} needs Talos {format_minor(feature.since)}, but the bootstrap provider is built on "
+                f"{format_minor(provider)}, so a new machine gets no configuration; upgrade the provider first, or remove it"
             )
-            yield patch_finding(feature.patch, feature.at, text)
+            yield patch_finding(feature.patch, feature.node, text)
 
 
-def too_new_for_the_installer(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
+def too_new_for_the_installer(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
     """Report each document that a patch adds, and that the Talos version of the installer does not know yet."""
     tag = _official_installer_tag(rendering)
-    version = minor(tag)
-    if version is None or not rendering.exact:
+    version = parse_minor_version(tag)
+    if version is None or not rendering.is_exact:
         return
 
     # Generated documents depend on `talosVersion`, which `talos_older_than_its_configuration` checks.
@@ -77,23 +77,25 @@ def too_new_for_the_installer(successor: Successor, rendering: Rendering) -> Ite
     for (kind, name), document in rendering.documents.items():
         since = NEW_KINDS.get(kind)
         if since and since > version and (kind, name) not in generated_documents:
-            text = f"{kind} needs Talos {label(since)}, but the installer is of {tag}; upgrade it, or remove that"
+            text = (
+                f"{kind} needs Talos {format_minor(since)}, but the installer is of {tag}; upgrade it, or remove that"
+            )
             yield soften_unless_metal(successor, value_finding(successor, rendering, document, text))
 
 
 def _official_installer_tag(rendering: Rendering) -> str:
     """Return the installer's tag up to the minor version. It is empty unless the image is one of Talos' own."""
-    image = installer(rendering)
+    image = find_installer_node(rendering)
     match = _OFFICIAL_INSTALLER.fullmatch(image.text()) if image else None
     return match[1] if match else ""
 
 
-def new_features(patch: Patch) -> Iterator[Feature]:
+def find_new_features(patch: Patch) -> Iterator[Feature]:
     """Yield the document kinds and keys in a patch that older versions of Talos do not know."""
     for document in patch.documents:
         kind = document.text("kind")
         if kind in NEW_KINDS:
-            yield Feature(name=kind, since=NEW_KINDS[kind], patch=patch, at=document)
+            yield Feature(name=kind, since=NEW_KINDS[kind], patch=patch, node=document)
         for path, since in NEW_KEYS.items():
             if node := document.at(*path):
-                yield Feature(name=".".join(path), since=since, patch=patch, at=node)
+                yield Feature(name=".".join(path), since=since, patch=patch, node=node)

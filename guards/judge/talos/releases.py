@@ -2,11 +2,11 @@
 
 import re
 
-from guards.talos.versions import Minor
+from guards.talos.versions import MinorVersion
 
-TESTED: Minor = (1, 13)
+TESTED_TALOS: MinorVersion = (1, 13)
 """The Talos version that the tested bootstrap provider is built on."""
-HOSTNAME_DOCUMENT: Minor = (1, 12)
+HOSTNAME_CONFIG_SINCE: MinorVersion = (1, 12)
 """The first talosVersion that generates a HostnameConfig and `grubUseUKICmdline: true`."""
 
 _MACHINE_FIELDS = (
@@ -20,7 +20,7 @@ _CLUSTER_FIELDS = (
     "externalCloudProvider extraManifests extraManifestHeaders inlineManifests adminKubeconfig "
     "allowSchedulingOnMasters allowSchedulingOnControlPlanes"
 )
-FIELDS = {"machine": frozenset(_MACHINE_FIELDS.split()), "cluster": frozenset(_CLUSTER_FIELDS.split())}
+SECTION_FIELDS = {"machine": frozenset(_MACHINE_FIELDS.split()), "cluster": frozenset(_CLUSTER_FIELDS.split())}
 """The fields that Talos allows in the `machine` and `cluster` sections of its main config document.
 
 Source: v1alpha1_types.go of Talos v1.13.9. A test compares this table with that file.
@@ -49,7 +49,7 @@ NEW_KINDS = {f"{name}Config": since for since, names in _KINDS_BY_VERSION.items(
 
 Source: the kinds registered in talos/pkg/machinery/config/types, up to v1.14.0-rc.1.
 """
-NEW_KEYS: dict[tuple[str, ...], Minor] = {
+NEW_KEYS: dict[tuple[str, ...], MinorVersion] = {
     ("machine", "install", "grubUseUKICmdline"): (1, 12),
     ("machine", "network", "kubespan", "filters", "excludeAdvertisedNetworks"): (1, 13),
     ("cluster", "network", "cni", "flannel", "kubeNetworkPoliciesEnabled"): (1, 13),
@@ -57,7 +57,7 @@ NEW_KEYS: dict[tuple[str, ...], Minor] = {
 """The first Talos version of each key of the main document that is newer than v1.9, up to v1.13."""
 
 PROVIDER_IMAGE = "cluster-api-talos-controller"
-_TALOS_BY_PROVIDER_RELEASE: dict[str, Minor] = {
+_TALOS_BY_PROVIDER_RELEASE: dict[str, MinorVersion] = {
     "0.6.5": (1, 7),
     "0.6.6": (1, 8),
     "0.6.7": (1, 9),
@@ -74,11 +74,11 @@ _TALOS_BY_PROVIDER_RELEASE: dict[str, Minor] = {
 _PROVIDER_IMAGE_PATTERN = re.compile(rf"(?:.*/)?{PROVIDER_IMAGE}:v([^@]+)(?:@.*)?")
 
 
-def built_on(image: str) -> Minor | None:
+def talos_of_provider_image(image: str) -> MinorVersion | None:
     """Return the Talos version that an image of the bootstrap provider is built on; None for any other image."""
     match = _PROVIDER_IMAGE_PATTERN.fullmatch(image)
     return _TALOS_BY_PROVIDER_RELEASE.get(match[1]) if match else None
 
 
-def label(version: Minor) -> str:
+def format_minor(version: MinorVersion) -> str:
     return f"v{version[0]}.{version[1]}"

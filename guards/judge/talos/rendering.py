@@ -14,17 +14,17 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any
 
-from guards.judge.successor import NOWHERE, NotYaml, Part, Successor
-from guards.judge.talos.merging import MAIN, UNNAMED, Documents, NotFollowed, patched
-from guards.judge.talos.releases import HOSTNAME_DOCUMENT, TESTED
-from guards.shared.located import Node, written
-from guards.talos.talosctl import Unavailable
-from guards.talos.versions import Minor, minor
+from guards.judge.successor import NO_LOCATION, ConfigObject, NotYaml, Successor
+from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED, Documents, UnpredictablePatch, apply_talos_patch
+from guards.judge.talos.releases import HOSTNAME_CONFIG_SINCE, TESTED_TALOS
+from guards.shared.located import Node, to_node
+from guards.talos.talosctl import TalosctlUnavailable
+from guards.talos.versions import MinorVersion, parse_minor_version
 
 # The names of the settings that are treated as patches.
-DATA = "data"
-HOSTNAME = "hostname.source"
-NETWORK = "the Cluster's clusterNetwork"
+DATA_FIELD = "data"
+HOSTNAME_PATCH = "hostname.source"
+NETWORK_PATCH = "the Cluster's clusterNetwork"
 PATCH_LISTS = ("configPatches", "strategicPatches")
 
 
@@ -32,29 +32,29 @@ PATCH_LISTS = ("configPatches", "strategicPatches")
 class Patch:
     """One patch of a configuration, with the object that contains it and its place in that object."""
 
-    of: Part
+    part: ConfigObject
     name: str
     """Such as `strategicPatches[1]`."""
-    at: Node
+    node: Node
     text: str
     """What talosctl is given. It can contain secrets."""
     documents: tuple[Node, ...] = ()
-    unreadable: NotYaml | None = None
+    parse_error: NotYaml | None = None
 
     @property
     def is_implied(self) -> bool:
         """Whether it stands for something that the provider sets itself."""
-        return self.name in (HOSTNAME, NETWORK)
+        return self.name in (HOSTNAME_PATCH, NETWORK_PATCH)
 
     @property
     def is_json6902(self) -> bool:
         """Whether Talos reads the patch as JSON6902 operations, which it also does with an empty patch."""
         is_list = not self.documents or isinstance(self.documents[0].value, list)
-        return is_list and self.name != DATA and self.unreadable is None
+        return is_list and self.name != DATA_FIELD and self.parse_error is None
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class Step:
+class PatchStep:
     """The documents of a configuration before and after one patch."""
 
     patch: Patch
@@ -66,31 +66,31 @@ class Step:
 class Rendering:
     """The known part of a machine's Talos configuration, with the history of its patches."""
 
-    contract: Minor | None
+    contract: MinorVersion | None
     """The Talos version that the configuration is generated for. None if it is not generated, or that is unknown."""
     documents: Documents
     """What the patches set, and the few generated values that rules depend on."""
-    steps: tuple[Step, ...] = ()
-    exact: bool = True
+    steps: tuple[PatchStep, ...] = ()
+    is_exact: bool = True
     """False if a patch could not be followed, so that `documents` may be wrong."""
-    server: Part | None = None
+    server: ConfigObject | None = None
 
     @property
     def main(self) -> Node:
-        return self.documents.get(MAIN) or Node({}, NOWHERE)
+        return self.documents.get(MAIN_DOCUMENT) or Node({}, NO_LOCATION)
 
     @property
     def patches(self) -> list[Patch]:
         return [step.patch for step in self.steps]
 
-    def author(self, node: Node) -> Patch | None:
+    def find_source_patch(self, node: Node) -> Patch | None:
         """Return the patch that gave the configuration this value; None for a generated value."""
         for step in self.steps:
             if _contains(step.after, node):
                 return None if _contains(step.before, node) else step.patch
         return None
 
-    def up_to(self, count: int) -> "Rendering":
+    def before_patch(self, count: int) -> "Rendering":
         """Return the rendering before the patch at index `count`."""
         return replace(self, documents=self.steps[count].before, steps=self.steps[:count])
 
@@ -98,33 +98,33 @@ class Rendering:
         """Return this rendering after further patches. A patch that cannot be applied makes the result inexact."""
         steps = list(self.steps)
         documents = self.documents
-        exact = self.exact
+        exact = self.is_exact
 
         for patch in patches:
             before = documents
-            if patch.unreadable is not None:
+            if patch.parse_error is not None:
                 exact = False
             try:
                 for document in patch.documents:
-                    documents = patched(documents, document)
-            except (NotFollowed, RecursionError):
+                    documents = apply_talos_patch(documents, document)
+            except (UnpredictablePatch, RecursionError):
                 exact = False
-            steps.append(Step(patch, before, documents))
-        return replace(self, documents=documents, steps=tuple(steps), exact=exact)
+            steps.append(PatchStep(patch, before, documents))
+        return replace(self, documents=documents, steps=tuple(steps), is_exact=exact)
 
 
-def rendered(successor: Successor) -> Rendering:
+def render_config(successor: Successor) -> Rendering:
     """Return the configuration, without the patches of any Server but `successor.server`."""
-    return successor.once(_render)
+    return successor.cached(_render)
 
 
-def on_servers(successor: Successor) -> list[Rendering]:
+def render_per_server(successor: Successor) -> list[Rendering]:
     """Return the configuration for each Server that is at hand."""
-    return successor.once(_render_on_servers)
+    return successor.cached(_render_on_servers)
 
 
 def _render(successor: Successor) -> Rendering:
-    config = successor.talos
+    config = successor.talos_config
     contract = _resolve_contract(successor, config) if config and is_generated(config) else None
     rendering = Rendering(contract, _generated_documents(contract))
     if config:
@@ -135,7 +135,7 @@ def _render(successor: Successor) -> Rendering:
 
 
 def _render_on_servers(successor: Successor) -> list[Rendering]:
-    base = rendered(successor)
+    base = render_config(successor)
     renderings = []
     for server in successor.servers or ():
         rendering = base.with_patches(_patches_of(successor, server))
@@ -143,23 +143,23 @@ def _render_on_servers(successor: Successor) -> list[Rendering]:
     return renderings
 
 
-def is_generated(config: Part) -> bool:
+def is_generated(config: ConfigObject) -> bool:
     """Return whether the provider generates the configuration, instead of taking it from the field `data`."""
     return config.spec.text("generateType") != "none"
 
 
-def declared(successor: Successor) -> Minor | None:
+def declared_talos_version(successor: Successor) -> MinorVersion | None:
     """Return the version in the pool's `talosVersion`, or None if it is unset or malformed."""
-    return minor(successor.talos.spec.text("talosVersion")) if successor.talos else None
+    return parse_minor_version(successor.talos_config.spec.text("talosVersion")) if successor.talos_config else None
 
 
-def _resolve_contract(successor: Successor, config: Part) -> Minor | None:
+def _resolve_contract(successor: Successor, config: ConfigObject) -> MinorVersion | None:
     """Return the Talos version that the provider generates the configuration for, or None if it is unknown.
 
     This is `talosVersion`, limited to the Talos that the provider is built on, which is also the default. If the
     provider's version is unknown, the default is talosctl's version, or without talosctl that of the tested provider.
     """
-    declared_version = declared(successor)
+    declared_version = declared_talos_version(successor)
     provider = successor.provider_talos
     if declared_version:
         return min(declared_version, provider or declared_version)
@@ -168,50 +168,53 @@ def _resolve_contract(successor: Successor, config: Part) -> Minor | None:
 
     if provider:
         return provider
-    if successor.means.talosctl is None:
-        return TESTED if successor.means.assumes_provider else None
+    if successor.capabilities.talosctl is None:
+        return TESTED_TALOS if successor.capabilities.assumes_provider else None
     try:
-        return minor(successor.means.talosctl().version)
-    except Unavailable:
+        return parse_minor_version(successor.capabilities.talosctl().version)
+    except TalosctlUnavailable:
         return None
 
 
-def _generated_documents(contract: Minor | None) -> Documents:
+def _generated_documents(contract: MinorVersion | None) -> Documents:
     """Return the few generated values that patches can conflict with, for this Talos version."""
     if contract is None:
         return {}
-    if contract < HOSTNAME_DOCUMENT:
-        return {MAIN: written({"machine": {"features": {"stableHostname": contract > (1, 1)}}}, NOWHERE)}
+    if contract < HOSTNAME_CONFIG_SINCE:
+        return {MAIN_DOCUMENT: to_node({"machine": {"features": {"stableHostname": contract > (1, 1)}}}, NO_LOCATION)}
 
     # A provider that is built on Talos 1.14 generates no machine.install for it.
-    main = {"machine": {"install": {"grubUseUKICmdline": True}}} if contract <= TESTED else {}
-    return {MAIN: written(main, NOWHERE), ("HostnameConfig", UNNAMED): written({"auto": "stable"}, NOWHERE)}
+    main = {"machine": {"install": {"grubUseUKICmdline": True}}} if contract <= TESTED_TALOS else {}
+    return {
+        MAIN_DOCUMENT: to_node(main, NO_LOCATION),
+        ("HostnameConfig", UNNAMED): to_node({"auto": "stable"}, NO_LOCATION),
+    }
 
 
-def _provider_patches(successor: Successor, config: Part, contract: Minor | None) -> Iterator[Patch]:
+def _provider_patches(successor: Successor, config: ConfigObject, contract: MinorVersion | None) -> Iterator[Patch]:
     """Yield the pool's patches and what the provider sets itself, in the order in which it applies them."""
     if is_generated(config):
         if subnets := _subnets(successor):
-            yield _implied_patch(config, NETWORK, config.spec, {"cluster": {"network": subnets}})
-    elif data := config.spec.at(DATA):
-        yield _parse_patch(successor, config, DATA, data)
+            yield _implied_patch(config, NETWORK_PATCH, config.spec, {"cluster": {"network": subnets}})
+    elif data := config.spec.at(DATA_FIELD):
+        yield _parse_patch(successor, config, DATA_FIELD, data)
 
     source = config.spec.at("hostname", "source")
     if contract is None or source is None or not source.text():
         yield from _patches_of(successor, config)
-    elif declared(successor) and contract >= HOSTNAME_DOCUMENT:
+    elif declared_talos_version(successor) and contract >= HOSTNAME_CONFIG_SINCE:
         # The provider decides this by the text of talosVersion, not by what it generates.
         yield from _patches_of(successor, config)
         document = {"apiVersion": "v1alpha1", "kind": "HostnameConfig", "auto": "off", "hostname": "machine"}
-        yield _implied_patch(config, HOSTNAME, source, document)
+        yield _implied_patch(config, HOSTNAME_PATCH, source, document)
     else:
-        yield _implied_patch(config, HOSTNAME, source, {"machine": {"network": {"hostname": "machine"}}})
+        yield _implied_patch(config, HOSTNAME_PATCH, source, {"machine": {"network": {"hostname": "machine"}}})
         yield from _patches_of(successor, config)
 
 
-def _implied_patch(config: Part, name: str, node: Node, content: dict[str, Any]) -> Patch:
+def _implied_patch(config: ConfigObject, name: str, node: Node, content: dict[str, Any]) -> Patch:
     """Return a patch that stands for something that the provider sets itself."""
-    return Patch(config, name, at=node, text=json.dumps(content), documents=(written(content, node.place),))
+    return Patch(config, name, node=node, text=json.dumps(content), documents=(to_node(content, node.place),))
 
 
 def _subnets(successor: Successor) -> dict[str, list[str]]:
@@ -224,24 +227,26 @@ def _subnets(successor: Successor) -> dict[str, list[str]]:
     return subnets
 
 
-def _patches_of(successor: Successor, part: Part) -> Iterator[Patch]:
+def _patches_of(successor: Successor, part: ConfigObject) -> Iterator[Patch]:
     """Yield an object's JSON6902 patches and then its strategic patches."""
     for index, entry in enumerate(part.spec.items("configPatches")):
         # The API server drops a null value, and the controllers send null for an absent one.
         operation = Node({"value": Node(None, entry.place), **entry.entries()}, entry.place)
-        text = json.dumps([operation.plain()], ensure_ascii=False)
-        yield Patch(part, f"configPatches[{index}]", at=entry, text=text, documents=(Node([operation], entry.place),))
+        text = json.dumps([operation.to_python()], ensure_ascii=False)
+        yield Patch(part, f"configPatches[{index}]", node=entry, text=text, documents=(Node([operation], entry.place),))
     for index, entry in enumerate(part.spec.items("strategicPatches")):
         yield _parse_patch(successor, part, f"strategicPatches[{index}]", entry)
 
 
-def _parse_patch(successor: Successor, part: Part, name: str, entry: Node) -> Patch:
+def _parse_patch(successor: Successor, part: ConfigObject, name: str, entry: Node) -> Patch:
     try:
         if not isinstance(entry.value, str):
             raise NotYaml("must be a string; start it with `|`", entry.place)
-        return Patch(part, name, at=entry, text=entry.value, documents=tuple(successor.means.documents(entry)))
+        return Patch(
+            part, name, node=entry, text=entry.value, documents=tuple(successor.capabilities.parse_documents(entry))
+        )
     except NotYaml as error:
-        return Patch(part, name, at=entry, text=entry.text(), unreadable=error)
+        return Patch(part, name, node=entry, text=entry.text(), parse_error=error)
 
 
 def _contains(documents: Documents, target: Node) -> bool:

@@ -2,19 +2,19 @@
 
 A machine's Talos configuration is patched by its pool, and under Sidero Metal also by the ServerClass and the Server.
 The result is a `Rendering`. Nobody knows in advance which Server the next machine will get, so one pool can have
-several renderings. A `Check` examines a single one, and `for_each_server` applies it to all of them.
+several renderings. A `RenderingCheck` examines a single one, and `for_each_server` applies it to all of them.
 """
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import wraps
 
-from guards.judge.findings import Finding, Level
-from guards.judge.successor import Part, Successor
-from guards.judge.talos.rendering import Patch, Rendering, on_servers, rendered
+from guards.judge.findings import Level, RuleFinding
+from guards.judge.successor import ConfigObject, Successor
+from guards.judge.talos.rendering import Patch, Rendering, render_config, render_per_server
 from guards.shared.located import Node
 
-Check = Callable[[Successor, Rendering], Iterable[Finding]]
+RenderingCheck = Callable[[Successor, Rendering], Iterable[RuleFinding]]
 
 SIDERO_TEMPLATE = "MetalMachineTemplate"
 _METAL_TEMPLATES = (SIDERO_TEMPLATE, "DevMachineTemplate")
@@ -30,42 +30,42 @@ def is_metal(successor: Successor) -> bool:
     return successor.infrastructure_kind in _METAL_TEMPLATES
 
 
-def report(level: Level, part: Part, node: Node, text: str) -> Finding:
+def make_finding(level: Level, part: ConfigObject, node: Node, text: str) -> RuleFinding:
     """Return a finding about the value `node` in the object `part`.
 
     Correcting a ServerClass or a Server triggers no run, so an error in either also says how to start one.
     """
     if level is Level.ERROR and part.kind in ("ServerClass", "Server"):
         text += ", and if a run has failed, start another with `capi-rollout submit`"
-    return Finding(level, part, node, text)
+    return RuleFinding(level, part, node, text)
 
 
-def patch_finding(patch: Patch, node: Node, text: str, level: Level = Level.ERROR) -> Finding:
+def patch_finding(patch: Patch, node: Node, text: str, level: Level = Level.ERROR) -> RuleFinding:
     """Return a finding about the value `node` in a patch. Its text begins with the patch's name."""
-    return report(level, patch.of, node, f"{patch.name}: {text}")
+    return make_finding(level, patch.part, node, f"{patch.name}: {text}")
 
 
 def value_finding(
     successor: Successor, rendering: Rendering, node: Node, text: str, level: Level = Level.ERROR
-) -> Finding:
+) -> RuleFinding:
     """Return a finding about the value `node` of the rendering, attributed to the patch that set it.
 
     A value that no patch has set is attributed to the pool's bootstrap configuration.
     """
-    if patch := rendering.author(node):
+    if patch := rendering.find_source_patch(node):
         return patch_finding(patch, node, text, level)
-    config = successor.talos or successor.pool
-    return report(level, config, config.spec, text)
+    config = successor.talos_config or successor.pool
+    return make_finding(level, config, config.spec, text)
 
 
-def soften_unless_metal(successor: Successor, finding: Finding) -> Finding:
+def soften_unless_metal(successor: Successor, finding: RuleFinding) -> RuleFinding:
     """Turn an error that occurs only in metal mode into a warning, unless the pool is known to use that mode."""
     if is_metal(successor) or finding.level is not Level.ERROR:
         return finding
     return replace(finding, level=Level.WARNING, text=f"if the machines run Talos for bare metal, {finding.text}")
 
 
-def for_each_server(check: Check) -> Callable[[Successor], Iterator[Finding]]:
+def for_each_server(check: RenderingCheck) -> Callable[[Successor], Iterator[RuleFinding]]:
     """Return a rule that applies the check to the configuration on each Server that the pool may get.
 
     A fault that appears only with a Server's patches is reported for that Server. A Server's patches can also repair a
@@ -73,21 +73,23 @@ def for_each_server(check: Check) -> Callable[[Successor], Iterator[Finding]]:
     """
 
     @wraps(check)
-    def rule(successor: Successor) -> Iterator[Finding]:
-        pool_rendering = rendered(successor)
+    def rule(successor: Successor) -> Iterator[RuleFinding]:
+        pool_rendering = render_config(successor)
         pool_findings = {finding.identity: finding for finding in check(successor, pool_rendering)}
         has_known_server = any(server.certain for server in successor.servers or ())
         findings = {} if has_known_server else dict(pool_findings)
 
-        for rendering in on_servers(successor):
+        for rendering in render_per_server(successor):
             server = rendering.server
             assert server
             has_patches = len(rendering.steps) > len(pool_rendering.steps)
             server_findings = check(successor, rendering) if has_patches else pool_findings.values()
             for finding in server_findings:
-                if finding.of is not server and finding.identity not in pool_findings:  # the Server's patches cause it
-                    text = f"with its patches, {finding.of}: {finding.text}"
-                    finding = report(finding.level, server, server.spec, text)
+                if (
+                    finding.part is not server and finding.identity not in pool_findings
+                ):  # the Server's patches cause it
+                    text = f"with its patches, {finding.part}: {finding.text}"
+                    finding = make_finding(finding.level, server, server.spec, text)
                 findings.setdefault(finding.identity, finding)
         return iter(findings.values())
 

@@ -6,16 +6,16 @@ patches in which those checks find no error.
 
 from collections.abc import Iterator
 
-from guards.judge.findings import Finding, Level, Rule
+from guards.judge.findings import Level, Rule, RuleFinding
 from guards.judge.successor import Successor
 from guards.judge.talos import checks, readers
 from guards.judge.talos.install_disk import no_install_disk
 from guards.judge.talos.machine_type import wrong_machine_type
 from guards.judge.talos.rendering import Rendering
-from guards.judge.talos.reporting import SIDERO_TEMPLATE, Check, for_each_server
-from guards.judge.talos.validation import validated
+from guards.judge.talos.reporting import SIDERO_TEMPLATE, RenderingCheck, for_each_server
+from guards.judge.talos.validation import validate_with_talosctl
 
-_BUILT_IN_CHECKS: tuple[Check, ...] = (
+_BUILT_IN_CHECKS: tuple[RenderingCheck, ...] = (
     checks.unusable_spec,
     checks.malformed_patch,
     wrong_machine_type,
@@ -30,33 +30,33 @@ _BUILT_IN_CHECKS: tuple[Check, ...] = (
 )
 
 
-def rejected_by_talosctl(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
+def rejected_by_talosctl(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
     """Report what talosctl rejects, except in the patches of an object in which a built-in check finds an error."""
     findings = list(_built_in_errors(successor, rendering))
     if not findings:
-        findings = list(validated(successor, rendering))
+        findings = list(validate_with_talosctl(successor, rendering))
         yield from findings
-    if any(finding.of is successor.talos for finding in findings):
+    if any(finding.part is successor.talos_config for finding in findings):
         return  # no patch precedes those of the pool
 
     # The user may have waived the fault of a Server or ServerClass. Validate the patches that precede that object's
     # separately, so that the waived fault does not hide another one in them.
     for index, patch in enumerate(rendering.patches):
-        if any(finding.of is patch.of for finding in findings):
-            yield from rejected_by_talosctl(successor, rendering.up_to(index))
+        if any(finding.part is patch.part for finding in findings):
+            yield from rejected_by_talosctl(successor, rendering.before_patch(index))
             return
 
 
-def _built_in_errors(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
+def _built_in_errors(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
     for check in _BUILT_IN_CHECKS:
         for finding in check(successor, rendering):
             if finding.level is Level.ERROR:
                 yield finding
 
 
-def unseen_sidero_patches(successor: Successor) -> Iterator[Finding]:
+def unseen_sidero_patches(successor: Successor) -> Iterator[RuleFinding]:
     """Report as not checked the patches of Sidero's ServerClass and Servers, if those objects were not read."""
-    config = successor.talos
+    config = successor.talos_config
     template = successor.infrastructure
     if config is None or successor.infrastructure_kind != SIDERO_TEMPLATE:
         return
@@ -71,9 +71,9 @@ def unseen_sidero_patches(successor: Successor) -> Iterator[Finding]:
         missing.append("Servers")
     if missing:
         text = f"the Talos patches of Sidero's {' and '.join(missing)}; a run reads them if preconditions.hosts is on"
-        yield Finding(Level.NOT_CHECKED, config, config.spec, text, topic="Sidero's patches")
+        yield RuleFinding(Level.NOT_CHECKED, config, config.spec, text, topic="Sidero's patches")
 
 
 _PER_SERVER = [for_each_server(check) for check in (*_BUILT_IN_CHECKS, rejected_by_talosctl)]
 _PER_POOL = [no_install_disk, unseen_sidero_patches]
-RULES = tuple(Rule(find, precondition="talos-config", in_verify="talos-patch") for find in (*_PER_SERVER, *_PER_POOL))
+RULES = tuple(Rule(find, precondition="talos-config", verify_id="talos-patch") for find in (*_PER_SERVER, *_PER_POOL))

@@ -11,24 +11,32 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 
-from guards.judge.findings import Finding, Level
-from guards.judge.successor import Part, Successor
+from guards.judge.findings import Level, RuleFinding
+from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.checks import MACHINE_TYPES
-from guards.judge.talos.placeholders import blanked, certain_rejection
-from guards.judge.talos.readers import new_features
-from guards.judge.talos.releases import TESTED, label
-from guards.judge.talos.rendering import DATA, NETWORK, Patch, Rendering, declared, is_generated, on_servers
-from guards.judge.talos.reporting import is_metal, report
-from guards.talos.causes import FAILED_TEST, WITHHELD, WRONG_TYPE, cause
-from guards.talos.talosctl import SWITCH, Base, Talosctl, Unavailable
-from guards.talos.versions import Minor, minor
+from guards.judge.talos.placeholders import blank_placeholders, find_certain_rejection
+from guards.judge.talos.readers import find_new_features
+from guards.judge.talos.releases import TESTED_TALOS, format_minor
+from guards.judge.talos.rendering import (
+    DATA_FIELD,
+    NETWORK_PATCH,
+    Patch,
+    Rendering,
+    declared_talos_version,
+    is_generated,
+    render_per_server,
+)
+from guards.judge.talos.reporting import is_metal, make_finding
+from guards.talos.causes import FAILED_TEST, GENERIC_CAUSE, WRONG_TYPE, describe_rejection
+from guards.talos.talosctl import TALOSCTL_ENV_VAR, BaseConfig, Talosctl, TalosctlUnavailable
+from guards.talos.versions import MinorVersion, parse_minor_version
 
 MOST_SERVERS = 20
 """For how many different sets of Server patches talosctl runs. Each takes two processes, and a run is waiting."""
 _INSTALLER_TAG = re.compile(r"installer[\w/.-]{0,200}:(v\d+\.\d+)")
 _VERSION = re.compile(r"v\d+\.\d+\.\d+[-.\w]*")
 _SUBNET_PATH = re.compile(r"/cluster/network/(pod|service)Subnets/")
-_TALOSCTL_SETTING = f"preconditions.talosctl.tag in runs, otherwise {SWITCH}"
+_TALOSCTL_SETTING = f"preconditions.talosctl.tag in runs, otherwise {TALOSCTL_ENV_VAR}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,33 +52,33 @@ class _Verdict:
     """Whether a newer talosctl might accept what this one has rejected."""
 
 
-def validated(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
+def validate_with_talosctl(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
     """Yield what talosctl says about the configuration, or why it was not asked."""
-    config = successor.talos
+    config = successor.talos_config
     if config is None:
         return
     if rendering.contract is None and is_generated(config) and config.spec.text("talosVersion"):
         return  # that version is unusable, so what the provider would generate is unknown
     if reason := _reason_to_skip(successor, config, rendering):
         if any(not patch.is_implied for patch in rendering.patches):
-            yield Finding(Level.NOT_CHECKED, config, config.spec, reason)
+            yield RuleFinding(Level.NOT_CHECKED, config, config.spec, reason)
         return
 
     patches = _patches_to_apply(rendering)
     base = _build_base(successor, config, rendering)
-    inputs = [Patch(config, DATA, at=config.spec.at(DATA) or config.spec, text=base.data), *patches]
+    inputs = [Patch(config, DATA_FIELD, node=config.spec.at(DATA_FIELD) or config.spec, text=base.data), *patches]
     originals = [patch.text for patch in inputs]
     blanked_texts = originals
-    if successor.means.unfinished:
-        blanked_texts = [blanked(patch.text, patch.of.placeholder) for patch in inputs]
+    if successor.capabilities.may_have_placeholders:
+        blanked_texts = [blank_placeholders(patch.text, patch.part.placeholder) for patch in inputs]
     if blanked_texts != originals:
         text = "the values in Talos patches that are placeholders or encrypted"
-        yield Finding(Level.NOT_CHECKED, config, config.spec, text)
+        yield RuleFinding(Level.NOT_CHECKED, config, config.spec, text)
 
     try:
         verdict = _cached_verdict(successor, base, originals, blanked_texts)
-    except Unavailable as error:
-        yield Finding(Level.UNKNOWN, config, config.spec, str(error))
+    except TalosctlUnavailable as error:
+        yield RuleFinding(Level.UNKNOWN, config, config.spec, str(error))
         return
     if verdict.cause:
         rejected_patch = inputs[verdict.patch_index + 1]  # the base comes first, and has the index -1 in a verdict
@@ -80,131 +88,133 @@ def validated(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
 
 
 def _patches_to_apply(rendering: Rendering) -> list[Patch]:
-    patches = [patch for patch in rendering.patches if patch.name != DATA]  # that is the base
+    patches = [patch for patch in rendering.patches if patch.name != DATA_FIELD]  # that is the base
     if any(patch.is_json6902 for patch in patches):
         return patches
     # Only a JSON6902 patch can refer to the cluster's network. Without it, clusters can share a cached result.
-    return [patch for patch in patches if patch.name != NETWORK]
+    return [patch for patch in patches if patch.name != NETWORK_PATCH]
 
 
-def _build_base(successor: Successor, config: Part, rendering: Rendering) -> Base:
+def _build_base(successor: Successor, config: ConfigObject, rendering: Rendering) -> BaseConfig:
     version = successor.version.text()
-    return Base(
+    return BaseConfig(
         MACHINE_TYPES.get(config.spec.text("generateType"), "worker"),
-        label(rendering.contract or TESTED),
+        format_minor(rendering.contract or TESTED_TALOS),
         version if _VERSION.fullmatch(version) else "",
-        data="" if is_generated(config) else config.spec.text(DATA),
-        installs=is_metal(successor),
+        data="" if is_generated(config) else config.spec.text(DATA_FIELD),
+        bare_metal=is_metal(successor),
     )
 
 
 def _note_older_provider(
-    successor: Successor, config: Part, patches: Sequence[Patch], verdict: _Verdict
-) -> Iterator[Finding]:
+    successor: Successor, config: ConfigObject, patches: Sequence[Patch], verdict: _Verdict
+) -> Iterator[RuleFinding]:
     """Yield a note if talosctl may have accepted keys that the bootstrap provider does not know yet."""
     provider = successor.provider_talos
     if not provider:
         return
-    talosctl = minor(verdict.talosctl_version)
+    talosctl = parse_minor_version(verdict.talosctl_version)
     if not talosctl or talosctl <= provider:
         return
 
     for patch in patches:
-        if patch.of is config and any(document.text("kind") for document in patch.documents):
-            text = f"keys of Talos documents that are newer than the bootstrap provider; use talosctl {label(provider)}"
-            yield Finding(Level.NOT_CHECKED, config, config.spec, f"{text} ({_TALOSCTL_SETTING})")
+        if patch.part is config and any(document.text("kind") for document in patch.documents):
+            text = f"keys of Talos documents that are newer than the bootstrap provider; use talosctl {format_minor(provider)}"
+            yield RuleFinding(Level.NOT_CHECKED, config, config.spec, f"{text} ({_TALOSCTL_SETTING})")
             return
 
 
-def _reason_to_skip(successor: Successor, config: Part, rendering: Rendering) -> str:
+def _reason_to_skip(successor: Successor, config: ConfigObject, rendering: Rendering) -> str:
     """Return what goes unchecked if talosctl must not run for this rendering, or "" if it should run."""
-    if successor.means.talosctl is None:
+    if successor.capabilities.talosctl is None:
         return "the nested keys and the values of Talos patches, which need talosctl"
     if not config.certain or config is successor.pool:
         return "talosctl's verdict on a Talos template that a ClusterClass may patch, or that no pool uses"
     server_patches = _server_patches(rendering)
-    if server_patches and server_patches not in successor.once(_first_patch_sets):
+    if server_patches and server_patches not in successor.cached(_first_patch_sets):
         return f"talosctl's verdict on more than {MOST_SERVERS} different sets of Server patches"
     return ""
 
 
 def _server_patches(rendering: Rendering) -> tuple[str, ...]:
-    return tuple(patch.text for patch in rendering.patches if patch.of is rendering.server)
+    return tuple(patch.text for patch in rendering.patches if patch.part is rendering.server)
 
 
 def _first_patch_sets(successor: Successor) -> list[tuple[str, ...]]:
     """Return the distinct sets of Server patches that talosctl validates, up to the limit."""
-    distinct = dict.fromkeys(_server_patches(rendering) for rendering in on_servers(successor))
+    distinct = dict.fromkeys(_server_patches(rendering) for rendering in render_per_server(successor))
     return [patches for patches in distinct if patches][:MOST_SERVERS]
 
 
 def _cached_verdict(
-    successor: Successor, base: Base, originals: Sequence[str], blanked_texts: Sequence[str]
+    successor: Successor, base: BaseConfig, originals: Sequence[str], blanked_texts: Sequence[str]
 ) -> _Verdict:
     content = json.dumps([repr(base), originals, blanked_texts])
-    cache = successor.means.kept
+    cache = successor.capabilities.cache
     key = ("talosctl", sha256(content.encode()).digest())
     if key not in cache:
-        assert successor.means.talosctl
-        cache[key] = _ask_talosctl(successor.means.talosctl(), base, originals, blanked_texts)
+        assert successor.capabilities.talosctl
+        cache[key] = _ask_talosctl(successor.capabilities.talosctl(), base, originals, blanked_texts)
     verdict: _Verdict = cache[key]
     return verdict
 
 
-def _ask_talosctl(talosctl: Talosctl, base: Base, originals: Sequence[str], blanked_texts: Sequence[str]) -> _Verdict:
-    rejection = certain_rejection(talosctl, base, originals, blanked_texts)
+def _ask_talosctl(
+    talosctl: Talosctl, base: BaseConfig, originals: Sequence[str], blanked_texts: Sequence[str]
+) -> _Verdict:
+    rejection = find_certain_rejection(talosctl, base, originals, blanked_texts)
     if rejection is None:
         return _Verdict(talosctl.version)
-    safe_cause = cause(rejection.message, talosctl.knows, originals)
+    safe_cause = describe_rejection(rejection.message, talosctl.knows_all_keys, originals)
     return _Verdict(
         talosctl_version=talosctl.version,
-        patch_index=rejection.patch,
+        patch_index=rejection.patch_index,
         cause=safe_cause,
-        may_be_newer=rejection.may_be_newer,
+        may_be_newer=rejection.may_need_newer_talos,
     )
 
 
-def _rejection_finding(successor: Successor, rendering: Rendering, patch: Patch, verdict: _Verdict) -> Finding:
+def _rejection_finding(successor: Successor, rendering: Rendering, patch: Patch, verdict: _Verdict) -> RuleFinding:
     """Turn talosctl's rejection of a patch into a finding. It is an error only if a real machine would fail too."""
     rejection = f"talosctl {verdict.talosctl_version} rejects {patch.name}: {verdict.cause}"
-    talosctl_version = minor(verdict.talosctl_version) or (0, 0)
+    talosctl_version = parse_minor_version(verdict.talosctl_version) or (0, 0)
 
     needs_unknown_network = successor.network is None and _SUBNET_PATH.search(patch.text)
     if verdict.cause == FAILED_TEST or needs_unknown_network:
         text = f"{rejection}, but it may pass with the values that the provider generates"
-        return Finding(Level.NOT_CHECKED, patch.of, patch.at, text)
+        return RuleFinding(Level.NOT_CHECKED, patch.part, patch.node, text)
 
     if verdict.may_be_newer and _newest_talos_version(successor, rendering, patch) > talosctl_version:
         fix = f"correct it in git, or use their talosctl ({_TALOSCTL_SETTING})"
         text = f"{rejection}, but the machines run a newer Talos; {fix}"
-        return Finding(Level.UNKNOWN, patch.of, patch.at, text)
+        return RuleFinding(Level.UNKNOWN, patch.part, patch.node, text)
 
     text = f"{rejection}; a new machine would not start, so correct it in git"
     if verdict.may_be_newer:
         text += f", or use a newer talosctl if that knows it ({_TALOSCTL_SETTING})"
-    elif verdict.cause.startswith(WITHHELD) or WRONG_TYPE in verdict.cause:
+    elif verdict.cause.startswith(GENERIC_CAUSE) or WRONG_TYPE in verdict.cause:
         kind = "controlplane" if successor.is_control_plane else "worker"
-        contract = label(rendering.contract or talosctl_version)
+        contract = format_minor(rendering.contract or talosctl_version)
         text += (
             f". Its whole message can quote secrets; to see it, save the patch as patch.yaml and run `talosctl gen "
             f"config test https://test:6443 --talos-version {contract} -t {kind} -o test.yaml "
             "--config-patch @patch.yaml && talosctl validate -m metal -c test.yaml`"
         )
-    return report(Level.ERROR, patch.of, patch.at, text)
+    return make_finding(Level.ERROR, patch.part, patch.node, text)
 
 
-def _newest_talos_version(successor: Successor, rendering: Rendering, patch: Patch) -> Minor:
+def _newest_talos_version(successor: Successor, rendering: Rendering, patch: Patch) -> MinorVersion:
     """Return the newest Talos version whose keys the patch may use, or (0, 0) if nothing indicates one."""
     # talosVersion often stays at the version that the cluster was created with, while the installer is upgraded.
     versions = []
     for applied_patch in rendering.patches:
-        versions += [minor(tag) for tag in _INSTALLER_TAG.findall(applied_patch.text)]
+        versions += [parse_minor_version(tag) for tag in _INSTALLER_TAG.findall(applied_patch.text)]
     if not versions:
-        versions = [feature.since for feature in new_features(patch)]
-    versions.append(declared(successor))
+        versions = [feature.since for feature in find_new_features(patch)]
+    versions.append(declared_talos_version(successor))
     newest = max((version for version in versions if version), default=(0, 0))
 
-    is_parsed_by_provider = patch.of is successor.talos and patch.documents and not patch.is_json6902
+    is_parsed_by_provider = patch.part is successor.talos_config and patch.documents and not patch.is_json6902
     if is_parsed_by_provider and successor.provider_talos:
         return min(newest, successor.provider_talos)
     return newest

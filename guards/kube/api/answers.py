@@ -5,7 +5,7 @@ An `action` describes the request at the start of an error message, as in `get m
 
 from typing import Any
 
-from guards.kube.api.strict import parse
+from guards.kube.api.strict import parse_strict_json
 from guards.kube.api.transport import Response
 from guards.kube.errors import (
     Conflict,
@@ -20,7 +20,7 @@ from guards.kube.errors import (
 from guards.kube.ports import Object
 from guards.shared.text import printable
 
-TRANSIENT = frozenset({429, 500, 502, 503, 504})
+TRANSIENT_STATUSES = frozenset({429, 500, 502, 503, 504})
 """The HTTP statuses after which a read is retried."""
 
 _ERRORS_BY_STATUS: dict[int, type[KubeError]] = {
@@ -32,37 +32,37 @@ _ERRORS_BY_STATUS: dict[int, type[KubeError]] = {
     422: Invalid,
 }
 
-TEXT_LIMIT = 600
+MAX_MESSAGE_CHARS = 600
 """The maximum number of characters of the API server's message that an error keeps."""
 
 
-def success(response: Response, action: str) -> Response:
+def require_success(response: Response, action: str) -> Response:
     """Return the response if its status is 2xx, otherwise raise the matching error."""
     if not 200 <= response.status < 300:
-        raise failure(response, action)
+        raise error_from_status(response, action)
     return response
 
 
-def document(response: Response, action: str, api_version: str, kind: str) -> Object:
+def parse_document(response: Response, action: str, api_version: str, kind: str) -> Object:
     """Return a 2xx response's body as an object of this kind. Raise Unreachable if it is anything else."""
     return _require_kind(_parse_json_object(response, action, kind), action, api_version, kind)
 
 
-def deleted(response: Response, action: str, api_version: str, kind: str, uid: str) -> None:
+def verify_deletion(response: Response, action: str, api_version: str, kind: str, uid: str) -> None:
     """Verify the response to a delete: a success Status, or the object with this UID if finalizers still hold it."""
     body = _parse_json_object(response, action, kind)
     if (body.get("apiVersion"), body.get("kind"), body.get("status")) == ("v1", "Status", "Success"):
         return
 
     item = _require_kind(body, action, api_version, kind)
-    actual_uid = metadata(item, action, namespace="").get("uid")
+    actual_uid = require_metadata(item, action, namespace="").get("uid")
     if actual_uid != uid:
         raise Unreachable(f"{action}: the answer is a {kind} of UID {_excerpt(str(actual_uid))}, expected {uid}")
 
 
 def _parse_json_object(response: Response, action: str, kind: str) -> Object:
     try:
-        body = parse(response.body)
+        body = parse_strict_json(response.body)
     except ValueError as error:
         raise Unreachable(f"{action}: the answer is not the JSON of a {kind}: {_excerpt(str(error))}") from error
     if not isinstance(body, dict):
@@ -78,24 +78,24 @@ def _require_kind(body: Object, action: str, api_version: str, kind: str) -> Obj
     return body
 
 
-def group_versions(response: Response, action: str) -> tuple[str, ...]:
+def parse_group_versions(response: Response, action: str) -> tuple[str, ...]:
     """Return the versions that an APIGroup lists."""
-    entries = document(response, action, "v1", "APIGroup").get("versions")
+    entries = parse_document(response, action, "v1", "APIGroup").get("versions")
     if isinstance(entries, list) and all(isinstance(entry, dict) and entry.get("version") for entry in entries):
         return tuple(str(entry["version"]) for entry in entries)
     raise Unreachable(f"{action}: versions is {entries!r:.80}, expected a list")
 
 
-def resource(response: Response, action: str, kind: str) -> str:
+def find_resource_name(response: Response, action: str, kind: str) -> str:
     """Return a kind's resource name from an APIResourceList. Empty if the kind is not listed."""
-    resources = document(response, action, "v1", "APIResourceList").get("resources")
+    resources = parse_document(response, action, "v1", "APIResourceList").get("resources")
     if not isinstance(resources, list) or not all(isinstance(entry, dict) for entry in resources):
         raise Unreachable(f"{action}: resources is {_excerpt(repr(resources))}, expected a list of objects")
     names = (str(entry.get("name")) for entry in resources if entry.get("kind") == kind)
     return next((name for name in names if "/" not in name), "")  # skips subresources such as `machines/status`
 
 
-def failure(response: Response, action: str) -> KubeError:
+def error_from_status(response: Response, action: str) -> KubeError:
     """Return the error for a non-2xx status, including the API server's message."""
     error_class = _ERRORS_BY_STATUS.get(response.status, Unreachable)
     message = _error_message(response.body) or "no message"
@@ -104,23 +104,23 @@ def failure(response: Response, action: str) -> KubeError:
     return error_class(f"{action}: HTTP {response.status}: {message}")
 
 
-def refusal(response: Response, action: str, unknown_outcome: str) -> KubeError:
+def error_from_write(response: Response, action: str, unknown_outcome: str) -> KubeError:
     """Return the error for a write that got a non-2xx status.
 
     The message begins with `action`, or with `unknown_outcome` if the write may have been applied despite the error.
     """
-    error = failure(response, action)
+    error = error_from_status(response, action)
     if response.status == 429:
         return Unreachable(f"{error}; not applied: repeat the safety checks")
-    if response.status == 404 and missing_name(response) is None:
+    if response.status == 404 and missing_object_name(response) is None:
         return NotServed(f"{error}; is the controller of this kind installed?")
-    return failure(response, unknown_outcome) if isinstance(error, Unreachable) else error
+    return error_from_status(response, unknown_outcome) if isinstance(error, Unreachable) else error
 
 
-def missing_name(response: Response) -> str | None:
+def missing_object_name(response: Response) -> str | None:
     """Return the name of the object that a 404 reports as missing, or None if the path itself is not served."""
     try:
-        status = parse(response.body)
+        status = parse_strict_json(response.body)
     except ValueError:
         return None
     details = status.get("details") if isinstance(status, dict) else None
@@ -128,7 +128,7 @@ def missing_name(response: Response) -> str | None:
     return name if isinstance(name, str) and name else None
 
 
-def metadata(item: Any, action: str, namespace: str) -> dict[str, Any]:
+def require_metadata(item: Any, action: str, namespace: str) -> dict[str, Any]:
     """Return an object's metadata. Raise Unreachable if it has none or belongs to another namespace."""
     fields = item.get("metadata") if isinstance(item, dict) else None
     if not isinstance(fields, dict) or not isinstance(fields.get("name"), str):
@@ -143,7 +143,7 @@ def metadata(item: Any, action: str, namespace: str) -> dict[str, Any]:
 def _error_message(body: bytes) -> str:
     """Return the message in an error response: that of a Status object, or else the start of the body."""
     try:
-        status = parse(body)
+        status = parse_strict_json(body)
     except ValueError:
         return _excerpt(body[:2000].decode(errors="replace"))
     if isinstance(status, dict):
@@ -152,4 +152,4 @@ def _error_message(body: bytes) -> str:
 
 
 def _excerpt(text: str) -> str:
-    return printable(text.strip(), TEXT_LIMIT)
+    return printable(text.strip(), MAX_MESSAGE_CHARS)

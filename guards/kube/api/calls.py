@@ -15,7 +15,7 @@ from typing import TypeVar
 from guards.kube.api import answers
 from guards.kube.api.clock import ServerClock
 from guards.kube.api.endpoint import Connection
-from guards.kube.api.retry import Budget, pause, retry_after
+from guards.kube.api.retry import Deadline, backoff_seconds, parse_retry_after
 from guards.kube.api.transport import ConnectionFailed, Limits, Response, TooLarge, Transport
 from guards.kube.errors import KubeError, Unreachable
 from guards.kube.ports import Object
@@ -24,7 +24,7 @@ T = TypeVar("T")
 Body = Object | list[Object]
 """The body of a write. In a PATCH, a mapping is a merge patch and a list is a JSON patch."""
 
-SHORTEST_SECRET = 8
+MIN_SECRET_BYTES = 8
 """The minimum length in bytes of a credential that is redacted.
 
 Real credentials are longer, and redacting a shorter string would also hide ordinary text.
@@ -33,7 +33,7 @@ Real credentials are longer, and redacting a shorter string would also hide ordi
 _USER_AGENT = "capi-rollout"
 
 
-class Calls:
+class RequestSender:
     """Sends requests to one API server.
 
     Each calling thread has its own connection. Once `stop` is set, nothing is sent.
@@ -57,9 +57,9 @@ class Calls:
         self._back_off_until = float("-inf")
         """The time (`clock.monotonic`) until which the server has asked clients to back off with Retry-After."""
 
-    def budget(self) -> Budget:
+    def new_deadline(self) -> Deadline:
         """Start the time limit of one call. A paginated list shares one limit among all its requests."""
-        return Budget(self._limits.total, self.clock.monotonic)
+        return Deadline(self._limits.total, self.clock.monotonic)
 
     def read(
         self,
@@ -67,7 +67,7 @@ class Calls:
         action: str,
         *,
         body: Object | None = None,
-        deadline: Budget | None = None,
+        deadline: Deadline | None = None,
         allowed_statuses: frozenset[int] = frozenset(),
     ) -> Response:
         """Send an idempotent request, and retry transient failures until the time or the attempts run out.
@@ -76,12 +76,12 @@ class Calls:
         error raises an exception, but the status codes listed in `allowed_statuses` are returned to the caller.
         """
         method = "GET" if body is None else "POST"
-        deadline = deadline or self.budget()
+        deadline = deadline or self.new_deadline()
         renewed = False
 
         for attempt in range(self._limits.tries + 1):  # one more, in case the last attempt renews the credentials
             requested_delay: float | None = None
-            self._back_off(action, deadline.left())
+            self._back_off(action, deadline.seconds_left())
             try:
                 response = self._read_once(method, path, body, deadline)
             except ConnectionFailed as failure:  # the only exception after which the read is retried
@@ -95,14 +95,16 @@ class Calls:
                     renewed = True
                     self.connection.renew()
                     continue
-                if response.status not in answers.TRANSIENT:
-                    return response if response.status in allowed_statuses else answers.success(response, action)
-                requested_delay = retry_after(response.headers)
-                error = answers.failure(response, action)
+                if response.status not in answers.TRANSIENT_STATUSES:
+                    return (
+                        response if response.status in allowed_statuses else answers.require_success(response, action)
+                    )
+                requested_delay = parse_retry_after(response.headers)
+                error = answers.error_from_status(response, action)
 
-            delay = pause(attempt) if requested_delay is None else requested_delay
+            delay = backoff_seconds(attempt) if requested_delay is None else requested_delay
             is_last_attempt = attempt >= self._limits.tries - 1
-            if is_last_attempt or delay >= deadline.left():
+            if is_last_attempt or delay >= deadline.seconds_left():
                 break
             self._sleep(delay)
         raise error
@@ -115,7 +117,7 @@ class Calls:
         """
         unknown_outcome = f"{action}: whether it was done is unknown"
         try:
-            response = self._exchange(method, path, body, self.budget())
+            response = self._exchange(method, path, body, self.new_deadline())
         except Unreachable as error:
             raise Unreachable(f"{unknown_outcome}: {self.connection.server}: {error}") from error
 
@@ -123,7 +125,7 @@ class Calls:
             return parse_response(response, unknown_outcome)
         if response.status == 401:
             self.connection.renew()  # for the next call; this one is not repeated
-        raise answers.refusal(response, action, unknown_outcome)
+        raise answers.error_from_write(response, action, unknown_outcome)
 
     @contextmanager
     def stream(self, path: str, *, seconds: float) -> "Iterator[tuple[Response, Iterator[bytes]]]":
@@ -160,11 +162,11 @@ class Calls:
         self._sleep(seconds_left)
 
     def _record_retry_after(self, response: Response) -> None:
-        requested_delay = retry_after(response.headers) if response.status in answers.TRANSIENT else None
+        requested_delay = parse_retry_after(response.headers) if response.status in answers.TRANSIENT_STATUSES else None
         if requested_delay is not None:
             self._back_off_until = max(self._back_off_until, self.clock.monotonic() + requested_delay)
 
-    def _read_once(self, method: str, path: str, body: Object | None, deadline: Budget) -> Response:
+    def _read_once(self, method: str, path: str, body: Object | None, deadline: Deadline) -> Response:
         """Send one read request, and update the estimate of the API server's time from the response's `Date` header."""
         sent_at = self.clock.monotonic()
         response = self._exchange(method, path, body, deadline)
@@ -172,7 +174,7 @@ class Calls:
             self.clock.observe(response.headers.get("Date"), sent_at)
         return response
 
-    def _exchange(self, method: str, path: str, body: Body | None, deadline: Budget) -> Response:
+    def _exchange(self, method: str, path: str, body: Body | None, deadline: Deadline) -> Response:
         """Send one request with the current credentials, and return the response with those credentials redacted."""
         transport = self._transport()
         headers = self._headers()  # before the checks below, because a credential plugin can be slow
@@ -182,7 +184,7 @@ class Calls:
 
         if self.stop.is_set():
             raise Unreachable("this client is closed")
-        seconds_left = deadline.left()
+        seconds_left = deadline.seconds_left()
         if seconds_left <= 0:
             raise ConnectionFailed(f"no answer within {self._limits.total:.0f}s")
         response = transport.send(method, self._url(path), headers, body, seconds=seconds_left)
@@ -190,7 +192,7 @@ class Calls:
 
         # Some proxies repeat the whole request in their error page.
         secret = headers.get("Authorization", "").split(" ")[-1].encode()
-        if len(secret) < SHORTEST_SECRET:
+        if len(secret) < MIN_SECRET_BYTES:
             return response
         return replace(response, body=response.body.replace(secret, b"(credential)"))
 

@@ -15,17 +15,17 @@ from urllib.parse import quote, urlencode
 
 from guards.kube.access import ROLLOUT_PERMIT, Kind
 from guards.kube.api import answers
-from guards.kube.api.calls import Body, Calls
-from guards.kube.api.clock import ServerClock, steady
+from guards.kube.api.calls import Body, RequestSender
+from guards.kube.api.clock import ServerClock, monotonic_seconds
 from guards.kube.api.discovery import Discovery
 from guards.kube.api.endpoint import Connection
-from guards.kube.api.lists import Expired, Pager, Versions, read_pages
-from guards.kube.api.reviews import Reviews
+from guards.kube.api.lists import ContinueTokenExpired, Pager, VersionTracker, read_pages
+from guards.kube.api.reviews import AccessReviewer
 from guards.kube.api.transport import Limits, Response
-from guards.kube.api.watch import Alarm, Collection, Watcher, start
+from guards.kube.api.watch import ChangedKinds, Watcher, WatchTarget, start_watchers
 from guards.kube.errors import NotServed, Unreachable
 from guards.kube.ports import Object
-from guards.kube.rate_limit import READS, WATCHES, Pace
+from guards.kube.rate_limit import READ_RATE, WATCH_RATE, RateLimiter
 from guards.shared.values import Boot
 
 T = TypeVar("T")
@@ -46,7 +46,7 @@ class Client:
         connection: Connection,
         limits: Limits | None = None,
         sleep: Callable[[float], object] | None = None,
-        monotonic: Callable[[], float] = steady,
+        monotonic: Callable[[], float] = monotonic_seconds,
         stop: threading.Event | None = None,
     ) -> None:
         self.connection = connection
@@ -54,13 +54,13 @@ class Client:
         self._clock = ServerClock(monotonic)
         self._sleep = sleep or self._stop.wait
         self._limits = limits or Limits()
-        self._calls = Calls(connection, self._limits, self._sleep, self._clock, self._stop)
+        self._calls = RequestSender(connection, self._limits, self._sleep, self._clock, self._stop)
 
-        self.reads = Pace(*READS, monotonic)
-        self._watch_limiter = Pace(*WATCHES, monotonic)
+        self.read_limiter = RateLimiter(*READ_RATE, monotonic)
+        self._watch_limiter = RateLimiter(*WATCH_RATE, monotonic)
 
-        self._changed_kinds = Alarm(self._sleep)
-        self._versions = Versions(monotonic)
+        self._changed_kinds = ChangedKinds(self._sleep)
+        self._versions = VersionTracker(monotonic)
         self._discovery = Discovery(self._calls)
         self._watched: set[tuple[Kind, str, str]] = set()
 
@@ -73,22 +73,22 @@ class Client:
         return self._discovery.find_kind(group, name)
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
-        self.reads.count()
+        self.read_limiter.record_request()
         return self._at_the_served_version(kind, lambda version: self._get(kind, version, namespace, name))
 
     def _get(self, kind: Kind, version: str, namespace: str, name: str) -> Object:
         action = f"get {kind.resource} {_qualified_name(namespace, name)}"
         response = self._calls.read(_path(kind, version, namespace, name), action, allowed_statuses=frozenset({404}))
-        if response.status == 404 and answers.missing_name(response) != name:
+        if response.status == 404 and answers.missing_object_name(response) != name:
             self._raise_not_served(kind, action)
 
         parse = _object_parser(kind, version, namespace, name)
-        item = parse(answers.success(response, action), action)
-        self._versions.saw(item["metadata"].get("uid"), item["metadata"].get("resourceVersion"), action)
+        item = parse(answers.require_success(response, action), action)
+        self._versions.record_object(item["metadata"].get("uid"), item["metadata"].get("resourceVersion"), action)
         return item
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
-        self.reads.count()
+        self.read_limiter.record_request()
         return self._at_the_served_version(
             kind, lambda version: self._list_pages(kind, version, namespace, labels, read)
         )
@@ -110,7 +110,7 @@ class Client:
     ) -> "builtins.list[T]":
         """Request all pages of a list at one API version, and return its objects as parsed by `read`."""
         action = f"list {kind.resource} in {namespace or 'all namespaces'}"
-        deadline = self._calls.budget()
+        deadline = self._calls.new_deadline()
         pager = Pager(self._limits)
 
         def request(token: str, limit: int) -> Response:
@@ -122,14 +122,16 @@ class Client:
         def fetch(token: str) -> Object:
             response = pager.fetch(partial(request, token))
             if response.status == 410 and token:
-                raise Expired
+                raise ContinueTokenExpired
             if response.status == 404:
                 self._raise_not_served(kind, action)
             api_version = _api_version(kind, version)
-            return answers.document(answers.success(response, action), action, api_version, f"{kind.name}List")
+            return answers.parse_document(
+                answers.require_success(response, action), action, api_version, f"{kind.name}List"
+            )
 
         def accept(resource_version: int) -> None:
-            self._versions.accept(_collection_key(kind, namespace), resource_version, action)
+            self._versions.record_list(_collection_key(kind, namespace), resource_version, action)
 
         return read_pages(fetch, accept, read, action, namespace)
 
@@ -141,26 +143,26 @@ class Client:
         self._discovery.invalidate(kind.group)
         raise NotServed(f"{action}: this kind is not served (HTTP 404): is its controller installed?")
 
-    def raw(self, path: str) -> bytes:
+    def get_raw(self, path: str) -> bytes:
         """Return the body of a GET of any path, such as a Service's proxy. The caller escapes the path."""
         return self._calls.read(path, f"get {path}").body
 
     def went_back(self) -> str:
-        return self._versions.went_back
+        return self._versions.first_regression
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
-        return Reviews(self._calls).allowed(verb, group, resource, namespace, name)
+        return AccessReviewer(self._calls).allowed(verb, group, resource, namespace, name)
 
-    def reviews_of(self, account: str) -> Reviews:
+    def reviewer_for(self, account: str) -> AccessReviewer:
         """Return a client for access reviews of a ServiceAccount, given as `namespace:name`."""
-        return Reviews(self._calls, account)
+        return AccessReviewer(self._calls, account)
 
     def watch(self, kinds: Iterable[Kind], namespace: str, labels: str) -> None:
         # The rate limit is meant for reads that watch events trigger, so the reads so far do not count.
-        self.reads.forgive()
+        self.read_limiter.reset()
         new_kinds = [kind for kind in kinds if (kind, namespace, labels) not in self._watched]
         self._watched.update((kind, namespace, labels) for kind in new_kinds)
-        start(self._watcher(kind, namespace, labels) for kind in new_kinds)
+        start_watchers(self._watcher(kind, namespace, labels) for kind in new_kinds)
 
     # -- writes
 
@@ -232,7 +234,7 @@ class Client:
         }
 
         def verify(response: Response, unknown_outcome: str) -> None:
-            answers.deleted(response, unknown_outcome, _api_version(kind, version), kind.name, uid)
+            answers.verify_deletion(response, unknown_outcome, _api_version(kind, version), kind.name, uid)
 
         self._calls.write("DELETE", _path(kind, version, namespace, name), options, action, verify)
 
@@ -252,7 +254,7 @@ class Client:
 
         If the rate limit for reads requires a pause, that pause comes first, and an event does not end it early.
         """
-        pause = min(self.reads.owed(), seconds)
+        pause = min(self.read_limiter.seconds_until_allowed(), seconds)
         if pause > 0:
             self._sleep(pause)
         return self._changed_kinds.wait(seconds - pause)
@@ -278,8 +280,8 @@ class Client:
 
         collection = _collection_key(kind, namespace)
         return Watcher(
-            Collection(kind, open_watch, lambda: self._versions.newest(collection)),
-            throttle=lambda: self._sleep(max(self.reads.count(), self._watch_limiter.count())),
+            WatchTarget(kind, open_watch, lambda: self._versions.newest_version(collection)),
+            throttle=lambda: self._sleep(max(self.read_limiter.record_request(), self._watch_limiter.record_request())),
             mark=self._changed_kinds.mark,
             monotonic=self._clock.monotonic,
             stop=self._stop,
@@ -321,8 +323,8 @@ def _object_parser(kind: Kind, version: str, namespace: str, name: str) -> Calla
     """
 
     def read(response: Response, action: str) -> Object:
-        item = answers.document(response, action, _api_version(kind, version), kind.name)
-        actual_name = answers.metadata(item, action, namespace)["name"]
+        item = answers.parse_document(response, action, _api_version(kind, version), kind.name)
+        actual_name = answers.require_metadata(item, action, namespace)["name"]
         if name and actual_name != name:
             raise Unreachable(f"{action}: the answer is {actual_name}")
         return item

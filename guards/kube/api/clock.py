@@ -14,10 +14,10 @@ from pathlib import Path
 from guards.shared.values import Boot
 
 _BOOTTIME_CLOCK = getattr(time, "CLOCK_BOOTTIME", None)
-BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
+BOOT_ID_PATH = Path("/proc/sys/kernel/random/boot_id")
 
 
-def steady() -> float:
+def monotonic_seconds() -> float:
     """Return monotonic seconds. On Linux they include the time during which the host is suspended."""
     return time.monotonic() if _BOOTTIME_CLOCK is None else time.clock_gettime(_BOOTTIME_CLOCK)
 
@@ -29,7 +29,9 @@ class ServerClock:
     drift or be set, and servers with different clocks may share one address.
     """
 
-    def __init__(self, monotonic: Callable[[], float] = steady, wall: Callable[[], float] = time.time) -> None:
+    def __init__(
+        self, monotonic: Callable[[], float] = monotonic_seconds, wall: Callable[[], float] = time.time
+    ) -> None:
         self.monotonic = monotonic
         self._origin = datetime.fromtimestamp(wall(), UTC) - timedelta(seconds=monotonic())
         """The UTC time at which the monotonic clock read zero."""
@@ -48,10 +50,10 @@ class ServerClock:
 
     def boot(self) -> Boot | None:
         """Return the host's current boot. None unless the monotonic clock is Linux's, which counts from the boot."""
-        if _BOOTTIME_CLOCK is None or self.monotonic is not steady:
+        if _BOOTTIME_CLOCK is None or self.monotonic is not monotonic_seconds:
             return None
         try:
-            boot_id = BOOT_ID.read_text(encoding="ascii", errors="replace").strip()
+            boot_id = BOOT_ID_PATH.read_text(encoding="ascii", errors="replace").strip()
         except OSError:
             return None
         with self._lock:
@@ -64,7 +66,7 @@ class ServerClock:
         then and now, so it gives a range of possible offsets. The estimate changes only if it is outside that range. A
         missing or invalid header is ignored.
         """
-        server_time = http_date(date)
+        server_time = parse_http_date(date)
         if server_time is None:
             return
         with self._lock:
@@ -81,7 +83,7 @@ class ServerClock:
         return self._origin + timedelta(seconds=monotonic)
 
 
-def http_date(text: str | None) -> datetime | None:
+def parse_http_date(text: str | None) -> datetime | None:
     """Parse an HTTP date as UTC. Return None if it is invalid or implausible."""
     if not text:
         return None

@@ -10,19 +10,19 @@ import os
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from guards.kube.api.clock import steady
+from guards.kube.api.clock import monotonic_seconds
 from guards.kube.api.endpoint import Connection
-from guards.kube.api.service_account import in_cluster
+from guards.kube.api.service_account import connect_in_cluster
 
-SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
+SERVICE_ACCOUNT_FOLDER = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
 def connect(
     kubeconfig: str | None = None,
     context: str | None = None,
     environ: Mapping[str, str] = os.environ,
-    service_account: Path = SERVICE_ACCOUNT,
-    monotonic: Callable[[], float] = steady,
+    service_account: Path = SERVICE_ACCOUNT_FOLDER,
+    monotonic: Callable[[], float] = monotonic_seconds,
 ) -> Connection:
     """Return the connection for the pod's ServiceAccount or a kubeconfig. Raise NotConfigured if there is none.
 
@@ -30,10 +30,10 @@ def connect(
     """
     wants_kubeconfig = kubeconfig or context or environ.get("KUBECONFIG")
     if not wants_kubeconfig and _in_pod(environ, service_account):
-        return in_cluster(environ, service_account, monotonic)
-    from guards.kube.api.kubeconfig import from_kubeconfig  # a step in a pod never needs it
+        return connect_in_cluster(environ, service_account, monotonic)
+    from guards.kube.api.kubeconfig import connect_with_kubeconfig  # a step in a pod never needs it
 
-    return from_kubeconfig(kubeconfig, context, environ)
+    return connect_with_kubeconfig(kubeconfig, context, environ)
 
 
 def _in_pod(environ: Mapping[str, str], account: Path) -> bool:

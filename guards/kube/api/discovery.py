@@ -6,14 +6,14 @@ discovered again if none of the wanted versions is cached, and after the client 
 
 from guards.kube.access import Kind
 from guards.kube.api import answers
-from guards.kube.api.calls import Calls
+from guards.kube.api.calls import RequestSender
 from guards.kube.errors import NotFound, NotServed
 
 
 class Discovery:
     """A cache in front of the API server's discovery endpoints under `/apis`."""
 
-    def __init__(self, calls: Calls) -> None:
+    def __init__(self, calls: RequestSender) -> None:
         self._calls = calls
         self._served: dict[str, tuple[str, ...]] = {}
         """The served versions of each API group."""
@@ -61,13 +61,13 @@ class Discovery:
             response = self._calls.read(f"/apis/{group}", action)
         except NotFound as error:
             raise NotServed(f"{name}: no API group {group}: is its controller installed? ({error})") from error
-        self._served[group] = answers.group_versions(response, action)
+        self._served[group] = answers.parse_group_versions(response, action)
         return self._served[group]
 
     def _fetch_plural(self, group: str, version: str, name: str) -> str:
         """Return the plural resource name of a kind, or "" if this API version does not have the kind."""
         action = f"discover {group}/{version}"
         try:
-            return answers.resource(self._calls.read(f"/apis/{group}/{version}", action), action, name)
+            return answers.find_resource_name(self._calls.read(f"/apis/{group}/{version}", action), action, name)
         except NotFound:
             return ""  # this version was removed between two requests

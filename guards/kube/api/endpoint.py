@@ -60,7 +60,7 @@ class Connection:
         self.endpoint = self._load()
 
 
-def sendable(value: str, source: str) -> str:
+def validate_authorization(value: str, source: str) -> str:
     """Return the Authorization header value, or raise NotConfigured if it has invalid characters.
 
     This is checked here because the HTTP library's own error message would reveal the token.

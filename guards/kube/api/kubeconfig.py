@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from guards.kube.api import proxies
-from guards.kube.api.endpoint import Connection, Endpoint, sendable
+from guards.kube.api.endpoint import Connection, Endpoint, validate_authorization
 from guards.kube.api.impersonation import impersonation_headers
 from guards.kube.errors import NotConfigured
 from guards.shared.files import read_limited
@@ -27,14 +27,14 @@ from guards.shared.files import read_limited
 if TYPE_CHECKING:
     from kubernetes.client import Configuration
 
-EXPIRY_MARGIN = 5.0
+EXPIRY_MARGIN_SECONDS = 5.0
 """How many seconds before its expiry a credential plugin's token is renewed.
 
 A write that fails because of an expired token (401) is not retried.
 """
 
 
-def from_kubeconfig(kubeconfig: str | None, context: str | None, environ: Mapping[str, str]) -> Connection:
+def connect_with_kubeconfig(kubeconfig: str | None, context: str | None, environ: Mapping[str, str]) -> Connection:
     """Return the connection for the given or current context of the given or default files.
 
     Raise NotConfigured if invalid.
@@ -153,7 +153,7 @@ def _load_configuration(source: str, context: str) -> "Configuration":
         """
         with lock:
             expiry = getattr(loader, "expiry", None)
-            if configuration.api_key and expiry and expiry.timestamp() - time.time() <= EXPIRY_MARGIN:
+            if configuration.api_key and expiry and expiry.timestamp() - time.time() <= EXPIRY_MARGIN_SECONDS:
                 configuration.api_key = authenticate().api_key
 
     configuration.refresh_api_key_hook = refresh  # type: ignore[assignment]  # inferred as None
@@ -206,7 +206,7 @@ def _endpoint(configuration: "Configuration", source: str) -> Endpoint:
     def authorization() -> str | None:
         # This call also renews a credential plugin's token if it is about to expire.
         token = configuration.get_api_key_with_prefix("BearerToken", alias="authorization")
-        return token and sendable(token.strip(), source)  # a tokenFile usually ends with a newline
+        return token and validate_authorization(token.strip(), source)  # a tokenFile usually ends with a newline
 
     return Endpoint(
         url=str(configuration.host),

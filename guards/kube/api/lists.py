@@ -5,25 +5,25 @@ from collections import defaultdict
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from guards.kube.api.answers import metadata
+from guards.kube.api.answers import require_metadata
 from guards.kube.api.transport import Limits, Response, TooLarge
-from guards.kube.errors import Unreachable, WentBack
+from guards.kube.errors import Unreachable, VersionRegressed
 from guards.kube.ports import Object
 
 T = TypeVar("T")
 
-PAGE = 500
-MOST_PAGES = 400
-RESTARTS = 3
+DEFAULT_PAGE_SIZE = 500
+MAX_PAGES = 400
+MAX_LIST_ATTEMPTS = 3
 """The maximum number of times that a paginated list is started if its continue token keeps expiring."""
-LONGEST_LAG = 300.0
+MAX_LAG_SECONDS = 300.0
 """How long, in seconds, the API server may return outdated resourceVersions and still count as merely lagging.
 
 After that, etcd is assumed to have been restored from a backup.
 """
 
 
-class Expired(Exception):
+class ContinueTokenExpired(Exception):
     """Raised when a continue token has expired (HTTP 410), which invalidates the pages read so far."""
 
 
@@ -35,8 +35,8 @@ class Pager:
 
     def __init__(self, limits: Limits) -> None:
         self._limits = limits
-        self._count = limits.page or PAGE
-        self._max_count = max(self._count, PAGE)
+        self._count = limits.page or DEFAULT_PAGE_SIZE
+        self._max_count = max(self._count, DEFAULT_PAGE_SIZE)
 
     def fetch(self, request: Callable[[int], Response]) -> Response:
         """Call `request(limit)` until its response fits `Limits.page_bytes` or `limit` is 1. Raises TooLarge."""
@@ -68,7 +68,7 @@ class Pager:
         self._count = max(1, min(ideal_count, 2 * self._count, self._max_count))
 
 
-class Versions:
+class VersionTracker:
     """Tracks the highest resourceVersion of each collection, to detect responses with an older state.
 
     Old responses may come from a lagging API server. If they persist, the server was restored from a backup, and what
@@ -87,7 +87,7 @@ class Versions:
         self._lock = threading.Lock()
 
     @property
-    def went_back(self) -> str:
+    def first_regression(self) -> str:
         """Describe the first time that a list's resourceVersion went backwards. Empty if that has never happened.
 
         The description is kept even if later lists are current again.
@@ -95,7 +95,7 @@ class Versions:
         with self._lock:
             return self._first_regression
 
-    def saw(self, uid: object, version: object, action: str) -> None:
+    def record_object(self, uid: object, version: object, action: str) -> None:
         """Record an object's resourceVersion, and whether it is lower than one seen before.
 
         `action` names the request in the resulting message.
@@ -111,15 +111,15 @@ class Versions:
     def _record_regression(self, message: str) -> None:
         self._first_regression = self._first_regression or message
 
-    def newest(self, collection: str) -> int | None:
+    def newest_version(self, collection: str) -> int | None:
         with self._lock:
             return self._newest.get(collection)
 
-    def accept(self, collection: str, version: int, action: str) -> None:
+    def record_list(self, collection: str, version: int, action: str) -> None:
         """Record a list's resourceVersion. Raise Unreachable if an earlier list of the same objects was newer.
 
-        If the server has returned such stale lists for `LONGEST_LAG`, etcd may have been restored from a backup.
-        In that case, raise `WentBack` instead.
+        If the server has returned such stale lists for `MAX_LAG_SECONDS`, etcd may have been restored from a backup.
+        In that case, raise `VersionRegressed` instead.
         """
         with self._lock:
             newest = self._newest[collection]
@@ -133,8 +133,8 @@ class Versions:
             stale = f"{action}: stale list: resourceVersion {version}, but {newest} was seen before"
             self._record_regression(stale)
 
-        if lag >= LONGEST_LAG:
-            raise WentBack(
+        if lag >= MAX_LAG_SECONDS:
+            raise VersionRegressed(
                 f"{stale}, for {lag:.0f}s: was etcd restored from a backup? This run's state may be out of "
                 "date. Next: compare the cluster with git, then start a new run"
             )
@@ -151,17 +151,17 @@ def read_pages(
     """Return the items of all pages of a Kubernetes list, each parsed by `read`.
 
     `fetch(token)` returns the page for a continue token, or the first page if the token is empty.
-    If it raises `Expired`, the list starts over.
+    If it raises `ContinueTokenExpired`, the list starts over.
 
     `check_version` is called with the resourceVersion of the complete list, and raises if the list is stale.
     `action` names the request in error messages.
     """
-    for _ in range(RESTARTS):
+    for _ in range(MAX_LIST_ATTEMPTS):
         try:
             return _read_from_first_page(fetch, check_version, read, action, namespace)
-        except Expired:
+        except ContinueTokenExpired:
             continue
-    raise Unreachable(f"{action}: the continue token expired {RESTARTS} times in a row")
+    raise Unreachable(f"{action}: the continue token expired {MAX_LIST_ATTEMPTS} times in a row")
 
 
 def _read_from_first_page(
@@ -176,7 +176,7 @@ def _read_from_first_page(
     names: set[tuple[str, str]] = set()
 
     def add_item(item: Object) -> None:
-        data = metadata(item, action, namespace)
+        data = require_metadata(item, action, namespace)
         name = (str(data.get("namespace")), data["name"])
         if name in names:
             raise Unreachable(f"{action}: {data['name']} is listed twice")
@@ -186,7 +186,7 @@ def _read_from_first_page(
     version: int | None = None
     token = ""
     used_tokens: set[str] = set()
-    for _ in range(MOST_PAGES):
+    for _ in range(MAX_PAGES):
         version, token = _read_page(fetch(token), version, add_item, action)
         if not token:
             check_version(version)
@@ -194,7 +194,7 @@ def _read_from_first_page(
         if token in used_tokens:
             raise Unreachable(f"{action}: the continue token repeats, so pagination would never end")
         used_tokens.add(token)
-    raise Unreachable(f"{action}: more than {MOST_PAGES} pages")
+    raise Unreachable(f"{action}: more than {MAX_PAGES} pages")
 
 
 def _read_page(page: Object, version: int | None, add_item: Callable[[Object], None], action: str) -> tuple[int, str]:

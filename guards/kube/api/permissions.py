@@ -7,13 +7,13 @@ from typing import Protocol
 from guards.kube.access import (
     CLUSTER,
     LEASE,
-    LEASE_CREATE,
-    LEASE_NAMED,
+    LEASE_CREATE_VERBS,
+    LEASE_NAMED_VERBS,
     MACHINE,
     MACHINE_DEPLOYMENT,
     MACHINE_HEALTH_CHECK,
     MACHINE_SET,
-    READ,
+    READ_VERBS,
     ROLLOUT_PERMIT,
     TALOS_CONFIG,
     TALOS_CONTROL_PLANE,
@@ -40,7 +40,7 @@ def used_kinds(
 
 
 def missing_permissions(
-    cluster: Reviewer, kinds: Iterable[Kind], namespace: str, verbs: Iterable[str] = READ, name: str = ""
+    cluster: Reviewer, kinds: Iterable[Kind], namespace: str, verbs: Iterable[str] = READ_VERBS, name: str = ""
 ) -> list[str]:
     """Return one entry per denied verb and resource, such as `list machines.cluster.x-k8s.io in default`.
 
@@ -55,7 +55,7 @@ def missing_permissions(
     return missing
 
 
-def missing_on_permit(cluster: Reviewer, parameters: Parameters) -> list[str]:
+def missing_permit_permissions(cluster: Reviewer, parameters: Parameters) -> list[str]:
     """Return the RBAC permissions on the Cluster's RolloutPermit that a run in enforce mode lacks."""
     if not parameters.enforce:
         return []
@@ -67,7 +67,7 @@ def missing_on_permit(cluster: Reviewer, parameters: Parameters) -> list[str]:
     return missing + missing_permissions(cluster, [status], namespace, ["update"], name)
 
 
-def is_unlisted(cluster: Reviewer, parameters: Parameters) -> bool:
+def is_cluster_unlisted(cluster: Reviewer, parameters: Parameters) -> bool:
     """Return whether this Cluster is missing from the config file, judging by the caller's RBAC permissions.
 
     The generated Role grants access only to the Leases of listed Clusters. Return True if the caller may create Leases
@@ -77,18 +77,18 @@ def is_unlisted(cluster: Reviewer, parameters: Parameters) -> bool:
         return False
     namespace = parameters.cluster_namespace
     name = lease_name(parameters.cluster_name)
-    if any(cluster.allowed(verb, LEASE.group, LEASE.plural, namespace, name) for verb in LEASE_NAMED):
+    if any(cluster.allowed(verb, LEASE.group, LEASE.plural, namespace, name) for verb in LEASE_NAMED_VERBS):
         return False
-    return not missing_permissions(cluster, [LEASE], namespace, LEASE_CREATE)
+    return not missing_permissions(cluster, [LEASE], namespace, LEASE_CREATE_VERBS)
 
 
-def missing_on_lease(cluster: ManagementCluster, parameters: Parameters, verbs: Iterable[str]) -> list[str]:
+def missing_lease_permissions(cluster: ManagementCluster, parameters: Parameters, verbs: Iterable[str]) -> list[str]:
     """Return the permissions on the Cluster's Lease that the caller lacks, among `verbs`."""
     namespace = parameters.cluster_namespace
     name = lease_name(parameters.cluster_name)
     requested_verbs = set(verbs)
-    unnamed_verbs = [verb for verb in LEASE_CREATE if verb in requested_verbs]
-    named_verbs = [verb for verb in LEASE_NAMED if verb in requested_verbs]
+    unnamed_verbs = [verb for verb in LEASE_CREATE_VERBS if verb in requested_verbs]
+    named_verbs = [verb for verb in LEASE_NAMED_VERBS if verb in requested_verbs]
 
     missing = missing_permissions(cluster, [LEASE], namespace, unnamed_verbs)
     return missing + missing_permissions(cluster, [LEASE], namespace, named_verbs, name)

@@ -3,21 +3,21 @@
 from dataclasses import dataclass
 
 from guards.kube.api import answers
-from guards.kube.api.calls import Calls
+from guards.kube.api.calls import RequestSender
 from guards.kube.errors import Unreachable
 from guards.kube.ports import Object
 
-GROUP = "authorization.k8s.io/v1"
+REVIEW_API_VERSION = "authorization.k8s.io/v1"
 
 
 @dataclass(frozen=True, slots=True)
-class Reviews:
+class AccessReviewer:
     """A client that asks the API server whether the caller, or a ServiceAccount (`namespace:name`), has a permission.
 
     Asking about a ServiceAccount requires a human operator's credentials.
     """
 
-    calls: Calls
+    calls: RequestSender
     account: str = ""
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
@@ -31,11 +31,15 @@ class Reviews:
             attributes["subresource"] = subresource
 
         kind = "SubjectAccessReview" if self.account else "SelfSubjectAccessReview"
-        body = {"apiVersion": GROUP, "kind": kind, "spec": self._subject() | {"resourceAttributes": attributes}}
+        body = {
+            "apiVersion": REVIEW_API_VERSION,
+            "kind": kind,
+            "spec": self._subject() | {"resourceAttributes": attributes},
+        }
         # A review is a POST, but it stores nothing, so it can be retried like a read.
-        response = self.calls.read(f"/apis/{GROUP}/{kind.lower()}s", action, body=body)
+        response = self.calls.read(f"/apis/{REVIEW_API_VERSION}/{kind.lower()}s", action, body=body)
 
-        status = answers.document(response, action, GROUP, kind).get("status") or {}
+        status = answers.parse_document(response, action, REVIEW_API_VERSION, kind).get("status") or {}
         is_allowed = status.get("allowed")
         if not isinstance(is_allowed, bool):
             raise Unreachable(f"{action}: the review has no verdict")

@@ -3,16 +3,16 @@
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from guards.kube.api.endpoint import Connection, Endpoint, sendable
+from guards.kube.api.endpoint import Connection, Endpoint, validate_authorization
 from guards.kube.errors import NotConfigured
 
 IN_CLUSTER = "in-cluster"
 """The context of a connection that uses the pod's ServiceAccount."""
-TOKEN_AGE = 60.0
+MAX_TOKEN_AGE_SECONDS = 60.0
 """Seconds (monotonic) after which the token is read again: kubelet replaces it well before it expires."""
 
 
-def in_cluster(environ: Mapping[str, str], folder: Path, monotonic: Callable[[], float]) -> Connection:
+def connect_in_cluster(environ: Mapping[str, str], folder: Path, monotonic: Callable[[], float]) -> Connection:
     """Return the connection to the cluster that this pod runs in.
 
     Raise NotConfigured if the ServiceAccount is incomplete.
@@ -30,7 +30,7 @@ def in_cluster(environ: Mapping[str, str], folder: Path, monotonic: Callable[[],
     _read_required(ca_file, "the authority of the API server")
 
     def load() -> Endpoint:
-        return Endpoint(server, Token(folder / "token", monotonic), ca=str(ca_file))
+        return Endpoint(server, TokenFile(folder / "token", monotonic), ca=str(ca_file))
 
     pod_namespace = namespace_file.read_text().strip() if namespace_file.exists() else ""
     connection = Connection(IN_CLUSTER, pod_namespace, load)
@@ -38,8 +38,8 @@ def in_cluster(environ: Mapping[str, str], folder: Path, monotonic: Callable[[],
     return connection
 
 
-class Token:
-    """A callable that returns the Authorization header for a token file, and rereads the file after `TOKEN_AGE`."""
+class TokenFile:
+    """A callable that returns the Authorization header for a token file, and rereads the file after `MAX_TOKEN_AGE_SECONDS`."""
 
     def __init__(self, path: Path, monotonic: Callable[[], float]) -> None:
         self._path = path
@@ -48,9 +48,9 @@ class Token:
         self._read_at = float("-inf")
 
     def __call__(self) -> str:
-        if self._monotonic() - self._read_at >= TOKEN_AGE:
+        if self._monotonic() - self._read_at >= MAX_TOKEN_AGE_SECONDS:
             token = _read_required(self._path, "a token")
-            self._header = sendable(f"Bearer {token}", str(self._path))
+            self._header = validate_authorization(f"Bearer {token}", str(self._path))
             self._read_at = self._monotonic()
         return self._header
 

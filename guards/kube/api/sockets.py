@@ -33,7 +33,7 @@ It receives the connect function, calls it and returns the socket.
 """
 
 
-def pools(
+def create_pool_manager(
     endpoint: Endpoint, on_open: Callable[[socket.socket], None], dial: Dial = lambda connect: connect()
 ) -> PoolManager:
     """Return a pool with one lazily opened connection to the endpoint. `on_open` is called with each new socket."""

@@ -4,12 +4,12 @@ import json
 import math
 from typing import Any, NoReturn
 
-DEPTH = 64
+MAX_JSON_DEPTH = 64
 """The maximum nesting depth of objects and lists. No API object comes close, and more could exhaust the stack."""
 _CONTAINERS = (dict, list)
 
 
-def parse(data: bytes) -> Any:
+def parse_strict_json(data: bytes) -> Any:
     """Parse one UTF-8 JSON document. Raise ValueError for duplicate keys, non-finite numbers or deep nesting."""
     try:
         document = json.loads(
@@ -20,8 +20,8 @@ def parse(data: bytes) -> Any:
         )
     except RecursionError:
         raise ValueError("nested too deeply") from None
-    if _is_deeper_than(DEPTH, document):
-        raise ValueError(f"nested too deeply, expected at most {DEPTH} levels")
+    if _is_deeper_than(MAX_JSON_DEPTH, document):
+        raise ValueError(f"nested too deeply, expected at most {MAX_JSON_DEPTH} levels")
     return document
 
 

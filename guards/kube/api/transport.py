@@ -19,30 +19,30 @@ from urllib3 import BaseHTTPResponse, Timeout
 from urllib3.exceptions import HTTPError
 
 from guards.kube.api.endpoint import Endpoint
-from guards.kube.api.sockets import pools
+from guards.kube.api.sockets import create_pool_manager
 from guards.kube.errors import KubeError, Unreachable
 from guards.shared.urls import split_login
 
 _CHUNK_SIZE = 65536
 """The chunk size in bytes for reading a response body."""
-CERTIFICATE = "its certificate"
-TIMEOUT = TimeoutError.__name__
+CERTIFICATE_FAILURE = "its certificate"
+TIMEOUT_FAILURE = TimeoutError.__name__
 
 
 class ConnectionFailed(Unreachable):
     """The HTTP exchange failed: no connection, a reset, a truncated body or a timeout. A read may be retried."""
 
-    def __init__(self, text: str, kind: str = TIMEOUT) -> None:
+    def __init__(self, text: str, kind: str = TIMEOUT_FAILURE) -> None:
         super().__init__(text)
         self.kind = kind
-        """`CERTIFICATE` or the name of the underlying error. Unlike the message, it never quotes a URL."""
+        """`CERTIFICATE_FAILURE` or the name of the underlying error. Unlike the message, it never quotes a URL."""
 
 
 class TooLarge(Unreachable):
     """The response body exceeds `Limits.body`."""
 
 
-def kind_of(error: KubeError) -> str:
+def describe_failure_kind(error: KubeError) -> str:
     """Return a few words for an error of a `Transport`, for a message that must not quote a secret URL."""
     if isinstance(error, ConnectionFailed):
         return error.kind
@@ -84,7 +84,7 @@ class Transport:
     def __init__(self, endpoint: Endpoint, limits: Limits) -> None:
         self.endpoint = endpoint
         self._limits = limits
-        self._pools = pools(endpoint, self._keep_duplicate, self._dial)
+        self._pools = create_pool_manager(endpoint, self._keep_duplicate, self._dial)
         self._dialing: Future[socket.socket] = Future()
         self._duplicate: socket.socket | None = None
         self._aborted = False
@@ -246,6 +246,6 @@ def _cause(error: BaseException) -> tuple[str, str]:
     while (inner := error.__cause__ or error.__context__) is not None:
         error = inner
     if isinstance(error, ssl.SSLCertVerificationError):  # its reason is only that verification failed
-        return CERTIFICATE, f"{error.verify_message}, expected a valid one of this cluster's authority"
+        return CERTIFICATE_FAILURE, f"{error.verify_message}, expected a valid one of this cluster's authority"
     text = getattr(error, "reason", None) or getattr(error, "strerror", None) or error
     return type(error).__name__, str(text)

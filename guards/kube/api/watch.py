@@ -11,33 +11,33 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 
 from guards.kube.access import Kind
-from guards.kube.api.answers import failure
-from guards.kube.api.retry import pause
-from guards.kube.api.strict import parse
+from guards.kube.api.answers import error_from_status
+from guards.kube.api.retry import backoff_seconds
+from guards.kube.api.strict import parse_strict_json
 from guards.kube.api.transport import Response
 from guards.kube.errors import KubeError
 
-COALESCE = 0.2
+COALESCE_SECONDS = 0.2
 """The seconds after a first watch event during which further events are batched with it."""
-LONGEST_BACKOFF = 30.0
-SECONDS = (300, 600)
+MAX_BACKOFF_SECONDS = 30.0
+TIMEOUT_RANGE_SECONDS = (300, 600)
 """The range in seconds of a watch's random timeout, so that the watches do not all restart at once."""
-SHORTEST_WATCH = 5.0
+MIN_WATCH_SECONDS = 5.0
 """The seconds that a watch must last to count as successful.
 
 This avoids a tight loop if the server disconnects at once.
 """
-HEAD = 4096
+MAX_LINE_BYTES = 4096
 """The number of bytes kept from the start of each line of a watch stream.
 
 Only BOOKMARK events need to be parsed, and they are shorter. Any longer line reports a changed object.
 """
 
-Open = Callable[[int | None, int], AbstractContextManager[tuple[Response, Iterator[bytes]]]]
+WatchOpener = Callable[[int | None, int], AbstractContextManager[tuple[Response, Iterator[bytes]]]]
 """A function that starts a watch from a resourceVersion (None for any) for a number of seconds."""
 
 
-class Alarm:
+class ChangedKinds:
     """A thread-safe set of the Kubernetes kinds that have changed.
 
     The watch threads add kinds with `mark`. `wait` waits for a change, then returns the kinds and empties the set.
@@ -60,7 +60,7 @@ class Alarm:
         After the first event, wait a little longer to collect those that follow it closely.
         """
         if self._has_changes.wait(seconds):
-            self._sleep(min(COALESCE, seconds))
+            self._sleep(min(COALESCE_SECONDS, seconds))
         with self._lock:
             changed = frozenset(self._changed)
             self._changed.clear()
@@ -69,12 +69,12 @@ class Alarm:
 
 
 @dataclass(frozen=True, slots=True)
-class Collection:
+class WatchTarget:
     """One Kubernetes kind to watch."""
 
     kind: Kind
-    begin: Open
-    listed: Callable[[], int | None]
+    open_watch: WatchOpener
+    last_list_version: Callable[[], int | None]
     """A function that returns the resourceVersion of the latest list, or None if there was none."""
 
 
@@ -87,7 +87,7 @@ class Watcher:
 
     def __init__(
         self,
-        target: Collection,
+        target: WatchTarget,
         throttle: Callable[[], object],
         mark: Callable[[Kind], None],
         monotonic: Callable[[], float],
@@ -115,40 +115,40 @@ class Watcher:
             started = self._monotonic()
             try:
                 self._watch_once()
-                failed = self._monotonic() - started < SHORTEST_WATCH
+                failed = self._monotonic() - started < MIN_WATCH_SECONDS
             except Exception:
                 # Catch bugs too: a dead thread would silently disable all early wake-ups.
                 failed = True
                 self._may_have_missed_events = True
 
             if failed:
-                self._stop.wait(pause(failures, first=1.0, cap=LONGEST_BACKOFF))
+                self._stop.wait(backoff_seconds(failures, first=1.0, cap=MAX_BACKOFF_SECONDS))
                 failures += 1
             else:
                 failures = 0
 
     def _watch_once(self) -> None:
         """Open one watch from the newest known resourceVersion, and handle its events until the server ends it."""
-        version = max(self._target.listed() or 0, self._bookmark)
+        version = max(self._target.last_list_version() or 0, self._bookmark)
         start_version = version if version > self._expired_version else None
-        timeout = random.randint(*SECONDS)  # noqa: S311
+        timeout = random.randint(*TIMEOUT_RANGE_SECONDS)  # noqa: S311
 
-        with self._target.begin(start_version, timeout) as (response, chunks):
+        with self._target.open_watch(start_version, timeout) as (response, chunks):
             if response.status != 200:
                 self._mark(self._target.kind)
                 if response.status == 410:
                     self._expired_version = version
-                raise failure(response, f"watch {self._target.kind}")
+                raise error_from_status(response, f"watch {self._target.kind}")
 
             if self._may_have_missed_events:
                 self._may_have_missed_events = False
                 self._mark(self._target.kind)
-            for line in lines(chunks):
+            for line in split_stream_lines(chunks):
                 self._handle_event(line, version)
 
     def _handle_event(self, line: bytes, start_version: int) -> None:
         """Remember a bookmark's resourceVersion, or report the kind as changed for any other event."""
-        version = bookmark(line)
+        version = parse_bookmark_version(line)
         if version:
             self._bookmark = max(self._bookmark, version)
             return
@@ -158,29 +158,29 @@ class Watcher:
             raise KubeError  # `run` restarts the watch, as after any other failure
 
 
-def lines(chunks: Iterable[bytes]) -> Iterator[bytes]:
-    """Yield the lines of a stream, each truncated to its first `HEAD` bytes."""
+def split_stream_lines(chunks: Iterable[bytes]) -> Iterator[bytes]:
+    """Yield the lines of a stream, each truncated to its first `MAX_LINE_BYTES` bytes."""
     partial_line = b""
     for chunk in chunks:
         *line_ends, rest = chunk.split(b"\n")
         for part in line_ends:
-            yield (partial_line + part)[:HEAD]
+            yield (partial_line + part)[:MAX_LINE_BYTES]
             partial_line = b""
-        partial_line = (partial_line + rest)[:HEAD]
+        partial_line = (partial_line + rest)[:MAX_LINE_BYTES]
     if partial_line:
         yield partial_line
 
 
-def bookmark(line: bytes) -> int:
+def parse_bookmark_version(line: bytes) -> int:
     """Return the resourceVersion of a bookmark line, or 0 for any other line."""
     if not line.startswith(b'{"type":"BOOKMARK"'):
         return 0
     try:
-        return int(parse(line)["object"]["metadata"]["resourceVersion"])
+        return int(parse_strict_json(line)["object"]["metadata"]["resourceVersion"])
     except (ValueError, KeyError, TypeError):
         return 0
 
 
-def start(watchers: Iterable[Watcher]) -> None:
+def start_watchers(watchers: Iterable[Watcher]) -> None:
     for watcher in watchers:
         threading.Thread(target=watcher.run, daemon=True).start()

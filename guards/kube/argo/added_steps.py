@@ -6,14 +6,14 @@ only in the Workflow's Argo nodes.
 
 import re
 
-from guards.kube.argo.nodes import FAILED, STEPS, nodes_by_id, oldest_first
-from guards.kube.argo.rounds import template_of
-from guards.kube.fields import text
+from guards.kube.argo.nodes import FAILED_PHASES, STEP_NAMES, nodes_by_id, sort_by_start_time
+from guards.kube.argo.rounds import own_template_name
+from guards.kube.fields import get_str
 from guards.kube.ports import Object
-from guards.shared.stages import ENDING, ROUNDS
-from guards.shared.trials import TRIALS
+from guards.shared.stages import ENDING_TEMPLATE, ROUNDS_TEMPLATE
+from guards.shared.trials import TRIALS_TEMPLATE
 
-_BUILT_IN_NODE_NAME = re.compile(rf"\]\.({ROUNDS}|{TRIALS}|talosctl)\[|\.onExit")
+_BUILT_IN_NODE_NAME = re.compile(rf"\]\.({ROUNDS_TEMPLATE}|{TRIALS_TEMPLATE}|talosctl)\[|\.onExit")
 """Matches the Argo nodes to skip when searching for a failed step that the user added to the Workflow.
 
 These are the exit handler, and the steps that run hooks and display progress. Failures of hook and progress steps are
@@ -27,40 +27,42 @@ A node that only groups others, such as Steps, just repeats their failure.
 """
 
 
-def failed_added_step(workflow: Object) -> Object | None:
+def find_failed_added_step(workflow: Object) -> Object | None:
     """Return the Argo node of the added step whose failure has ended the run, or None.
 
     A failure is ignored if the Workflow's entrypoint succeeded anyway, or is still running its last step.
     """
     nodes = nodes_by_id(workflow)
-    if _has_reached_its_end(nodes, text(workflow, "metadata", "name")):
+    if _has_reached_its_end(nodes, get_str(workflow, "metadata", "name")):
         return None
 
     # Only its Retry node shows whether a step has failed for good, so single attempts do not count.
     attempt_ids: set[str] = set()
     for node in nodes.values():
-        if text(node, "type") == "Retry":
+        if get_str(node, "type") == "Retry":
             attempt_ids.update(node.get("children") or ())
 
     failed_nodes = []
     for node_id, node in nodes.items():
-        if text(node, "phase") in FAILED and node_id not in attempt_ids and _is_user_step(node):
+        if get_str(node, "phase") in FAILED_PHASES and node_id not in attempt_ids and _is_user_step(node):
             failed_nodes.append(node)
     if not failed_nodes:
         return None
-    return oldest_first(failed_nodes)[-1]  # the run went on after earlier failures
+    return sort_by_start_time(failed_nodes)[-1]  # the run went on after earlier failures
 
 
 def _has_reached_its_end(nodes: Object, workflow_name: str) -> bool:
     """Return whether the entrypoint has succeeded, or has started its last step without failing."""
-    entrypoint: Object = next((node for node in nodes.values() if text(node, "name") == workflow_name), {})
-    phase = text(entrypoint, "phase")
-    is_ending = any(template_of(node) == ENDING and text(node, "type") == "Steps" for node in nodes.values())
-    return phase == "Succeeded" or (is_ending and phase not in FAILED)
+    entrypoint: Object = next((node for node in nodes.values() if get_str(node, "name") == workflow_name), {})
+    phase = get_str(entrypoint, "phase")
+    is_ending = any(
+        own_template_name(node) == ENDING_TEMPLATE and get_str(node, "type") == "Steps" for node in nodes.values()
+    )
+    return phase == "Succeeded" or (is_ending and phase not in FAILED_PHASES)
 
 
 def _is_user_step(node: Object) -> bool:
     """Return whether the Argo node belongs to a user's step, and does work of its own."""
-    if text(node, "type") not in _WORKING_NODE_TYPES or text(node, "templateName") in STEPS:
+    if get_str(node, "type") not in _WORKING_NODE_TYPES or get_str(node, "templateName") in STEP_NAMES:
         return False
-    return not _BUILT_IN_NODE_NAME.search(text(node, "name"))
+    return not _BUILT_IN_NODE_NAME.search(get_str(node, "name"))

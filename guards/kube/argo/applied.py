@@ -2,50 +2,52 @@
 
 from collections.abc import Callable, Mapping
 
-from guards.flags import filled_in
+from guards.flags import with_site_defaults
 from guards.kube.access import Kind
 from guards.kube.errors import NotFound
-from guards.kube.fields import items, text
+from guards.kube.fields import get_list, get_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.shared.naming import settings_name
 
 SITE_VALUES = "siteValues"
 CONFIG_MAP = Kind("ConfigMap", "", "configmaps", ("v1",))
 
-ConfigMaps = Callable[[str], Object | None]
+ConfigMapReader = Callable[[str], Object | None]
 """A function that returns the named ConfigMap from the template's namespace, or None if it does not exist."""
 
 
-def applied_values(
-    template: Object, namespace: str, cluster: str, config_maps: ConfigMaps = lambda _: None
+def read_installed_parameters(
+    template: Object, namespace: str, cluster: str, config_maps: ConfigMapReader = lambda _: None
 ) -> Mapping[str, str]:
     """Return a cluster's run parameters, as set in the installed WorkflowTemplate.
 
     Values that are set for this cluster override the template's defaults. Raises BadInput or Malformed.
     """
-    arguments = items(template, "spec", "arguments", "parameters")
-    values = {text(argument, "name"): text(argument, "value") for argument in arguments}
+    arguments = get_list(template, "spec", "arguments", "parameters")
+    values = {get_str(argument, "name"): get_str(argument, "value") for argument in arguments}
 
-    if site_input := site_values_row(template):
-        values[SITE_VALUES] = text(site_input, "value")
-        if text(site_input, "valueFrom", "configMapKeyRef", "name"):  # a large fleet has a ConfigMap for each cluster
+    if site_input := find_site_values_input(template):
+        values[SITE_VALUES] = get_str(site_input, "value")
+        if get_str(
+            site_input, "valueFrom", "configMapKeyRef", "name"
+        ):  # a large fleet has a ConfigMap for each cluster
             settings = config_maps(settings_name(namespace, cluster)) or {}
-            values[SITE_VALUES] = text(settings, "data", SITE_VALUES) or text(site_input, "valueFrom", "default")
+            values[SITE_VALUES] = get_str(settings, "data", SITE_VALUES) or get_str(site_input, "valueFrom", "default")
 
     non_empty = {name: value for name, value in values.items() if value}
-    return filled_in(non_empty | {"clusterName": cluster, "clusterNamespace": namespace})
+    return with_site_defaults(non_empty | {"clusterName": cluster, "clusterNamespace": namespace})
 
 
-def site_values_row(template: Object) -> Object:
+def find_site_values_input(template: Object) -> Object:
     """Return the input parameter with which the steps get the config file's values. Empty if they get none."""
-    for step in items(template, "spec", "templates"):
-        for parameter in items(step, "inputs", "parameters"):
-            if text(parameter, "name") == SITE_VALUES:
+    for step in get_list(template, "spec", "templates"):
+        for parameter in get_list(step, "inputs", "parameters"):
+            if get_str(parameter, "name") == SITE_VALUES:
                 return parameter
     return {}
 
 
-def config_maps_in(cluster: ManagementCluster, namespace: str) -> ConfigMaps:
+def config_map_reader(cluster: ManagementCluster, namespace: str) -> ConfigMapReader:
     """Return a function that reads the namespace's ConfigMaps from the API server. It raises any error but NotFound."""
 
     def get(name: str) -> Object | None:

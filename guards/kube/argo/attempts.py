@@ -5,36 +5,36 @@ node Running for up to 20 minutes: it looks at the Workflow again only after ano
 """
 
 from guards.exits import RETRIED_IN_A_FAILED_POD
-from guards.kube.argo.nodes import FAILED, Step
-from guards.kube.argo.progress import count_as_one
-from guards.kube.fields import text
+from guards.kube.argo.nodes import FAILED_PHASES, StepResult
+from guards.kube.argo.progress import mark_progress_complete
+from guards.kube.fields import get_str
 from guards.kube.ports import ManagementCluster
 
 _NO_EXIT_CODE = "-1"
 
 
-def has_failed_for_good(step: Step) -> bool:
+def has_failed_permanently(step: StepResult) -> bool:
     """Return whether the step has failed, and Argo will not retry it."""
-    if step.phase in FAILED:
+    if step.phase in FAILED_PHASES:
         return True
-    if text(step.node, "phase") != "Failed":  # an attempt that ends as Error is always retried
+    if get_str(step.node, "phase") != "Failed":  # an attempt that ends as Error is always retried
         return False
 
-    exit_code = text(step.node, "outputs", "exitCode") or _NO_EXIT_CODE
+    exit_code = get_str(step.node, "outputs", "exitCode") or _NO_EXIT_CODE
     retried_codes = [str(int(code)) for code in RETRIED_IN_A_FAILED_POD]
     return exit_code not in retried_codes
 
 
-def awaits_retry(step: Step) -> bool:
+def awaits_retry(step: StepResult) -> bool:
     """Return whether the step's last pod has failed, and Argo has yet to start the next."""
-    return text(step.node, "phase") in FAILED and not has_failed_for_good(step)
+    return get_str(step.node, "phase") in FAILED_PHASES and not has_failed_permanently(step)
 
 
-def wake_argo(cluster: ManagementCluster, namespace: str, step: Step) -> None:
+def wake_argo(cluster: ManagementCluster, namespace: str, step: StepResult) -> None:
     """Make Argo reconcile the Workflow now if the step's pod was lost, so that the step is retried soon.
 
     Any write to the pod's WorkflowTaskResult has that effect. This one resets the pod's progress estimate, which is
     obsolete anyway.
     """
-    if text(step.node, "phase") in FAILED and step.node.get("taskResultSynced") is False:
-        count_as_one(cluster, namespace, text(step.node, "id"))
+    if get_str(step.node, "phase") in FAILED_PHASES and step.node.get("taskResultSynced") is False:
+        mark_progress_complete(cluster, namespace, get_str(step.node, "id"))

@@ -11,13 +11,13 @@ from datetime import datetime
 from guards.core.lease_state import LastRun
 from guards.core.request_record import Ending
 from guards.core.verdict import Decision, Result
-from guards.core.workflow_size import NO_ROOM
-from guards.exits import RETRIED, Exit
+from guards.core.workflow_size import WORKFLOW_FULL_KEY
+from guards.exits import RETRIED_EXIT_CODES, Exit
 from guards.kube.argo import suspensions
-from guards.kube.argo.nodes import FAILED, Step, nodes_by_id, read_steps
-from guards.kube.argo.rounds import hook_runs
-from guards.kube.argo.run_status import deadline_of, stops_after_machine
-from guards.kube.fields import instant, text
+from guards.kube.argo.nodes import FAILED_PHASES, StepResult, nodes_by_id, read_steps
+from guards.kube.argo.rounds import read_hook_runs
+from guards.kube.argo.run_status import read_active_deadline, stops_after_machine
+from guards.kube.fields import get_str, get_time
 from guards.kube.ports import Object
 
 _TOO_LARGE = re.compile(r"workflow is longer than maximum allowed size|request (entity|is) too large", re.IGNORECASE)
@@ -29,12 +29,12 @@ _DELIBERATE_EXITS = (Exit.REFUSED, Exit.TIMED_OUT)
 """The exit codes with which a step has itself decided to end the run."""
 
 
-def ending_of(workflow: Object, result: Result | None, stored: LastRun | None, ended_at: datetime) -> Ending:
+def classify_ending(workflow: Object, result: Result | None, stored: LastRun | None, ended_at: datetime) -> Ending:
     """Return why the run has ended.
 
     `result` is what the Workflow's steps report, if anything. `stored` is the last result in the Lease.
     """
-    if text(workflow, "spec", "shutdown") or stops_after_machine(workflow):
+    if get_str(workflow, "spec", "shutdown") or stops_after_machine(workflow):
         return Ending.STOPPED
     if result is not None and result.exit is Exit.DONE:
         return Ending.CHANGED if result.decision is Decision.SUPERSEDED else Ending.SUCCEEDED
@@ -42,16 +42,16 @@ def ending_of(workflow: Object, result: Result | None, stored: LastRun | None, e
         return Ending.FAILED
 
     # Prefer the Lease: a pod may store its failure there, and then be evicted before Argo records the exit code.
-    if stored and stored.run == text(workflow, "metadata", "uid") and stored.exit in _DELIBERATE_EXITS:
+    if stored and stored.run == get_str(workflow, "metadata", "uid") and stored.exit in _DELIBERATE_EXITS:
         return _classify_deliberate_end(stored.result)
     if result is not None and result.exit in _DELIBERATE_EXITS:
         return _classify_deliberate_end(result)
 
     # No step decided to end the run, so look for an accident.
-    failed_steps = [step for step in read_steps(workflow) if step.phase in FAILED]
+    failed_steps = [step for step in read_steps(workflow) if step.phase in FAILED_PHASES]
     if failed_steps:
         return Ending.LOST_POD if all(_has_lost_its_pod(step) for step in failed_steps) else Ending.FAILED
-    if text(workflow, "status", "phase") == "Error" and _TOO_LARGE.search(text(workflow, "status", "message")):
+    if get_str(workflow, "status", "phase") == "Error" and _TOO_LARGE.search(get_str(workflow, "status", "message")):
         return Ending.FULL
     return Ending.FAILED
 
@@ -61,16 +61,16 @@ def _needs_operator(workflow: Object, ended_at: datetime) -> bool:
 
     The step that would report this may have lost its pod, which alone would look like an accident.
     """
-    if any(hooks.failure for hooks in hook_runs(nodes_by_id(workflow))):
+    if any(hooks.failure for hooks in read_hook_runs(nodes_by_id(workflow))):
         return True
 
-    approval = suspensions.requested(workflow)
+    approval = suspensions.find_requested_approval(workflow)
     if approval and approval.rejected:
         return True
 
     # At its deadline, Argo ends the pods with the same signal as an eviction.
-    started_at = instant(workflow, "status", "startedAt")
-    deadline = deadline_of(workflow)
+    started_at = get_time(workflow, "status", "startedAt")
+    deadline = read_active_deadline(workflow)
     return bool(started_at and deadline and ended_at >= started_at + deadline)
 
 
@@ -87,19 +87,19 @@ def _classify_deliberate_end(result: Result) -> Ending:
     if cause.rule == "hold":
         return Ending.HOLD
     if cause.rule == "new-run":
-        return Ending.FULL if cause.key == NO_ROOM else Ending.CHANGED
+        return Ending.FULL if cause.key == WORKFLOW_FULL_KEY else Ending.CHANGED
     return Ending.FAILED
 
 
-def _has_lost_its_pod(step: Step) -> bool:
+def _has_lost_its_pod(step: StepResult) -> bool:
     """Return whether the step failed only because its pod was deleted, or exited with a code that Argo retries."""
     match = _EXIT_CODE.search(step.message)
     if match is None:
-        return text(step.node, "type") == "Pod" and text(step.node, "phase") == "Error"  # such as "pod deleted"
+        return get_str(step.node, "type") == "Pod" and get_str(step.node, "phase") == "Error"  # such as "pod deleted"
 
     exit_code = int(match[1])
     if exit_code == Exit.INTERRUPTED:
         # Argo retries a pod that was evicted, but not one that it has stopped itself. A single attempt that ended
         # with a signal therefore means a stop.
-        return step.pods > 1
-    return exit_code in RETRIED
+        return step.pod_count > 1
+    return exit_code in RETRIED_EXIT_CODES

@@ -12,31 +12,31 @@ from typing import Any, get_args
 from pydantic import TypeAdapter, ValidationError
 
 from guards.core.history import Ended, Event
-from guards.kube.fields import items, text
+from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Object
-from guards.output.event_log import OUTPUT
+from guards.output.event_log import EVENTS_OUTPUT
 
 _EVENT_CLASSES = {event_class.type: event_class for event_class in get_args(Event)}
 
 
-def output(node: Object, name: str) -> str:
+def get_output(node: Object, name: str) -> str:
     """Return an output parameter; empty if Argo collected none."""
     return _find_parameter(node, "outputs", name)
 
 
-def input_of(node: Object, name: str) -> str:
+def get_input(node: Object, name: str) -> str:
     """Return an input parameter; empty if the node has none of this name."""
     return _find_parameter(node, "inputs", name)
 
 
 def _find_parameter(node: Object, section: str, name: str) -> str:
-    for parameter in items(node, section, "parameters"):
-        if text(parameter, "name") == name:
-            return text(parameter, "value")
+    for parameter in get_list(node, section, "parameters"):
+        if get_str(parameter, "name") == name:
+            return get_str(parameter, "value")
     return ""
 
 
-def events_of(node: Object) -> list[Event]:
+def read_node_events(node: Object) -> list[Event]:
     """Return the run events in an Argo node's `events` output, skipping unknown event types.
 
     Empty if that output is missing or invalid.
@@ -44,7 +44,7 @@ def events_of(node: Object) -> list[Event]:
     return _decode_events(_load_json_rows(node))
 
 
-def end_of(node: Object) -> Ended | None:
+def read_end_event(node: Object) -> Ended | None:
     """Return the `end` event, with the exit code and status message, from an Argo node's `events` output, or None."""
     last_row = _load_json_rows(node)[-1:]  # no event follows the end, so the others need not be decoded
     return next((event for event in _decode_events(last_row) if isinstance(event, Ended)), None)
@@ -53,7 +53,7 @@ def end_of(node: Object) -> Ended | None:
 def _load_json_rows(node: Object) -> list[Any]:
     """Return the JSON objects in the node's `events` output. Empty if the output is missing or invalid."""
     try:
-        rows = json.loads(output(node, OUTPUT) or "[]")
+        rows = json.loads(get_output(node, EVENTS_OUTPUT) or "[]")
     except (ValueError, RecursionError):
         return []
     if isinstance(rows, list) and all(isinstance(row, dict) for row in rows):

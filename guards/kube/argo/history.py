@@ -2,15 +2,15 @@
 
 from dataclasses import dataclass
 
-from guards.core.history import Dropped, Ended, Event, MachineChanged
+from guards.core.history import Ended, Event, EventsDropped, MachineChanged
 from guards.kube import legacy
-from guards.kube.argo.event_output import end_of, events_of, output
-from guards.kube.argo.nodes import nodes_of, pods_of
-from guards.kube.argo.timelines import log_of
-from guards.kube.fields import created, instant
+from guards.kube.argo.event_output import get_output, read_end_event, read_node_events
+from guards.kube.argo.nodes import iter_step_pods, list_argo_nodes
+from guards.kube.argo.timelines import read_log_lines
+from guards.kube.fields import creation_time, get_time
 from guards.kube.ports import Object
 
-NO_EVENTS = "an attempt left no readable events: its pod was killed, or it ran an earlier release"
+NO_EVENTS_NOTE = "an attempt left no readable events: its pod was killed, or it ran an earlier release"
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,33 +22,33 @@ class History:
     """Descriptions of the parts of the history that are lost, and why."""
 
 
-def history(workflow: Object) -> History:
+def read_history(workflow: Object) -> History:
     """Return the events of a finished Workflow, with notes on any that are missing.
 
     Raise Malformed if it cannot be parsed.
     """
     if not _end_events(workflow):  # an earlier release stored only its log
         logged_events, _ = _parse_legacy_log(workflow)
-        gaps = (f"{line.step}: {line.text}" for line in log_of(workflow) if line.at is None)
+        gaps = (f"{line.step}: {line.text}" for line in read_log_lines(workflow) if line.at is None)
         return History(tuple(logged_events), tuple(gaps))
 
     events: list[Event] = []
     missing = []
-    for step, pod in pods_of(workflow):
-        pod_events = events_of(pod)
+    for step, pod in iter_step_pods(workflow):
+        pod_events = read_node_events(pod)
         if not pod_events:
-            started_at = instant(pod, "startedAt") or created(workflow)
+            started_at = get_time(pod, "startedAt") or creation_time(workflow)
             # Mark the gap in the history. How many events were lost is unknown.
-            events.append(Dropped(started_at, of=MachineChanged.type, count=0))
-            missing.append(f"{step}: {NO_EVENTS}")
+            events.append(EventsDropped(started_at, of=MachineChanged.type, count=0))
+            missing.append(f"{step}: {NO_EVENTS_NOTE}")
         for event in pod_events:
             events.append(event)
-            if isinstance(event, Dropped):
+            if isinstance(event, EventsDropped):
                 missing.append(f"{step}: {event.count} {event.of} events were dropped")
     return History(tuple(events), tuple(dict.fromkeys(missing)))
 
 
-def replaced(workflow: Object) -> int | None:
+def count_replaced_machines(workflow: Object) -> int | None:
     """Return how many machines a finished run replaced, or None if that was not recorded.
 
     Each step and the exit handler record the running total. Any of those values may be lost, so the highest one is
@@ -57,7 +57,7 @@ def replaced(workflow: Object) -> int | None:
     Older releases of this tool recorded too low a total. For their runs, the replacements are also counted from the
     steps' stored logs (the `timeline` output).
     """
-    outputs = (output(node, "replaced") for node in nodes_of(workflow))
+    outputs = (get_output(node, "replaced") for node in list_argo_nodes(workflow))
     totals = [int(value) for value in outputs if value.isdecimal()]
     if end_events := _end_events(workflow):
         totals += [end.replaced for end in end_events if end.replaced is not None]
@@ -68,7 +68,7 @@ def replaced(workflow: Object) -> int | None:
     return max(totals, default=None)
 
 
-def updated(workflow: Object) -> int:
+def count_updated_machines(workflow: Object) -> int:
     """Return how many machines a finished run saw updated in place."""
     return max((end.updated or 0 for end in _end_events(workflow)), default=0)
 
@@ -78,11 +78,11 @@ def _end_events(workflow: Object) -> list[Ended]:
 
     Empty if the image or the WorkflowTemplate is from an earlier release.
     """
-    end_events = (end_of(pod) for _, pod in pods_of(workflow))
+    end_events = (read_end_event(pod) for _, pod in iter_step_pods(workflow))
     return [end for end in end_events if end is not None]
 
 
 def _parse_legacy_log(workflow: Object) -> tuple[list[Event], int]:
     """Reconstruct the events and the number of replaced machines from the log that an earlier release stored."""
-    lines = [(line.at, line.text) for line in log_of(workflow)]
-    return legacy.events(lines, created(workflow))
+    lines = [(line.at, line.text) for line in read_log_lines(workflow)]
+    return legacy.events_from_log(lines, creation_time(workflow))

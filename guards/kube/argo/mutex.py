@@ -5,7 +5,7 @@ them: a mutex is `NAMESPACE/Mutex/NAME`, and a holder is `NAMESPACE/WORKFLOW`, w
 """
 
 from guards.kube.argo.nodes import nodes_by_id
-from guards.kube.fields import items, text
+from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Object
 from guards.shared.naming import LOCK_NAMESPACE
 
@@ -13,16 +13,16 @@ from guards.shared.naming import LOCK_NAMESPACE
 def _holders(workflow: Object, state: str, namespace: str, cluster: str) -> list[str]:
     """Return the holders of the cluster's mutex that the Workflow lists under `state`: `holding` or `waiting`."""
     key = f"{LOCK_NAMESPACE}/Mutex/{namespace}/{cluster}"
-    rows = items(workflow, "status", "synchronization", "mutex", state)
-    return [text(row, "holder") for row in rows if text(row, "mutex") == key]
+    rows = get_list(workflow, "status", "synchronization", "mutex", state)
+    return [get_str(row, "holder") for row in rows if get_str(row, "mutex") == key]
 
 
-def holds(workflow: Object, namespace: str, cluster: str) -> bool:
+def holds_mutex(workflow: Object, namespace: str, cluster: str) -> bool:
     """Return whether the Workflow, or one of its templates, holds the cluster's mutex."""
     return bool(_holders(workflow, "holding", namespace, cluster))
 
 
-def awaited_holder(workflow: Object, namespace: str, cluster: str) -> str:
+def find_blocking_workflow(workflow: Object, namespace: str, cluster: str) -> str:
     """Return the NAMESPACE/NAME of the Workflow that holds the mutex while `workflow` waits for it, or else ""."""
     holders = _holders(workflow, "waiting", namespace, cluster)
     if not holders:
@@ -30,7 +30,7 @@ def awaited_holder(workflow: Object, namespace: str, cluster: str) -> str:
     return "/".join(holders[0].split("/")[:2])
 
 
-def held_around(workflow: Object, node_name: str, namespace: str, cluster: str) -> bool:
+def is_held_during_node(workflow: Object, node_name: str, namespace: str, cluster: str) -> bool:
     """Return whether the Workflow keeps the cluster's mutex until its Argo node of this name has ended."""
     for holder in _holders(workflow, "holding", namespace, cluster):
         node_ids = holder.split("/")[2:]  # what follows NAMESPACE/WORKFLOW
@@ -39,7 +39,7 @@ def held_around(workflow: Object, node_name: str, namespace: str, cluster: str) 
 
         # Only a template that encloses the node counts. One in a parallel branch can release the mutex earlier.
         holder_node = nodes_by_id(workflow).get(node_ids[0], {})
-        holder_name = text(holder_node, "name")
+        holder_name = get_str(holder_node, "name")
         if holder_name and _encloses(holder_name, node_name):
             return True
     return False

@@ -13,21 +13,21 @@ import zlib
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
-from guards.kube.argo.rounds import is_referenced
+from guards.kube.argo.rounds import is_in_template_ref
 from guards.kube.errors import Malformed
-from guards.kube.fields import describe, instant, items, mapping, text
+from guards.kube.fields import describe_object, get_dict, get_list, get_str, get_time
 from guards.kube.ports import Object
-from guards.shared.semaphore import QUEUES
-from guards.shared.suspension import WAIT
+from guards.shared.semaphore import QUEUE_TEMPLATES
+from guards.shared.suspension import WAIT_STEP
 
-STEPS = ("preflight", "control-plane", "workers", WAIT)
-FAILED = ("Failed", "Error")
+STEP_NAMES = ("preflight", "control-plane", "workers", WAIT_STEP)
+FAILED_PHASES = ("Failed", "Error")
 
 _INDEX = re.compile(r"\[(\d+)\]")
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class StepResult:
     """The result of one step: its phase, and the message and outputs of its last attempt."""
 
     name: str
@@ -39,7 +39,7 @@ class Step:
     decision: str
     node: Object = field(default_factory=dict, compare=False, repr=False)
     """The Workflow node of the step's last attempt."""
-    pods: int = field(default=0, compare=False)
+    pod_count: int = field(default=0, compare=False)
     """The number of pods that Argo has started for this execution of the step."""
 
 
@@ -48,90 +48,92 @@ def queue_nodes(nodes: Iterable[Object]) -> list[Object]:
 
     A run in watch mode skips these nodes.
     """
-    return [node for node in nodes if text(node, "templateName") in QUEUES and text(node, "type") == "Steps"]
+    return [
+        node for node in nodes if get_str(node, "templateName") in QUEUE_TEMPLATES and get_str(node, "type") == "Steps"
+    ]
 
 
-def read_steps(workflow: Object) -> list[Step]:
+def read_steps(workflow: Object) -> list[StepResult]:
     """Return the latest result of each of the Workflow's steps, oldest first.
 
     If `preflight` runs again, the results before it are dropped. A `preflight` for the workers alone does not drop the
     control plane's results.
     """
-    steps: list[Step] = []
-    for name, nodes in executions(workflow):
+    steps: list[StepResult] = []
+    for name, nodes in list_executions(workflow):
         step = _build_step(name, nodes)
         if name == "preflight":
             steps = [earlier for earlier in steps if _outlasts_preflight(earlier, step)]
         elif any(earlier.name == name for earlier in steps):  # it runs again after a suspension
-            steps = [earlier for earlier in steps if earlier.name not in (name, WAIT)]
+            steps = [earlier for earlier in steps if earlier.name not in (name, WAIT_STEP)]
         steps.append(step)
     return steps
 
 
-def _outlasts_preflight(earlier: Step, preflight: Step) -> bool:
+def _outlasts_preflight(earlier: StepResult, preflight: StepResult) -> bool:
     """Return whether the result of an earlier step still counts after this preflight."""
     if not _is_workers_step(preflight) or _is_workers_step(earlier):
         return False
-    return earlier.name != "preflight" or earlier.phase in FAILED
+    return earlier.name != "preflight" or earlier.phase in FAILED_PHASES
 
 
-def _is_workers_step(step: Step) -> bool:
+def _is_workers_step(step: StepResult) -> bool:
     """Return whether the step ran in the workers' part of the run, as in `run[1].workers[0].preflight`."""
-    return "].workers[" in text(step.node, "name")
+    return "].workers[" in get_str(step.node, "name")
 
 
-def attempts(workflow: Object, steps: Iterable[str]) -> int:
+def count_attempts(workflow: Object, steps: Iterable[str]) -> int:
     """Count the pods started for these steps so far, including the current one."""
-    pods = (node for node in nodes_of(workflow) if text(node, "type") == "Pod")
-    return sum(text(pod, "templateName") in steps for pod in pods)
+    pods = (node for node in list_argo_nodes(workflow) if get_str(node, "type") == "Pod")
+    return sum(get_str(pod, "templateName") in steps for pod in pods)
 
 
-def retried(workflow: Object, step: str) -> bool:
+def was_retried(workflow: Object, step: str) -> bool:
     """Return whether the step's latest execution has had more than one pod."""
-    return any(latest.name == step and latest.pods > 1 for latest in read_steps(workflow))
+    return any(latest.name == step and latest.pod_count > 1 for latest in read_steps(workflow))
 
 
-def position(node: Object) -> tuple[int, ...]:
+def node_position(node: Object) -> tuple[int, ...]:
     """Return the bracketed numbers in an Argo node's name, such as (0, 2) for `run[0].workers[2]`.
 
     Sorting by them puts the nodes in the order in which Argo runs them.
     """
-    return tuple(map(int, _INDEX.findall(text(node, "name"))))
+    return tuple(map(int, _INDEX.findall(get_str(node, "name"))))
 
 
-def executions(workflow: Object) -> list[tuple[str, list[Object]]]:
+def list_executions(workflow: Object) -> list[tuple[str, list[Object]]]:
     """Return a (step name, Argo nodes) pair for each time that a step ran, oldest first.
 
     A step can appear several times, because it runs again after each suspension.
     """
     groups: dict[tuple[tuple[int, ...], int], list[Object]] = {}
-    for node in nodes_of(workflow):
+    for node in list_argo_nodes(workflow):
         if _is_part_of_execution(node):
-            step_index = STEPS.index(text(node, "templateName"))
-            groups.setdefault((position(node), step_index), []).append(node)
-    return [(STEPS[step_index], nodes) for (_, step_index), nodes in sorted(groups.items())]
+            step_index = STEP_NAMES.index(get_str(node, "templateName"))
+            groups.setdefault((node_position(node), step_index), []).append(node)
+    return [(STEP_NAMES[step_index], nodes) for (_, step_index), nodes in sorted(groups.items())]
 
 
 def _is_part_of_execution(node: Object) -> bool:
     """Return whether the node stands for one of the run's steps. A skipped `preflight` or `wait` does not count."""
-    name = text(node, "templateName")
-    if name not in STEPS:
+    name = get_str(node, "templateName")
+    if name not in STEP_NAMES:
         return False
-    was_not_needed = name in ("preflight", WAIT) and text(node, "phase") in ("Skipped", "Omitted")
-    return text(node, "type") not in ("Steps", "StepGroup", "Suspend") and not was_not_needed
+    was_not_needed = name in ("preflight", WAIT_STEP) and get_str(node, "phase") in ("Skipped", "Omitted")
+    return get_str(node, "type") not in ("Steps", "StepGroup", "Suspend") and not was_not_needed
 
 
-def pods_of(workflow: Object) -> Iterator[tuple[str, Object]]:
+def iter_step_pods(workflow: Object) -> Iterator[tuple[str, Object]]:
     """Yield the step name and the Argo Pod node of each attempt, oldest first. The exit handler is left out."""
-    for step, nodes in executions(workflow):
-        for node in oldest_first(nodes):
-            if text(node, "type") == "Pod":
+    for step, nodes in list_executions(workflow):
+        for node in sort_by_start_time(nodes):
+            if get_str(node, "type") == "Pod":
                 yield step, node
 
 
-def nodes_of(workflow: Object) -> list[Object]:
+def list_argo_nodes(workflow: Object) -> list[Object]:
     """Return the Workflow's Argo nodes, except those inside a `templateRef` hook. Raises Malformed."""
-    return [node for node in nodes_by_id(workflow).values() if not is_referenced(node)]
+    return [node for node in nodes_by_id(workflow).values() if not is_in_template_ref(node)]
 
 
 def nodes_by_id(workflow: Object) -> Object:
@@ -140,18 +142,18 @@ def nodes_by_id(workflow: Object) -> Object:
     Argo compresses them (gzip, base64) if the Workflow would exceed 1 MiB. Raise Malformed if they cannot be unpacked
     or are offloaded to Argo's database: unreadable nodes must not be mistaken for none.
     """
-    compressed = text(workflow, "status", "compressedNodes")
-    nodes = mapping(workflow, "status", "nodes")
+    compressed = get_str(workflow, "status", "compressedNodes")
+    nodes = get_dict(workflow, "status", "nodes")
     if not nodes and compressed:
         nodes = _decompress(compressed)
 
-    if not nodes and text(workflow, "status", "offloadNodeStatusVersion"):
+    if not nodes and get_str(workflow, "status", "offloadNodeStatusVersion"):
         raise Malformed(
             "the Workflow has its nodes in Argo's database, expected them in its status: set "
             "ALWAYS_OFFLOAD_NODE_STATUS=false in the workflow-controller"
         )
     if not all(isinstance(node, dict) for node in nodes.values()):
-        raise Malformed(f"{describe(workflow)}: status.nodes has values that are not objects")
+        raise Malformed(f"{describe_object(workflow)}: status.nodes has values that are not objects")
     return nodes
 
 
@@ -165,35 +167,35 @@ def _decompress(compressed: str) -> Object:
         ) from error
     except (ValueError, OSError, EOFError, zlib.error) as error:
         raise Malformed(f"status.compressedNodes of the Workflow: {error}, expected base64 of gzip of JSON") from error
-    return mapping({"nodes": nodes}, "nodes")
+    return get_dict({"nodes": nodes}, "nodes")
 
 
-def step_of(retry: Object, nodes: Object) -> Step:
+def read_retried_step(retry: Object, nodes: Object) -> StepResult:
     """Return the step that has this Retry node. `nodes` are the Workflow's Argo nodes by ID."""
     children = [nodes[child] for child in retry.get("children") or () if child in nodes]
-    name = text(retry, "templateName")
-    attempt_nodes = [child for child in children if text(child, "templateName") == name]
+    name = get_str(retry, "templateName")
+    attempt_nodes = [child for child in children if get_str(child, "templateName") == name]
     return _build_step(name, [retry, *attempt_nodes])
 
 
-def _build_step(name: str, nodes: list[Object]) -> Step:
+def _build_step(name: str, nodes: list[Object]) -> StepResult:
     """Build a Step from its nodes. With a retryStrategy, a step is one Retry node plus one node per attempt."""
-    retry = next((node for node in nodes if text(node, "type") == "Retry"), None)
-    attempts = oldest_first(node for node in nodes if node is not retry)
+    retry = next((node for node in nodes if get_str(node, "type") == "Retry"), None)
+    attempts = sort_by_start_time(node for node in nodes if node is not retry)
     last_attempt = attempts[-1] if attempts else retry
     assert last_attempt is not None
 
-    outputs = {text(row, "name"): text(row, "value") for row in items(last_attempt, "outputs", "parameters")}
-    return Step(
+    outputs = {get_str(row, "name"): get_str(row, "value") for row in get_list(last_attempt, "outputs", "parameters")}
+    return StepResult(
         name=name,
-        phase=text(retry or last_attempt, "phase"),
-        message=text(last_attempt, "message") or text(retry or last_attempt, "message"),
+        phase=get_str(retry or last_attempt, "phase"),
+        message=get_str(last_attempt, "message") or get_str(retry or last_attempt, "message"),
         summary=outputs.get("summary", ""),
         decision=outputs.get("decision", ""),
         node=last_attempt,
-        pods=sum(text(node, "type") == "Pod" for node in nodes),
+        pod_count=sum(get_str(node, "type") == "Pod" for node in nodes),
     )
 
 
-def oldest_first(nodes: Iterable[Object]) -> list[Object]:
-    return sorted(nodes, key=lambda node: str(instant(node, "startedAt")))
+def sort_by_start_time(nodes: Iterable[Object]) -> list[Object]:
+    return sorted(nodes, key=lambda node: str(get_time(node, "startedAt")))

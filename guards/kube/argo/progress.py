@@ -10,17 +10,17 @@ from guards.kube.access import TASK_RESULT
 from guards.kube.errors import Conflict, KubeError
 from guards.kube.ports import ManagementCluster
 
-NODE_ID = "ARGO_NODE_ID"
+NODE_ID_ENV_VAR = "ARGO_NODE_ID"
 """The environment variable with the ID of this pod's Argo node, which also names its WorkflowTaskResult."""
-TRIES = 3
-UNTIL_READ = 4
+MAX_ATTEMPTS = 3
+PROGRESS_READ_DELAY_SECONDS = 4
 """Seconds after which Argo's sidecar has read the progress file, which it does every 3 s.
 
-Until then it holds the previous estimate, and its next report would overwrite the result of `count_as_one`.
+Until then it holds the previous estimate, and its next report would overwrite the result of `mark_progress_complete`.
 """
 
 
-def count_as_one(cluster: ManagementCluster, namespace: str, node_id: str) -> None:
+def mark_progress_complete(cluster: ManagementCluster, namespace: str, node_id: str) -> None:
     """Set a finished step's progress in Argo to 1/1, by updating its WorkflowTaskResult.
 
     A running step reports an estimate of the whole run. If that stayed, Argo would count all of it as done.
@@ -29,7 +29,7 @@ def count_as_one(cluster: ManagementCluster, namespace: str, node_id: str) -> No
     ends.
     """
     with suppress(KubeError):
-        for _ in range(TRIES):
+        for _ in range(MAX_ATTEMPTS):
             with suppress(Conflict):
                 result = cluster.get(TASK_RESULT, namespace, node_id)
                 cluster.update(TASK_RESULT, namespace, result | {"progress": "1/1"})

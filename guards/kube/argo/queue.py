@@ -4,13 +4,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from guards.kube.argo.nodes import nodes_of, oldest_first, queue_nodes
-from guards.kube.fields import instant, text
+from guards.kube.argo.nodes import list_argo_nodes, queue_nodes, sort_by_start_time
+from guards.kube.fields import get_str, get_time
 from guards.kube.ports import Object
 from guards.shared.durations import format_duration
-from guards.shared.semaphore import LIMIT
+from guards.shared.semaphore import SEMAPHORE_KEY
 
-NOTICEABLE = timedelta(seconds=3)
+MIN_REPORTED_WAIT = timedelta(seconds=3)
 """The shortest delay that is reported as waiting for the `maxConcurrentClusters` semaphore.
 
 Argo may need a moment between two steps even if the semaphore is free.
@@ -18,7 +18,7 @@ Argo may need a moment between two steps even if the semaphore is free.
 
 
 @dataclass(frozen=True, slots=True)
-class Queued:
+class QueuePeriod:
     """One period during which a run waited for the semaphore."""
 
     since: datetime
@@ -27,31 +27,31 @@ class Queued:
 
     def __str__(self) -> str:
         waited = f"waited {format_duration(self.until - self.since)}" if self.until else "is waiting"
-        return f"{waited} for a slot: other clusters use all of {LIMIT}"
+        return f"{waited} for a slot: other clusters use all of {SEMAPHORE_KEY}"
 
 
-def stays(workflow: Object) -> Iterator[Queued]:
+def find_queue_periods(workflow: Object) -> Iterator[QueuePeriod]:
     """Yield each period that the run spent waiting for the `maxConcurrentClusters` semaphore, oldest first.
 
     A run queues again after a suspension. Raises Malformed.
     """
-    nodes = nodes_of(workflow)
-    for node in oldest_first(queue_nodes(nodes)):
-        since = instant(node, "startedAt")
-        prefix = text(node, "name") + "["
-        children = oldest_first(child for child in nodes if text(child, "name").startswith(prefix))
+    nodes = list_argo_nodes(workflow)
+    for node in sort_by_start_time(queue_nodes(nodes)):
+        since = get_time(node, "startedAt")
+        prefix = get_str(node, "name") + "["
+        children = sort_by_start_time(child for child in nodes if get_str(child, "name").startswith(prefix))
         # The first child starts when the run gets its slot. A run that is stopped in the queue has none.
-        until = instant(children[0], "startedAt") if children else instant(node, "finishedAt")
+        until = get_time(children[0], "startedAt") if children else get_time(node, "finishedAt")
 
         if since is None:
             continue
         if until is None:
-            if text(node, "synchronizationStatus", "waiting"):
-                yield Queued(since, None)
-        elif until - since >= NOTICEABLE:
-            yield Queued(since, until)
+            if get_str(node, "synchronizationStatus", "waiting"):
+                yield QueuePeriod(since, None)
+        elif until - since >= MIN_REPORTED_WAIT:
+            yield QueuePeriod(since, until)
 
 
-def waiting_since(workflow: Object) -> datetime | None:
+def in_queue_since(workflow: Object) -> datetime | None:
     """Return since when the run has been in the queue; None if it is not. Raises Malformed."""
-    return next((period.since for period in stays(workflow) if period.until is None), None)
+    return next((period.since for period in find_queue_periods(workflow) if period.until is None), None)

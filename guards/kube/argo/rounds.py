@@ -15,21 +15,21 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from guards.core.rounds import Display, HookRun
-from guards.core.workflow_size import FULL
-from guards.kube.argo.event_output import input_of, output
-from guards.kube.fields import items, text
+from guards.core.rounds import HookRun, RoundsStatus
+from guards.core.workflow_size import MAX_WORKFLOW_BYTES
+from guards.kube.argo.event_output import get_input, get_output
+from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Object
 from guards.parameters import SCOPES
-from guards.shared.hooks import CALL, LONGEST_RESULT, Phase, names_in_call, values_in_call
-from guards.shared.log_tail import one_line
-from guards.shared.refusal import OUTPUT, Refusal, parse_refusal
+from guards.shared.hooks import CALL_PARAMETER, MAX_HOOK_RESULT_BYTES, Phase, hook_names_in_call, shared_inputs_in_call
+from guards.shared.log_tail import flatten_hook_message
+from guards.shared.refusal import REFUSAL_OUTPUT, Refusal, parse_refusal
 from guards.shared.remedies import Remedy
-from guards.shared.stages import MACHINE, NUMBER, POOL, REFERENCED, ROUNDS
+from guards.shared.stages import MACHINE_TEMPLATE, NUMBER_INPUT, POOL_INPUT, ROUNDS_TEMPLATE, TEMPLATE_REF_STEP
 
-PHASES = {phase.template: phase for phase in Phase}
+PHASES_BY_TEMPLATE = {phase.template: phase for phase in Phase}
 _FAILED_PHASES = ("Failed", "Error")
-_IN_REFERENCE = re.compile(rf"\]\.{REFERENCED}[\[.(]")
+_IN_REFERENCE = re.compile(rf"\]\.{TEMPLATE_REF_STEP}[\[.(]")
 
 
 class _FailedHook(NamedTuple):
@@ -39,36 +39,38 @@ class _FailedHook(NamedTuple):
     """The Argo node of the hook's last failed pod, or the hook's own node if it had no pod."""
 
 
-def is_referenced(node: Object) -> bool:
+def is_in_template_ref(node: Object) -> bool:
     """Return whether the Argo node is part of a hook that calls a user's template through `templateRef`.
 
     Template names cannot show this, because a user's template may have the same name as one of this project's.
     """
-    return bool(_IN_REFERENCE.search(text(node, "name")))
+    return bool(_IN_REFERENCE.search(get_str(node, "name")))
 
 
-def template_of(node: Object) -> str:
+def own_template_name(node: Object) -> str:
     """Return the node's template name. Empty if the node is inside a `templateRef` hook."""
-    return "" if is_referenced(node) else text(node, "templateName")
+    return "" if is_in_template_ref(node) else get_str(node, "templateName")
 
 
-def display_of(workflow: Object, nodes: Object) -> Display:
+def read_rounds_state(workflow: Object, nodes: Object) -> RoundsStatus:
     """Return the state of the Workflow's rounds.
 
     `nodes` are the Workflow's Argo nodes by ID. Raises Malformed.
     """
-    running_templates = {template_of(node) for node in nodes.values() if text(node, "phase") in ("Pending", "Running")}
-    stored_templates = items(workflow, "status", "storedWorkflowTemplateSpec", "templates")
-    templates = frozenset(text(template, "name") for template in stored_templates)
+    running_templates = {
+        own_template_name(node) for node in nodes.values() if get_str(node, "phase") in ("Pending", "Running")
+    }
+    stored_templates = get_list(workflow, "status", "storedWorkflowTemplateSpec", "templates")
+    templates = frozenset(get_str(template, "name") for template in stored_templates)
 
     # Argo starts the supervising step and the rounds together, but the step's pod can read the Workflow before
     # Argo has stored the node of either. If no supervising step shows as running, the rounds are about to appear.
-    rounds_are_starting = running_templates.isdisjoint(SCOPES) and ROUNDS in templates
-    failed_rounds = [node for node in _steps_nodes(nodes, MACHINE) if node["phase"] in _FAILED_PHASES]
-    return Display(
-        active=rounds_are_starting or ROUNDS in running_templates,
-        shown=shown(nodes),
-        hooks=tuple(hook_runs(nodes, text(workflow, "metadata", "name"))),
+    rounds_are_starting = running_templates.isdisjoint(SCOPES) and ROUNDS_TEMPLATE in templates
+    failed_rounds = [node for node in _steps_nodes(nodes, MACHINE_TEMPLATE) if node["phase"] in _FAILED_PHASES]
+    return RoundsStatus(
+        active=rounds_are_starting or ROUNDS_TEMPLATE in running_templates,
+        shown=latest_round_number(nodes),
+        hooks=tuple(read_hook_runs(nodes, get_str(workflow, "metadata", "name"))),
         failed=frozenset(_round_number(node) for node in failed_rounds),
         templates=templates,
         full=_is_near_size_limit(workflow),
@@ -77,65 +79,65 @@ def display_of(workflow: Object, nodes: Object) -> Display:
 
 def _is_near_size_limit(workflow: Object) -> bool:
     """Return whether the Workflow is almost too large to store, although Argo already compresses its nodes."""
-    is_compressed = bool(text(workflow, "status", "compressedNodes"))
-    return is_compressed and len(json.dumps(workflow)) > FULL
+    is_compressed = bool(get_str(workflow, "status", "compressedNodes"))
+    return is_compressed and len(json.dumps(workflow)) > MAX_WORKFLOW_BYTES
 
 
-def shown(nodes: Object) -> int:
+def latest_round_number(nodes: Object) -> int:
     """Return the number of the latest round that Argo has started, or 0."""
-    return max((_round_number(node) for node in _steps_nodes(nodes, MACHINE)), default=0)
+    return max((_round_number(node) for node in _steps_nodes(nodes, MACHINE_TEMPLATE)), default=0)
 
 
-def pools_shown(nodes: Object) -> list[str]:
+def pools_with_rounds(nodes: Object) -> list[str]:
     """Return the pools that have at least one round among the Workflow's Argo nodes.
 
     Each pool is given as `control-plane` or `workers/NAME`.
     """
-    return sorted({input_of(node, POOL) for node in _steps_nodes(nodes, MACHINE)})
+    return sorted({get_input(node, POOL_INPUT) for node in _steps_nodes(nodes, MACHINE_TEMPLATE)})
 
 
-def supervisor_of(nodes: dict[str, Object], sequence: str, step: str) -> Object:
+def find_supervisor_node(nodes: dict[str, Object], sequence: str, step: str) -> Object:
     """Return the Argo node of `step` (`control-plane` or `workers`). Empty until Argo has stored it.
 
     A Workflow can run this step several times, each time beside its own loop of rounds. `sequence` is the
     `id` input of the loop beside the wanted step.
     """
-    loops = [node for node in _steps_nodes(nodes, ROUNDS) if input_of(node, "id") == sequence]
-    parents = {text(loop, "boundaryID") for loop in loops}
+    loops = [node for node in _steps_nodes(nodes, ROUNDS_TEMPLATE) if get_input(node, "id") == sequence]
+    parents = {get_str(loop, "boundaryID") for loop in loops}
     for node in nodes.values():
-        is_sibling = text(node, "boundaryID") in parents
-        if is_sibling and text(node, "type") == "Retry" and template_of(node) == step:
+        is_sibling = get_str(node, "boundaryID") in parents
+        if is_sibling and get_str(node, "type") == "Retry" and own_template_name(node) == step:
             return node
     return {}
 
 
-def hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
+def read_hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
     """Yield the result of each finished group of hooks, such as one machine's `beforeMachine` hooks.
 
     If the Workflow's name is given as `run`, skip results that `argo resubmit --memoized` copied from another Workflow.
     """
     for node_id, node in nodes.items():
-        phase = PHASES.get(template_of(node))
-        if phase is None or text(node, "type") != "Steps":
+        phase = PHASES_BY_TEMPLATE.get(own_template_name(node))
+        if phase is None or get_str(node, "type") != "Steps":
             continue
-        if text(node, "phase") not in ("Succeeded", *_FAILED_PHASES):
+        if get_str(node, "phase") not in ("Succeeded", *_FAILED_PHASES):
             continue
 
-        call = input_of(node, CALL)
-        values = values_in_call(call)
+        call = get_input(node, CALL_PARAMETER)
+        values = shared_inputs_in_call(call)
         if run and values.get("run", "") not in ("", run):  # copied by `argo resubmit --memoized`
             continue
 
-        names = names_in_call(call)
-        results = {name: output(node, name) for name in names}
+        names = hook_names_in_call(call)
+        results = {name: get_output(node, name) for name in names}
         failure, remedies = _describe_failure(nodes, node_id, phase)
         yield HookRun(
-            round=_round_number(nodes.get(text(node, "boundaryID"), {})),
+            round=_round_number(nodes.get(get_str(node, "boundaryID"), {})),
             phase=phase,
             names=names,
             failure=failure,
             remedies=remedies,
-            results={name: value for name, value in results.items() if len(value.encode()) <= LONGEST_RESULT},
+            results={name: value for name, value in results.items() if len(value.encode()) <= MAX_HOOK_RESULT_BYTES},
             machine=values.get("machine", ""),
             successor=values.get("successor", ""),
         )
@@ -148,14 +150,14 @@ def _describe_failure(nodes: Object, node_id: str, phase: Phase) -> tuple[str, t
     failed.
     """
     if hook := _find_failed_hook(nodes, node_id, phase):
-        refusal = parse_refusal(output(hook.node, OUTPUT))
+        refusal = parse_refusal(get_output(hook.node, REFUSAL_OUTPUT))
         if refusal is None:
-            refusal = Refusal(one_line(text(hook.node, "message")) or "no message", remedies=())
+            refusal = Refusal(flatten_hook_message(get_str(hook.node, "message")) or "no message", remedies=())
         return f"{hook.title} failed ({refusal.cause})", refusal.remedies
 
     group = nodes[node_id]
-    if text(group, "phase") in _FAILED_PHASES:
-        return f"{phase} hooks failed ({text(group, 'message')})", ()
+    if get_str(group, "phase") in _FAILED_PHASES:
+        return f"{phase} hooks failed ({get_str(group, 'message')})", ()
     return "", ()
 
 
@@ -166,36 +168,36 @@ def first_failed_hook(nodes: Object) -> tuple[str, str] | None:
     """
     failed_hooks = []
     for node_id, node in nodes.items():
-        phase = PHASES.get(template_of(node))
-        if phase is None or text(node, "type") != "Steps":
+        phase = PHASES_BY_TEMPLATE.get(own_template_name(node))
+        if phase is None or get_str(node, "type") != "Steps":
             continue
         if hook := _find_failed_hook(nodes, node_id, phase):
             failed_hooks.append(hook)
     if not failed_hooks:
         return None
 
-    first = min(failed_hooks, key=lambda hook: text(hook.node, "startedAt"))
-    if text(first.node, "type") != "Pod" or parse_refusal(output(first.node, OUTPUT)):
+    first = min(failed_hooks, key=lambda hook: get_str(hook.node, "startedAt"))
+    if get_str(first.node, "type") != "Pod" or parse_refusal(get_output(first.node, REFUSAL_OUTPUT)):
         return None
-    return first.title, text(first.node, "id")
+    return first.title, get_str(first.node, "id")
 
 
 def _find_failed_hook(nodes: Object, group_id: str, phase: Phase) -> _FailedHook | None:
     """Return the hook that failed in this group of hooks, or None."""
     group = nodes[group_id]
-    if text(group, "phase") not in _FAILED_PHASES and phase is not Phase.AFTER_ROLLOUT:
+    if get_str(group, "phase") not in _FAILED_PHASES and phase is not Phase.AFTER_ROLLOUT:
         return None
 
-    prefix = text(group, "name") + "["
-    descendants = [node for node in nodes.values() if text(node, "name").startswith(prefix)]
+    prefix = get_str(group, "name") + "["
+    descendants = [node for node in nodes.values() if get_str(node, "name").startswith(prefix)]
     hook = next((node for node in descendants if _is_failed_step(node, group_id)), None)
     if hook is None:
         return None
 
-    name = text(hook, "name")
-    pods = [node for node in descendants if text(node, "name").startswith(name) and node["type"] == "Pod"]
+    name = get_str(hook, "name")
+    pods = [node for node in descendants if get_str(node, "name").startswith(name) and node["type"] == "Pod"]
     last_failed = max(
-        pods, key=lambda pod: (text(pod, "phase") in _FAILED_PHASES, text(pod, "startedAt")), default=hook
+        pods, key=lambda pod: (get_str(pod, "phase") in _FAILED_PHASES, get_str(pod, "startedAt")), default=hook
     )
     hook_name = name.rpartition(".")[2]
     return _FailedHook(title=f"{phase} hook {hook_name}", node=last_failed)
@@ -203,17 +205,17 @@ def _find_failed_hook(nodes: Object, group_id: str, phase: Phase) -> _FailedHook
 
 def _is_failed_step(node: Object, group_id: str) -> bool:
     """Return whether the node is a hook of this group that has failed after all its retries."""
-    if text(node, "boundaryID") != group_id or text(node, "type") == "StepGroup":
+    if get_str(node, "boundaryID") != group_id or get_str(node, "type") == "StepGroup":
         return False
-    is_attempt = text(node, "name").endswith(")")  # such as `purge(0)`, whose retry may have succeeded
-    return text(node, "phase") in _FAILED_PHASES and not is_attempt
+    is_attempt = get_str(node, "name").endswith(")")  # such as `purge(0)`, whose retry may have succeeded
+    return get_str(node, "phase") in _FAILED_PHASES and not is_attempt
 
 
 def _steps_nodes(nodes: Object, name: str) -> list[Object]:
     """Return the Argo nodes of type Steps that run the named template."""
-    return [node for node in nodes.values() if template_of(node) == name and text(node, "type") == "Steps"]
+    return [node for node in nodes.values() if own_template_name(node) == name and get_str(node, "type") == "Steps"]
 
 
 def _round_number(node: Object) -> int:
-    value = input_of(node, NUMBER)
+    value = get_input(node, NUMBER_INPUT)
     return int(value) if value.isdecimal() else 0

@@ -8,7 +8,7 @@ from datetime import timedelta
 
 from guards.kube.argo.nodes import read_steps
 from guards.kube.errors import Malformed
-from guards.kube.fields import annotation, flag, seconds, text
+from guards.kube.fields import get_annotation, get_bool, get_duration, get_str
 from guards.kube.ports import Object
 from guards.parameters import Parameters
 from guards.shared.naming import STOP_AFTER_MACHINE
@@ -20,11 +20,11 @@ def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str 
     Examples: its step has already finished, or its Workflow was stopped.
     """
     subject = f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name}"
-    if text(workflow, "metadata", "uid") != parameters.workflow_uid:
+    if get_str(workflow, "metadata", "uid") != parameters.workflow_uid:
         return f"{subject} was recreated with another UID"
 
-    phase = text(workflow, "status", "phase")
-    shutdown = text(workflow, "spec", "shutdown")
+    phase = get_str(workflow, "status", "phase")
+    shutdown = get_str(workflow, "spec", "shutdown")
     if phase != "Running" or shutdown:
         return f"{subject} is {shutdown or phase or 'without a phase'}, must be Running"
     if is_suspended(workflow):
@@ -44,11 +44,11 @@ def why_not_rolling(workflow: Object, parameters: Parameters, step: str) -> str 
     return why_not_running(workflow, parameters, step)
 
 
-def deadline_of(workflow: Object) -> timedelta:
+def read_active_deadline(workflow: Object) -> timedelta:
     """Return the `activeDeadlineSeconds` of a Workflow or a WorkflowTemplate, or 0 if it has none."""
     try:
-        inherited = seconds(workflow, "status", "storedWorkflowTemplateSpec", "activeDeadlineSeconds")
-        return seconds(workflow, "spec", "activeDeadlineSeconds") or inherited or timedelta(0)
+        inherited = get_duration(workflow, "status", "storedWorkflowTemplateSpec", "activeDeadlineSeconds")
+        return get_duration(workflow, "spec", "activeDeadlineSeconds") or inherited or timedelta(0)
     except Malformed:
         # Argo allows more seconds than fit into 32 bits. Treat such a deadline as none instead of failing the run.
         return timedelta(0)
@@ -56,9 +56,9 @@ def deadline_of(workflow: Object) -> timedelta:
 
 def is_suspended(workflow: Object) -> bool:
     """Return whether the Workflow's `spec.suspend` is true. That does not stop running pods. Raises Malformed."""
-    return flag(workflow, "spec", "suspend")
+    return get_bool(workflow, "spec", "suspend")
 
 
 def stops_after_machine(workflow: Object) -> bool:
     """Return whether an operator has asked this run to finish the current machine, and to take no other."""
-    return annotation(workflow, STOP_AFTER_MACHINE) == text(workflow, "metadata", "name")
+    return get_annotation(workflow, STOP_AFTER_MACHINE) == get_str(workflow, "metadata", "name")

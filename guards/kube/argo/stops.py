@@ -5,11 +5,11 @@ from dataclasses import replace
 from guards.core.verdict import Finding, Result
 from guards.exits import Exit
 from guards.kube.argo.nodes import read_steps
-from guards.kube.fields import text
+from guards.kube.fields import get_str
 from guards.kube.ports import Object
 
 
-def as_stop(workflow: Object, result: Result) -> Result:
+def reword_if_stopped(workflow: Object, result: Result) -> Result:
     """Return the result with a message that says that the run was stopped, if it was. The exit code does not change.
 
     Argo stops a run by ending its pods, so the step's own result reads like an interruption or an internal error.
@@ -18,7 +18,7 @@ def as_stop(workflow: Object, result: Result) -> Result:
         # The message already reports the stop. Only remove the label, such as the "refused: " that preflight adds.
         return replace(result, sentence=result.sentence.removeprefix(f"{result.label}: "), label="")
 
-    shutdown = text(workflow, "spec", "shutdown")
+    shutdown = get_str(workflow, "spec", "shutdown")
     if not shutdown or result.exit not in (Exit.BUG, Exit.INTERRUPTED):
         return result
     if any(f"(exit code {Exit.BUG:d})" in step.message for step in read_steps(workflow)):
@@ -30,6 +30,6 @@ def as_stop(workflow: Object, result: Result) -> Result:
     return replace(stopped_result, commands=result.commands)
 
 
-def deleted(namespace: str, name: str) -> Result:
+def deleted_run_result(namespace: str, name: str) -> Result:
     """Return the result of a run whose Workflow has disappeared before its end."""
     return Result.failed(Exit.BUG, Finding("stopped", f"the run was stopped: Workflow {namespace}/{name} is gone"))

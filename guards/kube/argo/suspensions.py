@@ -13,11 +13,20 @@ from datetime import datetime
 
 from guards.core.verdict import Approval, Wait
 from guards.kube import legacy
-from guards.kube.argo.event_output import input_of, output
-from guards.kube.argo.nodes import nodes_of, position
-from guards.kube.fields import instant, items, mapping, text
+from guards.kube.argo.event_output import get_input, get_output
+from guards.kube.argo.nodes import list_argo_nodes, node_position
+from guards.kube.fields import get_dict, get_list, get_str, get_time
 from guards.kube.ports import Object
-from guards.shared.suspension import APPROVAL, INDEFINITE, RELEASED, RULE_KEY, SUSPEND, WAIT, WAITING, WINDOW
+from guards.shared.suspension import (
+    APPROVAL_TEMPLATE,
+    INDEFINITE,
+    RELEASED_OUTPUT,
+    RULE_KEY_PREFIX,
+    SUSPEND_OUTPUT,
+    WAIT_STEP,
+    WAITING_TEMPLATE,
+    WINDOW_TEMPLATE,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,19 +44,19 @@ class Suspension:
 
     @property
     def needs_approval(self) -> bool:
-        return self.step == APPROVAL
+        return self.step == APPROVAL_TEMPLATE
 
     @property
     def rule(self) -> str:
         """The ID of the rule for which the run waits."""
         if self.needs_approval:
             return "approval"
-        if self.key.startswith(RULE_KEY):
-            return self.key.removeprefix(RULE_KEY)
-        return legacy.rule_of(self.reason)
+        if self.key.startswith(RULE_KEY_PREFIX):
+            return self.key.removeprefix(RULE_KEY_PREFIX)
+        return legacy.parse_cited_rule(self.reason)
 
     @property
-    def spec(self) -> str:
+    def spec_hash(self) -> str:
         """Return the hash of all pool specs at the time this approval was requested.
 
         It identifies the change to approve.
@@ -55,41 +64,41 @@ class Suspension:
         return self.key.partition(":")[0]
 
 
-def is_active(node: Object) -> bool:
+def is_active_suspend_node(node: Object) -> bool:
     """Return whether this Argo node is a running Suspend node that waits for an approval or a maintenance window."""
-    return _is_suspend_node(node) and text(node, "phase") == "Running"
+    return _is_suspend_node(node) and get_str(node, "phase") == "Running"
 
 
-def active(workflow: Object) -> Suspension | None:
+def find_active_suspension(workflow: Object) -> Suspension | None:
     """Return the run's current suspension, or None if it has none or is being stopped. Raises Malformed."""
-    if text(workflow, "spec", "shutdown"):
+    if get_str(workflow, "spec", "shutdown"):
         return None
 
-    nodes = nodes_of(workflow)
+    nodes = list_argo_nodes(workflow)
     cancelled = _cancelled_requests(workflow)
     for node in nodes:
-        if is_active(node) and input_of(node, "id") not in cancelled:
-            return _parse_suspension(text(node, "templateName"), node, watched=bool(input_of(node, "id")))
+        if is_active_suspend_node(node) and get_input(node, "id") not in cancelled:
+            return _parse_suspension(get_str(node, "templateName"), node, watched=bool(get_input(node, "id")))
 
     # A timed wait, such as for a maintenance window, has a running `wait` step but no Suspend node.
     for node in nodes:
-        is_running = _is_waiting_group(node) and text(node, "phase") == "Running"
-        if is_running and input_of(node, SUSPEND) != INDEFINITE:
-            return _parse_suspension(WAIT, node, watched=True)
+        is_running = _is_waiting_group(node) and get_str(node, "phase") == "Running"
+        if is_running and get_input(node, SUSPEND_OUTPUT) != INDEFINITE:
+            return _parse_suspension(WAIT_STEP, node, watched=True)
     return None
 
 
 def _parse_suspension(step: str, node: Object, *, watched: bool) -> Suspension:
     return Suspension(
         step=step,
-        reason=input_of(node, "reason"),
-        key=input_of(node, "key"),
-        since=instant(node, "startedAt"),
+        reason=get_input(node, "reason"),
+        key=get_input(node, "key"),
+        since=get_time(node, "startedAt"),
         watched=watched,
     )
 
 
-def approved(workflow: Object, without: str = "") -> frozenset[str]:
+def read_given_approvals(workflow: Object, without: str = "") -> frozenset[str]:
     """Return the IDs of the approvals that operators have given by resuming the Workflow.
 
     To ignore one approval request, pass the ID of its Argo Suspend node as `without`.
@@ -99,34 +108,34 @@ def approved(workflow: Object, without: str = "") -> frozenset[str]:
         ignored.add(without)
 
     approvals: set[str] = set()
-    for node in nodes_of(workflow):
+    for node in list_argo_nodes(workflow):
         if not _is_approval(node) or _is_from_another_run(node, workflow):
             continue
-        if text(node, "phase") == "Succeeded" and input_of(node, "id") not in ignored:
-            approvals.update(input_of(node, "key").split())
+        if get_str(node, "phase") == "Succeeded" and get_input(node, "id") not in ignored:
+            approvals.update(get_input(node, "key").split())
     return frozenset(approvals)
 
 
-def requested(workflow: Object) -> Approval | None:
+def find_requested_approval(workflow: Object) -> Approval | None:
     """Return the approval that the run asked for in its most recent `wait` step, or None if it asked for none.
 
     Raises Malformed.
     """
-    nodes = nodes_of(workflow)
-    latest_wait = max(filter(_is_waiting_group, nodes), key=position, default={})
-    prefix = text(latest_wait, "name") + "["
+    nodes = list_argo_nodes(workflow)
+    latest_wait = max(filter(_is_waiting_group, nodes), key=node_position, default={})
+    prefix = get_str(latest_wait, "name") + "["
     approvals = filter(_is_approval, nodes)
-    node = next((approval for approval in approvals if text(approval, "name").startswith(prefix)), None)
+    node = next((approval for approval in approvals if get_str(approval, "name").startswith(prefix)), None)
     if node is None:
         return None
 
-    phase = text(node, "phase")
+    phase = get_str(node, "phase")
     return Approval(
-        id=input_of(node, "id"),
-        key=input_of(node, "key"),
+        id=get_input(node, "id"),
+        key=get_input(node, "key"),
         resumed=phase == "Succeeded",
-        rejected=phase in ("Failed", "Error") and not text(workflow, "spec", "shutdown"),
-        void=input_of(node, "id") in _cancelled_requests(workflow) or _is_from_another_run(node, workflow),
+        rejected=phase in ("Failed", "Error") and not get_str(workflow, "spec", "shutdown"),
+        void=get_input(node, "id") in _cancelled_requests(workflow) or _is_from_another_run(node, workflow),
     )
 
 
@@ -135,12 +144,12 @@ def can_suspend(workflow: Object) -> bool:
 
     A template without them would treat a suspended step as finished.
     """
-    templates = items(workflow, "status", "storedWorkflowTemplateSpec", "templates")
-    names = {text(template, "name") for template in templates}
+    templates = get_list(workflow, "status", "storedWorkflowTemplateSpec", "templates")
+    names = {get_str(template, "name") for template in templates}
     if not names:
         return True  # the Workflow has no stored template to check
-    has_legacy_step = WINDOW in names
-    return has_legacy_step or names >= {WAIT, WAITING}
+    has_legacy_step = WINDOW_TEMPLATE in names
+    return has_legacy_step or names >= {WAIT_STEP, WAITING_TEMPLATE}
 
 
 def _cancelled_requests(workflow: Object) -> set[str]:
@@ -149,30 +158,30 @@ def _cancelled_requests(workflow: Object) -> set[str]:
     The IDs come from the outputs of the step's attempts. `argo retry` can delete an attempt, so the latest ID is also
     read from the Workflow's global outputs.
     """
-    attempts = (node for node in nodes_of(workflow) if text(node, "templateName") == WAIT)
-    request_ids = {output(attempt, RELEASED) for attempt in attempts}
-    request_ids.add(output(mapping(workflow, "status"), RELEASED))
+    attempts = (node for node in list_argo_nodes(workflow) if get_str(node, "templateName") == WAIT_STEP)
+    request_ids = {get_output(attempt, RELEASED_OUTPUT) for attempt in attempts}
+    request_ids.add(get_output(get_dict(workflow, "status"), RELEASED_OUTPUT))
     return request_ids - {""}
 
 
 def _is_from_another_run(node: Object, workflow: Object) -> bool:
     """Return whether `argo resubmit --memoized` copied the node from another run."""
-    return input_of(node, "run") != text(workflow, "metadata", "uid")
+    return get_input(node, "run") != get_str(workflow, "metadata", "uid")
 
 
 def _is_waiting_group(node: Object) -> bool:
-    return text(node, "type") == "Steps" and text(node, "templateName") == WAITING
+    return get_str(node, "type") == "Steps" and get_str(node, "templateName") == WAITING_TEMPLATE
 
 
 def _is_approval(node: Object) -> bool:
-    return _is_suspend_node(node) and text(node, "templateName") == APPROVAL
+    return _is_suspend_node(node) and get_str(node, "templateName") == APPROVAL_TEMPLATE
 
 
 def _is_suspend_node(node: Object) -> bool:
-    return text(node, "type") == "Suspend" and text(node, "templateName") in (APPROVAL, WINDOW)
+    return get_str(node, "type") == "Suspend" and get_str(node, "templateName") in (APPROVAL_TEMPLATE, WINDOW_TEMPLATE)
 
 
-def node_for(wait: Wait, run_uid: str, phase: str) -> Object:
+def build_suspend_node(wait: Wait, run_uid: str, phase: str) -> Object:
     """Build the Suspend node that Argo would create for a run that waits for a maintenance window or an approval.
 
     Simulated runs use it in place of a real node.
@@ -180,7 +189,7 @@ def node_for(wait: Wait, run_uid: str, phase: str) -> Object:
     inputs = {"reason": str(wait.finding), "key": wait.suspension_key, "run": run_uid}
     return {
         "type": "Suspend",
-        "templateName": WINDOW if wait.until else APPROVAL,
+        "templateName": WINDOW_TEMPLATE if wait.until else APPROVAL_TEMPLATE,
         "phase": phase,
         "inputs": {"parameters": [{"name": name, "value": value} for name, value in inputs.items()]},
     }

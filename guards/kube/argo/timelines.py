@@ -6,16 +6,18 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from guards.kube.argo.event_output import output
-from guards.kube.argo.nodes import executions, oldest_first, pods_of
-from guards.kube.argo.queue import stays
-from guards.kube.fields import created, text
+from guards.kube.argo.event_output import get_output
+from guards.kube.argo.nodes import iter_step_pods, list_executions, sort_by_start_time
+from guards.kube.argo.queue import find_queue_periods
+from guards.kube.fields import creation_time, get_str
 from guards.kube.ports import Object
 
 _TIMESTAMPED_LINE = re.compile(r"(\d\d)-(\d\d) (\d\d):(\d\d):(\d\d) (.*)")
 """A stored log line: `MM-DD HH:MM:SS TEXT`, in UTC and without the year."""
-OUTPUT = "timeline"
-NOTHING = "(no timeline: Argo collects no outputs of a pod that was killed; its log has them, while the pod is there)"
+TIMELINE_OUTPUT = "timeline"
+NO_TIMELINE_NOTE = (
+    "(no timeline: Argo collects no outputs of a pod that was killed; its log has them, while the pod is there)"
+)
 
 
 class LogLine(NamedTuple):
@@ -27,40 +29,40 @@ class LogLine(NamedTuple):
     text: str
 
 
-def lines(workflow: Object, uid: str) -> Iterator[str]:
+def format_attempt_logs(workflow: Object, uid: str) -> Iterator[str]:
     """Yield a heading and the log lines for each attempt of each step, oldest first.
 
     Yield nothing if the Workflow's UID is not `uid`.
     """
-    if text(workflow, "metadata", "uid") != uid:
+    if get_str(workflow, "metadata", "uid") != uid:
         return
 
-    for step, attempts in executions(workflow):
-        pods = oldest_first(node for node in attempts if text(node, "type") == "Pod")
+    for step, attempts in list_executions(workflow):
+        pods = sort_by_start_time(node for node in attempts if get_str(node, "type") == "Pod")
         for number, node in enumerate(pods, 1):
             yield _format_heading(f"{step}, attempt {number} of {len(pods)}", node)
             yield from _stored_lines(node)
         if not pods:
             yield _format_heading(step, attempts[0])
 
-    for period in stays(workflow):
+    for period in find_queue_periods(workflow):
         yield f"--- queue, {period.since:%Y-%m-%dT%H:%M:%SZ}, {period}"
 
 
 def _format_heading(title: str, node: Object) -> str:
-    parts = (title, text(node, "startedAt"), text(node, "phase"), text(node, "message"))
+    parts = (title, get_str(node, "startedAt"), get_str(node, "phase"), get_str(node, "message"))
     return "--- " + ", ".join(filter(None, parts))
 
 
 def _stored_lines(node: Object) -> list[str]:
     """Return the log lines that one pod stored in its Argo node, or a note that explains why they are missing."""
-    return output(node, OUTPUT).splitlines() or [NOTHING]
+    return get_output(node, TIMELINE_OUTPUT).splitlines() or [NO_TIMELINE_NOTE]
 
 
-def log_of(workflow: Object) -> Iterator[LogLine]:
+def read_log_lines(workflow: Object) -> Iterator[LogLine]:
     """Yield the log lines of all steps, oldest first. Raises Malformed."""
-    created_at = created(workflow)
-    for step, pod in pods_of(workflow):
+    created_at = creation_time(workflow)
+    for step, pod in iter_step_pods(workflow):
         for stored_line in _stored_lines(pod):
             at, line = _split_timestamp(stored_line, created_at)
             yield LogLine(at, step, line)

@@ -6,23 +6,25 @@ command, and a rollout step in a user's own Workflow.
 
 from collections.abc import Mapping
 
-from guards.kube.access import ARGO, WORKFLOW
-from guards.kube.fields import items, text
+from guards.kube.access import ARGO_GROUP, WORKFLOW
+from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.shared.naming import WORKFLOW_TEMPLATE, instance_labels, run_metadata
 
-ARGUMENTS = ("clusterName", "clusterNamespace", "tcpGeneration")
+TRIGGER_ARGUMENTS = ("clusterName", "clusterNamespace", "tcpGeneration")
 """The WorkflowTemplate parameters of a triggered run. The order matters: the Sensor sets them by position."""
 
 
-def triggered_run(name: str, namespace: str, values: Mapping[str, str], instance_id: str | None = None) -> Object:
-    """Build the Workflow to submit when a control plane changes. `values` has a value for each name in `ARGUMENTS`."""
-    arguments = {parameter: values[parameter] for parameter in ARGUMENTS}
-    return run_workflow({"name": name}, namespace, arguments, instance_id)
+def build_triggered_run(name: str, namespace: str, values: Mapping[str, str], instance_id: str | None = None) -> Object:
+    """Build the Workflow to submit when a control plane changes. `values` has a value for each name in `TRIGGER_ARGUMENTS`."""
+    arguments = {parameter: values[parameter] for parameter in TRIGGER_ARGUMENTS}
+    return build_run_workflow({"name": name}, namespace, arguments, instance_id)
 
 
-def run_workflow(name_fields: Object, namespace: str, arguments: Mapping[str, str], instance_id: str | None) -> Object:
+def build_run_workflow(
+    name_fields: Object, namespace: str, arguments: Mapping[str, str], instance_id: str | None
+) -> Object:
     """Build the Workflow of a run. `name_fields` has its `name` or `generateName`.
 
     The Workflow uses only the fields that Argo allows under `templateReferencing: Strict`. Parameters that are not in
@@ -32,7 +34,7 @@ def run_workflow(name_fields: Object, namespace: str, arguments: Mapping[str, st
     metadata = run_metadata(arguments["clusterName"], arguments["clusterNamespace"], scope)
     metadata["labels"] |= instance_labels(instance_id)
     return {
-        "apiVersion": f"{ARGO}/{WORKFLOW.versions[0]}",
+        "apiVersion": f"{ARGO_GROUP}/{WORKFLOW.versions[0]}",
         "kind": WORKFLOW.name,
         "metadata": {**name_fields, "namespace": namespace, **metadata},
         "spec": {
@@ -42,7 +44,7 @@ def run_workflow(name_fields: Object, namespace: str, arguments: Mapping[str, st
     }
 
 
-def undeclared(template: Object, arguments: Mapping[str, str]) -> list[str]:
+def find_undeclared_arguments(template: Object, arguments: Mapping[str, str]) -> list[str]:
     """Return the arguments that the WorkflowTemplate does not declare, which Argo would silently ignore."""
-    declared = {text(parameter, "name") for parameter in items(template, "spec", "arguments", "parameters")}
+    declared = {get_str(parameter, "name") for parameter in get_list(template, "spec", "arguments", "parameters")}
     return [name for name in arguments if name not in declared]

@@ -7,45 +7,47 @@ from contextlib import suppress
 
 from guards.core.requests.notices import UnfinishedRun
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.nodes import executions, oldest_first
-from guards.kube.argo.queue import waiting_since
+from guards.kube.argo.nodes import list_executions, sort_by_start_time
+from guards.kube.argo.queue import in_queue_since
 from guards.kube.errors import Malformed
-from guards.kube.fields import created, instant, label, required, text
+from guards.kube.fields import creation_time, get_label, get_str, get_time, require_str
 from guards.kube.ports import ManagementCluster, Object
-from guards.shared.naming import MARK
+from guards.shared.naming import KEY_PREFIX
 
-SELECTOR = f"{MARK}cluster,workflows.argoproj.io/completed!=true"
+UNFINISHED_RUN_SELECTOR = f"{KEY_PREFIX}cluster,workflows.argoproj.io/completed!=true"
 
 
-def unfinished_runs(cluster: ManagementCluster, namespace: str) -> dict[str, list[UnfinishedRun]]:
+def list_unfinished_runs(cluster: ManagementCluster, namespace: str) -> dict[str, list[UnfinishedRun]]:
     """Return the runs by the NAMESPACE/NAME of their Cluster."""
     runs: dict[str, list[UnfinishedRun]] = {}
-    for name, run in filter(None, cluster.list(WORKFLOW, namespace, SELECTOR, _parse_run)):
+    for name, run in filter(None, cluster.list(WORKFLOW, namespace, UNFINISHED_RUN_SELECTOR, _parse_run)):
         runs.setdefault(name, []).append(run)
     return runs
 
 
 def _parse_run(workflow: Object) -> tuple[str, UnfinishedRun] | None:
     """Return the NAMESPACE/NAME of the Workflow's Cluster and the run, or None if the Workflow has ended."""
-    phase = text(workflow, "status", "phase") or "Pending"
+    phase = get_str(workflow, "status", "phase") or "Pending"
     if phase not in ("Pending", "Running"):
         return None
 
-    last_progress_at = created(workflow)
+    last_progress_at = creation_time(workflow)
     is_queued = False
     with suppress(Malformed):  # one Workflow with unreadable nodes must not hide the runs of the other Clusters
-        is_queued = waiting_since(workflow) is not None
-        for _, nodes in executions(workflow):
+        is_queued = in_queue_since(workflow) is not None
+        for _, nodes in list_executions(workflow):
             # Only a step's first pod counts, or a pod that crashes again and again would look alive.
-            last_progress_at = max(last_progress_at, instant(oldest_first(nodes)[0], "startedAt") or last_progress_at)
+            last_progress_at = max(
+                last_progress_at, get_time(sort_by_start_time(nodes)[0], "startedAt") or last_progress_at
+            )
 
     run = UnfinishedRun(
-        name=required(workflow, "metadata", "name"),
-        uid=required(workflow, "metadata", "uid"),
+        name=require_str(workflow, "metadata", "name"),
+        uid=require_str(workflow, "metadata", "uid"),
         is_pending=phase == "Pending",
         is_in_the_fleets_queue=is_queued,
         moved_at=last_progress_at,
     )
-    namespace = label(workflow, f"{MARK}namespace")
-    cluster = label(workflow, f"{MARK}cluster")
+    namespace = get_label(workflow, f"{KEY_PREFIX}namespace")
+    cluster = get_label(workflow, f"{KEY_PREFIX}cluster")
     return f"{namespace}/{cluster}", run

@@ -1,6 +1,6 @@
 """Determine a run's result in its exit handler, from the status of the Argo Workflow's nodes.
 
-Argo knows only which steps have failed. `judge` finds what has ended the run, and recovers its exit code, causes and
+Argo knows only which steps have failed. `derive_run_result` finds what has ended the run, and recovers its exit code, causes and
 remedies. It looks at the queue for `maxConcurrentClusters`, the trial starts of the hooks, our own steps and the user's
 added steps, in this order. A failure of the `afterRollout` hooks is added to any result.
 """
@@ -9,30 +9,38 @@ import re
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.gate.commands import CHECK_INSTALLATION, repeated
+from guards.core.gate.commands import CHECK_INSTALLATION, format_rerun_flags
 from guards.core.verdict import Decision, Finding, Result
 from guards.exits import Exit
 from guards.kube import legacy
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.added_steps import failed_added_step
-from guards.kube.argo.event_output import end_of, output
-from guards.kube.argo.nodes import FAILED, Step, nodes_by_id, nodes_of, oldest_first, queue_nodes, read_steps
-from guards.kube.argo.rounds import hook_runs, template_of
-from guards.kube.argo.stops import as_stop
-from guards.kube.argo.unstarted import is_failed_hook, with_causes
+from guards.kube.argo.added_steps import find_failed_added_step
+from guards.kube.argo.event_output import get_output, read_end_event
+from guards.kube.argo.nodes import (
+    FAILED_PHASES,
+    StepResult,
+    list_argo_nodes,
+    nodes_by_id,
+    queue_nodes,
+    read_steps,
+    sort_by_start_time,
+)
+from guards.kube.argo.rounds import own_template_name, read_hook_runs
+from guards.kube.argo.stops import reword_if_stopped
+from guards.kube.argo.unstarted import explain_unstarted_pods, is_failed_hook
 from guards.kube.errors import KubeError, NotFound
-from guards.kube.fields import text
+from guards.kube.fields import get_str
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared import sentences
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import Phase
-from guards.shared.remedies import Remedy, inspection, rerun
-from guards.shared.stages import CONCLUDE
-from guards.shared.suspension import SUSPEND, WAIT
-from guards.shared.trials import TRIALS, VERDICT
+from guards.shared.remedies import Remedy, inspection_remedy, suggest_rerun
+from guards.shared.stages import CONCLUDE_STEP
+from guards.shared.suspension import SUSPEND_OUTPUT, WAIT_STEP
+from guards.shared.trials import TRIALS_TEMPLATE, VERDICT_TEMPLATE
 
-SETTLE = timedelta(seconds=30)
+STATUS_SETTLE_TIMEOUT = timedelta(seconds=30)
 """How long the exit handler waits for Argo to record the steps that just finished in the Workflow's status.
 
 If they are not recorded by then, the run's outcome is unknown.
@@ -42,22 +50,22 @@ _EXIT_CODE = re.compile(r"exit code (\d{1,3})\)?:? ?(.*)", re.DOTALL)
 _SUCCESSFUL_PHASES = ("Succeeded", "Skipped", "Omitted")
 _NOTHING_TO_DO = (Decision.SUPERSEDED, Decision.BOOTSTRAPPING, Decision.CONVERGED, Decision.SCALING)
 """The preflight decisions that mean there is nothing to roll out, so that the run succeeds without further steps."""
-_RESUBMIT_REMEDY = rerun(command="", text="submit another run")
+_RESUBMIT_REMEDY = suggest_rerun(command="", text="submit another run")
 _POLL_INTERVAL_SECONDS = 2
 
 
-def result_of_run(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> Result:
+def wait_for_run_result(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> Result:
     """Return the run's exit code and status message. The code is also non-zero if the outcome cannot be determined."""
     subject = f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name}"
     if not parameters.workflow_name or not parameters.workflow_namespace or not parameters.workflow_uid:
         return Result(Exit.USAGE, "report needs --workflow-name, --workflow-namespace and --workflow-uid")
 
-    deadline = clock.now() + SETTLE
+    deadline = clock.now() + STATUS_SETTLE_TIMEOUT
     workflow: Object = {}
     while True:
         try:
             workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-            result = judge(with_causes(cluster, workflow, is_failed_hook), parameters)
+            result = derive_run_result(explain_unstarted_pods(cluster, workflow, is_failed_hook), parameters)
         except NotFound:
             return Result(Exit.BUG, f"{subject} does not exist: the outcome is not established")
         except KubeError as error:
@@ -70,52 +78,58 @@ def result_of_run(cluster: ManagementCluster, clock: Clock, parameters: Paramete
             return result
         if clock.now() >= deadline:
             command = f"argo get -n {parameters.workflow_namespace} {parameters.workflow_name}"
-            remedy = inspection("check the Workflow", command)
-            return as_stop(workflow, _failure_result(Exit.BUG, why_unknown, remedy))
+            remedy = inspection_remedy("check the Workflow", command)
+            return reword_if_stopped(workflow, _failure_result(Exit.BUG, why_unknown, remedy))
         clock.wait(_POLL_INTERVAL_SECONDS)
 
 
-def judge(workflow: Object, parameters: Parameters) -> Result | None:
+def derive_run_result(workflow: Object, parameters: Parameters) -> Result | None:
     """Return the run's result from the Argo nodes in the Workflow's status, or None while a step is unfinished.
 
     If several steps have failed, the result comes from the first one that failed.
     """
-    if text(workflow, "metadata", "uid") != parameters.workflow_uid:
+    if get_str(workflow, "metadata", "uid") != parameters.workflow_uid:
         return Result(Exit.BUG, f"Workflow {parameters.workflow_name} was recreated with another UID")
 
-    result = without_slot(workflow) or _find_trial_failure(workflow) or _result_of_steps(workflow, parameters)
+    result = find_queue_failure(workflow) or _find_trial_failure(workflow) or _result_of_steps(workflow, parameters)
     if result is None or result.exit is Exit.DONE:
         result = _added_step_failure(workflow) or result
     if result is None:
         return None
-    return with_after_rollout(workflow, as_stop(workflow, result))
+    return add_after_rollout_failure(workflow, reword_if_stopped(workflow, result))
 
 
 def _find_trial_failure(workflow: Object) -> Result | None:
     """Return the result of a run that failed while trying whether its hooks' pods can start, or None."""
-    nodes = nodes_of(workflow)
-    failed = [node for node in nodes if text(node, "templateName") == TRIALS and text(node, "phase") in FAILED]
+    nodes = list_argo_nodes(workflow)
+    failed = [
+        node
+        for node in nodes
+        if get_str(node, "templateName") == TRIALS_TEMPLATE and get_str(node, "phase") in FAILED_PHASES
+    ]
     if not failed:
         return None
 
-    verdict_nodes = (node for node in nodes if text(node, "templateName") == VERDICT)
-    pods = oldest_first(node for node in verdict_nodes if text(node, "type") == "Pod")
-    if text(workflow, "spec", "shutdown"):
+    verdict_nodes = (node for node in nodes if get_str(node, "templateName") == VERDICT_TEMPLATE)
+    pods = sort_by_start_time(node for node in verdict_nodes if get_str(node, "type") == "Pod")
+    if get_str(workflow, "spec", "shutdown"):
         return _stop_result("the run was stopped before its first permit", _RESUBMIT_REMEDY)
 
     last_pod = pods[-1] if pods else None
-    message = text(last_pod or failed[0], "message")
-    if result := of_message(message, last_pod):
+    message = get_str(last_pod or failed[0], "message")
+    if result := parse_failure_message(message, last_pod):
         return result
     return Result(Exit.BUG, f"the trials ended without a verdict: {message or 'no message'}")
 
 
-def with_after_rollout(workflow: Object, result: Result) -> Result:
+def add_after_rollout_failure(workflow: Object, result: Result) -> Result:
     """Return the run's result, with a failure added if the `afterRollout` hooks failed or could not be started."""
     nodes = nodes_by_id(workflow)
-    failures = [hooks.failure for hooks in hook_runs(nodes) if hooks.phase is Phase.AFTER_ROLLOUT and hooks.failure]
-    conclude_nodes = (node for node in nodes.values() if template_of(node) == CONCLUDE)
-    if any(text(node, "type") == "Retry" and text(node, "phase") in FAILED for node in conclude_nodes):
+    failures = [
+        hooks.failure for hooks in read_hook_runs(nodes) if hooks.phase is Phase.AFTER_ROLLOUT and hooks.failure
+    ]
+    conclude_nodes = (node for node in nodes.values() if own_template_name(node) == CONCLUDE_STEP)
+    if any(get_str(node, "type") == "Retry" and get_str(node, "phase") in FAILED_PHASES for node in conclude_nodes):
         failures.append(f"the {Phase.AFTER_ROLLOUT} hooks could not be started")
     if not failures:
         return result
@@ -128,8 +142,8 @@ def with_after_rollout(workflow: Object, result: Result) -> Result:
 
 
 def _logs_remedy(workflow: Object) -> Remedy:
-    logs = f"argo logs -n {text(workflow, 'metadata', 'namespace')} {text(workflow, 'metadata', 'name')}"
-    return inspection("find the cause and fix it", logs)
+    logs = f"argo logs -n {get_str(workflow, 'metadata', 'namespace')} {get_str(workflow, 'metadata', 'name')}"
+    return inspection_remedy("find the cause and fix it", logs)
 
 
 def _failure_result(code: Exit, cause: str, remedy: Remedy) -> Result:
@@ -142,25 +156,25 @@ def _stop_result(cause: str, remedy: Remedy) -> Result:
 
 def _added_step_failure(workflow: Object) -> Result | None:
     """Return the result of a run that failed in a step which the user has added, or None."""
-    node = failed_added_step(workflow)
+    node = find_failed_added_step(workflow)
     if node is None:
         return None
-    message = text(node, "message") or "no message"
-    cause = f"step {text(node, 'displayName')} ended as {text(node, 'phase')}: {message}"
+    message = get_str(node, "message") or "no message"
+    cause = f"step {get_str(node, 'displayName')} ended as {get_str(node, 'phase')}: {message}"
     return _failure_result(Exit.BUG, cause, _logs_remedy(workflow))
 
 
-def without_slot(workflow: Object) -> Result | None:
+def find_queue_failure(workflow: Object) -> Result | None:
     """Return the failure result of a run that ended while still queued for the `maxConcurrentClusters` semaphore.
 
     None for any other run. Raises Malformed.
     """
-    for node in queue_nodes(nodes_of(workflow)):
-        if text(node, "phase") not in FAILED or node.get("children"):  # with children, it had a slot
+    for node in queue_nodes(list_argo_nodes(workflow)):
+        if get_str(node, "phase") not in FAILED_PHASES or node.get("children"):  # with children, it had a slot
             continue
-        if text(workflow, "spec", "shutdown"):
+        if get_str(workflow, "spec", "shutdown"):
             return _stop_result("the run was stopped in the queue, so the rollout stays held", _RESUBMIT_REMEDY)
-        cause = f"Argo gave the run no slot: {text(node, 'message')}"
+        cause = f"Argo gave the run no slot: {get_str(node, 'message')}"
         return _failure_result(Exit.CONTRACT, cause, CHECK_INSTALLATION)
     return None
 
@@ -168,10 +182,10 @@ def without_slot(workflow: Object) -> Result | None:
 def _result_of_steps(workflow: Object, parameters: Parameters) -> Result | None:
     """Return the result according to the run's built-in steps, or None while any of them is unfinished."""
     steps = read_steps(workflow)
-    if failed := next((step for step in steps if step.phase in FAILED), None):
+    if failed := next((step for step in steps if step.phase in FAILED_PHASES), None):
         result = _step_failure(failed)
-        was_stopped = text(workflow, "spec", "shutdown") and result.exit in (Exit.INTERRUPTED, Exit.BUG)
-        if failed.name == WAIT and was_stopped:
+        was_stopped = get_str(workflow, "spec", "shutdown") and result.exit in (Exit.INTERRUPTED, Exit.BUG)
+        if failed.name == WAIT_STEP and was_stopped:
             return _stopped_while_waiting(parameters)
         return result
 
@@ -180,12 +194,12 @@ def _result_of_steps(workflow: Object, parameters: Parameters) -> Result | None:
 
     superseded = any(step.decision == Decision.SUPERSEDED for step in steps)
     # A step that asked for a suspension runs again afterwards, unless the run is stopped first.
-    if not superseded and any(output(step.node, SUSPEND) for step in steps):
+    if not superseded and any(get_output(step.node, SUSPEND_OUTPUT) for step in steps):
         return _stopped_while_waiting(parameters)
-    return of_finished(steps)
+    return result_from_finished_steps(steps)
 
 
-def of_finished(steps: list[Step]) -> Result | None:
+def result_from_finished_steps(steps: list[StepResult]) -> Result | None:
     """Return the result of a run in which no step has failed, or None if steps are still missing.
 
     The `workers` step is not needed if a second `preflight`, after the `control-plane` step, finds the workers up to
@@ -200,26 +214,26 @@ def of_finished(steps: list[Step]) -> Result | None:
         if step.name == "preflight" and step.decision in _NOTHING_TO_DO:
             if index > 0 and step.decision == Decision.CONVERGED:
                 summaries = [finished.summary for finished in steps[: index + 1]]
-                return Result(Exit.DONE, sentences.success(summaries))
+                return Result(Exit.DONE, sentences.format_success(summaries))
             return Result(Exit.DONE, step.summary, Decision(step.decision))
 
     if not steps or steps[-1].name == "preflight":
         return None
-    return Result(Exit.DONE, sentences.success(step.summary for step in steps if step.name != "preflight"))
+    return Result(Exit.DONE, sentences.format_success(step.summary for step in steps if step.name != "preflight"))
 
 
 def _stopped_while_waiting(parameters: Parameters) -> Result:
     cause = "the run was stopped while it was suspended, so the rollout stays held"
-    submit = cli_hint("submit", parameters.cluster_name, parameters.cluster_namespace, repeated(parameters))
-    return _stop_result(cause, rerun(submit))
+    submit = cli_hint("submit", parameters.cluster_name, parameters.cluster_namespace, format_rerun_flags(parameters))
+    return _stop_result(cause, suggest_rerun(submit))
 
 
-def _step_failure(step: Step) -> Result:
+def _step_failure(step: StepResult) -> Result:
     cause = f"{step.name} ended as {step.phase}: {step.message or 'without a message'}"
-    return of_message(step.message, step.node) or Result(Exit.BUG, cause)
+    return parse_failure_message(step.message, step.node) or Result(Exit.BUG, cause)
 
 
-def of_message(message: str, node: Object | None = None) -> Result | None:
+def parse_failure_message(message: str, node: Object | None = None) -> Result | None:
     """Parse Argo's message for a failed pod, such as `main: Error (exit code 3): …`, into a Result.
 
     Return None if the message has no known exit code. If the pod's Argo node (`node`) recorded an `end` event with the
@@ -233,12 +247,12 @@ def of_message(message: str, node: Object | None = None) -> Result | None:
         return None
     code = Exit(int(digits))
 
-    end_event = end_of(node or {})
+    end_event = read_end_event(node or {})
     if end_event is not None and end_event.exit == code:
         result = Result(
             code, end_event.message, commands=end_event.commands, causes=end_event.causes, label=end_event.label
         )
-        return result if end_event.causes else legacy.with_causes(result)
+        return result if end_event.causes else legacy.recover_causes(result)
 
     reason, commands = legacy.split_commands(detail.strip() or f"ended with exit code {digits}")
-    return legacy.with_causes(Result(code, reason, commands=commands))
+    return legacy.recover_causes(Result(code, reason, commands=commands))

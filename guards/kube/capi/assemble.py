@@ -10,16 +10,16 @@ from typing import NamedTuple
 
 from guards.core.model import ClusterFacts, Machine, MachineFacts, MachineSet, Pool, Ready, Snapshot, Topology
 from guards.kube.capi import machine_sets, topology
-from guards.kube.capi.conditions import MISSING
+from guards.kube.capi.conditions import MISSING_CONDITION
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, Assessment, ControlPlane, MachineEvent
 from guards.kube.capi.control_planes.kubeadm import KUBEADM
-from guards.kube.capi.health_checks import HealthCheckRow, health_checks
+from guards.kube.capi.health_checks import HealthCheckRow, match_health_checks
 from guards.kube.capi.machine_health import Health
 from guards.kube.capi.machines import MachineRow
 from guards.kube.capi.references import Reference
 from guards.kube.capi.rows import PoolRow
-from guards.kube.capi.templates import Fingerprints, earlier_values, template_fingerprint
+from guards.kube.capi.templates import Fingerprints, describe_revert_values, template_fingerprint
 from guards.parameters import Role, Scope
 
 UNKNOWN_HEALTH = Health()
@@ -27,7 +27,7 @@ UNKNOWN_HEALTH = Health()
 
 
 @dataclass(frozen=True, slots=True)
-class Rows:
+class ParsedObjects:
     """The parsed Cluster API objects of one poll.
 
     `control_plane` is None if the Cluster has no control plane of a supported kind, or if the run covers only the
@@ -44,7 +44,7 @@ class Rows:
     infrastructure: Mapping[Reference, Reference | None]
     """The template that each infrastructure machine was cloned from, or None if it does not record one."""
     health_checks: tuple[HealthCheckRow, ...] = ()
-    unknown: tuple[str, ...] = ()
+    unknown_reasons: tuple[str, ...] = ()
     """The reasons why the templates of some control-plane machines cannot be determined."""
     events: Mapping[str, MachineEvent] | None = None
     """The control-plane provider's Kubernetes Event about each Machine, by Machine name.
@@ -61,7 +61,7 @@ class _Owners:
     sets: Mapping[str, PoolRow]
     sets_by_deployment: Mapping[str, list[PoolRow]]
     """The MachineSets of each MachineDeployment, by the MachineDeployment's UID."""
-    outdated: machine_sets.Reasons
+    outdated: machine_sets.OutdatedReasons
     """The reasons why each MachineSet's machines are outdated, by MachineSet UID."""
     assessment: Assessment
     """The control-plane adapter's prediction of which machines are outdated and which is removed next."""
@@ -75,7 +75,7 @@ class _Membership(NamedTuple):
     why_orphaned: str = ""
 
 
-def assemble(rows: Rows, taken_at: datetime, server_ahead: timedelta = timedelta(0)) -> Snapshot:
+def assemble_snapshot(rows: ParsedObjects, taken_at: datetime, server_ahead: timedelta = timedelta(0)) -> Snapshot:
     """Build the Snapshot of one poll. `server_ahead` is how far the API server's clock is ahead of `taken_at`."""
     owners = _index_owners(rows, taken_at + server_ahead)
     pools = []
@@ -95,12 +95,12 @@ def assemble(rows: Rows, taken_at: datetime, server_ahead: timedelta = timedelta
         pools=tuple(sorted(pools, key=lambda pool: (pool.scope, pool.name))),
         machines=tuple(sorted(machines, key=lambda machine: machine.name)),
         notes=(*_version_notes(rows, before_1_9), *owners.assessment.notes),
-        health_checks=health_checks(rows.health_checks, rows.cluster.name, machine_labels),
+        health_checks=match_health_checks(rows.health_checks, rows.cluster.name, machine_labels),
         server_ahead=server_ahead,
     )
 
 
-def _index_owners(rows: Rows, now: datetime) -> _Owners:
+def _index_owners(rows: ParsedObjects, now: datetime) -> _Owners:
     """Index the Cluster's MachineDeployments and MachineSets, and determine what is outdated."""
     deployments = {row.uid: row for row in rows.deployments if row.cluster == rows.cluster.name}
     sets = {row.uid: row for row in rows.machine_sets if _is_owned_by(row, "MachineDeployment", deployments)}
@@ -110,7 +110,7 @@ def _index_owners(rows: Rows, now: datetime) -> _Owners:
 
     outdated: dict[str, tuple[str, ...]] = {}
     for uid, deployment in deployments.items():
-        outdated |= machine_sets.reasons(deployment, sets_by_deployment[uid], now)
+        outdated |= machine_sets.find_outdated_reasons(deployment, sets_by_deployment[uid], now)
     return _Owners(
         deployments=deployments,
         sets=sets,
@@ -124,7 +124,7 @@ def _is_owned_by(row: MachineRow | PoolRow, kind: str, owners: Mapping[str, Pool
     return row.owner.kind == kind and row.owner.uid in owners
 
 
-def _version_notes(rows: Rows, before_1_9: bool) -> Iterator[str]:
+def _version_notes(rows: ParsedObjects, before_1_9: bool) -> Iterator[str]:
     if before_1_9 and any(row.legacy_health for row in rows.machines):
         yield (
             "Cluster API before 1.9 writes no v1beta2 conditions: NodeHealthy stands in for Ready, "
@@ -136,12 +136,12 @@ def _version_notes(rows: Rows, before_1_9: bool) -> Iterator[str]:
 
 
 def _adapter_for(row: PoolRow) -> Adapter:
-    adapter = registry.of_version(row.kind, row.api_version)
+    adapter = registry.adapter_for_version(row.kind, row.api_version)
     assert adapter is not None, "an adapter has read the row"
     return adapter
 
 
-def _assess_control_plane(rows: Rows, now: datetime) -> Assessment:
+def _assess_control_plane(rows: ParsedObjects, now: datetime) -> Assessment:
     """Ask the provider's adapter which control-plane machines are outdated, and which is removed next."""
     pool = rows.control_plane
     if pool is None:
@@ -166,13 +166,13 @@ def _assess_control_plane(rows: Rows, now: datetime) -> Assessment:
         members=members,
         now=now,
         failure_domains=rows.cluster.failure_domains,
-        paused=paused,
+        paused_object=paused,
         events=rows.events,
     )
     return _adapter_for(pool).assess(control_plane)
 
 
-def _build_control_plane_pool(row: PoolRow, rows: Rows, assessment: Assessment) -> Pool:
+def _build_control_plane_pool(row: PoolRow, rows: ParsedObjects, assessment: Assessment) -> Pool:
     """Build the control plane's Pool from its parsed object and its adapter's assessment."""
     adapter = _adapter_for(row)
     remediating = []
@@ -180,15 +180,15 @@ def _build_control_plane_pool(row: PoolRow, rows: Rows, assessment: Assessment) 
         remediating = [machine.name for machine in rows.machines if _is_remediation_requested(machine, row)]
     return replace(
         _build_base_pool(row, Scope.CONTROL_PLANE),
-        unknown=(*rows.unknown, *assessment.unknown),
+        unknown=(*rows.unknown_reasons, *assessment.unknown),
         version=row.state.version,
-        held_up=row.state.held_up,
+        held_up=row.state.health_problems,
         etcd_healthy=row.state.etcd_healthy,
         rotates_before=row.state.rotates_before,
         provider=adapter.provider,
         remediating=tuple(remediating),
         from_topology=rows.cluster.topology is not None,
-        pending=topology.pending_for_control_plane(rows.cluster.topology, row.state.version),
+        pending=topology.pending_control_plane_upgrade(rows.cluster.topology, row.state.version),
         removal_order=assessment.removal_order,
         expendable=assessment.expendable,
         deletions=assessment.deletions,
@@ -200,15 +200,15 @@ def _is_remediation_requested(row: MachineRow, control_plane: PoolRow) -> bool:
     """Return whether a MachineHealthCheck has asked the control plane to replace this Machine."""
     if not row.member or not _is_member_of(row, control_plane):
         return False
-    health_check = row.member.conditions.get("HealthCheckSucceeded", MISSING)
-    remediation = row.member.conditions.get("OwnerRemediated", MISSING)
+    health_check = row.member.conditions.get("HealthCheckSucceeded", MISSING_CONDITION)
+    remediation = row.member.conditions.get("OwnerRemediated", MISSING_CONDITION)
     return health_check.status is Ready.FALSE and remediation.status is Ready.FALSE
 
 
 def _build_worker_pool(row: PoolRow, owners: _Owners, cluster_topology: Topology | None) -> Pool:
     """Build a MachineDeployment's Pool, including any upgrade that a ClusterClass has yet to apply to it."""
     sets = owners.sets_by_deployment[row.uid]
-    pending = topology.pending_for_workers(cluster_topology, row.topology_name, row.template.version)
+    pending = topology.pending_worker_upgrade(cluster_topology, row.topology_name, row.template.version)
     pending_template = ""
     if cluster_topology and pending:
         upgraded = replace(row.template, version=cluster_topology.version)
@@ -216,7 +216,7 @@ def _build_worker_pool(row: PoolRow, owners: _Owners, cluster_topology: Topology
     return replace(
         _build_base_pool(row, Scope.WORKERS),
         paused=_paused_objects(row, *sets),
-        unfinished=machine_sets.unfinished(row, sets, owners.outdated),
+        unfinished=machine_sets.why_unfinished(row, sets, owners.outdated),
         sets=tuple(_sets_oldest_first(row, owners)),
         from_topology=cluster_topology is not None and bool(row.topology_name),
         pending=pending,
@@ -245,17 +245,17 @@ def _sets_oldest_first(deployment: PoolRow, owners: _Owners) -> Iterator[Machine
             replicas=row.replicas,
             outdated=bool(owners.outdated[row.uid]),
             moves=row.name in move_sources,
-            ready=row.ready,
-            earlier_values=earlier_values(row.template, deployment.template),
+            ready=row.ready_replicas,
+            earlier_values=describe_revert_values(row.template, deployment.template),
         )
 
 
 def _why_blocked(deployment: PoolRow, sets: list[PoolRow]) -> str:
     """Return why the pool cannot create a Machine, preferring the reason of a MachineSet that lacks one."""
     for machine_set in sets:
-        if machine_set.blocked and machine_set.replicas > machine_set.status_replicas:
-            return machine_set.blocked
-    return deployment.blocked
+        if machine_set.blocked_reason and machine_set.replicas > machine_set.status_replicas:
+            return machine_set.blocked_reason
+    return deployment.blocked_reason
 
 
 def _paused_objects(*rows: PoolRow) -> tuple[str, ...]:
@@ -278,11 +278,11 @@ def _build_base_pool(row: PoolRow, scope: Role) -> Pool:
         unfinished=(),
         unknown=(),
         min_ready=row.min_ready,
-        gated=row.gates or row.min_ready > timedelta(0),
+        gated=row.has_readiness_gates or row.min_ready > timedelta(0),
         version=row.template.version,
         deletion_order=row.deletion_order,
         skipped_checks=row.skipped_checks,
-        blocked=row.blocked,
+        blocked=row.blocked_reason,
     )
 
 
@@ -291,7 +291,7 @@ def _build_base_pool(row: PoolRow, scope: Role) -> Pool:
 _COPIED_FIELDS = tuple(fact.name for fact in fields(MachineFacts))
 
 
-def _build_machine(row: MachineRow, rows: Rows, owners: _Owners, before_1_9: bool) -> Machine:
+def _build_machine(row: MachineRow, rows: ParsedObjects, owners: _Owners, before_1_9: bool) -> Machine:
     """Build a Machine with its pool and health. Legacy conditions are used only for Cluster API before 1.9."""
     membership = _find_membership(row, rows, owners)
     reported_health = row.health
@@ -318,7 +318,7 @@ def _build_machine(row: MachineRow, rows: Rows, owners: _Owners, before_1_9: boo
     )
 
 
-def _find_membership(row: MachineRow, rows: Rows, owners: _Owners) -> _Membership:
+def _find_membership(row: MachineRow, rows: ParsedObjects, owners: _Owners) -> _Membership:
     """Follow a Machine's owner references to its pool."""
     if row.cluster != rows.cluster.name:
         return _Membership(why_orphaned=f"belongs to Cluster {row.cluster or '(none)'} by spec.clusterName")

@@ -9,15 +9,21 @@ In all functions, `item` is the API object and `version` is the API version at w
 import re
 from collections.abc import Iterator
 
-from guards.kube.capi.conditions import MISSING, NEW, OLD, Condition, condition
-from guards.kube.fields import items
+from guards.kube.capi.conditions import (
+    CONDITIONS_PATH,
+    LEGACY_CONDITIONS_PATH,
+    MISSING_CONDITION,
+    Condition,
+    get_condition,
+)
+from guards.kube.fields import get_list
 from guards.kube.ports import Object
 from guards.shared.text import printable
 from guards.shared.values import Ready
 
-LONGEST_REASON = 200
+MAX_REASON_CHARS = 200
 """The maximum number of characters kept from a condition's message."""
-LONGEST_CAUSE = 320
+MAX_CAUSE_CHARS = 320
 """The maximum length of a cause in characters.
 
 The longest MachineSet preflight message (version skew) has about 230.
@@ -50,14 +56,14 @@ _FIELD_NAME = re.compile(r"|-|\d{1,3}|v1alpha1|[A-Za-z][a-z]{1,15}([A-Z][a-z]{2,
 """One segment of a field path: a list index, `v1alpha1`, or a name in camel case such as `certSANs`."""
 
 
-def redacted(message: str) -> str:
+def redact_config(message: str) -> str:
     """Return a bootstrap error message without the parts that may quote the Talos configuration.
 
     These are the lines after the first, where Talos appends the rejected YAML, and the single values that decoders
     quote.
     """
     first, _, rest = message.strip().partition("\n")
-    line = _SENSITIVE_TEXT.sub("…", first[: 2 * LONGEST_CAUSE])
+    line = _SENSITIVE_TEXT.sub("…", first[: 2 * MAX_CAUSE_CHARS])
     line = _LONG_WORD.sub(lambda word: word[0] if _is_field_path(word[0]) else "…", line)
     return f"{line} …" if rest else line
 
@@ -66,22 +72,22 @@ def _is_field_path(word: str) -> bool:
     return all(_FIELD_NAME.fullmatch(name) for name in re.split(r"[./]", word))
 
 
-def one_line(message: str, limit: int = LONGEST_CAUSE) -> str:
+def flatten_message(message: str, limit: int = MAX_CAUSE_CHARS) -> str:
     """Flatten a condition's message, which may be a nested bullet list, into one line of at most `limit` characters."""
     entries = [" ".join(entry.split()) for entry in _BULLET.split(message[: 8 * limit])]
     line = "; ".join(entry for entry in entries if entry)
     return printable(line.replace(":; ", ": "), limit)
 
 
-def described(condition_type: str, reported: Condition, limit: int = LONGEST_CAUSE) -> str:
+def describe_condition(condition_type: str, reported: Condition, limit: int = MAX_CAUSE_CHARS) -> str:
     """Return `reason: message` of a Machine's condition."""
     if condition_type in _BOOTSTRAP_CONDITIONS:
-        message = redacted(reported.message)
+        message = redact_config(reported.message)
     elif condition_type in ("Ready", "Available"):
         message = "\n* ".join(_summary_lines(reported.message))
     else:
         message = reported.message
-    return one_line(f"{reported.reason}: {message}".strip(": "), limit)
+    return flatten_message(f"{reported.reason}: {message}".strip(": "), limit)
 
 
 def awaits_bootstrap_data(item: Object, version: str) -> bool:
@@ -92,10 +98,10 @@ def awaits_bootstrap_data(item: Object, version: str) -> bool:
 def bootstrap_cause(item: Object, version: str) -> str:
     """Return why the Machine has no bootstrap data; empty if the provider gives no cause."""
     reason, message = _provider_reason_and_message(item, version, *_BOOTSTRAP_CONDITIONS)
-    return one_line(f"{reason}: {redacted(message)}".strip(": "))
+    return flatten_message(f"{reason}: {redact_config(message)}".strip(": "))
 
 
-def infrastructure_broke(item: Object, version: str) -> bool:
+def is_infrastructure_unready(item: Object, version: str) -> bool:
     """Return whether the Machine's InfrastructureReady condition is False.
 
     The `infrastructureProvisioned` flag cannot show a later failure, because Cluster API never resets it.
@@ -106,18 +112,18 @@ def infrastructure_broke(item: Object, version: str) -> bool:
 def infrastructure_cause(item: Object, version: str) -> str:
     """Return why the Machine's infrastructure is not ready; empty if the provider gives no cause."""
     parts = _provider_reason_and_message(item, version, "InfrastructureReady")
-    return one_line(": ".join(part for part in parts if part))
+    return flatten_message(": ".join(part for part in parts if part))
 
 
 def missing_node_cause(item: Object, version: str, limit: int) -> str:
     """Return Cluster API's message about the Node that it is waiting for."""
-    node = condition(item, NEW[version], "NodeHealthy")
-    return one_line(node.message or _summary_entry(item, version, "NodeHealthy"), limit)
+    node = get_condition(item, CONDITIONS_PATH[version], "NodeHealthy")
+    return flatten_message(node.message or _summary_entry(item, version, "NodeHealthy"), limit)
 
 
-def not_ready_cause(item: Object, version: str, limit: int = LONGEST_CAUSE) -> str:
+def not_ready_cause(item: Object, version: str, limit: int = MAX_CAUSE_CHARS) -> str:
     """Return why a Machine with a Node is not Ready: the Node's conditions, a health check or a readiness gate."""
-    ready = condition(item, NEW[version], "Ready")
+    ready = get_condition(item, CONDITIONS_PATH[version], "Ready")
     if ready.status is Ready.TRUE:
         return ""
 
@@ -125,23 +131,23 @@ def not_ready_cause(item: Object, version: str, limit: int = LONGEST_CAUSE) -> s
     lines = list(_summary_lines(ready.message))
     if node.status is not Ready.TRUE and "NodeHealthy" not in _parse_summary(ready.message):
         lines.insert(0, node.message.removeprefix("* "))
-    return one_line("\n* ".join(lines), limit)
+    return flatten_message("\n* ".join(lines), limit)
 
 
 def scaling_cause(item: Object, version: str) -> str:
     """Return why a pool or MachineSet cannot create Machines: a preflight check, a missing template or an error."""
-    scaling = condition(item, NEW[version], "ScalingUp")
+    scaling = get_condition(item, CONDITIONS_PATH[version], "ScalingUp")
     if scaling.status is Ready.UNKNOWN:
-        cause = described("ScalingUp", scaling) if scaling.reason == "InternalError" else ""
+        cause = describe_condition("ScalingUp", scaling) if scaling.reason == "InternalError" else ""
     else:
         cause = _without_scaling_summary(scaling.message)
-    return cause or _creation_failure(condition(item, OLD[version], "MachinesCreated"))
+    return cause or _creation_failure(get_condition(item, LEGACY_CONDITIONS_PATH[version], "MachinesCreated"))
 
 
 def control_plane_cause(item: Object) -> str:
     """Return why a TalosControlPlane cannot create or remove a Machine."""
-    created = condition(item, ("status", "conditions"), "MachinesCreated")
-    resized = condition(item, ("status", "conditions"), "Resized")
+    created = get_condition(item, ("status", "conditions"), "MachinesCreated")
+    resized = get_condition(item, ("status", "conditions"), "Resized")
     cause = _without_scaling_summary(resized.message) if resized.status is Ready.FALSE else ""
     return _creation_failure(created) or cause
 
@@ -151,12 +157,12 @@ def _creation_failure(created: Condition) -> str:
     if created.status is not Ready.FALSE:
         return ""
     quotes_configuration = created.reason.startswith("Bootstrap")
-    message = redacted(created.message) if quotes_configuration else created.message
-    return one_line(f"{created.reason}: {message}".strip(": "))
+    message = redact_config(created.message) if quotes_configuration else created.message
+    return flatten_message(f"{created.reason}: {message}".strip(": "))
 
 
 def _without_scaling_summary(message: str) -> str:
-    return one_line(_SCALING_PREFIX.sub("", message, count=1))
+    return flatten_message(_SCALING_PREFIX.sub("", message, count=1))
 
 
 def _first_condition(item: Object, version: str, *condition_types: str) -> Condition:
@@ -164,12 +170,12 @@ def _first_condition(item: Object, version: str, *condition_types: str) -> Condi
 
     The v1beta2 conditions are searched. If the Machine has none, its v1beta1 conditions are searched instead.
     """
-    path = NEW[version] if items(item, *NEW[version]) else OLD[version]
+    path = CONDITIONS_PATH[version] if get_list(item, *CONDITIONS_PATH[version]) else LEGACY_CONDITIONS_PATH[version]
     for condition_type in condition_types:
-        candidate = condition(item, path, condition_type)
+        candidate = get_condition(item, path, condition_type)
         if candidate.found:
             return candidate
-    return MISSING
+    return MISSING_CONDITION
 
 
 def _provider_reason_and_message(item: Object, version: str, *condition_types: str) -> tuple[str, str]:
@@ -190,7 +196,7 @@ def _provider_reason_and_message(item: Object, version: str, *condition_types: s
 
 def _summary_entry(item: Object, version: str, condition_type: str) -> str:
     """Return what the message of the Machine's Ready condition says about the condition of this type."""
-    ready = condition(item, NEW[version], "Ready")
+    ready = get_condition(item, CONDITIONS_PATH[version], "Ready")
     return _parse_summary(ready.message).get(condition_type, "")
 
 
@@ -208,6 +214,6 @@ def _summary_lines(message: str) -> Iterator[str]:
     """Yield the entries in the message of a Ready condition, ending with a redacted bootstrap error if there is one."""
     for condition_type, detail in _parse_summary(message).items():
         if condition_type in _BOOTSTRAP_CONDITIONS:
-            yield f"{condition_type}: {redacted(detail)}"
+            yield f"{condition_type}: {redact_config(detail)}"
             return  # what follows may be more lines of the quoted configuration
         yield detail if condition_type in ("", "NodeHealthy") else f"{condition_type}: {detail}"

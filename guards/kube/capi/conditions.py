@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from datetime import datetime
 
-from guards.kube.fields import instant, items, text, whole
+from guards.kube.fields import get_int, get_list, get_str, get_time
 from guards.kube.ports import Object
 from guards.shared.values import Ready
 
@@ -23,37 +23,40 @@ class Condition:
     """The condition's observedGeneration."""
 
 
-MISSING = Condition()
+MISSING_CONDITION = Condition()
 
 
-NEW = {"v1beta2": ("status", "conditions"), "v1beta1": ("status", "v1beta2", "conditions")}
+CONDITIONS_PATH = {"v1beta2": ("status", "conditions"), "v1beta1": ("status", "v1beta2", "conditions")}
 """The path of a Cluster API object's v1beta2-style conditions, by API version."""
-OLD = {"v1beta2": ("status", "deprecated", "v1beta1", "conditions"), "v1beta1": ("status", "conditions")}
+LEGACY_CONDITIONS_PATH = {
+    "v1beta2": ("status", "deprecated", "v1beta1", "conditions"),
+    "v1beta1": ("status", "conditions"),
+}
 """The path of the older v1beta1-style conditions, by API version.
 
 The Ready condition in that list reflects neither the Node's health nor a deletion.
 """
 
 
-def condition(item: Object, path: tuple[str, ...], condition_type: str) -> Condition:
-    """Return the condition of this type: the worst one if there are duplicates, or `MISSING` if there is none."""
-    candidates = [_parse_condition(entry) for entry in items(item, *path) if entry.get("type") == condition_type]
-    return max(candidates, key=lambda candidate: _SEVERITY[candidate.status], default=MISSING)
+def get_condition(item: Object, path: tuple[str, ...], condition_type: str) -> Condition:
+    """Return the condition of this type: the worst one if there are duplicates, or `MISSING_CONDITION` if there is none."""
+    candidates = [_parse_condition(entry) for entry in get_list(item, *path) if entry.get("type") == condition_type]
+    return max(candidates, key=lambda candidate: _SEVERITY[candidate.status], default=MISSING_CONDITION)
 
 
-def by_type(item: Object, path: tuple[str, ...]) -> dict[str, Condition]:
+def conditions_by_type(item: Object, path: tuple[str, ...]) -> dict[str, Condition]:
     """Return all conditions in the list at `path`, by type."""
-    condition_types = (text(entry, "type") for entry in items(item, *path))
-    return {condition_type: condition(item, path, condition_type) for condition_type in condition_types}
+    condition_types = (get_str(entry, "type") for entry in get_list(item, *path))
+    return {condition_type: get_condition(item, path, condition_type) for condition_type in condition_types}
 
 
 def _parse_condition(entry: Object) -> Condition:
-    status = text(entry, "status")
+    status = get_str(entry, "status")
     return Condition(
         status=Ready(status) if status in set(Ready) else Ready.UNKNOWN,
-        reason=text(entry, "reason"),
-        message=text(entry, "message"),
-        since=instant(entry, "lastTransitionTime"),
+        reason=get_str(entry, "reason"),
+        message=get_str(entry, "message"),
+        since=get_time(entry, "lastTransitionTime"),
         found=True,
-        generation=whole(entry, "observedGeneration"),
+        generation=get_int(entry, "observedGeneration"),
     )

@@ -12,15 +12,15 @@ from guards.core.poll import Poll
 from guards.core.rollout.messages.notifications import Message
 from guards.core.verdict import Result
 from guards.exits import Exit
-from guards.kube.access import CLUSTER, EVENT, EVENTS, MACHINE, Kind
+from guards.kube.access import CLUSTER, EVENT, EVENTS_GROUP, MACHINE, Kind
 from guards.kube.errors import KubeError
-from guards.kube.fields import required
+from guards.kube.fields import require_str
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared import sentences
-from guards.shared.text import cut, printable
+from guards.shared.text import printable, truncate_bytes
 
-NOTE_LIMIT = 1_024
+MAX_NOTE_BYTES = 1_024
 """The maximum size in bytes of an Event's note that the API server accepts."""
 REPORTER = "capi-rollout"
 _MAX_INSTANCE_CHARS = 128
@@ -49,7 +49,7 @@ class _Content:
     warning: bool = True
 
 
-def announce(
+def emit_remediation_event(
     cluster: ManagementCluster, clock: Clock, parameters: Parameters, snapshot: Snapshot, remediation: RemediationRecord
 ) -> None:
     """Record a remediation action as an Event on both the Machine and the Cluster."""
@@ -64,30 +64,30 @@ def announce(
         _create_event(cluster, clock, parameters, subject, content)
 
 
-def announce_wait(cluster: ManagementCluster, clock: Clock, poll: Poll, message: Message) -> None:
+def emit_wait_event(cluster: ManagementCluster, clock: Clock, poll: Poll, message: Message) -> None:
     """Record an Event on the Cluster with the reason why the run is waiting. Do nothing outside a Workflow."""
     if not poll.parameters.workflow_uid:
         return
 
     note = message.text
-    if len(note.encode()) > NOTE_LIMIT:
-        note = sentences.advised(message.cause, message.remedies, NOTE_LIMIT)
+    if len(note.encode()) > MAX_NOTE_BYTES:
+        note = sentences.format_with_remedies(message.cause, message.remedies, MAX_NOTE_BYTES)
 
     subject = _Subject(CLUSTER, poll.snapshot.cluster.name, poll.snapshot.cluster.uid)
     content = _Content(key=f"wait-{message.id}", action="Watch", reason="RolloutWaits", note=note)
     _create_event(cluster, clock, poll.parameters, subject, content)
 
 
-def announce_end(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: Result) -> None:
+def emit_end_event(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: Result) -> None:
     """Record the run's result as an Event on the Cluster, with the same message as the log."""
     succeeded = result.exit is Exit.DONE
     reason = "RolloutDone" if succeeded else "RolloutEnded"
     prefix = "" if succeeded else f"exit {int(result.exit)}: "
-    note = prefix + result.text_within(NOTE_LIMIT - len(prefix))
+    note = prefix + result.text_within(MAX_NOTE_BYTES - len(prefix))
 
     try:
         item = cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name)
-        uid = required(item, "metadata", "uid")
+        uid = require_str(item, "metadata", "uid")
     except KubeError:
         return
 
@@ -121,7 +121,7 @@ def _build_reference(subject: _Subject, version: str, namespace: str) -> Object:
 
 def _build_event(clock: Clock, parameters: Parameters, regarding: Object, content: _Content) -> Object:
     return {
-        "apiVersion": f"{EVENTS}/{EVENT.versions[0]}",
+        "apiVersion": f"{EVENTS_GROUP}/{EVENT.versions[0]}",
         "kind": EVENT.name,
         "metadata": {"name": f"capi-rollout-{content.key}", "namespace": parameters.cluster_namespace},
         "eventTime": clock.now().strftime("%Y-%m-%dT%H:%M:%S.%fZ"),
@@ -131,5 +131,5 @@ def _build_event(clock: Clock, parameters: Parameters, regarding: Object, conten
         "reason": content.reason,
         "type": "Warning" if content.warning else "Normal",
         "regarding": regarding,
-        "note": cut(printable(content.note, NOTE_LIMIT), NOTE_LIMIT),
+        "note": truncate_bytes(printable(content.note, MAX_NOTE_BYTES), MAX_NOTE_BYTES),
     }

@@ -5,12 +5,12 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from guards.core.model import HealthCheck
-from guards.kube.fields import MAX_SECONDS, items, malformed, required, seconds, selector, text
+from guards.kube.fields import MAX_SECONDS, field_error, get_duration, get_list, get_selector, get_str, require_str
 from guards.kube.ports import Object
-from guards.shared.durations import go_seconds
+from guards.shared.durations import parse_go_seconds
 from guards.shared.labels import Selector
 
-DEFAULT_STARTUP = timedelta(minutes=10)
+DEFAULT_STARTUP_TIMEOUT = timedelta(minutes=10)
 """Cluster API's default node startup timeout, which applies if the field is absent."""
 _READINESS_CONDITIONS = ("Ready", "NodeReady", "NodeHealthy")
 """The conditions that cease to be True while a machine reboots."""
@@ -29,12 +29,12 @@ class HealthCheckRow:
     """The shortest timeout among the conditions that a reboot would trigger. None if there is no such condition."""
 
 
-def health_check_row(item: Object, version: str) -> HealthCheckRow:
+def parse_health_check(item: Object, version: str) -> HealthCheckRow:
     return HealthCheckRow(
-        name=required(item, "metadata", "name"),
-        cluster=text(item, "spec", "clusterName"),
+        name=require_str(item, "metadata", "name"),
+        cluster=get_str(item, "spec", "clusterName"),
         startup_timeout=_startup_timeout(item, version),
-        selector=selector(item, "spec", "selector"),
+        selector=get_selector(item, "spec", "selector"),
         unhealthy_timeout=min(_unhealthy_timeouts(item, version), default=None),
     )
 
@@ -43,18 +43,18 @@ def _unhealthy_timeouts(item: Object, version: str) -> Iterator[timedelta]:
     """Yield the timeout of each unhealthy Node or Machine condition that a reboot would trigger."""
     checks_path = ("spec", "checks") if version == "v1beta2" else ("spec",)
     node_field = "unhealthyNodeConditions" if version == "v1beta2" else "unhealthyConditions"
-    conditions = items(item, *checks_path, node_field) + items(item, *checks_path, "unhealthyMachineConditions")
+    conditions = get_list(item, *checks_path, node_field) + get_list(item, *checks_path, "unhealthyMachineConditions")
 
     for entry in conditions:
-        if text(entry, "type") not in _READINESS_CONDITIONS or text(entry, "status") == "True":
+        if get_str(entry, "type") not in _READINESS_CONDITIONS or get_str(entry, "status") == "True":
             continue
-        if duration := text(entry, "timeout"):
-            yield go_duration(item, duration, (*checks_path, "timeout"))
+        if duration := get_str(entry, "timeout"):
+            yield parse_go_duration(item, duration, (*checks_path, "timeout"))
         else:
-            yield seconds(entry, "timeoutSeconds") or timedelta(0)
+            yield get_duration(entry, "timeoutSeconds") or timedelta(0)
 
     # Expressions are not evaluated here. If one mentions such a condition, assume that it matches without delay.
-    for entry in items(item, *checks_path, "unhealthyExpressions"):
+    for entry in get_list(item, *checks_path, "unhealthyExpressions"):
         if any(name in str(entry) for name in _READINESS_CONDITIONS):
             yield timedelta(0)
 
@@ -62,24 +62,26 @@ def _unhealthy_timeouts(item: Object, version: str) -> Iterator[timedelta]:
 def _startup_timeout(item: Object, version: str) -> timedelta | None:
     """Return a MachineHealthCheck's node startup timeout, or None if it is disabled with 0."""
     if version == "v1beta2":
-        configured = seconds(item, "spec", "checks", "nodeStartupTimeoutSeconds")
-        period = DEFAULT_STARTUP if configured is None else configured
+        configured = get_duration(item, "spec", "checks", "nodeStartupTimeoutSeconds")
+        period = DEFAULT_STARTUP_TIMEOUT if configured is None else configured
     else:
-        duration = text(item, "spec", "nodeStartupTimeout")
-        period = go_duration(item, duration, ("spec", "nodeStartupTimeout")) if duration else DEFAULT_STARTUP
+        duration = get_str(item, "spec", "nodeStartupTimeout")
+        period = (
+            parse_go_duration(item, duration, ("spec", "nodeStartupTimeout")) if duration else DEFAULT_STARTUP_TIMEOUT
+        )
     return period or None
 
 
-def go_duration(item: Object, duration: str, path: tuple[str, ...]) -> timedelta:
+def parse_go_duration(item: Object, duration: str, path: tuple[str, ...]) -> timedelta:
     """Parse a v1beta1 duration string that was read at `path`. Raise Malformed if it is invalid."""
     try:
-        return timedelta(seconds=min(go_seconds(duration), MAX_SECONDS))
+        return timedelta(seconds=min(parse_go_seconds(duration), MAX_SECONDS))
     except ValueError:
         problem = f"{path[-1]} is {duration[:40]!r}, expected a duration like 10m0s"
-        raise malformed(item, problem, path) from None
+        raise field_error(item, problem, path) from None
 
 
-def selects(check: HealthCheckRow, labels: Mapping[str, str]) -> bool:
+def selects_machine(check: HealthCheckRow, labels: Mapping[str, str]) -> bool:
     """Return whether the MachineHealthCheck selects a Machine with these labels.
 
     A selector expression with an unknown operator counts as matching.
@@ -87,7 +89,7 @@ def selects(check: HealthCheckRow, labels: Mapping[str, str]) -> bool:
     return check.selector.matches(labels)
 
 
-def health_checks(
+def match_health_checks(
     rows: Iterable[HealthCheckRow], cluster: str, machines: Iterable[tuple[str, Mapping[str, str]]]
 ) -> tuple[HealthCheck, ...]:
     """Return this Cluster's MachineHealthChecks, each with the Machines that it selects.
@@ -98,7 +100,7 @@ def health_checks(
     checks = []
     for row in sorted(rows, key=lambda row: row.name):
         if row.cluster == cluster:
-            selected = tuple(name for name, labels in candidates if selects(row, labels))
+            selected = tuple(name for name, labels in candidates if selects_machine(row, labels))
             check = HealthCheck(
                 name=row.name,
                 startup_timeout=row.startup_timeout,

@@ -6,10 +6,10 @@ A kind that cannot be read makes the result unknown. It is never an error, and n
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from guards.kube.access import READ, Kind, infrastructure_kind, no_infrastructure
-from guards.kube.capi.listings import Listings
+from guards.kube.access import READ_VERBS, Kind, infrastructure_kind, why_not_infrastructure
+from guards.kube.capi.listings import ObjectCache
 from guards.kube.capi.references import Reference
-from guards.kube.capi.rows import infrastructure_row
+from guards.kube.capi.rows import parse_infrastructure_machine
 from guards.kube.errors import Forbidden, NotServed
 
 Origins = dict[Reference, Reference | None]
@@ -24,22 +24,22 @@ class _UnreadableKind(Exception):
 
 
 @dataclass
-class Infrastructure:
+class InfrastructureReader:
     """Reads infrastructure machines for one run.
 
     Raises guards.kube.errors only for general failures, such as an outage.
     """
 
-    listings: Listings
+    listings: ObjectCache
     _readable_kinds: set[Kind] = field(default_factory=set)
     _denials: dict[Kind, str] = field(default_factory=dict)
     """The error message for each kind that RBAC does not allow reading."""
 
-    def ask_again(self) -> None:
+    def forget_denials(self) -> None:
         """Forget which kinds RBAC did not allow reading, because the Role may have been extended since."""
         self._denials.clear()
 
-    def origins(self, references: Iterable[Reference]) -> tuple[Origins, tuple[str, ...]]:
+    def find_origins(self, references: Iterable[Reference]) -> tuple[Origins, tuple[str, ...]]:
         """Return the template that each infrastructure machine was cloned from, and the reasons for any failed lookups.
 
         Pass a reference without a name to test only whether its kind can be read.
@@ -74,14 +74,14 @@ class Infrastructure:
 
     def _list(self, kind: Kind, machines_by_name: dict[str, Reference]) -> Origins:
         try:
-            return self.listings.named(kind, infrastructure_row, machines_by_name)
+            return self.listings.list_or_fetch(kind, parse_infrastructure_machine, machines_by_name)
         except Forbidden as error:
             self._readable_kinds.discard(kind)
             raise _UnreadableKind(_forbidden_message(kind, str(error))) from error
 
     def _discover(self, sample: Reference) -> Kind:
         """Look up the kind of a reference on the server. Raise _UnreadableKind if it is invalid or not served."""
-        if reason := no_infrastructure(sample.group, sample.kind):
+        if reason := why_not_infrastructure(sample.group, sample.kind):
             raise _UnreadableKind(f"infrastructure {sample.kind_and_group} of {sample.name} is not read: {reason}")
         try:
             return self.listings.cluster.discovered(sample.group, sample.kind)
@@ -100,7 +100,7 @@ class Infrastructure:
         if kind not in self._denials:
             cluster = self.listings.cluster
             namespace = self.listings.namespace
-            missing = [verb for verb in READ if not cluster.allowed(verb, kind.group, kind.plural, namespace)]
+            missing = [verb for verb in READ_VERBS if not cluster.allowed(verb, kind.group, kind.plural, namespace)]
             if not missing:
                 self._readable_kinds.add(kind)
                 return

@@ -8,14 +8,14 @@ from contextlib import suppress
 from typing import Any, NamedTuple, TypeVar
 
 from guards.kube.access import Kind
-from guards.kube.attribution import attributed
+from guards.kube.attribution import attribute_to_object
 from guards.kube.errors import Malformed, NotFound
-from guards.kube.fields import describe, required
+from guards.kube.fields import describe_object, require_str
 from guards.kube.ports import ManagementCluster, Object
-from guards.kube.rate_limit import Pace
+from guards.kube.rate_limit import RateLimiter
 
 T = TypeVar("T")
-Read = Callable[[Object, str], T]
+ObjectParser = Callable[[Object, str], T]
 """The type of a function that parses a Kubernetes object, given the API version at which it was served."""
 
 
@@ -27,13 +27,13 @@ class _Revision(NamedTuple):
     resource_version: str
 
 
-class Listings:
+class ObjectCache:
     """A cache of one namespace's parsed Kubernetes objects, by kind.
 
     Each list request is counted by `rate_limiter`. Not thread-safe; raises guards.kube.errors.
     """
 
-    def __init__(self, cluster: ManagementCluster, namespace: str, labels: str, rate_limiter: Pace) -> None:
+    def __init__(self, cluster: ManagementCluster, namespace: str, labels: str, rate_limiter: RateLimiter) -> None:
         self.cluster = cluster
         self.namespace = namespace
         self._labels = labels
@@ -46,87 +46,89 @@ class Listings:
         """Return the kinds that are cached."""
         return frozenset(self._cache)
 
-    def forget(self, kinds: Iterable[Kind]) -> None:
+    def invalidate(self, kinds: Iterable[Kind]) -> None:
         for kind in kinds:
             self._cache.pop(kind, None)
 
-    def once(self, kind: Kind, load: Callable[[], T]) -> T:
+    def get_or_load(self, kind: Kind, load: Callable[[], T]) -> T:
         """Return the cached result for this Kubernetes kind. On a cache miss, call `load` and cache its result."""
         if kind not in self._cache:
             self._cache[kind] = load()
         value: T = self._cache[kind]
         return value
 
-    def one(self, kind: Kind, name: str, parse: Read[T]) -> T:
+    def fetch_one(self, kind: Kind, name: str, parse: ObjectParser[T]) -> T:
         """Get and parse one object by name, bypassing the cache. Raise NotFound if it does not exist."""
         item = self.cluster.get(kind, self.namespace, name)
-        return _parse_object(parse, item, served_at(item, kind))
+        return _parse_object(parse, item, read_api_version(item, kind))
 
-    def all(self, kind: Kind, parse: Read[T], labels: str | None = None) -> list[T]:
+    def list_all(self, kind: Kind, parse: ObjectParser[T], labels: str | None = None) -> list[T]:
         """Return the parsed objects of a kind from the cache, listing them first if needed.
 
         If `labels` is None, use the Cluster's label selector.
         """
         selector = self._labels if labels is None else labels
-        return self.once(kind, lambda: self._list(kind, parse, selector))
+        return self.get_or_load(kind, lambda: self._list(kind, parse, selector))
 
-    def complete(self, kind: Kind, parse: Read[T], key: Callable[[T], str], needed: set[str]) -> list[T]:
+    def list_including(self, kind: Kind, parse: ObjectParser[T], key: Callable[[T], str], needed: set[str]) -> list[T]:
         """Return all parsed objects of a kind. If the cache lacks a required object, fetch the list again, once.
 
         `needed` holds the keys of the required objects, and the function `key` returns an object's key.
         """
         was_cached = kind in self._cache
-        rows = self.all(kind, parse)
+        rows = self.list_all(kind, parse)
         if was_cached and not needed <= {key(row) for row in rows}:
-            self.forget([kind])
-            rows = self.all(kind, parse)
+            self.invalidate([kind])
+            rows = self.list_all(kind, parse)
         return rows
 
-    def named(self, kind: Kind, parse: Read[tuple[T, Any]], needed: dict[str, T]) -> dict[T, Any]:
+    def list_or_fetch(self, kind: Kind, parse: ObjectParser[tuple[T, Any]], needed: dict[str, T]) -> dict[T, Any]:
         """Return the parsed objects of a kind. Any object in `needed` that the list response lacks is fetched by name.
 
         The list request selects by a label that an object may lack or lose, so an unlisted object may still exist.
         `needed` maps each object's name to its key in the returned dict.
         """
-        rows = self.all(kind, parse)
+        rows = self.list_all(kind, parse)
         known = {key for key, _ in rows}
         unlisted_names = sorted(name for name, key in needed.items() if key not in known)
         for name in unlisted_names:
             with suppress(NotFound):
-                rows.append(self.one(kind, name, parse))
+                rows.append(self.fetch_one(kind, name, parse))
         return dict(rows)
 
-    def _list(self, kind: Kind, parse: Read[T], labels: str) -> list[T]:
+    def _list(self, kind: Kind, parse: ObjectParser[T], labels: str) -> list[T]:
         """List the kind again, reusing the parsed row of each object whose resourceVersion is unchanged."""
         previous: dict[_Revision, T] = self._rows_by_revision.get(kind, {})
         current: dict[_Revision, T] = {}
 
         def to_row(item: Object) -> T:
-            version = served_at(item, kind)
-            uid = required(item, "metadata", "uid")
-            revision = _Revision(version, uid, required(item, "metadata", "resourceVersion"))
+            version = read_api_version(item, kind)
+            uid = require_str(item, "metadata", "uid")
+            revision = _Revision(version, uid, require_str(item, "metadata", "resourceVersion"))
             if revision in previous:
                 current[revision] = previous[revision]
             else:
                 current[revision] = _parse_object(parse, item, version)
             return current[revision]
 
-        self._rate_limiter.count()
+        self._rate_limiter.record_request()
         rows = self.cluster.list(kind, self.namespace, labels, to_row)
         self._rows_by_revision[kind] = current
         return rows
 
 
-def _parse_object(parse: Read[T], item: Object, version: str) -> T:
+def _parse_object(parse: ObjectParser[T], item: Object, version: str) -> T:
     try:
         return parse(item, version)
     except Malformed as error:
-        raise attributed(error, [item]) from None
+        raise attribute_to_object(error, [item]) from None
 
 
-def served_at(item: Object, kind: Kind) -> str:
+def read_api_version(item: Object, kind: Kind) -> str:
     """Return the API version at which an object was served. An upgrade may change it between two requests."""
-    version = required(item, "apiVersion").rpartition("/")[2]
+    version = require_str(item, "apiVersion").rpartition("/")[2]
     if version not in kind.versions:
-        raise Malformed(f"{describe(item)}: apiVersion is {item['apiVersion']}, expected {' or '.join(kind.versions)}")
+        raise Malformed(
+            f"{describe_object(item)}: apiVersion is {item['apiVersion']}, expected {' or '.join(kind.versions)}"
+        )
     return version

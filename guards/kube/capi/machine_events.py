@@ -4,15 +4,15 @@ from collections.abc import Iterable
 from datetime import datetime
 
 from guards.kube.access import EVENT
-from guards.kube.capi.causes import LONGEST_REASON, one_line
+from guards.kube.capi.causes import MAX_REASON_CHARS, flatten_message
 from guards.kube.capi.control_planes.adapter import Adapter, MachineEvent
 from guards.kube.capi.machines import MachineRow
 from guards.kube.errors import Forbidden, NotServed, Unauthenticated
-from guards.kube.fields import created, instant, text
+from guards.kube.fields import creation_time, get_str, get_time
 from guards.kube.ports import ManagementCluster, Object
 
 
-def machine_events(
+def read_machine_events(
     cluster: ManagementCluster, namespace: str, adapter: Adapter, machines: Iterable[MachineRow]
 ) -> dict[str, MachineEvent] | None:
     """Return, for each control-plane Machine, the provider's newest Kubernetes Event about why its deletion is delayed.
@@ -29,10 +29,10 @@ def machine_events(
         return {}
 
     def read(item: Object) -> tuple[str, MachineEvent] | None:
-        name = names_by_uid_and_reason.get((text(item, "regarding", "uid"), text(item, "reason")))
+        name = names_by_uid_and_reason.get((get_str(item, "regarding", "uid"), get_str(item, "reason")))
         if name is None:
             return None
-        return name, MachineEvent(_last_seen(item), one_line(text(item, "note"), LONGEST_REASON))
+        return name, MachineEvent(_last_seen(item), flatten_message(get_str(item, "note"), MAX_REASON_CHARS))
 
     try:
         events = cluster.list(EVENT, namespace, "", read)
@@ -47,8 +47,8 @@ def machine_events(
 def _last_seen(event: Object) -> datetime:
     """Return when an Event last occurred. Which field holds that time depends on the API that created the Event."""
     return (
-        instant(event, "series", "lastObservedTime")
-        or instant(event, "deprecatedLastTimestamp")
-        or instant(event, "eventTime")
-        or created(event)
+        get_time(event, "series", "lastObservedTime")
+        or get_time(event, "deprecatedLastTimestamp")
+        or get_time(event, "eventTime")
+        or creation_time(event)
     )

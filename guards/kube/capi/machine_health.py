@@ -9,14 +9,20 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from guards.core.model import Ready
-from guards.kube.capi.conditions import MISSING, NEW, OLD, Condition, condition
+from guards.kube.capi.conditions import (
+    CONDITIONS_PATH,
+    LEGACY_CONDITIONS_PATH,
+    MISSING_CONDITION,
+    Condition,
+    get_condition,
+)
 from guards.kube.fields import (
-    created,
-    instant,
-    items,
-    label,
-    text,
-    whole,
+    creation_time,
+    get_int,
+    get_label,
+    get_list,
+    get_str,
+    get_time,
 )
 from guards.kube.ports import Object
 from guards.shared.naming import (
@@ -28,7 +34,7 @@ UNSEEN_REASONS = {"ConnectionDown", "InternalError", "InspectionFailed"}
 
 _HEALTH_CONDITIONS = ("NodeHealthy", "HealthCheckSucceeded")
 
-AT_ONCE = timedelta(seconds=10)
+SAME_MOMENT_TOLERANCE = timedelta(seconds=10)
 """Two timestamps that are at most this far apart count as the same moment.
 
 The period is too short for a Node to become Ready, receive data and fail again.
@@ -39,7 +45,7 @@ The period is too short for a Node to become Ready, receive data and fail again.
 class Health:
     """A Machine's health according to one style of conditions, either v1beta2 or the older one."""
 
-    ready: Condition = MISSING
+    ready: Condition = MISSING_CONDITION
     available: Ready = Ready.UNKNOWN
     stale: bool = False
     connection_down: bool = False
@@ -48,9 +54,9 @@ class Health:
 
 def read_health(item: Object, path: tuple[str, ...]) -> Health:
     """Return the Machine's health according to its v1beta2-style conditions, which are at `path`."""
-    ready = condition(item, path, "Ready")
-    node_healthy = condition(item, path, "NodeHealthy")
-    health = _build_health(item, ready, node_healthy, condition(item, path, "Available").status)
+    ready = get_condition(item, path, "Ready")
+    node_healthy = get_condition(item, path, "NodeHealthy")
+    health = _build_health(item, ready, node_healthy, get_condition(item, path, "Available").status)
 
     is_unknown_with_healthy_node = ready.status is Ready.UNKNOWN and node_healthy.status is Ready.TRUE
     if is_unknown_with_healthy_node and _gates_are_unseen(item, path):
@@ -63,7 +69,7 @@ def read_legacy_health(item: Object) -> Health:
 
     This is needed for Cluster API before 1.9, where a Machine's Ready condition ignores the state of its Node.
     """
-    node_healthy = condition(item, OLD["v1beta1"], "NodeHealthy")
+    node_healthy = get_condition(item, LEGACY_CONDITIONS_PATH["v1beta1"], "NodeHealthy")
     return _build_health(item, node_healthy, node_healthy, node_healthy.status)
 
 
@@ -72,7 +78,7 @@ def _build_health(item: Object, ready: Condition, node_healthy: Condition, avail
     unseen_reasons = set()
     if ready.status is Ready.UNKNOWN:
         unseen_reasons = {ready.reason, node_healthy.reason} & UNSEEN_REASONS
-    if not text(item, "status", "nodeRef", "name"):
+    if not get_str(item, "status", "nodeRef", "name"):
         unseen_reasons.discard("InspectionFailed")  # there is no Node to inspect yet
     return Health(
         ready=ready,
@@ -89,16 +95,18 @@ def _gates_are_unseen(item: Object, path: tuple[str, ...]) -> bool:
     True also count, because a different controller computes Ready and may leave it Unknown for a moment after they
     recover.
     """
-    gates = [condition(item, path, text(gate, "conditionType")) for gate in items(item, "spec", "readinessGates")]
+    gates = [
+        get_condition(item, path, get_str(gate, "conditionType")) for gate in get_list(item, "spec", "readinessGates")
+    ]
     unmet_gates = (gate for gate in gates if gate.status is not Ready.TRUE)
     unseen = all(gate.status is Ready.UNKNOWN and gate.reason in UNSEEN_REASONS for gate in unmet_gates)
-    return bool(gates) and unseen and label(item, CONTROL_PLANE_LABEL) is not None
+    return bool(gates) and unseen and get_label(item, CONTROL_PLANE_LABEL) is not None
 
 
 def _is_unreconciled(item: Object) -> bool:
     """Return whether Cluster API has yet to reconcile the Machine's current generation."""
-    observed = whole(item, "status", "observedGeneration")
-    return observed is not None and observed < (whole(item, "metadata", "generation") or 0)
+    observed = get_int(item, "status", "observedGeneration")
+    return observed is not None and observed < (get_int(item, "metadata", "generation") or 0)
 
 
 def node_ready_condition(item: Object, version: str) -> Condition:
@@ -107,9 +115,9 @@ def node_ready_condition(item: Object, version: str) -> Condition:
     Before Cluster API 1.9 there is no such condition, so return NodeHealthy. That one also reflects memory, disk and
     PID pressure on the Node.
     """
-    if items(item, *NEW[version]):
-        return condition(item, NEW[version], "NodeReady")
-    return condition(item, OLD[version], "NodeHealthy")
+    if get_list(item, *CONDITIONS_PATH[version]):
+        return get_condition(item, CONDITIONS_PATH[version], "NodeReady")
+    return get_condition(item, LEGACY_CONDITIONS_PATH[version], "NodeHealthy")
 
 
 def is_kubelet_silent(node_ready: Condition) -> bool:
@@ -119,7 +127,7 @@ def is_kubelet_silent(node_ready: Condition) -> bool:
 
 def is_failing(item: Object, path: tuple[str, ...]) -> bool:
     """Return whether the Machine's Node is unhealthy, or the Machine has failed a MachineHealthCheck."""
-    return any(condition(item, path, kind).status is Ready.FALSE for kind in _HEALTH_CONDITIONS)
+    return any(get_condition(item, path, kind).status is Ready.FALSE for kind in _HEALTH_CONDITIONS)
 
 
 def was_never_available(item: Object, path: tuple[str, ...]) -> bool:
@@ -127,18 +135,20 @@ def was_never_available(item: Object, path: tuple[str, ...]) -> bool:
 
     Ready cannot show that, because it alternates between False and Unknown while a machine starts.
     """
-    available = condition(item, path, "Available")
+    available = get_condition(item, path, "Available")
     if available.status is not Ready.FALSE or available.since is None:
         return False
     # After a restore from a backup, a condition can be much older than its Machine, which must not count.
-    return abs(available.since - created(item)) <= AT_ONCE
+    return abs(available.since - creation_time(item)) <= SAME_MOMENT_TOLERANCE
 
 
 def was_never_ready(item: Object, node_ready: Condition) -> bool:
     """Return whether the Node has not been Ready since the Machine was created, or since the Node appeared."""
     # A Machine enters the phase Running when its Node is found, and `lastUpdated` is when the phase last changed.
-    is_running = text(item, "status", "phase") == "Running"
-    found_at = instant(item, "status", "lastUpdated") if is_running else None
+    is_running = get_str(item, "status", "phase") == "Running"
+    found_at = get_time(item, "status", "lastUpdated") if is_running else None
     if node_ready.status is Ready.TRUE or node_ready.since is None:
         return False
-    return any(abs(node_ready.since - start) <= AT_ONCE for start in (created(item), found_at) if start)
+    return any(
+        abs(node_ready.since - start) <= SAME_MOMENT_TOLERANCE for start in (creation_time(item), found_at) if start
+    )

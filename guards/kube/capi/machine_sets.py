@@ -13,11 +13,11 @@ from guards.kube.capi.templates import template_differences
 
 _TIME_FORMAT = "%Y-%m-%dT%H:%M:%SZ"
 
-Reasons = Mapping[str, tuple[str, ...]]
+OutdatedReasons = Mapping[str, tuple[str, ...]]
 """The reasons why each MachineSet's machines are replaced, by MachineSet UID. Empty for the current set."""
 
 
-def reasons(deployment: PoolRow, sets: Iterable[PoolRow], now: datetime) -> Reasons:
+def find_outdated_reasons(deployment: PoolRow, sets: Iterable[PoolRow], now: datetime) -> OutdatedReasons:
     """Return why each MachineSet is outdated. `now` is on the API server's clock, which the controllers share."""
     after = deployment.rollout_after
     outdated: dict[str, tuple[str, ...]] = {}
@@ -39,7 +39,7 @@ def reasons(deployment: PoolRow, sets: Iterable[PoolRow], now: datetime) -> Reas
     return outdated
 
 
-def unfinished(deployment: PoolRow, sets: Collection[PoolRow], outdated: Reasons) -> tuple[str, ...]:
+def why_unfinished(deployment: PoolRow, sets: Collection[PoolRow], outdated: OutdatedReasons) -> tuple[str, ...]:
     """Return the reasons why the MachineDeployment's rollout is unfinished, judging only by its MachineSets.
 
     Either an old MachineSet still has replicas, or there is no MachineSet for the current template yet.

@@ -8,8 +8,8 @@ from guards.core.model import Machine, Pool
 from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT
 from guards.kube.capi import rows
 from guards.kube.capi.control_planes import registry
-from guards.kube.capi.control_planes.served import first_served
-from guards.kube.fields import annotation, flag, text
+from guards.kube.capi.control_planes.served import request_first_served
+from guards.kube.fields import get_annotation, get_bool, get_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared.naming import PAUSED_ANNOTATION
@@ -17,19 +17,21 @@ from guards.shared.naming import PAUSED_ANNOTATION
 
 def get_pool(cluster: ManagementCluster, namespace: str, pool: Pool) -> Object:
     """Return the pool's API object. Raises KubeError."""
-    if adapters := registry.of_kind(pool.kind):
-        return first_served(adapters, lambda adapter: cluster.get(adapter.kind, namespace, pool.name))
+    if adapters := registry.adapters_for_kind(pool.kind):
+        return request_first_served(adapters, lambda adapter: cluster.get(adapter.kind, namespace, pool.name))
     return cluster.get(MACHINE_DEPLOYMENT, namespace, pool.name)
 
 
-def why_not_now(cluster: ManagementCluster, parameters: Parameters, machine: Machine, pool: Pool) -> str | None:
+def recheck_before_remediation(
+    cluster: ManagementCluster, parameters: Parameters, machine: Machine, pool: Pool
+) -> str | None:
     """Read the Cluster, pool and Machine again, and return why the machine may no longer be remediated, or None.
 
     Raises KubeError, including NotFound.
     """
     namespace = parameters.cluster_namespace
     cluster_item = cluster.get(CLUSTER, namespace, parameters.cluster_name)
-    cluster_facts = rows.cluster_row(cluster_item, cluster.served_version(CLUSTER))
+    cluster_facts = rows.parse_cluster(cluster_item, cluster.served_version(CLUSTER))
     pool_item = get_pool(cluster, namespace, pool)
     machine_item = cluster.get(MACHINE, namespace, machine.name)
 
@@ -37,10 +39,10 @@ def why_not_now(cluster: ManagementCluster, parameters: Parameters, machine: Mac
         return f"Cluster {cluster_facts.name} is now held: {cluster_facts.hold!r}"
     if cluster_facts.paused or cluster_facts.deleting:
         return f"Cluster {cluster_facts.name} is now {'paused' if cluster_facts.paused else 'being deleted'}"
-    if flag(pool_item, "spec", "paused") or annotation(pool_item, PAUSED_ANNOTATION) is not None:
+    if get_bool(pool_item, "spec", "paused") or get_annotation(pool_item, PAUSED_ANNOTATION) is not None:
         return f"{pool.kind} {pool.name} is now paused"
 
-    revision = (text(machine_item, "metadata", "uid"), text(machine_item, "metadata", "resourceVersion"))
+    revision = (get_str(machine_item, "metadata", "uid"), get_str(machine_item, "metadata", "resourceVersion"))
     if revision != (machine.uid, machine.resource_version):
         return f"Machine {machine.name} has changed since the last poll"
     return None

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from guards.core.model import ClusterFacts, Ready, Reference, Snapshot
-from guards.core.readings import Reading
+from guards.core.readings import CheckReading
 from guards.core.rollout.rules.exemptions import with_exemptions
 from guards.kube.access import (
     CLUSTER,
@@ -20,28 +20,28 @@ from guards.kube.access import (
     Kind,
 )
 from guards.kube.capi import rows
-from guards.kube.capi.assemble import Rows, assemble
+from guards.kube.capi.assemble import ParsedObjects, assemble_snapshot
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
-from guards.kube.capi.control_planes.served import first_served
-from guards.kube.capi.health_checks import HealthCheckRow, health_check_row
-from guards.kube.capi.infrastructure import Infrastructure
-from guards.kube.capi.listings import Listings, served_at
-from guards.kube.capi.machine_events import machine_events
-from guards.kube.capi.provider import is_configured, with_provider
+from guards.kube.capi.control_planes.served import request_first_served
+from guards.kube.capi.health_checks import HealthCheckRow, parse_health_check
+from guards.kube.capi.infrastructure import InfrastructureReader
+from guards.kube.capi.listings import ObjectCache, read_api_version
+from guards.kube.capi.machine_events import read_machine_events
+from guards.kube.capi.provider import add_provider_limits, is_configured_kind
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
 from guards.kube.permits import read_gate
 from guards.kube.ports import Clock, ManagementCluster, Object
-from guards.kube.rate_limit import LISTS, Pace
+from guards.kube.rate_limit import LIST_RATE, RateLimiter
 from guards.parameters import SCOPES, Parameters, Scope
 from guards.shared.check_specs import Check
 from guards.shared.naming import CLUSTER_LABEL
-from guards.shared.remedies import inspection
+from guards.shared.remedies import inspection_remedy
 from guards.shared.resources import CLUSTERS
 
-RELIST_ALL = timedelta(minutes=5)
+FULL_RELIST_INTERVAL = timedelta(minutes=5)
 
-EVERY_POLL = (CLUSTER, *(adapter.kind for adapter in registry.ADAPTERS), MACHINE)
+ALWAYS_READ_KINDS = (CLUSTER, *(adapter.kind for adapter in registry.ADAPTERS), MACHINE)
 """The kinds that are read again at every poll, even without a watch event.
 
 Watches select objects by the cluster-name label, so they may miss a Cluster or control plane that lacks it.
@@ -58,14 +58,14 @@ class Observer:
     cluster: ManagementCluster
     clock: Clock
     parameters: Parameters
-    readings: Callable[[], Mapping[Check, Reading]] = dict
+    readings: Callable[[], Mapping[Check, CheckReading]] = dict
     """A function that returns the latest result of each of the user's checks."""
     shared_health_checks: dict[str, list[HealthCheckRow]] | None = field(default=None, kw_only=True)
     """A cache of MachineHealthChecks by namespace, for a caller that polls many Clusters once each.
 
     No label selects the MachineHealthChecks of one Cluster, so each Observer would otherwise list the same objects.
     """
-    pace: Pace = field(init=False)
+    rate_limiter: RateLimiter = field(init=False)
     """The rate limiter for polls that are triggered by watch events.
 
     Its burst allowance is refilled whenever a machine makes progress.
@@ -93,13 +93,15 @@ class Observer:
     _generation: int | None = None
     """The control plane's generation at the last poll."""
     _last_poll_failed: bool = False
-    _cache: Listings = field(init=False)
-    _infrastructure: Infrastructure = field(init=False)
+    _cache: ObjectCache = field(init=False)
+    _infrastructure: InfrastructureReader = field(init=False)
 
     def __post_init__(self) -> None:
-        self.pace = Pace(*LISTS, lambda: self.clock.now().timestamp())
-        self._cache = Listings(self.cluster, self.parameters.cluster_namespace, self._label_selector, self.pace)
-        self._infrastructure = Infrastructure(self._cache)
+        self.rate_limiter = RateLimiter(*LIST_RATE, lambda: self.clock.now().timestamp())
+        self._cache = ObjectCache(
+            self.cluster, self.parameters.cluster_namespace, self._label_selector, self.rate_limiter
+        )
+        self._infrastructure = InfrastructureReader(self._cache)
 
     def poll(self, changed: Iterable[Kind] = ()) -> Snapshot:
         """Return a current Snapshot of the Cluster. `changed` holds the kinds with watch events since the last poll."""
@@ -107,11 +109,11 @@ class Observer:
         after_failure = self._last_poll_failed
         self._last_poll_failed = True  # reset below, unless a request raises
 
-        if self._relisted_at is None or now - self._relisted_at >= RELIST_ALL:
-            self._cache.forget(self.kinds)
-            self._infrastructure.ask_again()
+        if self._relisted_at is None or now - self._relisted_at >= FULL_RELIST_INTERVAL:
+            self._cache.invalidate(self.kinds)
+            self._infrastructure.forget_denials()
             self._relisted_at = now
-        self._cache.forget((*changed, *EVERY_POLL))
+        self._cache.invalidate((*changed, *ALWAYS_READ_KINDS))
         is_full_relist = not self.kinds
         if is_full_relist:
             self._adapter = None
@@ -121,8 +123,8 @@ class Observer:
         if self.parameters.enforce:
             gate = read_gate(self.cluster, self.parameters.cluster_namespace, self.parameters.cluster_name)
 
-        snapshot = assemble(self._read_objects(), now, self.clock.server_ahead())
-        snapshot = with_provider(snapshot, self.parameters)
+        snapshot = assemble_snapshot(self._read_objects(), now, self.clock.server_ahead())
+        snapshot = add_provider_limits(snapshot, self.parameters)
         snapshot = with_exemptions(snapshot, self.parameters)
         if self._access_error:
             snapshot = replace(snapshot, notes=(*snapshot.notes, self._access_error))
@@ -142,7 +144,7 @@ class Observer:
         """
         return self._cache.kinds
 
-    def _read_objects(self) -> Rows:
+    def _read_objects(self) -> ParsedObjects:
         """Read the Cluster API objects of the pools that this run rolls out: the control plane, the workers or both.
 
         Once a machine in any other pool is deleting or not Ready, read all pools. No other run can monitor that
@@ -164,21 +166,21 @@ class Observer:
             self._access_error = f"the budget outside scope {self.parameters.scope} is not checked: {error}"
             return objects
 
-    def _read_scopes(self, scopes: Collection[Scope]) -> Rows:
+    def _read_scopes(self, scopes: Collection[Scope]) -> ParsedObjects:
         """Read the Cluster, all its Machines and MachineHealthChecks, and the pools of the given scopes."""
-        facts = self._cache.once(CLUSTER, self._get_cluster)
+        facts = self._cache.get_or_load(CLUSTER, self._get_cluster)
         reference = facts.control_plane_ref
         control_plane = None
-        if Scope.CONTROL_PLANE in scopes and reference and registry.of_kind(reference.kind):
+        if Scope.CONTROL_PLANE in scopes and reference and registry.adapters_for_kind(reference.kind):
             control_plane = self._read_control_plane(reference)
 
-        machines = self._cache.all(MACHINE, self._parse_machine)
+        machines = self._cache.list_all(MACHINE, self._parse_machine)
         if reference and control_plane and self._may_be_upgraded(control_plane, machines):
             self._adapter = None
             control_plane = self._read_control_plane(reference)
         self._generation = control_plane.generation if control_plane else None
 
-        objects = Rows(
+        objects = ParsedObjects(
             cluster=facts,
             control_plane=control_plane,
             deployments=(),
@@ -188,7 +190,7 @@ class Observer:
             infrastructure={},
         )
         if control_plane and self._adapter:
-            events = machine_events(self.cluster, self.parameters.cluster_namespace, self._adapter, machines)
+            events = read_machine_events(self.cluster, self.parameters.cluster_namespace, self._adapter, machines)
             objects = self._with_origins(replace(objects, events=events), control_plane, self._adapter)
         if Scope.WORKERS in scopes:
             objects = self._with_deployments(objects)
@@ -198,25 +200,27 @@ class Observer:
         namespace = self.parameters.cluster_namespace
         cache = {} if self.shared_health_checks is None else self.shared_health_checks
         if namespace not in cache:
-            cache[namespace] = self._cache.all(MACHINE_HEALTH_CHECK, health_check_row, labels="")
+            cache[namespace] = self._cache.list_all(MACHINE_HEALTH_CHECK, parse_health_check, labels="")
         return cache[namespace]
 
     def _get_cluster(self) -> ClusterFacts:
         try:
-            return self._cache.one(CLUSTER, self.parameters.cluster_name, rows.cluster_row)
+            return self._cache.fetch_one(CLUSTER, self.parameters.cluster_name, rows.parse_cluster)
         except NotFound as error:
-            remedy = inspection("list the Clusters", f"kubectl get {CLUSTERS} -A")
+            remedy = inspection_remedy("list the Clusters", f"kubectl get {CLUSTERS} -A")
             raise NotFound(str(error)).advising(remedy) from error
 
     def _read_control_plane(self, reference: Reference) -> rows.PoolRow | None:
         """Read the control plane at the first API version that is served, and remember that version's adapter."""
 
         def read(adapter: Adapter) -> rows.PoolRow | None:
-            return self._cache.once(adapter.kind, lambda: self._get_control_plane(adapter, reference.name))
+            return self._cache.get_or_load(adapter.kind, lambda: self._get_control_plane(adapter, reference.name))
 
-        last_used_first = sorted(registry.of_kind(reference.kind), key=lambda adapter: adapter is not self._adapter)
-        row = first_served(last_used_first, read)
-        self._adapter = registry.of_version(row.kind, row.api_version) if row else None
+        last_used_first = sorted(
+            registry.adapters_for_kind(reference.kind), key=lambda adapter: adapter is not self._adapter
+        )
+        row = request_first_served(last_used_first, read)
+        self._adapter = registry.adapter_for_version(row.kind, row.api_version) if row else None
         return row
 
     def _may_be_upgraded(self, control_plane: rows.PoolRow, machines: list[rows.MachineRow]) -> bool:
@@ -225,7 +229,7 @@ class Observer:
         Reads at the old API version do not show the new fields, so two indirect signs are used: the control plane's
         generation has changed, or a Machine has the newer provider's pre-terminate hook.
         """
-        preferred = registry.of_kind(control_plane.kind)[0]
+        preferred = registry.adapters_for_kind(control_plane.kind)[0]
         if self._adapter is None or self._adapter.provider == preferred.provider:
             return False
 
@@ -239,15 +243,15 @@ class Observer:
         except NotFound:
             return None  # the rules report the missing control plane
         except Forbidden as error:
-            if isinstance(error, Unauthenticated) or is_configured(adapter.kind.name, self.parameters):
+            if isinstance(error, Unauthenticated) or is_configured_kind(adapter.kind.name, self.parameters):
                 raise
             return None  # the Role was exported for another provider, which the snapshot reports
-        return rows.control_plane_row(item, served_at(item, registry.KINDS[adapter.kind.name]))
+        return rows.parse_control_plane(item, read_api_version(item, registry.KINDS[adapter.kind.name]))
 
     def _parse_machine(self, item: Object, version: str) -> rows.MachineRow:
-        return rows.machine_row(item, version, self.parameters.required_conditions)
+        return rows.parse_machine(item, version, self.parameters.required_conditions)
 
-    def _with_origins(self, objects: Rows, control_plane: rows.PoolRow, adapter: Adapter) -> Rows:
+    def _with_origins(self, objects: ParsedObjects, control_plane: rows.PoolRow, adapter: Adapter) -> ParsedObjects:
         """Add each control-plane machine's infrastructure template and bootstrap config to the polled objects.
 
         Machines that are being deleted are skipped.
@@ -260,33 +264,33 @@ class Observer:
         # The reference without a name checks that the kind of future machines can be read too.
         template = control_plane.state.infrastructure
         kind = replace(template, kind=template.kind.removesuffix("Template"), name="")
-        infrastructure, unknown = self._infrastructure.origins([kind, *(row.infrastructure for row in members)])
+        infrastructure, unknown = self._infrastructure.find_origins([kind, *(row.infrastructure for row in members)])
 
         names = {row.bootstrap: row.bootstrap for row in members if row.bootstrap}
         try:
-            configs = self._cache.named(adapter.bootstrap, rows.talos_config_row, names)
+            configs = self._cache.list_or_fetch(adapter.bootstrap, rows.parse_talos_config, names)
         except NotServed as error:
-            oldest_adapter = registry.of_kind(adapter.kind.name)[-1]
+            oldest_adapter = registry.adapters_for_kind(adapter.kind.name)[-1]
             if adapter is oldest_adapter:
                 raise
             # Do not fall back to the older API version: it lacks fields, so the configs could not be compared.
             reason = f"the bootstrap provider is older than the control-plane provider; upgrade it too ({error})"
             configs = {}
             unknown = (*unknown, reason)
-        return replace(objects, infrastructure=infrastructure, unknown=unknown, talos_configs=configs)
+        return replace(objects, infrastructure=infrastructure, unknown_reasons=unknown, talos_configs=configs)
 
-    def _with_deployments(self, objects: Rows) -> Rows:
+    def _with_deployments(self, objects: ParsedObjects) -> ParsedObjects:
         """Add the MachineSets and MachineDeployments. List them again if the Machines show that the cache is stale."""
         workers = frozenset(row.uid for row in objects.machines if not row.control_plane and row.deleting_since is None)
         if self._worker_uids - workers:
             # A worker has left, so its MachineSet may have been scaled down before the watch could report that.
-            self._cache.forget((MACHINE_SET, MACHINE_DEPLOYMENT))
+            self._cache.invalidate((MACHINE_SET, MACHINE_DEPLOYMENT))
         self._worker_uids = workers
 
         set_uids = {row.owner.uid for row in objects.machines if row.owner.kind == MACHINE_SET.name}
-        sets = self._cache.complete(MACHINE_SET, rows.machine_set_row, _uid, set_uids)
+        sets = self._cache.list_including(MACHINE_SET, rows.parse_machine_set, _uid, set_uids)
         deployment_uids = {row.owner.uid for row in sets if row.owner.kind == MACHINE_DEPLOYMENT.name}
-        deployments = self._cache.complete(MACHINE_DEPLOYMENT, rows.deployment_row, _uid, deployment_uids)
+        deployments = self._cache.list_including(MACHINE_DEPLOYMENT, rows.parse_deployment, _uid, deployment_uids)
         return replace(objects, machine_sets=tuple(sets), deployments=tuple(deployments))
 
     @property

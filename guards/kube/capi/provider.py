@@ -8,12 +8,12 @@ from guards.parameters import Parameters, Scope
 from guards.shared.values import Reference
 
 
-def is_configured(kind: str, parameters: Parameters) -> bool:
+def is_configured_kind(kind: str, parameters: Parameters) -> bool:
     """Return whether this control-plane kind belongs to the configured provider, so the steps' Role may read it."""
-    return any(adapter.provider == parameters.control_plane_provider for adapter in registry.of_kind(kind))
+    return any(adapter.provider == parameters.control_plane_provider for adapter in registry.adapters_for_kind(kind))
 
 
-def with_provider(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
+def add_provider_limits(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
     """Return the snapshot with notes on what a run cannot do with this Cluster's control plane.
 
     The notes cover four cases: its kind is unsupported, it does not match `controlPlaneProvider`, the gate does not
@@ -23,9 +23,9 @@ def with_provider(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
     if reference is None:
         return snapshot
 
-    adapters = registry.of_kind(reference.kind)
+    adapters = registry.adapters_for_kind(reference.kind)
     if not adapters:
-        why = registry.unsupported(reference.kind)
+        why = registry.unsupported_kind_message(reference.kind)
         notes = [f"{why}: its rollouts are not gated"] if parameters.enforce else []
         return replace(snapshot, unsupported_control_plane=why, notes=(*snapshot.notes, *notes))
 
@@ -49,7 +49,7 @@ def _describe_provider_mismatch(snapshot: Snapshot, reference: Reference, parame
     """Return a message if the control plane at `reference` is not of the configured provider, or else ""."""
     providers = [pool.provider for pool in snapshot.pools_of(Scope.CONTROL_PLANE)]
     if not providers:  # the control plane was not read, so any provider of its kind is possible
-        providers = [adapter.provider for adapter in registry.of_kind(reference.kind)]
+        providers = [adapter.provider for adapter in registry.adapters_for_kind(reference.kind)]
     if parameters.control_plane_provider in providers:
         return ""
 
@@ -67,7 +67,7 @@ def _why_ungated(pool: Pool, mismatch: str, parameters: Parameters) -> str:
         return ""
     if mismatch:
         return mismatch
-    adapter = registry.of_provider(pool.provider)
+    adapter = registry.adapter_for_provider(pool.provider)
     if adapter is None or adapter.gate is None:
         return "its provider cannot be gated; set enforce: false for this cluster"
     return pool.ungated

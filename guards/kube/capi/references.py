@@ -3,23 +3,23 @@
 Cluster API treats two references as equal if their group, kind and name match.
 """
 
-from guards.kube.fields import text
+from guards.kube.fields import get_str
 from guards.kube.ports import Object
 from guards.shared.values import Reference as Reference
 
 
-def reference(item: Object, *path: str) -> Reference:
+def parse_reference(item: Object, *path: str) -> Reference:
     """Parse a ContractVersionedObjectReference (`apiGroup`) or an ObjectReference (`apiVersion`)."""
-    group, _, version = text(item, *path, "apiVersion").rpartition("/")
+    group, _, version = get_str(item, *path, "apiVersion").rpartition("/")
     return Reference(
-        group=text(item, *path, "apiGroup") or group,
-        kind=text(item, *path, "kind"),
-        name=text(item, *path, "name"),
+        group=get_str(item, *path, "apiGroup") or group,
+        kind=get_str(item, *path, "kind"),
+        name=get_str(item, *path, "name"),
         version=version,
     )
 
 
-def unlike(actual: Reference, desired: Reference) -> str:
+def describe_mismatch(actual: Reference, desired: Reference) -> str:
     """Describe two differing references, as in `MetalMachineTemplate a, wanted MetalMachineTemplate b`.
 
     The API groups are included if nothing else differs.

@@ -8,43 +8,51 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from guards.core.model import ClusterFacts, Ready, Strategy
-from guards.kube.capi.causes import one_line, scaling_cause
-from guards.kube.capi.conditions import NEW, OLD, condition
+from guards.kube.capi.causes import flatten_message, scaling_cause
+from guards.kube.capi.conditions import CONDITIONS_PATH, LEGACY_CONDITIONS_PATH, get_condition
 from guards.kube.capi.control_planes import registry
-from guards.kube.capi.control_planes.adapter import State
+from guards.kube.capi.control_planes.adapter import ControlPlaneState
 from guards.kube.capi.machines import MachineRow as MachineRow
-from guards.kube.capi.machines import machine_row as machine_row
-from guards.kube.capi.references import Reference, reference
-from guards.kube.capi.templates import Fingerprints, Template, cloned_from, machine_template, talos_fingerprints
+from guards.kube.capi.machines import parse_machine as parse_machine
+from guards.kube.capi.references import Reference, parse_reference
+from guards.kube.capi.templates import (
+    Fingerprints,
+    Template,
+    parse_machine_template,
+    read_source_template,
+    talos_fingerprints,
+)
 from guards.kube.capi.topology import read_topology, topology_name
-from guards.kube.capi.updates import sources
+from guards.kube.capi.updates import read_move_sources
 from guards.kube.errors import Malformed
 from guards.kube.fields import (
     Owner,
-    annotation,
-    created,
-    describe,
-    flag,
-    instant,
-    int_or_text,
+    creation_time,
+    describe_object,
+    get_annotation,
+    get_bool,
+    get_dict,
+    get_duration,
+    get_int,
+    get_int_or_str,
+    get_list,
+    get_metadata_map,
+    get_owner,
+    get_replicas,
+    get_str,
+    get_time,
     is_deleting,
-    items,
-    mapping,
-    owner,
-    replicas,
-    required,
-    seconds,
+    require_str,
     spec_changed_at,
-    string_map,
-    text,
-    whole,
 )
 from guards.kube.ports import Object
-from guards.shared.naming import MARK, PAUSED_ANNOTATION, SKIP_CHECKS
+from guards.shared.naming import KEY_PREFIX, PAUSED_ANNOTATION, SKIP_CHECKS
 
-NOTHING = Reference(group="", kind="", name="")
-NO_TEMPLATE = Template(version="", bootstrap=NOTHING, data_secret=None, infrastructure=NOTHING, failure_domain="")
-NO_STATE = State(version="", infrastructure=NOTHING)
+NO_REFERENCE = Reference(group="", kind="", name="")
+NO_TEMPLATE = Template(
+    version="", bootstrap=NO_REFERENCE, data_secret=None, infrastructure=NO_REFERENCE, failure_domain=""
+)
+NO_STATE = ControlPlaneState(version="", infrastructure=NO_REFERENCE)
 _NO_STRATEGY = Strategy(type="", max_surge=None, max_unavailable=None)
 
 
@@ -69,7 +77,7 @@ class PoolRow:
     """The machine template. Set only for a MachineDeployment or a MachineSet."""
     move_sources: tuple[str, ...] = ()
     """The MachineSets whose Machines move to this one for an in-place update. Stale unless this one is up to date."""
-    ready: int | None = None
+    ready_replicas: int | None = None
     """The `readyReplicas` in a MachineSet's status, which is the same field that the admission policy reads.
 
     None for other kinds.
@@ -77,82 +85,85 @@ class PoolRow:
     rollout_after: datetime | None = None
     min_ready: timedelta = timedelta(0)
     """The pool's `minReadySeconds`. Set only for a MachineDeployment."""
-    gates: bool = False
+    has_readiness_gates: bool = False
     """Whether the machines have readiness gates. Set only for a MachineDeployment."""
     deletion_order: str = ""
     skipped_checks: tuple[str, ...] = ()
     """For a MachineDeployment, the preflight checks that Cluster API skips when it creates a machine."""
-    blocked: str = ""
+    blocked_reason: str = ""
     """The controller's reported reason for being unable to create or remove the next Machine."""
     topology_name: str = ""
     """For a MachineDeployment, the name of its entry in the Cluster's topology."""
-    state: State = NO_STATE
+    state: ControlPlaneState = NO_STATE
     """For a control plane, the provider-specific state, as parsed by that provider's adapter."""
     api_version: str = ""
     """For a control plane, its API version. The version and `kind` determine which provider adapter reads it."""
 
 
-def cluster_row(item: Object, version: str) -> ClusterFacts:
+def parse_cluster(item: Object, version: str) -> ClusterFacts:
     """Parse the fields of a Cluster object that the rollout rules use."""
-    connection = condition(item, NEW[version], "RemoteConnectionProbe")
+    connection = get_condition(item, CONDITIONS_PATH[version], "RemoteConnectionProbe")
     # At v1beta1, ControlPlaneInitialized may appear only among the legacy conditions.
     initialized = any(
-        condition(item, path, "ControlPlaneInitialized").status is Ready.TRUE for path in (NEW[version], OLD[version])
+        get_condition(item, path, "ControlPlaneInitialized").status is Ready.TRUE
+        for path in (CONDITIONS_PATH[version], LEGACY_CONDITIONS_PATH[version])
     )
-    control_plane = reference(item, "spec", "controlPlaneRef")
+    control_plane = parse_reference(item, "spec", "controlPlaneRef")
     counters_path = (*_status_path(version), "controlPlane")
 
     return ClusterFacts(
-        name=required(item, "metadata", "name"),
-        namespace=required(item, "metadata", "namespace"),
-        uid=required(item, "metadata", "uid"),
-        paused=flag(item, "spec", "paused") or _has_paused_annotation(item),
+        name=require_str(item, "metadata", "name"),
+        namespace=require_str(item, "metadata", "namespace"),
+        uid=require_str(item, "metadata", "uid"),
+        paused=get_bool(item, "spec", "paused") or _has_paused_annotation(item),
         deleting=is_deleting(item),
-        marks={key: value for key, value in string_map(item, "annotations").items() if key.startswith(MARK)},
+        marks={
+            key: value for key, value in get_metadata_map(item, "annotations").items() if key.startswith(KEY_PREFIX)
+        },
         control_plane_ref=control_plane if control_plane.kind or control_plane.name else None,
-        control_plane_initialized=flag(item, "status", "initialization", "controlPlaneInitialized") or initialized,
+        control_plane_initialized=get_bool(item, "status", "initialization", "controlPlaneInitialized") or initialized,
         remote_connection=connection.status,
-        remote_connection_message=one_line(connection.message),
+        remote_connection_message=flatten_message(connection.message),
         failure_domains=_control_plane_domains(item, version),
         topology=read_topology(item, version),
         remote_connection_since=connection.since,
-        control_plane_replicas=whole(item, *counters_path, "desiredReplicas"),
-        control_plane_up_to_date=whole(item, *counters_path, "upToDateReplicas"),
+        control_plane_replicas=get_int(item, *counters_path, "desiredReplicas"),
+        control_plane_up_to_date=get_int(item, *counters_path, "upToDateReplicas"),
     )
 
 
 def _status_path(version: str) -> tuple[str, ...]:
     """Return the path of the v1beta2-style status fields, which v1beta1 nests under `status.v1beta2`."""
-    return NEW[version][:-1]
+    return CONDITIONS_PATH[version][:-1]
 
 
 def _control_plane_domains(item: Object, version: str) -> tuple[str, ...]:
     """Return the failure domains that may host control-plane machines. v1beta2 has a list, and v1beta1 a map."""
     path = ("status", "failureDomains")
     if version == "v1beta2":
-        return tuple(text(domain, "name") for domain in items(item, *path) if flag(domain, "controlPlane"))
-    return tuple(name for name in sorted(mapping(item, *path)) if flag(item, *path, name, "controlPlane"))
+        return tuple(get_str(domain, "name") for domain in get_list(item, *path) if get_bool(domain, "controlPlane"))
+    return tuple(name for name in sorted(get_dict(item, *path)) if get_bool(item, *path, name, "controlPlane"))
 
 
-def deployment_row(item: Object, version: str) -> PoolRow:
-    row = _parse_common_fields(item, strategy(item, *deployment_strategy_path(version)))
+def parse_deployment(item: Object, version: str) -> PoolRow:
+    row = _parse_common_fields(item, parse_strategy(item, *deployment_strategy_path(version)))
     return replace(
         row,
-        paused=row.paused or flag(item, "spec", "paused"),
-        template=machine_template(item),
-        rollout_after=instant(item, *rollout_after_path(version)),
-        min_ready=seconds(item, *min_ready_path(version)) or timedelta(0),
-        gates=bool(items(item, "spec", "template", "spec", "readinessGates")),
-        deletion_order=text(item, *deletion_order_path(version)),
-        skipped_checks=skipped_checks(item),
+        paused=row.paused or get_bool(item, "spec", "paused"),
+        template=parse_machine_template(item),
+        rollout_after=get_time(item, *rollout_after_path(version)),
+        min_ready=get_duration(item, *min_ready_path(version)) or timedelta(0),
+        has_readiness_gates=bool(get_list(item, "spec", "template", "spec", "readinessGates")),
+        deletion_order=get_str(item, *deletion_order_path(version)),
+        skipped_checks=parse_skipped_checks(item),
         topology_name=topology_name(item),
-        blocked=scaling_cause(item, version),
+        blocked_reason=scaling_cause(item, version),
     )
 
 
-def skipped_checks(item: Object) -> tuple[str, ...]:
+def parse_skipped_checks(item: Object) -> tuple[str, ...]:
     """Return the preflight checks that the object's annotation tells Cluster API to skip."""
-    names = (annotation(item, SKIP_CHECKS) or "").split(",")
+    names = (get_annotation(item, SKIP_CHECKS) or "").split(",")
     return tuple(name.strip() for name in names if name)
 
 
@@ -176,28 +187,28 @@ def min_ready_path(version: str) -> tuple[str, ...]:
     return ("spec", "minReadySeconds")
 
 
-def machine_set_row(item: Object, version: str) -> PoolRow:
+def parse_machine_set(item: Object, version: str) -> PoolRow:
     row = _parse_common_fields(item, _NO_STRATEGY)
     return replace(
         row,
-        template=machine_template(item),
-        blocked=scaling_cause(item, version),
-        move_sources=sources(item),
-        ready=whole(item, *_status_path(version), "readyReplicas") or 0,
+        template=parse_machine_template(item),
+        blocked_reason=scaling_cause(item, version),
+        move_sources=read_move_sources(item),
+        ready_replicas=get_int(item, *_status_path(version), "readyReplicas") or 0,
     )
 
 
-def control_plane_row(item: Object, version: str) -> PoolRow:
+def parse_control_plane(item: Object, version: str) -> PoolRow:
     """Parse a control plane with the adapter for its kind and API version."""
-    adapter = registry.of_version(required(item, "kind"), version)
+    adapter = registry.adapter_for_version(require_str(item, "kind"), version)
     if adapter is None:
-        raise Malformed(f"{describe(item)}: no adapter reads this kind at {version}")
-    row = _parse_common_fields(item, strategy(item, *adapter.strategy_path))
+        raise Malformed(f"{describe_object(item)}: no adapter reads this kind at {version}")
+    row = _parse_common_fields(item, parse_strategy(item, *adapter.strategy_path))
     state = adapter.read(item)
     return replace(
         row,
-        replicas=replicas(item, *adapter.replicas_path),
-        blocked=state.blocked,
+        replicas=get_replicas(item, *adapter.replicas_path),
+        blocked_reason=state.blocked_reason,
         state=state,
         api_version=version,
     )
@@ -206,43 +217,43 @@ def control_plane_row(item: Object, version: str) -> PoolRow:
 def _parse_common_fields(item: Object, strategy: Strategy) -> PoolRow:
     """Parse the fields that a control plane, a MachineDeployment and a MachineSet have in common."""
     return PoolRow(
-        kind=required(item, "kind"),
-        name=required(item, "metadata", "name"),
-        uid=required(item, "metadata", "uid"),
-        cluster=text(item, "spec", "clusterName"),
-        owner=owner(item),
-        generation=whole(item, "metadata", "generation") or 0,
-        replicas=replicas(item, "spec", "replicas"),
+        kind=require_str(item, "kind"),
+        name=require_str(item, "metadata", "name"),
+        uid=require_str(item, "metadata", "uid"),
+        cluster=get_str(item, "spec", "clusterName"),
+        owner=get_owner(item),
+        generation=get_int(item, "metadata", "generation") or 0,
+        replicas=get_replicas(item, "spec", "replicas"),
         strategy=strategy,
         paused=_has_paused_annotation(item),
         deleting=is_deleting(item),
-        created_at=created(item),
-        status_replicas=whole(item, "status", "replicas") or 0,
+        created_at=creation_time(item),
+        status_replicas=get_int(item, "status", "replicas") or 0,
         changed_at=spec_changed_at(item),
     )
 
 
-def talos_config_row(item: Object, version: str) -> tuple[str, Fingerprints]:
+def parse_talos_config(item: Object, version: str) -> tuple[str, Fingerprints]:
     """Return a TalosConfig's name and the fingerprints of its spec. Its status and secret data are not kept."""
-    return required(item, "metadata", "name"), talos_fingerprints(mapping(item, "spec"))
+    return require_str(item, "metadata", "name"), talos_fingerprints(get_dict(item, "spec"))
 
 
-def infrastructure_row(item: Object, version: str) -> tuple[Reference, Reference | None]:
+def parse_infrastructure_machine(item: Object, version: str) -> tuple[Reference, Reference | None]:
     """Return a reference to an infrastructure machine, and to the template that it was cloned from."""
-    group = required(item, "apiVersion").rpartition("/")[0]
-    machine = Reference(group, required(item, "kind"), required(item, "metadata", "name"))
-    return machine, cloned_from(item)
+    group = require_str(item, "apiVersion").rpartition("/")[0]
+    machine = Reference(group, require_str(item, "kind"), require_str(item, "metadata", "name"))
+    return machine, read_source_template(item)
 
 
-def strategy(item: Object, *root: str) -> Strategy:
+def parse_strategy(item: Object, *root: str) -> Strategy:
     """Parse the rollout strategy at the path `root`."""
     rolling = (*root, "rollingUpdate")
     return Strategy(
-        type=text(item, *root, "type") or "RollingUpdate",
-        max_surge=int_or_text(item, *rolling, "maxSurge"),
-        max_unavailable=int_or_text(item, *rolling, "maxUnavailable"),
+        type=get_str(item, *root, "type") or "RollingUpdate",
+        max_surge=get_int_or_str(item, *rolling, "maxSurge"),
+        max_unavailable=get_int_or_str(item, *rolling, "maxUnavailable"),
     )
 
 
 def _has_paused_annotation(item: Object) -> bool:
-    return annotation(item, PAUSED_ANNOTATION) is not None
+    return get_annotation(item, PAUSED_ANNOTATION) is not None

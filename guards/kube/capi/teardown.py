@@ -9,8 +9,8 @@ import re
 
 from guards.core.model import Teardown
 from guards.kube.capi.conditions import Condition
-from guards.kube.capi.references import reference
-from guards.kube.fields import instant, string_map, text
+from guards.kube.capi.references import parse_reference
+from guards.kube.fields import get_metadata_map, get_str, get_time
 from guards.kube.ports import Object
 from guards.shared.values import Ready
 
@@ -29,16 +29,16 @@ def read_teardown(item: Object, deleting: Condition) -> Teardown:
     """Return the state of the deletion of the Machine `item`, whose Deleting condition is `deleting`."""
     reason = deleting.reason if deleting.status is Ready.TRUE else ""
     hook_prefix = _HOOK_PREFIXES.get(reason)
-    provider_id = text(item, "spec", "providerID")
-    start_times = (instant(item, "status", "deletion", f"{stage}StartTime") for stage in _STAGES)
+    provider_id = get_str(item, "spec", "providerID")
+    start_times = (get_time(item, "status", "deletion", f"{stage}StartTime") for stage in _STAGES)
     since = max(filter(None, start_times), default=None)
-    hooks = [key for key in string_map(item, "annotations") if hook_prefix and key.startswith(hook_prefix)]
+    hooks = [key for key in get_metadata_map(item, "annotations") if hook_prefix and key.startswith(hook_prefix)]
 
     return Teardown(
         reason=reason,
         since=since,
         hooks=tuple(sorted(hooks)),
-        infrastructure=reference(item, "spec", "infrastructureRef"),
-        bootstrap=reference(item, "spec", "bootstrap", "configRef"),
+        infrastructure=parse_reference(item, "spec", "infrastructureRef"),
+        bootstrap=parse_reference(item, "spec", "bootstrap", "configRef"),
         provider_id=provider_id if _PROVIDER_ID.fullmatch(provider_id) else "",
     )

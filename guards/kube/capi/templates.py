@@ -11,14 +11,14 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from guards.kube.capi.references import Reference, reference, unlike
-from guards.kube.fields import annotation, at, text
+from guards.kube.capi.references import Reference, describe_mismatch, parse_reference
+from guards.kube.fields import get_annotation, get_field, get_str
 from guards.kube.ports import Object
 
 CLONED_FROM_NAME = "cluster.x-k8s.io/cloned-from-name"
 CLONED_FROM_KIND = "cluster.x-k8s.io/cloned-from-groupkind"
 
-SHOWN = 8
+SHORT_HASH_CHARS = 8
 """The number of characters of a fingerprint that a message shows."""
 
 
@@ -27,12 +27,12 @@ class Fingerprints:
     """A hash of each field of a TalosConfigSpec, used to compare specs without keeping their secrets.
 
     Equality ignores the difference between an empty field and an absent one. The Talos provider does not ignore it, so
-    `empty` lists the empty fields for callers that need to match the provider.
+    `empty_paths` lists the empty fields for callers that need to match the provider.
     """
 
     values: Mapping[str, str]
     """The hash of each field's value, by field name. Fields that are absent, null or empty are left out."""
-    empty: frozenset[str] = field(default=frozenset(), compare=False)
+    empty_paths: frozenset[str] = field(default=frozenset(), compare=False)
     """The names of the TalosConfigSpec's fields that are present but empty.
 
     They matter because the Talos provider's Go code treats an empty list, or a pointer to an empty object, as different
@@ -114,16 +114,16 @@ def talos_differences(actual: Fingerprints, desired: Fingerprints) -> list[str]:
 
 
 def _short_hash(fingerprints: Fingerprints, name: str) -> str:
-    return fingerprints.values.get(name, "absent")[:SHOWN]
+    return fingerprints.values.get(name, "absent")[:SHORT_HASH_CHARS]
 
 
-def only_empty_in_one(actual: Fingerprints, desired: Fingerprints) -> set[str]:
+def find_empty_field_mismatches(actual: Fingerprints, desired: Fingerprints) -> set[str]:
     """Return the Talos config fields that are empty in one of the two configs and absent from the other.
 
     The Talos provider treats an empty and an absent field as different. Comparing the fields' hashes in `actual` and
     `desired` would miss that difference.
     """
-    empty_in_one = actual.empty ^ desired.empty
+    empty_in_one = actual.empty_paths ^ desired.empty_paths
     return {path for path in empty_in_one if _field_hash(actual, path) == _field_hash(desired, path)}
 
 
@@ -131,10 +131,10 @@ def _field_hash(fingerprints: Fingerprints, path: str) -> str | None:
     return fingerprints.values.get(path.partition(".")[0])
 
 
-def cloned_from(item: Object) -> Reference | None:
+def read_source_template(item: Object) -> Reference | None:
     """Return the template that an infrastructure machine was cloned from, or None if its annotations are missing."""
-    name = annotation(item, CLONED_FROM_NAME)
-    kind_and_group = annotation(item, CLONED_FROM_KIND)
+    name = get_annotation(item, CLONED_FROM_NAME)
+    kind_and_group = get_annotation(item, CLONED_FROM_KIND)
     if name is None or kind_and_group is None:
         return None
     kind, _, group = kind_and_group.partition(".")
@@ -167,13 +167,13 @@ _DATA_SECRET_PATH = (*_SPEC_PATH, "bootstrap", "dataSecretName")
 _INFRASTRUCTURE_PATH = (*_SPEC_PATH, "infrastructureRef")
 
 
-def machine_template(item: Object) -> Template:
+def parse_machine_template(item: Object) -> Template:
     return Template(
-        version=text(item, *_VERSION_PATH),
-        bootstrap=reference(item, *_BOOTSTRAP_PATH),
-        data_secret=None if at(item, *_DATA_SECRET_PATH) is None else text(item, *_DATA_SECRET_PATH),
-        infrastructure=reference(item, *_INFRASTRUCTURE_PATH),
-        failure_domain=text(item, *_FAILURE_DOMAIN_PATH),
+        version=get_str(item, *_VERSION_PATH),
+        bootstrap=parse_reference(item, *_BOOTSTRAP_PATH),
+        data_secret=None if get_field(item, *_DATA_SECRET_PATH) is None else get_str(item, *_DATA_SECRET_PATH),
+        infrastructure=parse_reference(item, *_INFRASTRUCTURE_PATH),
+        failure_domain=get_str(item, *_FAILURE_DOMAIN_PATH),
     )
 
 
@@ -192,16 +192,16 @@ def _template_differences(actual: Template, desired: Template) -> Iterator[str]:
     if actual.version != desired.version:
         yield f"version {actual.version or 'absent'}, wanted {desired.version or 'absent'}"
     if actual.bootstrap != desired.bootstrap:
-        yield f"bootstrap {unlike(actual.bootstrap, desired.bootstrap)}"
+        yield f"bootstrap {describe_mismatch(actual.bootstrap, desired.bootstrap)}"
     if actual.data_secret != desired.data_secret:
         yield f"dataSecretName {_secret_name(actual.data_secret)}, wanted {_secret_name(desired.data_secret)}"
     if actual.infrastructure != desired.infrastructure:
-        yield f"infrastructure {unlike(actual.infrastructure, desired.infrastructure)}"
+        yield f"infrastructure {describe_mismatch(actual.infrastructure, desired.infrastructure)}"
     if actual.failure_domain != desired.failure_domain:
         yield f"failureDomain {actual.failure_domain or 'absent'}, wanted {desired.failure_domain or 'absent'}"
 
 
-def earlier_values(earlier: Template, current: Template) -> tuple[str, ...]:
+def describe_revert_values(earlier: Template, current: Template) -> tuple[str, ...]:
     """Return what a revert to the earlier template must restore, in the words of the pool's manifest."""
     values = []
     if earlier.version != current.version:

@@ -10,9 +10,9 @@ Source: exp/topology/desiredstate in Cluster API.
 from collections.abc import Iterator
 
 from guards.core.model import Ready, Topology
-from guards.kube.capi.causes import one_line
-from guards.kube.capi.conditions import NEW, OLD, condition
-from guards.kube.fields import annotation, items, label, mapping, strings, text, whole
+from guards.kube.capi.causes import flatten_message
+from guards.kube.capi.conditions import CONDITIONS_PATH, LEGACY_CONDITIONS_PATH, get_condition
+from guards.kube.fields import get_annotation, get_dict, get_int, get_label, get_list, get_str, get_str_dict
 from guards.kube.ports import Object
 
 _PREFIX = "topology.cluster.x-k8s.io/"
@@ -26,11 +26,11 @@ Unlike a pending upgrade, these cannot be detected by comparing versions.
 
 def read_topology(cluster: Object, version: str) -> Topology | None:
     """Return the Cluster's topology; None if it has no ClusterClass."""
-    if not mapping(cluster, "spec", "topology"):
+    if not get_dict(cluster, "spec", "topology"):
         return None
     return Topology(
-        version=text(cluster, "spec", "topology", "version"),
-        step=annotation(cluster, _UPGRADE_STEP) or "",
+        version=get_str(cluster, "spec", "topology", "version"),
+        step=get_annotation(cluster, _UPGRADE_STEP) or "",
         following=frozenset(_deployments_to_upgrade(cluster)),
         unapplied=_why_unapplied(cluster, version),
     )
@@ -38,35 +38,35 @@ def read_topology(cluster: Object, version: str) -> Topology | None:
 
 def _deployments_to_upgrade(cluster: Object) -> Iterator[str]:
     """Yield the topology names of the MachineDeployments whose upgrade no annotation postpones."""
-    for deployment in items(cluster, "spec", "topology", "workers", "machineDeployments"):
-        annotations = strings(deployment, "metadata", "annotations")
+    for deployment in get_list(cluster, "spec", "topology", "workers", "machineDeployments"):
+        annotations = get_str_dict(deployment, "metadata", "annotations")
         if f"{_PREFIX}hold-upgrade-sequence" in annotations:
             return  # it also holds back every MachineDeployment after it
         if f"{_PREFIX}defer-upgrade" not in annotations:
-            yield text(deployment, "name")
+            yield get_str(deployment, "name")
 
 
 def _why_unapplied(cluster: Object, version: str) -> str:
     """Return why the topology controller has not applied the Cluster's current spec, or "" if it has."""
-    current = condition(cluster, NEW[version], "TopologyReconciled")
-    legacy = condition(cluster, OLD[version], "TopologyReconciled")
+    current = get_condition(cluster, CONDITIONS_PATH[version], "TopologyReconciled")
+    legacy = get_condition(cluster, LEGACY_CONDITIONS_PATH[version], "TopologyReconciled")
     reconciled = current if current.found else legacy
 
-    generation = whole(cluster, "metadata", "generation")
+    generation = get_int(cluster, "metadata", "generation")
     if not reconciled.found or reconciled.generation not in (None, generation):
         return f"the topology controller has not applied generation {generation} yet"
     if reconciled.status is not Ready.TRUE and reconciled.reason in _NOT_APPLIED:
         # Show only the reason, because the message may quote secrets from variables or the bootstrap configuration.
-        return f"TopologyReconciled is {reconciled.status} ({one_line(reconciled.reason)})"
+        return f"TopologyReconciled is {reconciled.status} ({flatten_message(reconciled.reason)})"
     return ""
 
 
 def topology_name(deployment: Object) -> str:
     """Return the name of a MachineDeployment's entry in the topology; empty if it is managed by hand."""
-    return label(deployment, f"{_PREFIX}deployment-name") or ""
+    return get_label(deployment, f"{_PREFIX}deployment-name") or ""
 
 
-def pending_for_control_plane(topology: Topology | None, version: str) -> str:
+def pending_control_plane_upgrade(topology: Topology | None, version: str) -> str:
     """Return a message if the topology controller has yet to set the control plane's next Kubernetes version, else "".
 
     An upgrade across several minor versions goes through intermediate versions. At the current intermediate version the
@@ -77,7 +77,7 @@ def pending_for_control_plane(topology: Topology | None, version: str) -> str:
     return _pending_message(topology.step or topology.version)
 
 
-def pending_for_workers(topology: Topology | None, name: str, version: str) -> str:
+def pending_worker_upgrade(topology: Topology | None, name: str, version: str) -> str:
     """Return a message if the topology controller has yet to upgrade this MachineDeployment, otherwise an empty string.
 
     Also empty if a `defer-upgrade` or `hold-upgrade-sequence` annotation postpones the upgrade.

@@ -28,29 +28,29 @@ from guards.core.run_state import RunState
 from guards.exits import Exit
 from guards.kube import legacy
 from guards.kube.errors import Malformed
-from guards.kube.fields import annotation, describe, mapping
+from guards.kube.fields import describe_object, get_annotation, get_dict
 from guards.kube.ports import Object
 
 PREFIX = "capi-rollout/"
-BUDGET = f"{PREFIX}budget"
-INTENT = f"{PREFIX}intent"
-OUTCOME = f"{PREFIX}outcome"
-PROGRESS = f"{PREFIX}progress"
-PACE = f"{PREFIX}pace"
-LAST_COPIES = f"{PREFIX}last-copies"
-REQUEST = f"{PREFIX}request"
+BUDGET_KEY = f"{PREFIX}budget"
+INTENT_KEY = f"{PREFIX}intent"
+OUTCOME_KEY = f"{PREFIX}outcome"
+PROGRESS_KEY = f"{PREFIX}progress"
+PACE_KEY = f"{PREFIX}pace"
+LAST_COPIES_KEY = f"{PREFIX}last-copies"
+REQUEST_KEY = f"{PREFIX}request"
 
-LIMIT = 64 * 1024
+MAX_STATE_BYTES = 64 * 1024
 """The size limit in bytes of all state annotations together.
 
 The API server rejects more than 256 KiB of annotations.
 """
-WHY_KEPT = 10
+MAX_ACTIONS_WITH_EVIDENCE = 10
 """The number of most recent remediation actions that are stored with their evidence.
 
 Older ones are stored without it.
 """
-TOLD_KEPT = 100
+MAX_NOTIFICATION_IDS = 100
 """How many IDs of sent notifications are kept when the run state must be shrunk to fit into the Lease.
 
 A notification whose ID was dropped may be sent again.
@@ -62,30 +62,30 @@ def _adapter(schema: Any) -> TypeAdapter[Any]:
     return TypeAdapter(schema)
 
 
-def annotations(lease_state: LeaseState) -> dict[str, str | None]:
-    """Return the Lease annotations that store this state, within `LIMIT` however large the cluster is.
+def encode_lease_state(lease_state: LeaseState) -> dict[str, str | None]:
+    """Return the Lease annotations that store this state, within `MAX_STATE_BYTES` however large the cluster is.
 
     A value of None means that the annotation must be removed.
     """
     values = _essential_annotations(lease_state)
-    if _size(values) > LIMIT and lease_state.progress is not None:
-        values = _essential_annotations(replace(lease_state, progress=without_details(lease_state.progress)))
+    if _size(values) > MAX_STATE_BYTES and lease_state.progress is not None:
+        values = _essential_annotations(replace(lease_state, progress=drop_machine_details(lease_state.progress)))
 
-    values[PACE] = _dump(dict[str, Pace], lease_state.paces) if lease_state.paces else None
-    if _size(values) > LIMIT:
-        values[PACE] = None  # the estimates never displace other state
+    values[PACE_KEY] = _dump(dict[str, Pace], lease_state.paces) if lease_state.paces else None
+    if _size(values) > MAX_STATE_BYTES:
+        values[PACE_KEY] = None  # the estimates never displace other state
     return values
 
 
-def fits(lease_state: LeaseState) -> bool:
+def fits_in_lease(lease_state: LeaseState) -> bool:
     """Return whether the whole state fits within the size limit for the Lease's annotations.
 
     If it does not, the run's progress is stored without the details of each machine.
     """
-    return _size(_essential_annotations(lease_state)) <= LIMIT
+    return _size(_essential_annotations(lease_state)) <= MAX_STATE_BYTES
 
 
-def without_details(run_state: RunState) -> RunState:
+def drop_machine_details(run_state: RunState) -> RunState:
     """Return the run state without its per-machine details, so that it fits into the Lease.
 
     A pod that resumes from this reduced state cannot reboot or delete stuck machines. It also does not know which
@@ -107,16 +107,16 @@ def without_details(run_state: RunState) -> RunState:
         sizes={},
         arriving=frozenset(),
         waits=run_state.waits[:1],
-        told=dict(list(run_state.told.items())[-TOLD_KEPT:]),
+        told=dict(list(run_state.told.items())[-MAX_NOTIFICATION_IDS:]),
     )
 
 
 def _essential_annotations(lease_state: LeaseState) -> dict[str, str | None]:
     """Serialize all state except the replacement durations, which are stored only if there is room."""
-    finished = tuple(record for record in lease_state.acts if not record.open)
-    unfinished = tuple(record for record in lease_state.acts if record.open)
-    without_evidence = tuple(replace(record, why="") for record in finished[:-WHY_KEPT])
-    finished = without_evidence + finished[-WHY_KEPT:]
+    finished = tuple(record for record in lease_state.acts if not record.is_unconfirmed)
+    unfinished = tuple(record for record in lease_state.acts if record.is_unconfirmed)
+    without_evidence = tuple(replace(record, why="") for record in finished[:-MAX_ACTIONS_WITH_EVIDENCE])
+    finished = without_evidence + finished[-MAX_ACTIONS_WITH_EVIDENCE:]
 
     progress = None
     if lease_state.progress is not None:
@@ -124,11 +124,11 @@ def _essential_annotations(lease_state: LeaseState) -> dict[str, str | None]:
         progress = json.dumps({"run": lease_state.progress_run, "step": lease_state.progress_step, "memory": run_state})
 
     return {
-        BUDGET: _dump(tuple[RemediationRecord, ...], finished) if finished else None,
-        INTENT: _dump(tuple[RemediationRecord, ...], unfinished) if unfinished else None,
-        OUTCOME: _dump(LastRun, lease_state.outcome) if lease_state.outcome else None,
-        PROGRESS: progress,
-        LAST_COPIES: _dump(list[str], sorted(lease_state.last_copies)) if lease_state.last_copies else None,
+        BUDGET_KEY: _dump(tuple[RemediationRecord, ...], finished) if finished else None,
+        INTENT_KEY: _dump(tuple[RemediationRecord, ...], unfinished) if unfinished else None,
+        OUTCOME_KEY: _dump(LastRun, lease_state.outcome) if lease_state.outcome else None,
+        PROGRESS_KEY: progress,
+        LAST_COPIES_KEY: _dump(list[str], sorted(lease_state.last_copies)) if lease_state.last_copies else None,
     }
 
 
@@ -140,14 +140,14 @@ def _dump(schema: Any, value: Any) -> str:
     return str(_adapter(schema).dump_json(value).decode())
 
 
-def lease_state_of(lease: Object) -> LeaseState:
+def parse_lease_state(lease: Object) -> LeaseState:
     """Parse the state from a Lease's annotations. Raise Malformed with the invalid annotation and how to fix it."""
-    unfinished: tuple[RemediationRecord, ...] = _load_remediations(lease, INTENT)
-    records = (*_load_remediations(lease, BUDGET), *unfinished)
-    _require_unique(lease, INTENT, unfinished)
-    _require_unique(lease, BUDGET, records)
+    unfinished: tuple[RemediationRecord, ...] = _load_remediations(lease, INTENT_KEY)
+    records = (*_load_remediations(lease, BUDGET_KEY), *unfinished)
+    _require_unique(lease, INTENT_KEY, unfinished)
+    _require_unique(lease, BUDGET_KEY, records)
 
-    progress: dict[str, Any] = _load(lease, PROGRESS, dict[str, Any]) or {}
+    progress: dict[str, Any] = _load(lease, PROGRESS_KEY, dict[str, Any]) or {}
     return LeaseState(
         acts=tuple(sorted(records, key=lambda record: record.at)),
         outcome=_load_last_run(lease),
@@ -155,31 +155,31 @@ def lease_state_of(lease: Object) -> LeaseState:
         progress_step=_progress_field(lease, progress, "step"),
         progress=_parse_run_state(lease, progress.get("memory")) if progress else None,
         paces=_load_durations(lease),
-        last_copies=frozenset(_load(lease, LAST_COPIES, list[str]) or ()),
+        last_copies=frozenset(_load(lease, LAST_COPIES_KEY, list[str]) or ()),
     )
 
 
-def request_record_of(lease: Object) -> RequestRecord:
+def parse_request_record(lease: Object) -> RequestRecord:
     """Parse the record of what the last run was asked to do. Raises Malformed."""
-    return _load(lease, REQUEST, RequestRecord) or RequestRecord()
+    return _load(lease, REQUEST_KEY, RequestRecord) or RequestRecord()
 
 
 def differs_only_in_request(before: Object, after: Object) -> bool:
     """Return whether the request annotation is the only difference in the spec and annotations of two Leases."""
-    old = mapping(before, "metadata", "annotations")
-    new = mapping(after, "metadata", "annotations")
+    old = get_dict(before, "metadata", "annotations")
+    new = get_dict(after, "metadata", "annotations")
     changed = {key for key in old | new if old.get(key) != new.get(key)}
-    return changed == {REQUEST} and mapping(before, "spec") == mapping(after, "spec")
+    return changed == {REQUEST_KEY} and get_dict(before, "spec") == get_dict(after, "spec")
 
 
 def request_annotation(record: RequestRecord) -> dict[str, str]:
-    return {REQUEST: _adapter(RequestRecord).dump_json(record, exclude_defaults=True).decode()}
+    return {REQUEST_KEY: _adapter(RequestRecord).dump_json(record, exclude_defaults=True).decode()}
 
 
 def _load_durations(lease: Object) -> dict[str, Pace]:
     """Return the stored replacement durations. Empty if they are unreadable: a lost estimate must not fail a run."""
     try:
-        return _load(lease, PACE, dict[str, Pace]) or {}
+        return _load(lease, PACE_KEY, dict[str, Pace]) or {}
     except Malformed:
         return {}
 
@@ -190,12 +190,12 @@ def _load_remediations(lease: Object, key: str) -> tuple[RemediationRecord, ...]
 
 def _load_last_run(lease: Object) -> LastRun | None:
     """Parse the result of the last run, converting the formats of earlier releases. None if there is none."""
-    last_run: LastRun | None = _load(lease, OUTCOME, LastRun)
+    last_run: LastRun | None = _load(lease, OUTCOME_KEY, LastRun)
     if last_run is None:
         return None
     if last_run.exit is not None and last_run.exit not in set(Exit):
-        raise _annotation_error(lease, OUTCOME, f"exit: {last_run.exit} is not an exit code of a run")
-    return legacy.last_run(last_run, json.loads(annotation(lease, OUTCOME) or ""))
+        raise _annotation_error(lease, OUTCOME_KEY, f"exit: {last_run.exit} is not an exit code of a run")
+    return legacy.convert_last_run(last_run, json.loads(get_annotation(lease, OUTCOME_KEY) or ""))
 
 
 def _require_unique(lease: Object, key: str, records: tuple[RemediationRecord, ...]) -> None:
@@ -203,27 +203,27 @@ def _require_unique(lease: Object, key: str, records: tuple[RemediationRecord, .
 
     Remediation never repeats an action on a Machine (invariant `once-only`), so such data is invalid.
     """
-    actions = [(record.uid, record.action) for record in records if not record.given_back]
+    actions = [(record.uid, record.action) for record in records if not record.is_refused_reboot]
     for record in records:
         if actions.count((record.uid, record.action)) > 1:
             raise _annotation_error(lease, key, f"two {record.action} actions on Machine {record.machine}")
 
 
 def _parse_run_state(lease: Object, stored: Any) -> RunState:
-    run_state: RunState = _parse(lease, PROGRESS, RunState, json.dumps(legacy.memory(stored)))
+    run_state: RunState = _parse(lease, PROGRESS_KEY, RunState, json.dumps(legacy.convert_run_state(stored)))
     return run_state
 
 
 def _progress_field(lease: Object, progress: Mapping[str, Any], key: str) -> str:
     value = progress.get(key, "")
     if not isinstance(value, str):
-        raise _annotation_error(lease, PROGRESS, f"{key}: is {value!r:.40}, expected text")
+        raise _annotation_error(lease, PROGRESS_KEY, f"{key}: is {value!r:.40}, expected text")
     return value
 
 
 def _load(lease: Object, key: str, schema: Any) -> Any:
     """Parse an annotation as the type `schema`, or return None if the Lease does not have it."""
-    text = annotation(lease, key)
+    text = get_annotation(lease, key)
     return None if text is None else _parse(lease, key, schema, text)
 
 
@@ -271,14 +271,14 @@ def _annotation_error(lease: Object, key: str, problem: str) -> Malformed:
     remove = f"{kubectl} annotate lease {name} {key}-"
     restore = f"restore it ({kubectl} get lease {name} -o yaml --show-managed-fields shows the writers)"
 
-    if key == PROGRESS:
+    if key == PROGRESS_KEY:
         advice = f"it holds a run's progress and can be removed: {remove}"
-    elif key == REQUEST:
+    elif key == REQUEST_KEY:
         advice = f"it holds the last request and can be removed, which forgets a stop: {remove}"
-    elif key == OUTCOME:
+    elif key == OUTCOME_KEY:
         advice = f"it holds the last run's outcome: {restore}"
-    elif key == LAST_COPIES:
+    elif key == LAST_COPIES_KEY:
         advice = f"it holds the names of the machines that may have a last copy and must be kept: {restore}"
     else:
         advice = f"it holds the remediation history and must be kept: {restore}"
-    return Malformed(f"{describe(lease)}: annotation {key} cannot be read ({problem}); {advice}")
+    return Malformed(f"{describe_object(lease)}: annotation {key} cannot be read ({problem}); {advice}")

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from guards.kube.access import WORKFLOW
 from guards.kube.errors import Forbidden, NotFound
-from guards.kube.fields import text
+from guards.kube.fields import get_str
 from guards.kube.ports import ManagementCluster
 
 FINISHED = ("Succeeded", "Failed", "Error")
@@ -56,6 +56,6 @@ def why_still_held(cluster: ManagementCluster, holder: str, *, namespace: str, n
             """--type merge -p '{"spec":{"holderIdentity":""}}'"""
         )
 
-    if text(workflow, "metadata", "uid") != run.uid or text(workflow, "status", "phase") in FINISHED:
+    if get_str(workflow, "metadata", "uid") != run.uid or get_str(workflow, "status", "phase") in FINISHED:
         return None
     return f"Lease {name} is held by Workflow {run.namespace}/{run.workflow}, which is running"

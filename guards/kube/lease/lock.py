@@ -11,32 +11,32 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 from guards.core.lease_state import LastRun, LeaseState
-from guards.core.request_record import is_of_run
+from guards.core.request_record import is_request_of_run
 from guards.exits import Exit
 from guards.kube.access import LEASE
 from guards.kube.errors import Conflict, Malformed, NotFound
-from guards.kube.fields import instant, mapping, text, whole
+from guards.kube.fields import get_dict, get_int, get_str, get_time
 from guards.kube.lease.annotations import (
-    OUTCOME,
-    annotations,
+    OUTCOME_KEY,
     differs_only_in_request,
-    lease_state_of,
-    request_record_of,
+    encode_lease_state,
+    parse_lease_state,
+    parse_request_record,
 )
 from guards.kube.lease.holder import Holder, why_still_held
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared.naming import lease_name
 
-DURATION = timedelta(seconds=60)
-RENEW_EVERY = timedelta(seconds=15)
+LEASE_DURATION = timedelta(seconds=60)
+RENEW_INTERVAL = timedelta(seconds=15)
 
 
-class Lost(Exception):
+class LeaseLost(Exception):
     """Raised when the run has lost the Lease, or may have. It must take no further action."""
 
 
-class Unreadable(Exception):
+class UnreadableLease(Exception):
     """Raised when the state stored in the Lease is invalid, so that earlier reboots and deletes are unknown."""
 
     exit = Exit.REFUSED
@@ -45,8 +45,8 @@ class Unreadable(Exception):
 class LeaseLock:
     """This run's lock on the Cluster's Lease.
 
-    Methods raise the errors of guards.kube.errors if a request fails. They raise `Lost` if the run no longer holds the
-    Lease, and `lost` then stays set.
+    Methods raise the errors of guards.kube.errors if a request fails. They raise `LeaseLost` if the run no longer holds the
+    Lease, and `lost_reason` then stays set.
     """
 
     def __init__(self, cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> None:
@@ -54,13 +54,13 @@ class LeaseLock:
         self._clock = clock
         self._namespace = parameters.cluster_namespace
         self._name = lease_name(parameters.cluster_name)
-        self.me = Holder(parameters.workflow_namespace, parameters.workflow_name, parameters.workflow_uid)
-        self.lost: str | None = None
+        self.identity = Holder(parameters.workflow_namespace, parameters.workflow_name, parameters.workflow_uid)
+        self.lost_reason: str | None = None
         """The reason why this run lost the Lease, or None if it has not."""
         self._lease: Object | None = None
         """The stored Lease object, while this run holds it."""
         self._lease_state = LeaseState()
-        self.found = LeaseState()
+        self.previous_state = LeaseState()
         """The state that other runs had stored when this one last tried to take the Lease, even if it could not."""
         self._renewed_at: datetime | None = None
         self._abandoned_version = ""
@@ -68,8 +68,8 @@ class LeaseLock:
         self._unchanged_since = datetime.min
 
     @property
-    def held(self) -> bool:
-        return self._lease is not None and not self.lost
+    def is_held(self) -> bool:
+        return self._lease is not None and not self.lost_reason
 
     @property
     def lease_state(self) -> LeaseState:
@@ -92,8 +92,8 @@ class LeaseLock:
         A run whose Lease was deleted or taken over never gets it back, because it cannot know what happened meanwhile.
         Recreating the Lease would also reset the count of reboots and deletes that limits remediation.
         """
-        if self.held or self.lost:
-            return self.lost
+        if self.is_held or self.lost_reason:
+            return self.lost_reason
 
         lease = self._read()
         try:
@@ -108,18 +108,18 @@ class LeaseLock:
 
     def _was_recreated(self, lease: Object) -> bool:
         """Return whether the Lease is blank, and is not the new one that this run's preflight created."""
-        return not _has_holder_or_state(lease) and not _is_new_for(lease, self.me)
+        return not _has_holder_or_state(lease) and not _is_new_for(lease, self.identity)
 
     def _acquire_existing(self, lease: Object) -> str | None:
         """Resume this run's Lease, or take a free or abandoned one. Return None on success, otherwise the reason."""
-        holder = text(lease, "spec", "holderIdentity")
-        if holder == str(self.me):
-            self._renewed_at = instant(lease, "spec", "renewTime")
+        holder = get_str(lease, "spec", "holderIdentity")
+        if holder == str(self.identity):
+            self._renewed_at = get_time(lease, "spec", "renewTime")
             self._adopt(lease)
             return None
 
-        self.found = lease_state_of(lease)
-        if self._has_held_before(self.found):
+        self.previous_state = parse_lease_state(lease)
+        if self._has_held_before(self.previous_state):
             return self._mark_lost(f"is no longer held by this run (holder: {holder or 'none'})")
 
         reason = self._why_no_takeover(lease, holder) if holder else None
@@ -132,12 +132,12 @@ class LeaseLock:
         runs = {lease_state.progress_run, *(remediation.run for remediation in lease_state.acts)}
         if lease_state.outcome:
             runs.add(lease_state.outcome.run)
-        return self.me.uid in runs
+        return self.identity.uid in runs
 
     def _mark_lost(self, what_happened: str) -> str:
         """Record that this run has lost the Lease permanently, and return the reason."""
-        self.lost = f"Lease {self._name} {what_happened}"
-        return self.lost
+        self.lost_reason = f"Lease {self._name} {what_happened}"
+        return self.lost_reason
 
     def write(self, lease_state: LeaseState) -> None:
         """Renew the Lease and store the given state in it.
@@ -145,8 +145,8 @@ class LeaseLock:
         Raise Conflict if another process of this run wrote the Lease after it was read. `self.lease_state` then holds
         the state that the other process wrote.
         """
-        if self._lease is None or self.lost:
-            raise Lost(self.lost or f"Lease {self._name} is not held")
+        if self._lease is None or self.lost_reason:
+            raise LeaseLost(self.lost_reason or f"Lease {self._name} is not held")
 
         body = self._renewal_body(self._lease)
         suspended_until = lease_state.progress.suspended_until if lease_state.progress else None
@@ -155,7 +155,7 @@ class LeaseLock:
             # Lease, so renewTime is set ahead to the end of the suspension.
             body["spec"]["renewTime"] = f"{suspended_until.astimezone(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
 
-        for key, value in annotations(lease_state).items():
+        for key, value in encode_lease_state(lease_state).items():
             _set_annotation(body, key, value)
         try:
             self._lease = self._cluster.update(LEASE, self._namespace, body)
@@ -167,15 +167,15 @@ class LeaseLock:
             self.write(lease_state)  # only the request record has changed, which `stop` and the backstop may write
         self._lease_state = lease_state
 
-    def confirm(self) -> bool:
-        """Reread the Lease and return whether it is unchanged. Raise `Lost` if this run no longer holds it."""
-        before = text(self._lease or {}, "metadata", "resourceVersion")
+    def confirm_unchanged(self) -> bool:
+        """Reread the Lease and return whether it is unchanged. Raise `LeaseLost` if this run no longer holds it."""
+        before = get_str(self._lease or {}, "metadata", "resourceVersion")
         self._reread()
-        return bool(before) and text(self._lease or {}, "metadata", "resourceVersion") == before
+        return bool(before) and get_str(self._lease or {}, "metadata", "resourceVersion") == before
 
     def is_ours(self) -> bool:
         """Read the Lease and return whether this run is its holder."""
-        return text(self._read() or {}, "spec", "holderIdentity") == str(self.me)
+        return get_str(self._read() or {}, "spec", "holderIdentity") == str(self.identity)
 
     def release(self, outcome: LastRun | None = None) -> None:
         """Release the Lease at the end of the run, so that the next run need not wait.
@@ -184,39 +184,39 @@ class LeaseLock:
         result.
         """
         lease = self._read()
-        if lease is None or text(lease, "spec", "holderIdentity") != str(self.me):
+        if lease is None or get_str(lease, "spec", "holderIdentity") != str(self.identity):
             return
 
         body = self._renewal_body(lease)
         body["spec"]["holderIdentity"] = ""
-        stored = lease_state_of(lease).outcome
+        stored = parse_lease_state(lease).outcome
         if outcome is not None and stored is not None and self._awaits_own_result(stored):
             last_run = replace(outcome, generations=stored.generations, earlier=stored.earlier)
-            encoded = annotations(LeaseState(outcome=last_run))
-            _set_annotation(body, OUTCOME, encoded[OUTCOME])
+            encoded = encode_lease_state(LeaseState(outcome=last_run))
+            _set_annotation(body, OUTCOME_KEY, encoded[OUTCOME_KEY])
         self._cluster.update(LEASE, self._namespace, body)
 
     def _awaits_own_result(self, last_run: LastRun) -> bool:
         """Return whether the stored entry belongs to this run, and has no exit code yet."""
-        return last_run.run == self.me.uid and last_run.exit is None
+        return last_run.run == self.identity.uid and last_run.exit is None
 
     def peek(self) -> tuple[LeaseState, str | None]:
         """Read the Lease without taking it. Return its state and, if another run must end first, the reason.
 
-        Raises `Unreadable`.
+        Raises `UnreadableLease`.
         """
         lease = self._read()
         if lease is None:
             return LeaseState(), None
-        holder = text(lease, "spec", "holderIdentity")
-        has_other_holder = holder and holder != str(self.me)
+        holder = get_str(lease, "spec", "holderIdentity")
+        has_other_holder = holder and holder != str(self.identity)
         try:
-            lease_state = lease_state_of(lease)
+            lease_state = parse_lease_state(lease)
             if not has_other_holder:
                 return lease_state, None
             return lease_state, why_still_held(self._cluster, holder, namespace=self._namespace, name=self._name)
         except Malformed as error:
-            raise Unreadable(str(error)) from error
+            raise UnreadableLease(str(error)) from error
 
     # -- the current holder
 
@@ -227,13 +227,13 @@ class LeaseLock:
             return reason
 
         # A pod can outlive its Workflow, so the Lease must also go without a renewal for its whole duration.
-        version = text(lease, "metadata", "resourceVersion")
+        version = get_str(lease, "metadata", "resourceVersion")
         now = self._clock.now()
         if self._abandoned_version != version:
             self._abandoned_version = version
             self._unchanged_since = now
 
-        time_left = self._unchanged_since + DURATION - now
+        time_left = self._unchanged_since + LEASE_DURATION - now
         if time_left > timedelta(0):
             return f"Workflow {holder} has ended and left its Lease; it is taken over in {time_left.seconds}s"
         return None
@@ -248,24 +248,24 @@ class LeaseLock:
 
     def _adopt(self, lease: Object) -> None:
         """Remember a Lease that this run holds, together with its parsed state."""
-        self._lease_state = lease_state_of(lease)  # first, so that an unreadable Lease does not count as held
+        self._lease_state = parse_lease_state(lease)  # first, so that an unreadable Lease does not count as held
         self._lease = lease
 
     def _reread(self) -> None:
-        """Reread the Lease after a conflict or before an action. Raise `Lost` if this run no longer holds it."""
+        """Reread the Lease after a conflict or before an action. Raise `LeaseLost` if this run no longer holds it."""
         lease = self._read()
         if lease is None:
-            raise Lost(self._mark_lost("was deleted"))
-        holder = text(lease, "spec", "holderIdentity")
+            raise LeaseLost(self._mark_lost("was deleted"))
+        holder = get_str(lease, "spec", "holderIdentity")
         if not holder:
-            raise Lost(self._mark_lost("was released externally"))
-        if holder != str(self.me):
-            raise Lost(self._mark_lost(f"was taken by {holder}"))
+            raise LeaseLost(self._mark_lost("was released externally"))
+        if holder != str(self.identity):
+            raise LeaseLost(self._mark_lost(f"was taken by {holder}"))
         try:
             self._adopt(lease)
         except Malformed as error:
-            self.lost = str(error)
-            raise Lost(self.lost) from error
+            self.lost_reason = str(error)
+            raise LeaseLost(self.lost_reason) from error
 
     def _new_lease(self) -> Object:
         body: Object = {
@@ -277,19 +277,19 @@ class LeaseLock:
         return self._renewal_body(body)
 
     def _takeover_body(self, lease: Object) -> Object:
-        lease_state_of(lease)  # raises Malformed: never take over an unreadable Lease
+        parse_lease_state(lease)  # raises Malformed: never take over an unreadable Lease
         body = self._renewal_body(lease)
         body["spec"]["acquireTime"] = self._current_timestamp()
-        transitions = whole(lease, "spec", "leaseTransitions")  # None if it has never had a holder
+        transitions = get_int(lease, "spec", "leaseTransitions")  # None if it has never had a holder
         body["spec"]["leaseTransitions"] = 0 if transitions is None else transitions + 1
         return body
 
     def _renewal_body(self, lease: Object) -> Object:
         """Return a copy of the Lease with this run as its holder, renewed now."""
         spec = {
-            **mapping(lease, "spec"),  # absent if another client created the Lease
-            "holderIdentity": str(self.me),
-            "leaseDurationSeconds": int(DURATION.total_seconds()),
+            **get_dict(lease, "spec"),  # absent if another client created the Lease
+            "holderIdentity": str(self.identity),
+            "leaseDurationSeconds": int(LEASE_DURATION.total_seconds()),
             "renewTime": self._current_timestamp(),
         }
         return {**lease, "metadata": dict(lease["metadata"]), "spec": spec}
@@ -303,12 +303,12 @@ def _has_holder_or_state(lease: Object) -> bool:
 
     Every run leaves one of these, so a Lease with neither must have been recreated.
     """
-    return bool(text(lease, "spec", "holderIdentity")) or lease_state_of(lease) != LeaseState()
+    return bool(get_str(lease, "spec", "holderIdentity")) or parse_lease_state(lease) != LeaseState()
 
 
 def _is_new_for(lease: Object, run: Holder) -> bool:
     """Return whether the Lease is as this run's first preflight left it, so that no history can have been lost."""
-    return not text(lease, "spec", "renewTime") and is_of_run(request_record_of(lease), run.uid)
+    return not get_str(lease, "spec", "renewTime") and is_request_of_run(parse_request_record(lease), run.uid)
 
 
 def _set_annotation(body: Object, key: str, value: str | None) -> None:

@@ -10,32 +10,32 @@ from contextlib import suppress
 from guards.core.request_record import RequestRecord
 from guards.kube.access import LEASE
 from guards.kube.errors import Conflict, Malformed, NotFound
-from guards.kube.fields import mapping
-from guards.kube.lease.annotations import request_annotation, request_record_of
-from guards.kube.lease.lock import Unreadable
+from guards.kube.fields import get_dict
+from guards.kube.lease.annotations import parse_request_record, request_annotation
+from guards.kube.lease.lock import UnreadableLease
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared.naming import lease_name
 
-TRIES = 8
+MAX_ATTEMPTS = 8
 
-Change = Callable[[RequestRecord], RequestRecord]
+RecordUpdate = Callable[[RequestRecord], RequestRecord]
 
 
-def read_record(cluster: ManagementCluster, parameters: Parameters) -> RequestRecord:
-    """Return the record, which is empty if there is none. Raises KubeError and `Unreadable`."""
+def read_request_record(cluster: ManagementCluster, parameters: Parameters) -> RequestRecord:
+    """Return the record, which is empty if there is none. Raises KubeError and `UnreadableLease`."""
     return _parse_record(_stored_or_new_lease(cluster, parameters))
 
 
-def change_record(cluster: ManagementCluster, parameters: Parameters, change: Change) -> RequestRecord:
+def update_request_record(cluster: ManagementCluster, parameters: Parameters, change: RecordUpdate) -> RequestRecord:
     """Store and return the changed record. After a conflict, `change` is applied to the newer one."""
-    for _ in range(TRIES - 1):
+    for _ in range(MAX_ATTEMPTS - 1):
         with suppress(Conflict):
             return _change_once(cluster, parameters, change)
     return _change_once(cluster, parameters, change)
 
 
-def _change_once(cluster: ManagementCluster, parameters: Parameters, change: Change) -> RequestRecord:
+def _change_once(cluster: ManagementCluster, parameters: Parameters, change: RecordUpdate) -> RequestRecord:
     """Read, change and write the record, creating the Lease if necessary. Raise Conflict after a concurrent write."""
     lease = _stored_or_new_lease(cluster, parameters)
     old_record = _parse_record(lease)
@@ -43,7 +43,7 @@ def _change_once(cluster: ManagementCluster, parameters: Parameters, change: Cha
     if new_record == old_record:
         return new_record
 
-    annotations = mapping(lease, "metadata", "annotations") | request_annotation(new_record)
+    annotations = get_dict(lease, "metadata", "annotations") | request_annotation(new_record)
     body = lease | {"metadata": lease["metadata"] | {"annotations": annotations}}
     lease_exists = "resourceVersion" in lease["metadata"]
     if lease_exists:
@@ -70,6 +70,6 @@ def _stored_or_new_lease(cluster: ManagementCluster, parameters: Parameters) -> 
 
 def _parse_record(lease: Object) -> RequestRecord:
     try:
-        return request_record_of(lease)
+        return parse_request_record(lease)
     except Malformed as error:
-        raise Unreadable(str(error)) from error
+        raise UnreadableLease(str(error)) from error

@@ -10,12 +10,12 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
-from guards.parameters import MAY_PING, BackstopParameters
-from guards.runner.backstop.clusters import ClusterPass, Surroundings
+from guards.parameters import MAY_PING_OUTPUT, BackstopParameters
+from guards.runner.backstop.clusters import BackstopServices, ClusterPass
 from guards.runner.backstop.lost_events import start_lost_runs
-from guards.runner.backstop.reports import Report
+from guards.runner.backstop.reports import PassReport
 
-__all__ = ["Surroundings", "run_backstop"]
+__all__ = ["BackstopServices", "run_backstop"]
 
 
 def run_backstop(
@@ -23,29 +23,29 @@ def run_backstop(
     clock: Clock,
     journal: Journal,
     parameters: BackstopParameters,
-    services: Surroundings | None = None,
+    services: BackstopServices | None = None,
 ) -> Result:
     """Make one pass. If anything fails, the result has the exit code of the first failure."""
-    services = services or Surroundings()
+    services = services or BackstopServices()
     reports = []
     # The lost events come first, so that their Clusters have a run when they are compared.
     for stage in (start_lost_runs(cluster, clock, parameters), ClusterPass(cluster, clock, parameters, services)):
         for report in stage:
-            journal.line(clock.now(), report.text)
+            journal.log_line(clock.now(), report.text)
             reports.append(report)
 
     # If something has failed or nobody could be notified, omit the ping, so that the monitoring service alerts.
     may_ping = not any(report.exit or report.is_unannounced for report in reports)
-    journal.count({MAY_PING: int(may_ping)})
+    journal.write_counters({MAY_PING_OUTPUT: int(may_ping)})
     if may_ping and (problem := services.ping()):
-        reports.append(Report(f"the ping was not sent: {problem}", Exit.UNREACHABLE))
-    return journal.end(clock.now(), _summarize_pass(reports))
+        reports.append(PassReport(f"the ping was not sent: {problem}", Exit.UNREACHABLE))
+    return journal.finish(clock.now(), _summarize_pass(reports))
 
 
-def _summarize_pass(reports: list[Report]) -> Result:
+def _summarize_pass(reports: list[PassReport]) -> Result:
     """Combine the reports into the step's result. Its message lists the failures first."""
     failures = [report for report in reports if report.exit]
-    noteworthy = [report for report in reports if report.is_news and not report.exit]
+    noteworthy = [report for report in reports if report.is_noteworthy and not report.exit]
     if not failures and not noteworthy:
         summary = "; ".join(report.text for report in reports) or "the pass is over"
         return Result(Exit.DONE, f"nothing to start: {summary}")

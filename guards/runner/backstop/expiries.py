@@ -9,17 +9,17 @@ from datetime import datetime
 from pathlib import Path
 
 from guards.checks.credentials import embedded_certificates
-from guards.checks.outcome import Unusable
+from guards.checks.outcome import UnusableCredential
 from guards.core.poll import Poll
-from guards.core.requests.expiries import ExpiryDates, expiring
+from guards.core.requests.expiries import ExpiryDates, expiry_findings
 from guards.core.verdict import Finding
 from guards.shared.naming import talosconfig_key
-from guards.talos.certificate import from_pem, last_end
+from guards.talos.certificate import latest_expiry, parse_pem
 from guards.talos.ports import BadCredential
 from guards.talos.talosconfig import client_certificate
 
 
-def read_dates(
+def read_expiry_dates(
     talosconfigs: Mapping[str, bytes], kubeconfigs: Mapping[str, bytes], machines: Mapping[str, datetime]
 ) -> ExpiryDates:
     """Return the expiry dates in these files, which are keyed by the name of their Secret.
@@ -31,18 +31,18 @@ def read_dates(
     authorities = {}
     for secret, content in talosconfigs.items():
         with suppress(BadCredential, ValueError):
-            talos_clients[secret] = from_pem(client_certificate(content)).end
+            talos_clients[secret] = parse_pem(client_certificate(content)).not_after
 
     for secret, content in kubeconfigs.items():
-        with suppress(Unusable, ValueError):
+        with suppress(UnusableCredential, ValueError):
             authority, client = embedded_certificates(content)
             if client:
-                kubeconfig_clients[secret] = from_pem(client).end
-            authorities[secret] = last_end(authority)  # during a rotation, the bundle still has the old CA
+                kubeconfig_clients[secret] = parse_pem(client).not_after
+            authorities[secret] = latest_expiry(authority)  # during a rotation, the bundle still has the old CA
     return ExpiryDates(talos_clients, kubeconfig_clients, authorities, machines)
 
 
-def mounted_expiries(talos_folder: Path, kubeconfig_folder: Path, poll: Poll) -> Iterator[Finding]:
+def find_expiring_credentials(talos_folder: Path, kubeconfig_folder: Path, poll: Poll) -> Iterator[Finding]:
     """Yield the credentials that expire soon. Each of the two folders has a subfolder for each mounted Secret."""
     snapshot = poll.snapshot
     key = talosconfig_key(snapshot.cluster.namespace, snapshot.cluster.name)
@@ -51,8 +51,10 @@ def mounted_expiries(talos_folder: Path, kubeconfig_folder: Path, poll: Poll) ->
         if machine.certificates_expire_at and not machine.deleting_since:
             machines[machine.name] = machine.certificates_expire_at
 
-    dates = read_dates(_read_secret_files(talos_folder, key), _read_secret_files(kubeconfig_folder, key), machines)
-    return expiring(dates, poll.parameters, snapshot.server_time)
+    dates = read_expiry_dates(
+        _read_secret_files(talos_folder, key), _read_secret_files(kubeconfig_folder, key), machines
+    )
+    return expiry_findings(dates, poll.parameters, snapshot.server_time)
 
 
 def _read_secret_files(folder: Path, key: str) -> dict[str, bytes]:

@@ -7,24 +7,24 @@ it twice.
 
 from collections.abc import Iterator
 
-from guards.core.requests.lost_events import ControlPlaneGeneration, Need, StartDecision, judge
+from guards.core.requests.lost_events import ControlPlaneGeneration, RunNeed, StartDecision, decide_start
 from guards.exits import Exit
 from guards.kube.access import CLUSTER, TALOS_CONTROL_PLANE, WORKFLOW
-from guards.kube.argo.triggered import triggered_run
+from guards.kube.argo.triggered import build_triggered_run
 from guards.kube.capi.control_planes import registry
-from guards.kube.capi.control_planes.served import first_served
+from guards.kube.capi.control_planes.served import request_first_served
 from guards.kube.errors import Conflict, KubeError, Malformed, NotFound
-from guards.kube.fields import is_deleting, items, label, required, spec_changed_at, text, whole
-from guards.kube.lease.lock import Unreadable
-from guards.kube.lease.requests import read_record
+from guards.kube.fields import get_int, get_label, get_list, get_str, is_deleting, require_str, spec_changed_at
+from guards.kube.lease.lock import UnreadableLease
+from guards.kube.lease.requests import read_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import NO_CONTROL_PLANES, BackstopParameters, Parameters
-from guards.runner.backstop.reports import Report, failed
+from guards.runner.backstop.reports import PassReport, error_report
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL
 
 
-def start_lost_runs(cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters) -> Iterator[Report]:
+def start_lost_runs(cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters) -> Iterator[PassReport]:
     """Start a run for each control plane whose latest change has none, and yield what was found or done."""
     if parameters.control_planes == (NO_CONTROL_PLANES,):
         return
@@ -37,23 +37,27 @@ def start_lost_runs(cluster: ManagementCluster, clock: Clock, parameters: Backst
 
 def _check_namespace(
     cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters, namespace: str, kind: str
-) -> Iterator[Report]:
+) -> Iterator[PassReport]:
     """Check all control planes of one kind in one namespace."""
-    adapters = registry.of_kind(kind)
+    adapters = registry.adapters_for_kind(kind)
     if not adapters:
-        yield Report(f"{registry.unsupported(kind)}; next: capi-rollout export, and sync", Exit.CONTRACT)
+        yield PassReport(
+            f"{registry.unsupported_kind_message(kind)}; next: capi-rollout export, and sync", Exit.CONTRACT
+        )
         return
     try:
-        generations = first_served(adapters, lambda adapter: cluster.list(adapter.kind, namespace, "", read_generation))
+        generations = request_first_served(
+            adapters, lambda adapter: cluster.list(adapter.kind, namespace, "", read_generation)
+        )
     except KubeError as error:
-        yield failed(f"{kind}s in {namespace}", error)
+        yield error_report(f"{kind}s in {namespace}", error)
         return
 
     if not generations:
-        yield Report(f"no {kind} in namespace {namespace}")
+        yield PassReport(f"no {kind} in namespace {namespace}")
     for generation in generations:
         if isinstance(generation, Malformed):
-            yield failed("unreadable", generation)
+            yield error_report("unreadable", generation)
         elif _needs_checking(clock, parameters, generation):
             yield _check_control_plane(cluster, clock, parameters, generation)
 
@@ -63,7 +67,7 @@ def _needs_checking(clock: Clock, parameters: BackstopParameters, generation: Co
     if _is_assigned_to_this_step(parameters, generation):
         return True
     run_exists = False
-    return judge(generation, run_exists, clock.now()).need is Need.START
+    return decide_start(generation, run_exists, clock.now()).need is RunNeed.START
 
 
 def _is_assigned_to_this_step(parameters: BackstopParameters, generation: ControlPlaneGeneration) -> bool:
@@ -79,19 +83,19 @@ def _is_assigned_to_this_step(parameters: BackstopParameters, generation: Contro
 
 def _check_control_plane(
     cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters, generation: ControlPlaneGeneration
-) -> Report:
+) -> PassReport:
     """Start the run for this generation, unless it exists, is already recorded, or triggers are disabled."""
     name = f"{generation.namespace}/{generation.cluster}"
     if name in parameters.skip_clusters:
-        return Report(f"{generation} has `trigger: false`")
+        return PassReport(f"{generation} has `trigger: false`")
     try:
         if name in parameters.clusters and _is_recorded(cluster, generation):
-            return Report(f"{generation} needs no further run")
-        run_exists = _run_exists(cluster, parameters.workflow_namespace, generation.run)
-        decision = judge(generation, run_exists, clock.now())
+            return PassReport(f"{generation} needs no further run")
+        run_exists = _run_exists(cluster, parameters.workflow_namespace, generation.workflow_name)
+        decision = decide_start(generation, run_exists, clock.now())
         return _act_on_decision(cluster, parameters, generation, decision)
-    except (KubeError, Unreadable) as error:
-        return failed(str(generation), error)
+    except (KubeError, UnreadableLease) as error:
+        return error_report(str(generation), error)
 
 
 def _act_on_decision(
@@ -99,14 +103,16 @@ def _act_on_decision(
     parameters: BackstopParameters,
     generation: ControlPlaneGeneration,
     decision: StartDecision,
-) -> Report:
+) -> PassReport:
     """Create the missing run if the decision calls for it, and return the report."""
     namespace = parameters.workflow_namespace
     summary = f"{generation} {decision.why}"
-    if decision.need is Need.UNKNOWN:
-        return Report(f"{summary}; next: {cli_hint('submit', generation.cluster, generation.namespace)}", Exit.REFUSED)
-    if decision.need is Need.NOTHING:
-        return Report(summary)
+    if decision.need is RunNeed.UNKNOWN:
+        return PassReport(
+            f"{summary}; next: {cli_hint('submit', generation.cluster, generation.namespace)}", Exit.REFUSED
+        )
+    if decision.need is RunNeed.NOTHING:
+        return PassReport(summary)
 
     values = {
         "clusterName": generation.cluster,
@@ -114,10 +120,14 @@ def _act_on_decision(
         "tcpGeneration": str(generation.generation),
     }
     try:
-        cluster.create(WORKFLOW, namespace, triggered_run(generation.run, namespace, values, parameters.instance_id))
+        cluster.create(
+            WORKFLOW,
+            namespace,
+            build_triggered_run(generation.workflow_name, namespace, values, parameters.instance_id),
+        )
     except Conflict:
-        return Report(f"{generation} already has run {generation.run}")
-    return Report(f"{summary}: started {generation.run}", is_news=True)
+        return PassReport(f"{generation} already has run {generation.workflow_name}")
+    return PassReport(f"{summary}: started {generation.workflow_name}", is_noteworthy=True)
 
 
 def _run_exists(cluster: ManagementCluster, namespace: str, name: str) -> bool:
@@ -130,8 +140,10 @@ def _run_exists(cluster: ManagementCluster, namespace: str, name: str) -> bool:
 
 def _is_recorded(cluster: ManagementCluster, generation: ControlPlaneGeneration) -> bool:
     """Return whether the request record in the Cluster's Lease already covers this generation."""
-    record = read_record(cluster, Parameters(cluster_name=generation.cluster, cluster_namespace=generation.namespace))
-    return generation.is_in(record)
+    record = read_request_record(
+        cluster, Parameters(cluster_name=generation.cluster, cluster_namespace=generation.namespace)
+    )
+    return generation.is_recorded_in(record)
 
 
 def read_generation(item: Object) -> ControlPlaneGeneration | Malformed:
@@ -140,17 +152,17 @@ def read_generation(item: Object) -> ControlPlaneGeneration | Malformed:
     A parse error is returned instead of raised, so that the caller can go on to the other control planes.
     """
     try:
-        kind = required(item, "kind")
-        labelled = all(adapter.labelled for adapter in registry.of_kind(kind))
-        generation = whole(item, "metadata", "generation")
+        kind = require_str(item, "kind")
+        labelled = all(adapter.labelled for adapter in registry.adapters_for_kind(kind))
+        generation = get_int(item, "metadata", "generation")
         if not generation:
-            raise Malformed(f"{kind} {text(item, 'metadata', 'name')}: metadata.generation is {generation}")
+            raise Malformed(f"{kind} {get_str(item, 'metadata', 'name')}: metadata.generation is {generation}")
         return ControlPlaneGeneration(
-            namespace=required(item, "metadata", "namespace"),
-            name=required(item, "metadata", "name"),
-            uid=required(item, "metadata", "uid"),
+            namespace=require_str(item, "metadata", "namespace"),
+            name=require_str(item, "metadata", "name"),
+            uid=require_str(item, "metadata", "uid"),
             generation=generation,
-            cluster=(label(item, CLUSTER_LABEL) or "") if labelled else _owning_cluster(item),
+            cluster=(get_label(item, CLUSTER_LABEL) or "") if labelled else _owning_cluster(item),
             deleting=is_deleting(item),
             changed_at=spec_changed_at(item),
             kind=kind,
@@ -161,5 +173,5 @@ def read_generation(item: Object) -> ControlPlaneGeneration | Malformed:
 
 
 def _owning_cluster(item: Object) -> str:
-    owners = items(item, "metadata", "ownerReferences")
-    return next((text(owner, "name") for owner in owners if text(owner, "kind") == CLUSTER.name), "")
+    owners = get_list(item, "metadata", "ownerReferences")
+    return next((get_str(owner, "name") for owner in owners if get_str(owner, "kind") == CLUSTER.name), "")

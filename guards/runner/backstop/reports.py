@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from guards.exits import Exit
 from guards.flags import BadInput
 from guards.kube.errors import KubeError
-from guards.kube.lease.lock import Unreadable
+from guards.kube.lease.lock import UnreadableLease
 
 _ADVICE_BY_EXIT = {
     Exit.UNREACHABLE: "the next pass retries",
@@ -14,18 +14,18 @@ _ADVICE_BY_EXIT = {
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
+class PassReport:
     """What a pass has found or done for one Cluster, control plane or namespace."""
 
     text: str
     exit: Exit = Exit.DONE
-    is_news: bool = False
+    is_noteworthy: bool = False
     """Whether it belongs in the status message of the pass."""
     is_unannounced: bool = False
     """Whether a person is needed, and no receiver has been told."""
 
 
-def failed(subject: str, error: KubeError | Unreadable | BadInput) -> Report:
+def error_report(subject: str, error: KubeError | UnreadableLease | BadInput) -> PassReport:
     """Return the report of an error about `subject`, with advice on what happens or should be done next."""
     advice = _ADVICE_BY_EXIT.get(error.exit)
-    return Report(f"{subject}: {error}" + (f"; {advice}" if advice else ""), error.exit)
+    return PassReport(f"{subject}: {error}" + (f"; {advice}" if advice else ""), error.exit)

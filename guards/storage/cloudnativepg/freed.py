@@ -10,10 +10,10 @@ from dataclasses import replace
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
 from guards.kube.api.client import Client
 from guards.shared.storage import Entry
-from guards.storage.cloudnativepg.holds import last_copies
+from guards.storage.cloudnativepg.holds import find_last_copies
 from guards.storage.cloudnativepg.objects import read_state
 from guards.storage.copies import LastCopy, Wipe
-from guards.storage.unguarded.reading import volumes_on_disks
+from guards.storage.unguarded.reading import read_volumes_on_disks
 from guards.storage.volumes import NODE, read_node
 
 
@@ -21,10 +21,10 @@ def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
     """Return the claims on the host whose PostgreSQL Cluster could not go on without them."""
     nodes = reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node)
     state = read_state(reader, entry.namespace, nodes)
-    state = replace(state, ready_nodes=state.ready_nodes - wipe.leaving)
+    state = replace(state, ready_nodes=state.ready_nodes - wipe.leaving_nodes)
 
     # The host's Node is usually deleted, and the label in a volume's affinity need not be that Node's name. So every
     # volume that is on no other existing Node is assumed to be on the host.
     other_nodes = {node.name for node in nodes} - {wipe.node}
-    volumes = [volume for volume in volumes_on_disks(reader, nodes) if volume.node not in other_nodes]
-    return last_copies(state, volumes)
+    volumes = [volume for volume in read_volumes_on_disks(reader, nodes) if volume.node not in other_nodes]
+    return find_last_copies(state, volumes)

@@ -6,20 +6,20 @@ A Cluster here is a PostgreSQL cluster: one primary *instance* and its replicas,
 
 from collections.abc import Collection, Iterator
 
-from guards.shared.remedies import Remedy, Risk, inspection, safe
-from guards.storage.cloudnativepg.model import Cluster, Instance, State
+from guards.shared.remedies import Remedy, Risk, inspection_remedy, safe_remedy
+from guards.storage.cloudnativepg.model import Cluster, Instance, PostgresState
 from guards.storage.cloudnativepg.profile import HIBERNATION
-from guards.storage.cloudnativepg.rules import instances_on
+from guards.storage.cloudnativepg.rules import find_instances_on_node
 from guards.storage.copies import LastCopy, Shortage
 from guards.storage.volumes import LocalVolume
 
-SHARED_NODE = "docs/storage.md#several-instances-on-one-node"
+SHARED_NODE_DOCS = "docs/storage.md#several-instances-on-one-node"
 
 
-def last_copies(state: State, volumes: Collection[LocalVolume]) -> Iterator[LastCopy]:
+def find_last_copies(state: PostgresState, volumes: Collection[LocalVolume]) -> Iterator[LastCopy]:
     """Yield a claim of each instance whose Cluster could not go on without that instance's Node."""
     for node in sorted({volume.node for volume in volumes}):
-        lost_instances = [recorded.instance for recorded in instances_on(node, state, volumes)]
+        lost_instances = [recorded.instance for recorded in find_instances_on_node(node, state, volumes)]
         for instance in lost_instances:
             # The claim of PGDATA has the instance's name, and the others add a suffix to it.
             claim = min(state.claims_of(instance), key=lambda claim: claim.name)
@@ -34,30 +34,32 @@ def last_copies(state: State, volumes: Collection[LocalVolume]) -> Iterator[Last
 
 
 def _explain_last_copy(
-    state: State, cluster: Cluster, lost_instances: Collection[Instance]
+    state: PostgresState, cluster: Cluster, lost_instances: Collection[Instance]
 ) -> tuple[str, Remedy] | None:
     """Return the cause and the remedy if the Cluster cannot spare these instances."""
     if cluster.hibernated:  # nothing runs, so no other instance can show that it has the data
-        resume = f"{cluster.kubectl('annotate')} --overwrite {HIBERNATION}=off"
-        return "which is hibernated", safe(f"resume {cluster}", resume)
+        resume = f"{cluster.kubectl_command('annotate')} --overwrite {HIBERNATION}=off"
+        return "which is hibernated", safe_remedy(f"resume {cluster}", resume)
 
     survivors = state.instances_of(cluster).difference(lost_instances)
     if not survivors:
         return "which has no instance elsewhere", _add_instance_remedy(cluster)
 
-    wait = inspection(f"wait for {cluster}, or find the cause", cluster.kubectl("describe"))
-    if cluster.is_changing_primary or not state.serves(cluster.primary_instance):
+    wait = inspection_remedy(f"wait for {cluster}, or find the cause", cluster.kubectl_command("describe"))
+    if cluster.is_changing_primary or not state.is_serving(cluster.primary_instance):
         return "which has no Ready primary", wait
-    if not any(state.serves(instance) for instance in survivors):
+    if not any(state.is_serving(instance) for instance in survivors):
         return "which has no Ready instance elsewhere", wait
     return None
 
 
 def _add_instance_remedy(cluster: Cluster) -> Remedy:
-    return safe(f"add an instance of {cluster} on another Node", cluster.patch(instances=cluster.instances + 1))
+    return safe_remedy(
+        f"add an instance of {cluster} on another Node", cluster.patch_command(instances=cluster.instances + 1)
+    )
 
 
-def blocked_drains(state: State, volumes: Collection[LocalVolume]) -> Iterator[LastCopy]:
+def find_blocked_drains(state: PostgresState, volumes: Collection[LocalVolume]) -> Iterator[LastCopy]:
     """Yield each Node whose drain a Cluster's PodDisruptionBudgets would block for ever."""
     local_claims = {local.volume.claim_uid for local in volumes}
     pinned = {claim.instance for claim in state.claims if claim.uid in local_claims}
@@ -72,11 +74,11 @@ def blocked_drains(state: State, volumes: Collection[LocalVolume]) -> Iterator[L
                 )
 
 
-def _evictions_by_node(state: State, cluster: Cluster) -> dict[str, set[Instance]]:
+def _evictions_by_node(state: PostgresState, cluster: Cluster) -> dict[str, set[Instance]]:
     """Return the Cluster's instances that each Node's drain can evict only with the consent of a budget."""
     evictions: dict[str, set[Instance]] = {}
     for pod in state.pods.values():
-        if pod.part.owner == cluster.uid and pod.node and pod.needs_budget:
+        if pod.part.cluster_uid == cluster.uid and pod.node and pod.needs_budget:
             evictions.setdefault(pod.node, set()).add(pod.part.instance)
     return evictions
 
@@ -88,40 +90,44 @@ def _explain_blocked_drain(
 
     Those that are `pinned` to the Node's disks stay Pending after their eviction.
     """
-    accept_outage = Remedy(f"accept an outage of {cluster}", cluster.patch(enablePDB=False), Risk.SAFEGUARDS)
+    accept_outage = Remedy(f"accept an outage of {cluster}", cluster.patch_command(enablePDB=False), Risk.SAFEGUARDS)
     evicts_only_instance = cluster.instances == 1 and cluster.primary_instance in evicted
-    if cluster.guards_primary and evicts_only_instance:
+    if cluster.has_primary_budget and evicts_only_instance:
         return "one instance", (_add_instance_remedy(cluster), accept_outage)
 
     list_pods = f"kubectl -n {cluster.namespace} get pods -l cnpg.io/cluster={cluster.name} -o wide"
-    move_replica = inspection(f"move a replica of {cluster} to a Node that has no instance ({SHARED_NODE})", list_pods)
-    if cluster.guards_primary and len(pinned) >= cluster.instances > 1:  # no instance can take over as the primary
+    move_replica = inspection_remedy(
+        f"move a replica of {cluster} to a Node that has no instance ({SHARED_NODE_DOCS})", list_pods
+    )
+    if cluster.has_primary_budget and len(pinned) >= cluster.instances > 1:  # no instance can take over as the primary
         return "all its instances on one Node's disks", (move_replica, accept_outage)
 
     # The budget of the replicas lets only one be down, and a pinned replica never comes back. A switchover does not
     # help, because it only turns the primary into one more replica.
-    if cluster.guards_replicas and len(evicted) > 1 and pinned:
-        window = cluster.patch(nodeMaintenanceWindow={"inProgress": True, "reusePVC": True})
+    if cluster.has_replica_budget and len(evicted) > 1 and pinned:
+        window = cluster.patch_command(nodeMaintenanceWindow={"inProgress": True, "reusePVC": True})
         text = f"let several replicas of {cluster} be down until the rollout ends, which can block synchronous commits"
         return "several instances on one Node's disks", (move_replica, Remedy(text, window, Risk.SAFEGUARDS))
     return None
 
 
-def shortages(state: State) -> Iterator[Shortage]:
+def find_shortages(state: PostgresState) -> Iterator[Shortage]:
     """Yield the Clusters that lack an instance."""
     for cluster in state.clusters:
         if cluster.hibernated:  # its instances are stopped on purpose
             continue
 
         instances = sorted(state.instances_of(cluster))
-        down = [instance.name for instance in instances if not state.serves(instance)]
+        down = [instance.name for instance in instances if not state.is_serving(instance)]
         alive = len(instances) - len(down)
         if alive < cluster.instances:
             cause = f"not Ready: {', '.join(down)}" if down else "the operator has not created the rest"
             text = f"PostgreSQL Cluster {cluster} has {alive} of {cluster.instances} instances ({cause})"
-            yield Shortage(text, inspection(f"see what {cluster} waits for", cluster.kubectl("describe")))
+            yield Shortage(
+                text, inspection_remedy(f"see what {cluster} waits for", cluster.kubectl_command("describe"))
+            )
 
 
-def lifted_budgets(state: State) -> frozenset[str]:
+def find_lifted_budgets(state: PostgresState) -> frozenset[str]:
     """Return the PodDisruptionBudgets of the primaries that the operator switches over when their Node is drained."""
     return frozenset(f"{cluster}-primary" for cluster in state.clusters if cluster.instances > 1)

@@ -34,16 +34,16 @@ class Cluster:
     instances: int
     """The number of instances that the spec asks for."""
     hibernated: bool
-    guards_primary: bool
+    has_primary_budget: bool
     """Whether the operator keeps a PodDisruptionBudget that lets no primary be evicted."""
-    guards_replicas: bool
+    has_replica_budget: bool
     """Whether the operator keeps a PodDisruptionBudget that lets only one replica be down."""
     primary: str
-    target: str
+    target_primary: str
     """The instance that is to be primary, or `pending` during a failover."""
     switching: bool
     """Whether the phase is that of a switchover or failover."""
-    answering: frozenset[str]
+    running_instances: frozenset[str]
     """The instances from which the operator last got a timeline, which only a running PostgreSQL reports."""
 
     @property
@@ -52,22 +52,22 @@ class Cluster:
 
     @property
     def is_changing_primary(self) -> bool:
-        return self.primary != self.target or self.switching
+        return self.primary != self.target_primary or self.switching
 
-    def kubectl(self, verb: str) -> str:
+    def kubectl_command(self, verb: str) -> str:
         return f"kubectl -n {self.namespace} {verb} clusters.{GROUP} {self.name}"
 
-    def patch(self, **spec: object) -> str:
+    def patch_command(self, **spec: object) -> str:
         """Return the command that sets these fields of its spec."""
         merge_patch = json.dumps({"spec": spec}, separators=(",", ":"))
-        return f"{self.kubectl('patch')} --type=merge -p '{merge_patch}'"
+        return f"{self.kubectl_command('patch')} --type=merge -p '{merge_patch}'"
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Part:
+class InstanceObject:
     """A claim, pod or Job of an instance."""
 
     instance: Instance
@@ -76,7 +76,7 @@ class Part:
     version: str
     """The object's resourceVersion."""
     deleting: bool
-    owner: str
+    cluster_uid: str
     """The UID of the Cluster that controls it."""
 
     def __str__(self) -> str:
@@ -87,7 +87,7 @@ class Part:
 class Pod:
     """The pod of a PostgreSQL instance."""
 
-    part: Part
+    part: InstanceObject
     node: str
     ready: bool
     running: bool
@@ -99,27 +99,27 @@ class Pod:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class State:
+class PostgresState:
     """CloudNativePG's objects in the workload cluster, as read at one moment."""
 
     now: datetime
     """The time on the clock of the workload cluster's API server."""
     clusters: tuple[Cluster, ...]
-    claims: tuple[Part, ...]
+    claims: tuple[InstanceObject, ...]
     pods: Mapping[Instance, Pod]
     ready_nodes: frozenset[str]
 
-    def cluster_of(self, part: Part) -> Cluster | None:
-        return next((cluster for cluster in self.clusters if cluster.uid == part.owner), None)
+    def cluster_of(self, part: InstanceObject) -> Cluster | None:
+        return next((cluster for cluster in self.clusters if cluster.uid == part.cluster_uid), None)
 
-    def claims_of(self, instance: Instance) -> list[Part]:
+    def claims_of(self, instance: Instance) -> list[InstanceObject]:
         return [claim for claim in self.claims if claim.instance == instance]
 
     def instances_of(self, cluster: Cluster) -> set[Instance]:
         """Return the Cluster's instances that have a claim, with or without a pod."""
-        return {claim.instance for claim in self.claims if claim.owner == cluster.uid}
+        return {claim.instance for claim in self.claims if claim.cluster_uid == cluster.uid}
 
-    def serves(self, instance: Instance) -> bool:
+    def is_serving(self, instance: Instance) -> bool:
         """Return whether the instance is Ready on a Ready Node, and none of its claims is being deleted."""
         claims = self.claims_of(instance)
         if not claims or any(claim.deleting for claim in claims):
@@ -129,7 +129,7 @@ class State:
 
 
 @dataclass(frozen=True, slots=True)
-class Recorded:
+class RecordedInstance:
     """An instance that had a volume on the machine's disks."""
 
     instance: Instance

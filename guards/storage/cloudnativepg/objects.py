@@ -6,22 +6,22 @@ from datetime import datetime
 from guards.kube.access import ANY_LABELS, CLAIM, Kind
 from guards.kube.api.client import Client
 from guards.kube.fields import (
-    annotation,
-    at,
-    controller,
-    flag,
-    instant,
+    get_annotation,
+    get_bool,
+    get_controller_ref,
+    get_dict,
+    get_field,
+    get_int,
+    get_label,
+    get_list,
+    get_replicas,
+    get_str,
+    get_time,
     is_deleting,
-    items,
-    label,
-    mapping,
-    replicas,
-    required,
-    text,
-    whole,
+    require_str,
 )
 from guards.kube.ports import Object
-from guards.storage.cloudnativepg.model import Cluster, Instance, Part, Pod, State
+from guards.storage.cloudnativepg.model import Cluster, Instance, InstanceObject, Pod, PostgresState
 from guards.storage.cloudnativepg.profile import GROUP, HIBERNATION
 from guards.storage.volumes import POD, Node, is_ready
 
@@ -30,16 +30,16 @@ JOB = Kind("Job", "batch", "jobs", ("v1",))
 INSTANCE_LABEL = "cnpg.io/instanceName"
 
 
-def read_state(reader: Client, namespace: str, nodes: Iterable[Node]) -> State:
+def read_state(reader: Client, namespace: str, nodes: Iterable[Node]) -> PostgresState:
     """Read the PostgreSQL Clusters with their pods and claims. An empty `namespace` means all namespaces.
 
     The pods are read before the claims. In the other order, an instance that is created between the two requests would
     appear as a pod without claims, and could be mistaken for the remains of a destroyed instance.
     """
     pods = [pod for pod in reader.list(POD, namespace, INSTANCE_LABEL, _parse_pod) if pod]
-    claims = parts(reader, CLAIM, namespace)
+    claims = list_instance_objects(reader, CLAIM, namespace)
     clusters = reader.list(CLUSTER, namespace, ANY_LABELS, _parse_cluster)
-    return State(
+    return PostgresState(
         now=reader.now() + reader.server_ahead(),
         clusters=tuple(clusters),
         claims=tuple(claims),
@@ -48,25 +48,25 @@ def read_state(reader: Client, namespace: str, nodes: Iterable[Node]) -> State:
     )
 
 
-def parts(reader: Client, kind: Kind, namespace: str) -> list[Part]:
+def list_instance_objects(reader: Client, kind: Kind, namespace: str) -> list[InstanceObject]:
     """Return the objects of this kind that belong to a PostgreSQL instance."""
     return [part for part in reader.list(kind, namespace, INSTANCE_LABEL, _parse_instance_object) if part]
 
 
-def _parse_instance_object(item: Object) -> Part | None:
+def _parse_instance_object(item: Object) -> InstanceObject | None:
     """Parse a claim, pod or Job. Return None if no Cluster controls it, as for a detached claim or a Job's pod."""
-    owner = controller(item) or {}
-    if text(owner, "kind") != CLUSTER.name or not text(owner, "apiVersion").startswith(f"{GROUP}/"):
+    owner = get_controller_ref(item) or {}
+    if get_str(owner, "kind") != CLUSTER.name or not get_str(owner, "apiVersion").startswith(f"{GROUP}/"):
         return None
 
-    namespace = required(item, "metadata", "namespace")
-    return Part(
-        instance=Instance(namespace, required(owner, "name"), label(item, INSTANCE_LABEL) or ""),
-        name=required(item, "metadata", "name"),
-        uid=required(item, "metadata", "uid"),
-        version=text(item, "metadata", "resourceVersion"),
+    namespace = require_str(item, "metadata", "namespace")
+    return InstanceObject(
+        instance=Instance(namespace, require_str(owner, "name"), get_label(item, INSTANCE_LABEL) or ""),
+        name=require_str(item, "metadata", "name"),
+        uid=require_str(item, "metadata", "uid"),
+        version=get_str(item, "metadata", "resourceVersion"),
         deleting=is_deleting(item),
-        owner=required(owner, "uid"),
+        cluster_uid=require_str(owner, "uid"),
     )
 
 
@@ -76,10 +76,10 @@ def _parse_pod(item: Object) -> Pod | None:
         return None
 
     container = _running_container(item)
-    needs_budget = not part.deleting and text(item, "status", "phase") not in ("Pending", "Succeeded", "Failed")
+    needs_budget = not part.deleting and get_str(item, "status", "phase") not in ("Pending", "Succeeded", "Failed")
     return Pod(
         part=part,
-        node=text(item, "spec", "nodeName"),
+        node=get_str(item, "spec", "nodeName"),
         ready=is_ready(item),
         running=container is not None,
         starting_since=_starting_since(container),
@@ -89,11 +89,11 @@ def _parse_pod(item: Object) -> Pod | None:
 
 def _running_container(pod: Object) -> Object | None:
     """Return the status of the instance's container, if that runs."""
-    statuses = items(pod, "status", "containerStatuses")
+    statuses = get_list(pod, "status", "containerStatuses")
     # The sidecar of a service mesh also runs beside a dead instance.
-    postgres = [status for status in statuses if text(status, "name") == "postgres"]
+    postgres = [status for status in statuses if get_str(status, "name") == "postgres"]
     for status in postgres or statuses:
-        if at(status, "state", "running") is not None:
+        if get_field(status, "state", "running") is not None:
             return status
     return None
 
@@ -101,36 +101,36 @@ def _running_container(pod: Object) -> Object | None:
 def _starting_since(container: Object | None) -> datetime | None:
     """Return when the container began to run, if it has not passed its startup probe yet."""
     if container is not None and container.get("started") is False:
-        return instant(container, "state", "running", "startedAt")
+        return get_time(container, "state", "running", "startedAt")
     return None
 
 
 def _parse_cluster(item: Object) -> Cluster:
-    reported_states = mapping(item, "status", "instancesReportedState")
-    instances = replicas(item, "spec", "instances")
+    reported_states = get_dict(item, "status", "instancesReportedState")
+    instances = get_replicas(item, "spec", "instances")
 
     # The PodDisruptionBudgets are not read. These are the conditions under which the operator creates them.
-    has_budgets = at(item, "spec", "enablePDB") is not False
+    has_budgets = get_field(item, "spec", "enablePDB") is not False
     in_maintenance = _is_in_maintenance(item)
     guards_primary = has_budgets and not (in_maintenance and instances == 1)
     guards_replicas = has_budgets and not in_maintenance and instances >= 3
 
     return Cluster(
-        namespace=required(item, "metadata", "namespace"),
-        name=required(item, "metadata", "name"),
-        uid=required(item, "metadata", "uid"),
+        namespace=require_str(item, "metadata", "namespace"),
+        name=require_str(item, "metadata", "name"),
+        uid=require_str(item, "metadata", "uid"),
         instances=instances,
-        hibernated=annotation(item, HIBERNATION) == "on",
-        guards_primary=guards_primary,
-        guards_replicas=guards_replicas,
-        primary=text(item, "status", "currentPrimary"),
-        target=text(item, "status", "targetPrimary"),
-        switching=text(item, "status", "phase") in ("Switchover in progress", "Failing over"),
-        answering=frozenset(name for name in reported_states if whole(reported_states, name, "timeLineID")),
+        hibernated=get_annotation(item, HIBERNATION) == "on",
+        has_primary_budget=guards_primary,
+        has_replica_budget=guards_replicas,
+        primary=get_str(item, "status", "currentPrimary"),
+        target_primary=get_str(item, "status", "targetPrimary"),
+        switching=get_str(item, "status", "phase") in ("Switchover in progress", "Failing over"),
+        running_instances=frozenset(name for name in reported_states if get_int(reported_states, name, "timeLineID")),
     )
 
 
 def _is_in_maintenance(cluster: Object) -> bool:
     """Return whether a maintenance window is in progress that reuses the claims. No other window lifts a budget."""
-    window = mapping(cluster, "spec", "nodeMaintenanceWindow")
-    return flag(window, "inProgress") and window.get("reusePVC") is not False
+    window = get_dict(cluster, "spec", "nodeMaintenanceWindow")
+    return get_bool(window, "inProgress") and window.get("reusePVC") is not False

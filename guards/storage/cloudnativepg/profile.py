@@ -3,7 +3,7 @@
 from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.hooks import Phase
 from guards.shared.storage import Disks, Entry
-from guards.shared.workload_access import HEARTBEATS, KUBECONFIGS, LOCAL_VOLUMES, Grant
+from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET, LOCAL_VOLUME_ACCESS, AccessRule
 from guards.storage.profile import Profile, Step
 
 GROUP = "postgresql.cnpg.io"
@@ -41,7 +41,7 @@ def profile(entry: Entry) -> Profile:
         resource="clusters",
         expression=f"({_HIBERNATED_CEL}) || ({_HEALTHY_CEL})",
         namespace=entry.namespace,
-        secret=KUBECONFIGS,
+        secret=KUBECONFIGS_SECRET,
         allow_empty=True,
     )
 
@@ -50,14 +50,17 @@ def profile(entry: Entry) -> Profile:
     else:
         after_step = Step("wait until the instances are Ready again")
 
-    reads: tuple[Grant, ...] = (
-        *LOCAL_VOLUMES,
-        Grant(group=GROUP, resources=("clusters",), verbs=("list",), namespace=entry.namespace),
+    reads: tuple[AccessRule, ...] = (
+        *LOCAL_VOLUME_ACCESS,
+        AccessRule(group=GROUP, resources=("clusters",), verbs=("list",), namespace=entry.namespace),
     )
     if entry.namespace:
-        reads += (Grant(group="", resources=("namespaces",), verbs=("get",), names=(entry.namespace,)),)
+        reads += (AccessRule(group="", resources=("namespaces",), verbs=("get",), names=(entry.namespace,)),)
     if wiped:
-        reads += (*HEARTBEATS, Grant(group="batch", resources=("jobs",), verbs=("list",), namespace=entry.namespace))
+        reads += (
+            *HEARTBEAT_ACCESS,
+            AccessRule(group="batch", resources=("jobs",), verbs=("list",), namespace=entry.namespace),
+        )
 
     return Profile(
         # An instance on a broken machine fails the check until that machine is replaced. `last-copy` guards a repair.
@@ -71,7 +74,7 @@ def profile(entry: Entry) -> Profile:
     )
 
 
-def _deletion_grants(namespace: str) -> tuple[Grant, ...]:
+def _deletion_grants(namespace: str) -> tuple[AccessRule, ...]:
     """Return the permissions for deleting wiped instances.
 
     They cover all objects of each kind, because RBAC cannot select by label, and the names of the instances are not
@@ -79,13 +82,15 @@ def _deletion_grants(namespace: str) -> tuple[Grant, ...]:
     """
     warning = "" if namespace else _ALL_CLAIMS_WARNING
     return (
-        Grant(
+        AccessRule(
             group="",
             resources=("persistentvolumeclaims", "pods"),
             verbs=("delete",),
             namespace=namespace,
             amounts_to_admin=warning,
         ),
-        Grant(group="batch", resources=("jobs",), verbs=("delete",), namespace=namespace),
-        Grant(group="", resources=("persistentvolumes",), verbs=("delete",), amounts_to_admin=_ALL_VOLUMES_WARNING),
+        AccessRule(group="batch", resources=("jobs",), verbs=("delete",), namespace=namespace),
+        AccessRule(
+            group="", resources=("persistentvolumes",), verbs=("delete",), amounts_to_admin=_ALL_VOLUMES_WARNING
+        ),
     )

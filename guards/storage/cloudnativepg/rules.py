@@ -8,18 +8,18 @@ afterwards. That is allowed only if the instance is dead, and a Ready primary on
 from collections.abc import Collection, Iterable
 from datetime import timedelta
 
-from guards.storage.cloudnativepg.model import Cluster, Instance, Part, Pod, Recorded, State
+from guards.storage.cloudnativepg.model import Cluster, Instance, InstanceObject, Pod, PostgresState, RecordedInstance
 from guards.storage.steps import Refused
 from guards.storage.volumes import LocalVolume, Volume
 
-STARTUP = timedelta(minutes=2)
+STARTUP_GRACE = timedelta(minutes=2)
 """How long a container may run without PostgreSQL before its instance counts as dead.
 
 On an empty directory the instance manager does not exit. It retries until the startup probe gives up, after an hour.
 """
 
 
-def instances_on(node: str, state: State, volumes: Iterable[LocalVolume]) -> list[Recorded]:
+def find_instances_on_node(node: str, state: PostgresState, volumes: Iterable[LocalVolume]) -> list[RecordedInstance]:
     """Return the instances that have a volume on this Node's disks."""
     volume_of_claim = {local.volume.claim_uid: local.volume.uid for local in volumes if local.node == node}
     instances = {claim.instance for claim in state.claims if claim.uid in volume_of_claim}
@@ -28,26 +28,28 @@ def instances_on(node: str, state: State, volumes: Iterable[LocalVolume]) -> lis
     for instance in sorted(instances):
         claim_uids = tuple(claim.uid for claim in state.claims_of(instance))
         volume_uids = tuple(volume_of_claim[uid] for uid in claim_uids if uid in volume_of_claim)
-        records.append(Recorded(instance, claim_uids, volume_uids))
+        records.append(RecordedInstance(instance, claim_uids, volume_uids))
     return records
 
 
-def intact_claims(state: State, recorded: Recorded) -> list[Part]:
+def find_intact_claims(state: PostgresState, recorded: RecordedInstance) -> list[InstanceObject]:
     """Return the recorded claims whose deletion has not begun."""
     return [claim for claim in state.claims if claim.uid in recorded.claims and not claim.deleting]
 
 
-def _unrecorded_claims(state: State, recorded: Recorded) -> list[Part]:
+def _unrecorded_claims(state: PostgresState, recorded: RecordedInstance) -> list[InstanceObject]:
     return [claim for claim in state.claims_of(recorded.instance) if claim.uid not in recorded.claims]
 
 
-def surviving_primary(state: State, recorded: Recorded, lost_instances: Collection[Recorded]) -> Pod:
+def require_surviving_primary(
+    state: PostgresState, recorded: RecordedInstance, lost_instances: Collection[RecordedInstance]
+) -> Pod:
     """Return the pod of the primary that has the data of a dead instance. Raise Refused without that evidence.
 
     `recorded` has intact claims. `lost_instances` is everything that was recorded on its machine.
     """
     instance = recorded.instance
-    cluster = state.cluster_of(intact_claims(state, recorded)[0])
+    cluster = state.cluster_of(find_intact_claims(state, recorded)[0])
     if cluster is None:
         raise Refused(f"the Cluster of PostgreSQL instance {instance} no longer exists. Delete its claims yourself")
 
@@ -61,9 +63,9 @@ def surviving_primary(state: State, recorded: Recorded, lost_instances: Collecti
     return state.pods[cluster.primary_instance]
 
 
-def _require_dead(state: State, cluster: Cluster, instance: Instance) -> None:
+def _require_dead(state: PostgresState, cluster: Cluster, instance: Instance) -> None:
     """Raise Refused if PostgreSQL still runs, or may run, on the instance's old volumes."""
-    if state.serves(instance):
+    if state.is_serving(instance):
         raise Refused(
             f"PostgreSQL instance {instance} is Ready on its old volumes, so they were not wiped. "
             "If these disks survive a replacement, set `disks: kept`",
@@ -76,11 +78,11 @@ def _require_dead(state: State, cluster: Cluster, instance: Instance) -> None:
 
 
 def _require_primary_elsewhere(
-    state: State, cluster: Cluster, instance: Instance, lost_instances: Collection[Recorded]
+    state: PostgresState, cluster: Cluster, instance: Instance, lost_instances: Collection[RecordedInstance]
 ) -> None:
     """Raise Refused unless the Cluster has a stable, Ready primary that was not on the wiped machine."""
-    describe = cluster.kubectl("describe")
-    if instance.name in (cluster.primary, cluster.target):
+    describe = cluster.kubectl_command("describe")
+    if instance.name in (cluster.primary, cluster.target_primary):
         raise Refused(
             f"PostgreSQL instance {instance} is the primary, or is to become it. "
             f"Promote another instance, or restore Cluster {cluster} from a backup; see: {describe}"
@@ -91,11 +93,11 @@ def _require_primary_elsewhere(
     # A primary that was on the same machine is no evidence, even if its pod is reported as Ready.
     primary_claims = {claim.uid for claim in state.claims_of(cluster.primary_instance)}
     was_on_the_machine = any(primary_claims.intersection(recorded.claims) for recorded in lost_instances)
-    if not state.serves(cluster.primary_instance) or was_on_the_machine:
+    if not state.is_serving(cluster.primary_instance) or was_on_the_machine:
         raise Refused(f"PostgreSQL Cluster {cluster} has no Ready primary on another Node's disks; see: {describe}")
 
 
-def _may_be_running(state: State, cluster: Cluster, instance: Instance) -> bool:
+def _may_be_running(state: PostgresState, cluster: Cluster, instance: Instance) -> bool:
     """Return whether PostgreSQL may run in the instance's pod, and not only the instance manager."""
     pod = state.pods.get(instance)
     if pod is None:
@@ -104,14 +106,14 @@ def _may_be_running(state: State, cluster: Cluster, instance: Instance) -> bool:
         return True
     if not pod.running:
         return False
-    if instance.name in cluster.answering:
+    if instance.name in cluster.running_instances:
         return True
     if pod.starting_since is None:  # it has passed its startup probe, or that is unknown
         return True
-    return state.now - pod.starting_since < STARTUP
+    return state.now - pod.starting_since < STARTUP_GRACE
 
 
-def dead_pod(state: State, recorded: Recorded) -> Part | None:
+def find_dead_pod(state: PostgresState, recorded: RecordedInstance) -> InstanceObject | None:
     """Return the instance's pod if it must be deleted. Raise Refused if it still works.
 
     The operator does nothing while a pod is Pending, even one whose claims are gone.
@@ -124,13 +126,13 @@ def dead_pod(state: State, recorded: Recorded) -> Part | None:
         return None
 
     cluster = state.cluster_of(pod.part)
-    is_primary = cluster is not None and instance.name in (cluster.primary, cluster.target)
+    is_primary = cluster is not None and instance.name in (cluster.primary, cluster.target_primary)
     if pod.ready or is_primary:  # someone else has deleted its claims, and only the pod keeps them
         raise Refused(f"PostgreSQL instance {instance} is Ready or primary, but its claims are deleted. Back it up now")
     return pod.part
 
 
-def dead_volumes(recorded: Recorded, volumes: Iterable[Volume]) -> list[Volume]:
+def find_dead_volumes(recorded: RecordedInstance, volumes: Iterable[Volume]) -> list[Volume]:
     """Return the recorded PersistentVolumes that no other claim has taken. Raise Refused until they are released."""
     released = []
     for volume in volumes:
@@ -148,9 +150,9 @@ def dead_volumes(recorded: Recorded, volumes: Iterable[Volume]) -> list[Volume]:
     return released
 
 
-def require_return(state: State, recorded: Recorded) -> None:
+def require_return(state: PostgresState, recorded: RecordedInstance) -> None:
     """Raise Refused unless the instance is Ready again, hibernated, or was destroyed by a person."""
-    claims = intact_claims(state, recorded)
+    claims = find_intact_claims(state, recorded)
     if not claims:
         return
     cluster = state.cluster_of(claims[0])
@@ -158,7 +160,7 @@ def require_return(state: State, recorded: Recorded) -> None:
         return
 
     instance = recorded.instance
-    if not state.serves(instance):
+    if not state.is_serving(instance):
         raise Refused(
             f"PostgreSQL instance {instance} is not Ready again; see: kubectl -n {instance.namespace} describe pod "
             f"{instance.name}. Its volumes need a Node that matches their affinity. If they are lost, and another "

@@ -12,65 +12,65 @@ from pydantic import TypeAdapter, ValidationError
 
 from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER_WIDE, LEASE, Kind
 from guards.kube.errors import Conflict, NotFound
-from guards.kube.fields import instant, required
+from guards.kube.fields import get_time, require_str
 from guards.kube.ports import Object
 from guards.storage.capacity import Capacity
 from guards.storage.cloudnativepg import rules, successor
-from guards.storage.cloudnativepg.model import Part, Recorded, State
-from guards.storage.cloudnativepg.objects import JOB, parts, read_state
-from guards.storage.steps import Action, Call, Record, Refused
-from guards.storage.unguarded.reading import volumes_on_disks
+from guards.storage.cloudnativepg.model import InstanceObject, PostgresState, RecordedInstance
+from guards.storage.cloudnativepg.objects import JOB, list_instance_objects, read_state
+from guards.storage.steps import Action, Call, Refused, StorageRecord
+from guards.storage.unguarded.reading import read_volumes_on_disks
 from guards.storage.volumes import NODE, POD, VOLUME, Volume, read_node, read_volume
 
-_RECORD_SCHEMA = TypeAdapter(list[Recorded])
+_RECORD_SCHEMA = TypeAdapter(list[RecordedInstance])
 _POLL_SECONDS = 2
 """The pause between two reads of the Node Leases. A kubelet renews its Lease every 10 s."""
 _MAX_POLLS = 8
 """Limits the wait for a dead Node, so that the step still has time to delete the instances of other Clusters."""
 
 
-def record(call: Call) -> Record:
+def record(call: Call) -> StorageRecord:
     """Return the PostgreSQL instances that have a volume on the machine's disks, as JSON values."""
-    volumes = volumes_on_disks(call.reader)
-    instances = rules.instances_on(call.values["node"], _read_state(call), volumes)
+    volumes = read_volumes_on_disks(call.reader)
+    instances = rules.find_instances_on_node(call.values["node"], _read_state(call), volumes)
     if not instances:
         return {}
     return {"instances": _RECORD_SCHEMA.dump_python(instances, mode="json")}
 
 
-def describe(record: Record) -> str:
+def describe(record: StorageRecord) -> str:
     names = ", ".join(str(recorded.instance) for recorded in _parse_record(record))
     return f"the instances {names} with their volumes"
 
 
-def prepare(call: Call, record: Record) -> list[Action]:
+def prepare(call: Call, record: StorageRecord) -> list[Action]:
     return []  # the operator switches the primary over when its Node is cordoned
 
 
-def prompt(call: Call, record: Record) -> list[Action]:
+def prompt(call: Call, record: StorageRecord) -> list[Action]:
     return []  # the operator keeps reconciling by itself
 
 
-def release(call: Call, record: Record | None) -> list[Action]:
+def release(call: Call, record: StorageRecord | None) -> list[Action]:
     return []
 
 
-def await_return(call: Call, record: Record) -> None:
+def await_return(call: Call, record: StorageRecord) -> None:
     """Raise Refused until each recorded instance is Ready again."""
     state = _read_state(call)
     for recorded in _parse_record(record):
         rules.require_return(state, recorded)
 
 
-def capacity(call: Call, record: Record) -> list[Capacity]:
+def capacity(call: Call, record: StorageRecord) -> list[Capacity]:
     """Count, for each affected Cluster, the instances that have their volumes."""
     state = _read_state(call)
     lost_instances = _parse_record(record)
     volumes = call.reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume)
-    return list(successor.capacities(state, lost_instances, volumes))
+    return list(successor.measure_capacities(state, lost_instances, volumes))
 
 
-def discard(call: Call, record: Record) -> list[Action]:
+def discard(call: Call, record: StorageRecord) -> list[Action]:
     """Return the next deletions for the recorded instances."""
     lost_instances = _parse_record(record)
     state = _read_state(call)
@@ -95,44 +95,48 @@ def discard(call: Call, record: Record) -> list[Action]:
     return actions
 
 
-def _nodes_of_primaries(state: State, lost_instances: Collection[Recorded]) -> set[str]:
+def _nodes_of_primaries(state: PostgresState, lost_instances: Collection[RecordedInstance]) -> set[str]:
     """Return the Nodes of the primaries on which the deletion of a claim would rely."""
     nodes = set()
     for recorded in lost_instances:
-        if rules.intact_claims(state, recorded):
+        if rules.find_intact_claims(state, recorded):
             with suppress(Refused):  # `_plan_deletions` raises it again
-                nodes.add(rules.surviving_primary(state, recorded, lost_instances).node)
+                nodes.add(rules.require_surviving_primary(state, recorded, lost_instances).node)
     return nodes
 
 
 def _plan_deletions(
-    call: Call, state: State, recorded: Recorded, lost_instances: Collection[Recorded], live_nodes: Collection[str]
+    call: Call,
+    state: PostgresState,
+    recorded: RecordedInstance,
+    lost_instances: Collection[RecordedInstance],
+    live_nodes: Collection[str],
 ) -> Iterator[Action]:
     """Yield the next deletions: Jobs, claims and the pod, then the volumes that the claims have released."""
     instance = recorded.instance
-    claims = rules.intact_claims(state, recorded)
+    claims = rules.find_intact_claims(state, recorded)
     if claims:
-        primary = rules.surviving_primary(state, recorded, lost_instances)
+        primary = rules.require_surviving_primary(state, recorded, lost_instances)
         if primary.node not in live_nodes:
             raise Refused(
                 f"Node {primary.node} of the primary {primary.part} sends no heartbeat, so the data of {instance} may "
                 f"exist nowhere else; see: kubectl describe node {primary.node}"
             )
 
-        for job in parts(call.reader, JOB, instance.namespace):
+        for job in list_instance_objects(call.reader, JOB, instance.namespace):
             if job.instance == instance and not job.deleting:
                 yield _delete_action(call, JOB, job)
         for claim in claims:  # before the pod, or the operator would recreate it
             yield _delete_action(call, CLAIM, claim)
 
-    pod = rules.dead_pod(state, recorded)
+    pod = rules.find_dead_pod(state, recorded)
     if pod:
         yield _delete_action(call, POD, pod)
     if not claims and not pod:
         yield from _plan_volume_deletions(call, state, recorded)
 
 
-def _plan_volume_deletions(call: Call, state: State, recorded: Recorded) -> Iterator[Action]:
+def _plan_volume_deletions(call: Call, state: PostgresState, recorded: RecordedInstance) -> Iterator[Action]:
     """Yield the deletions of the instance's PersistentVolumes. Raise Refused until its claims are gone."""
     for claim in state.claims:
         if claim.uid in recorded.claims:
@@ -140,13 +144,13 @@ def _plan_volume_deletions(call: Call, state: State, recorded: Recorded) -> Iter
                 f"claim {claim} is still being deleted; see what uses it: "
                 f"kubectl -n {recorded.instance.namespace} describe pvc {claim.name}"
             )
-    for volume in rules.dead_volumes(recorded, call.reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume)):
+    for volume in rules.find_dead_volumes(recorded, call.reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume)):
         yield _delete_action(call, VOLUME, volume)
 
 
-def _delete_action(call: Call, kind: Kind, item: Part | Volume) -> Action:
+def _delete_action(call: Call, kind: Kind, item: InstanceObject | Volume) -> Action:
     """Return the action that deletes an object, unless the object has changed since it was read."""
-    namespace = item.instance.namespace if isinstance(item, Part) else ""
+    namespace = item.instance.namespace if isinstance(item, InstanceObject) else ""
     subject = f"{kind} {item if namespace else item.name}"
 
     def apply() -> None:
@@ -177,14 +181,14 @@ def _nodes_with_heartbeat(call: Call, awaited_nodes: set[str]) -> set[str]:
 
 
 def _parse_renewal(lease: Object) -> tuple[str, datetime | None]:
-    return required(lease, "metadata", "name"), instant(lease, "spec", "renewTime")
+    return require_str(lease, "metadata", "name"), get_time(lease, "spec", "renewTime")
 
 
-def _read_state(call: Call) -> State:
+def _read_state(call: Call) -> PostgresState:
     return read_state(call.reader, call.entry.namespace, call.reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node))
 
 
-def _parse_record(record: Record) -> list[Recorded]:
+def _parse_record(record: StorageRecord) -> list[RecordedInstance]:
     try:
         return _RECORD_SCHEMA.validate_python(record.get("instances"))
     except ValidationError as error:

@@ -6,13 +6,15 @@ replacement stays open until it has bound its volumes (see `guards.storage.capac
 
 from collections.abc import Collection, Iterable, Iterator
 
-from guards.shared.remedies import Remedy, Risk, inspection
+from guards.shared.remedies import Remedy, Risk, inspection_remedy
 from guards.storage.capacity import Capacity
-from guards.storage.cloudnativepg.model import Cluster, Recorded, State
+from guards.storage.cloudnativepg.model import Cluster, PostgresState, RecordedInstance
 from guards.storage.volumes import Volume
 
 
-def capacities(state: State, lost: Collection[Recorded], volumes: Iterable[Volume]) -> Iterator[Capacity]:
+def measure_capacities(
+    state: PostgresState, lost: Collection[RecordedInstance], volumes: Iterable[Volume]
+) -> Iterator[Capacity]:
     """Yield, for each Cluster that had one of the `lost` instances, how many instances have their volumes.
 
     The new instance need not be Ready. Cloning its data can take hours, so the health check waits for that instead.
@@ -24,15 +26,15 @@ def capacities(state: State, lost: Collection[Recorded], volumes: Iterable[Volum
             yield from _measure_cluster(state, cluster, bound_claims)
 
 
-def _measure_cluster(state: State, cluster: Cluster, bound_claims: Collection[str]) -> Iterator[Capacity]:
+def _measure_cluster(state: PostgresState, cluster: Cluster, bound_claims: Collection[str]) -> Iterator[Capacity]:
     """Yield how many of the Cluster's instances have all their volumes, unless one of those instances is down."""
-    claims = [claim for claim in state.claims if claim.owner == cluster.uid]
+    claims = [claim for claim in state.claims if claim.cluster_uid == cluster.uid]
     unusable_claims = [claim for claim in claims if claim.deleting or claim.uid not in bound_claims]
     provisioned = state.instances_of(cluster) - {claim.instance for claim in unusable_claims}
 
     # The operator adds no instance while an existing one is down. That instance may have been on another wiped
     # machine, whose step has yet to destroy it, so waiting here could last for ever.
-    if not all(state.serves(instance) for instance in provisioned):
+    if not all(state.is_serving(instance) for instance in provisioned):
         return
 
     yield Capacity(
@@ -42,7 +44,7 @@ def _measure_cluster(state: State, cluster: Cluster, bound_claims: Collection[st
         causes=tuple(_shortage_remedies(cluster, [claim.name for claim in unusable_claims])),
         lowering=Remedy(
             f"if {cluster} is to have fewer instances, lower their number",
-            cluster.patch(instances=max(len(provisioned), 1)),
+            cluster.patch_command(instances=max(len(provisioned), 1)),
             Risk.SAFEGUARDS,
         ),
     )
@@ -53,8 +55,8 @@ def _shortage_remedies(cluster: Cluster, unbound: list[str]) -> Iterator[Remedy]
     kubectl = f"kubectl -n {cluster.namespace}"
     if unbound:
         text = "see whether a volume is missing, because a static one must be created anew"
-        yield inspection(text, f"{kubectl} describe pvc {' '.join(unbound)}")
+        yield inspection_remedy(text, f"{kubectl} describe pvc {' '.join(unbound)}")
 
         text = "see whether no Node fits the new instance's affinity, tolerations or requests"
-        yield inspection(text, f"{kubectl} get events --field-selector reason=FailedScheduling")
-    yield inspection("see what the operator waits for", cluster.kubectl("describe"))
+        yield inspection_remedy(text, f"{kubectl} get events --field-selector reason=FailedScheduling")
+    yield inspection_remedy("see what the operator waits for", cluster.kubectl_command("describe"))

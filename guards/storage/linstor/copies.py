@@ -7,9 +7,9 @@ Node's replicas would never be rebuilt (see `setup`). This module reads the stat
 from pydantic import TypeAdapter
 
 from guards.checks.linstor import controller
-from guards.checks.linstor.health import shortage
+from guards.checks.linstor.health import describe_shortage
 from guards.checks.linstor.reading import read_state
-from guards.checks.linstor.state import State
+from guards.checks.linstor.state import LinstorState
 from guards.kube.api.client import Client
 from guards.shared.storage import Entry
 from guards.storage.copies import Copies, Shortage
@@ -26,13 +26,13 @@ def copies(entry: Entry, reader: Client) -> Copies:
     snapshots = read_snapshots(reader, state)
 
     node_holds = (
-        *holds.volumes(state),
-        *holds.snapshots(state, snapshots),
-        *setup.obstacles(state, entry.disks),
+        *holds.find_volume_holds(state),
+        *holds.find_snapshot_holds(state, snapshots),
+        *setup.find_setup_holds(state, entry.disks),
     )
     covered_claims = frozenset(volume.claim for volume in state.volumes if volume.claim)
     data_nodes = frozenset(node.name for node in state.nodes.values() if node.pools)
-    warnings = setup.warnings(state, entry.disks, has_snapshots=bool(snapshots))
+    warnings = setup.find_warnings(state, entry.disks, has_snapshots=bool(snapshots))
 
     return Copies(
         covered=covered_claims,
@@ -43,20 +43,20 @@ def copies(entry: Entry, reader: Client) -> Copies:
     )
 
 
-def _find_shortages(state: State) -> tuple[Shortage, ...]:
+def _find_shortages(state: LinstorState) -> tuple[Shortage, ...]:
     """Return a shortage for each volume that has fewer up-to-date copies than it should."""
     shortages = []
     for volume in state.volumes:
-        if description := shortage(volume):
-            shortages.append(Shortage(description, holds.look_at(state, volume)))
+        if description := describe_shortage(volume):
+            shortages.append(Shortage(description, holds.inspect_replicas_remedy(state, volume)))
     return tuple(shortages)
 
 
-def read_snapshots(reader: Client, state: State) -> list[controller.SnapshotRow]:
+def read_snapshots(reader: Client, state: LinstorState) -> list[controller.SnapshotRow]:
     """Return the snapshots that can be restored."""
     if state.from_metrics:
         # With `apiTLS`, only LINSTOR's metrics can be read, and they list no snapshots. Each run warns of this gap.
         return []
 
-    snapshots = controller.get(reader, state.namespace, "view/snapshots", _SNAPSHOT_LIST_SCHEMA)
+    snapshots = controller.fetch_json(reader, state.namespace, "view/snapshots", _SNAPSHOT_LIST_SCHEMA)
     return [snapshot for snapshot in snapshots if _UNRESTORABLE_FLAGS.isdisjoint(snapshot.flags)]

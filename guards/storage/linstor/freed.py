@@ -23,19 +23,21 @@ def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
     for volume in state.volumes:
         if not _survives_wipe(volume, wipe):
             text = f"{volume} has no up-to-date, connected copy on another Node"
-            yield LastCopy(wipe.node, volume.name, text, remedies=(holds.look_at(state, volume),))
+            yield LastCopy(wipe.node, volume.name, text, remedies=(holds.inspect_replicas_remedy(state, volume),))
 
-    remaining_nodes = holds.working_nodes(state) - wipe.leaving
+    remaining_nodes = holds.find_working_nodes(state) - wipe.leaving_nodes
     for snapshot in read_snapshots(reader, state):
         if remaining_nodes.isdisjoint(snapshot.nodes):
-            yield holds.last_snapshot(state, snapshot, wipe.node)
+            yield holds.make_snapshot_hold(state, snapshot, wipe.node)
 
 
 def _survives_wipe(volume: Volume, wipe: Wipe) -> bool:
     """Return whether the volume's data is known to exist on a Node that is not wiped."""
     if not volume.replicated:  # its disks are not copies of each other
         return bool(volume.disks) and all(disk.node.name != wipe.node for disk in volume.disks)
-    return any(_has_current_data(copy, volume, wipe) for copy in volume.copies if copy.node.name not in wipe.leaving)
+    return any(
+        _has_current_data(copy, volume, wipe) for copy in volume.copies if copy.node.name not in wipe.leaving_nodes
+    )
 
 
 def _has_current_data(copy: Replica, volume: Volume, wipe: Wipe) -> bool:
@@ -65,7 +67,7 @@ def _has_current_data(copy: Replica, volume: Volume, wipe: Wipe) -> bool:
 def _has_failed_disk(volume: Volume, wipe: Wipe) -> bool:
     """Return whether a replica that stays is dead. One that is only synchronising is not."""
     for disk in volume.disks:
-        if disk.node.name in wipe.leaving:
+        if disk.node.name in wipe.leaving_nodes:
             continue
         usable_pools = {pool.name for pool in disk.node.pools.values() if pool.usable}
         has_lost_storage = "Diskless" in disk.disk_states or not disk.pools <= usable_pools

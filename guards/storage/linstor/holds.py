@@ -9,9 +9,9 @@ from collections.abc import Iterable, Iterator
 from datetime import timedelta
 
 from guards.checks.linstor.controller import EVACUATION_ACTION, SnapshotRow
-from guards.checks.linstor.state import Replica, State, Volume
-from guards.shared.check_specs import MISSING_VOLUME
-from guards.shared.remedies import Remedy, Step, inspection, safe
+from guards.checks.linstor.state import LinstorState, Replica, Volume
+from guards.shared.check_specs import MISSING_VOLUME_PREFIX
+from guards.shared.remedies import Remedy, Step, inspection_remedy, safe_remedy
 from guards.storage.copies import LastCopy
 
 TIME_TO_CONNECT = timedelta(minutes=5)
@@ -22,7 +22,7 @@ The margin allows for a failure that Kubernetes has noticed late.
 _STATES_WITHOUT_DATA = frozenset({"Inconsistent", "Diskless"})
 
 
-def volumes(state: State) -> Iterator[LastCopy]:
+def find_volume_holds(state: LinstorState) -> Iterator[LastCopy]:
     """Yield a hold for each volume and Node whose removal could lose that volume's data."""
     for volume in state.volumes:
         if not volume.replicas:
@@ -32,16 +32,16 @@ def volumes(state: State) -> Iterator[LastCopy]:
                 yield hold
 
 
-def snapshots(state: State, rows: Iterable[SnapshotRow]) -> Iterator[LastCopy]:
+def find_snapshot_holds(state: LinstorState, rows: Iterable[SnapshotRow]) -> Iterator[LastCopy]:
     """Yield the last copy of each snapshot. A rebuilt replica does not get the snapshots of its predecessor."""
-    usable_nodes = working_nodes(state)
+    usable_nodes = find_working_nodes(state)
     for snapshot in rows:
         for node_name in snapshot.nodes:
             if usable_nodes.isdisjoint(set(snapshot.nodes) - {node_name}):
-                yield last_snapshot(state, snapshot, node_name)
+                yield make_snapshot_hold(state, snapshot, node_name)
 
 
-def working_nodes(state: State) -> set[str]:
+def find_working_nodes(state: LinstorState) -> set[str]:
     """Return the names of the live nodes that have storage pools, all of which are usable."""
     usable_nodes = set()
     for node in state.nodes.values():
@@ -50,27 +50,31 @@ def working_nodes(state: State) -> set[str]:
     return usable_nodes
 
 
-def last_snapshot(state: State, snapshot: SnapshotRow, node: str) -> LastCopy:
+def make_snapshot_hold(state: LinstorState, snapshot: SnapshotRow, node: str) -> LastCopy:
     """Return the hold on a Node that has the last copy of a snapshot."""
     name = f"{snapshot.resource_name}/{snapshot.name}"
-    fix = safe(f"back up snapshot {name}, and then delete it")
-    list_command = state.command(f"snapshot list -r {snapshot.resource_name}")
-    inspect = inspection(f"find the copies of snapshot {name}", list_command)
+    fix = safe_remedy(f"back up snapshot {name}, and then delete it")
+    list_command = state.cli_command(f"snapshot list -r {snapshot.resource_name}")
+    inspect = inspection_remedy(f"find the copies of snapshot {name}", list_command)
     return LastCopy(node, name, f"LINSTOR snapshot {name} is on no other working Node", remedies=(inspect, fix))
 
 
-def look_at(state: State, volume: Volume) -> Remedy:
-    return inspection(f"look at the replicas of {volume}", state.command(f"resource list -r {volume.resource}"))
+def inspect_replicas_remedy(state: LinstorState, volume: Volume) -> Remedy:
+    return inspection_remedy(
+        f"look at the replicas of {volume}", state.cli_command(f"resource list -r {volume.resource}")
+    )
 
 
-def raise_count(state: State, volume: Volume, count: int) -> Remedy:
+def replica_count_remedy(state: LinstorState, volume: Volume, count: int) -> Remedy:
     """Return the remedy that gives every volume of this volume's resource group `count` replicas."""
     first_steps = []
     if state.from_metrics:
         # The metrics omit the group's count, so a run takes it from the StorageClass, whose parameters are immutable.
         first_steps.append(Step(f"create the StorageClass of {volume} again, with placementCount {count}"))
-    modify_command = state.command(f"resource-group modify {volume.group} --place-count {count}")
-    return safe(f"give the volumes of resource group {volume.group} {count} replicas", modify_command, *first_steps)
+    modify_command = state.cli_command(f"resource-group modify {volume.group} --place-count {count}")
+    return safe_remedy(
+        f"give the volumes of resource group {volume.group} {count} replicas", modify_command, *first_steps
+    )
 
 
 def _has_another_copy(volume: Volume, replica: Replica) -> bool:
@@ -126,38 +130,38 @@ def _had_time_to_connect(copy: Replica, replica: Replica) -> bool:
     return max(copy.created_at, registered_at) + TIME_TO_CONNECT <= down_since
 
 
-def _find_replica_hold(state: State, volume: Volume, replica: Replica) -> LastCopy | None:
+def _find_replica_hold(state: LinstorState, volume: Volume, replica: Replica) -> LastCopy | None:
     """Return a hold on the replica's Node, or None if the volume survives that Node's removal."""
     node = replica.node
     # Piraeus deletes the volumes that are attached to the Node, and that needs no disk there.
-    if volume.deleted_by_evacuation and node.satellite and node.satellite.policy == "Evacuate":
+    if volume.deleted_by_evacuation and node.satellite and node.satellite.deletion_policy == "Evacuate":
         text = f"Piraeus deletes {volume} and its claim when it evacuates a Node on which it is attached"
-        fix = safe(f"remove {EVACUATION_ACTION} from the PersistentVolume or resource group of {volume}")
+        fix = safe_remedy(f"remove {EVACUATION_ACTION} from the PersistentVolume or resource group of {volume}")
         return LastCopy(node.name, volume.name, text, remedies=(fix,))
 
     if not replica.has_disk or _has_another_copy(volume, replica):
         return None
     if not volume.replicated:
-        fix = safe(f"move the data of {volume} to a volume whose StorageClass uses DRBD")
+        fix = safe_remedy(f"move the data of {volume} to a volume whose StorageClass uses DRBD")
         return LastCopy(node.name, volume.name, f"{volume} does not use DRBD, so it has no other copy", remedies=(fix,))
 
     text = f"{volume} has no up-to-date, connected copy on another Node"
-    may_have_several_replicas = len(volume.disks) > 1 or volume.wanted > 1 or volume.count_unknown
+    may_have_several_replicas = len(volume.disks) > 1 or volume.desired_copies > 1 or volume.count_unknown
     if may_have_several_replicas:
-        return LastCopy(node.name, volume.name, text, remedies=(look_at(state, volume),))
-    return LastCopy(node.name, volume.name, text, remedies=(raise_count(state, volume, count=2),))
+        return LastCopy(node.name, volume.name, text, remedies=(inspect_replicas_remedy(state, volume),))
+    return LastCopy(node.name, volume.name, text, remedies=(replica_count_remedy(state, volume, count=2),))
 
 
-def _hold_all_storage_nodes(state: State, volume: Volume) -> Iterator[LastCopy]:
+def _hold_all_storage_nodes(state: LinstorState, volume: Volume) -> Iterator[LastCopy]:
     """Hold every node with disks for a volume of which LINSTOR lists no replica.
 
     LINSTOR omits the replicas to which it denies access, so the data may be on any of those nodes.
     """
     text = f"LINSTOR reports no replica of volume {volume.name}, so its data may be on any Node"
     fix = Remedy(f"if {volume} is lost or unused, delete its PersistentVolume")
-    waivers = f"last-copy/{volume.name} and {MISSING_VOLUME}{volume.name}"
+    waivers = f"last-copy/{volume.name} and {MISSING_VOLUME_PREFIX}{volume.name}"
     waive = Remedy(f"if {volume} may be lost but its PersistentVolume must stay, add {waivers} to preconditions.waive")
 
     for node in state.nodes.values():
         if node.pools:
-            yield LastCopy(node.name, volume.name, text, remedies=(look_at(state, volume), fix, waive))
+            yield LastCopy(node.name, volume.name, text, remedies=(inspect_replicas_remedy(state, volume), fix, waive))

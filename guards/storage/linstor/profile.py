@@ -3,7 +3,7 @@
 from guards.shared.check_specs import LINSTOR_SERVICE, Check, LinstorCheck
 from guards.shared.hooks import Phase
 from guards.shared.storage import Entry
-from guards.shared.workload_access import KUBECONFIGS, Grant
+from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule
 from guards.storage.profile import Profile, Step
 
 _PROXY_ACCESS_WARNING = (
@@ -16,7 +16,7 @@ def profile(entry: Entry) -> Profile:
     """Return what an entry `{kind: linstor}` under `storage` in rollout.yaml expands to."""
     # A dead machine fails this check until it is replaced, so a repair skips the check. The precondition `last-copy`
     # still holds a dead machine that has the only copy of some data.
-    source = LinstorCheck(entry.namespace, KUBECONFIGS)
+    source = LinstorCheck(entry.namespace, KUBECONFIGS_SECRET)
     volumes_check = Check("volumes", stable_seconds=60, source=source, skip_for_repair=True)
     return Profile(
         checks=(volumes_check,),
@@ -25,7 +25,7 @@ def profile(entry: Entry) -> Profile:
             Phase.AFTER_MACHINE: Step("wait for those storage pools on the successor"),
         },
         reads=(
-            Grant(
+            AccessRule(
                 group="",
                 resources=("services/proxy",),
                 verbs=("get",),
@@ -33,11 +33,11 @@ def profile(entry: Entry) -> Profile:
                 names=(LINSTOR_SERVICE,),
                 amounts_to_admin=_PROXY_ACCESS_WARNING,
             ),
-            Grant(group="piraeus.io", resources=("linstorsatellites",), verbs=("list",)),
-            Grant(group="", resources=("nodes", "persistentvolumes"), verbs=("list",)),
+            AccessRule(group="piraeus.io", resources=("linstorsatellites",), verbs=("list",)),
+            AccessRule(group="", resources=("nodes", "persistentvolumes"), verbs=("list",)),
             # Only `apiTLS` needs these two.
-            Grant(group="storage.k8s.io", resources=("storageclasses",), verbs=("list",), advisory=True),
-            Grant(group="piraeus.io", resources=("linstorclusters",), verbs=("list",), advisory=True),
+            AccessRule(group="storage.k8s.io", resources=("storageclasses",), verbs=("list",), advisory=True),
+            AccessRule(group="piraeus.io", resources=("linstorclusters",), verbs=("list",), advisory=True),
         ),
         manual="check that `linstor storage-pool list` shows the old Node's pools on the successor, and that "
         "`linstor node list` shows no offline node",

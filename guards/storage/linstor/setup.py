@@ -15,22 +15,22 @@ from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.checks.linstor.state import Node, Replica, Satellite, State, Volume
+from guards.checks.linstor.state import LinstorState, Node, Replica, Satellite, Volume
 from guards.shared.durations import format_duration
-from guards.shared.remedies import Remedy, Step, inspection, safe
+from guards.shared.remedies import Remedy, Step, inspection_remedy, safe_remedy
 from guards.shared.resources import LINSTOR_SATELLITES
 from guards.shared.storage import Disks
 from guards.storage.copies import LastCopy
-from guards.storage.linstor.holds import look_at, raise_count
+from guards.storage.linstor.holds import inspect_replicas_remedy, replica_count_remedy
 
 EVACUATION_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/linstor-wait-for-complete-evacuation"
 """The annotation by which Piraeus keeps a Machine until its Node is empty."""
-LONG_DELAY = 1800
+SLOW_BALANCING_SECONDS = 1800
 """The delay of balancing, in seconds, above which there is a warning."""
 _CONFIGURATION = "the LinstorSatelliteConfiguration"
 
 
-def obstacles(state: State, disks: Disks) -> Iterator[LastCopy]:
+def find_setup_holds(state: LinstorState, disks: Disks) -> Iterator[LastCopy]:
     """Yield a hold for each Node whose replacement could not finish under its deletion policy."""
     for node in state.nodes.values():
         yield from _check_node(node, disks)
@@ -46,7 +46,7 @@ def obstacles(state: State, disks: Disks) -> Iterator[LastCopy]:
                 yield from _check_evacuation(state, volume, replica, reserved_kib[replica.node.name])
 
 
-def warnings(state: State, disks: Disks, *, has_snapshots: bool) -> Iterator[tuple[str, str]]:
+def find_warnings(state: LinstorState, disks: Disks, *, has_snapshots: bool) -> Iterator[tuple[str, str]]:
     """Yield the name and the text of each risk that holds nothing."""
     if state.from_metrics:
         unseen = "DRBD's connections, settings made in LINSTOR itself, and snapshots, which a wipe can destroy"
@@ -61,8 +61,8 @@ def warnings(state: State, disks: Disks, *, has_snapshots: bool) -> Iterator[tup
         yield "linstor/deleted-nodes", text
 
     # With that policy, only balancing replaces a dropped replica.
-    if "Delete" in policies and state.balancing_delay > LONG_DELAY:
-        delay = format_duration(timedelta(seconds=state.balancing_delay))
+    if "Delete" in policies and state.balancing_delay_seconds > SLOW_BALANCING_SECONDS:
+        delay = format_duration(timedelta(seconds=state.balancing_delay_seconds))
         fix = "lower the controller's BalanceResourcesInterval and BalanceResourcesGracePeriod"
         yield "linstor/balancing-periods", f"LINSTOR may start each rebuild {delay} late; {fix}"
 
@@ -80,16 +80,16 @@ def _check_node(node: Node, disks: Disks) -> Iterator[LastCopy]:
         yield _talos_control_plane_hold(node, disks)
     if _deletion_policy(node) == "Evacuate" and not node.is_live:
         text = f"Piraeus evacuates only a satellite that is online, so the deletion of {node.name} would never end"
-        fix = safe(f"bring {node.name} back, or set deletionPolicy: Delete for it in {_CONFIGURATION}")
+        fix = safe_remedy(f"bring {node.name} back, or set deletionPolicy: Delete for it in {_CONFIGURATION}")
         yield _setup_hold(node, "linstor/offline-evacuation", text, fix)
 
     if not node.pools:  # it has nothing to rebuild
         return
-    if node.satellite is None or node.satellite.policy not in ("Retain", "Delete", "Evacuate"):
+    if node.satellite is None or node.satellite.deletion_policy not in ("Retain", "Delete", "Evacuate"):
         text = f"{node.name} has no LinstorSatellite with a known deletionPolicy, so its pools may not come back"
-        inspect = inspection("find out why", f"kubectl get {LINSTOR_SATELLITES}")
+        inspect = inspection_remedy("find out why", f"kubectl get {LINSTOR_SATELLITES}")
         yield _setup_hold(node, "linstor/satellite", text, inspect)
-    elif node.satellite.policy == "Retain":
+    elif node.satellite.deletion_policy == "Retain":
         yield from _check_retain_policy(node, disks)
     else:
         yield from _check_new_registration(node, node.satellite, disks)
@@ -105,7 +105,7 @@ def _talos_control_plane_hold(node: Node, disks: Disks) -> LastCopy:
         "and etcd would stay one member short"
     )
     policy = "Delete" if disks is Disks.WIPED else "Retain"
-    fix = safe(f"set deletionPolicy: {policy} for the control-plane Nodes in {_CONFIGURATION}")
+    fix = safe_remedy(f"set deletionPolicy: {policy} for the control-plane Nodes in {_CONFIGURATION}")
     return replace(_setup_hold(node, "linstor/control-plane", text, fix), only_if_node_goes_at_once=True)
 
 
@@ -118,7 +118,7 @@ def _check_retain_policy(node: Node, disks: Disks) -> Iterator[LastCopy]:
     if disks is Disks.WIPED and lost_pools:
         pool_names = ", ".join(lost_pools)
         text = f"with deletionPolicy Retain, nothing rebuilds the wiped storage pool {pool_names} of {node.name}"
-        fix = safe(
+        fix = safe_remedy(
             f"set deletionPolicy: Delete, or Evacuate for workers, in {_CONFIGURATION} (docs/storage.md#linstor)"
         )
         yield _setup_hold(node, "linstor/retain", text, fix)
@@ -139,28 +139,32 @@ def _check_new_registration(node: Node, satellite: Satellite, disks: Disks) -> I
         pool_names = ", ".join(lost_pools)
         text = f"Piraeus would not create the storage pool {pool_names} of {node.name} on its successor"
         devices = ", with source.hostDevices" if disks is Disks.WIPED else ""
-        fix = safe(f"list {pool_names} under storagePools in {_CONFIGURATION}{devices}")
+        fix = safe_remedy(f"list {pool_names} under storagePools in {_CONFIGURATION}{devices}")
         yield _setup_hold(node, "linstor/pools", text, fix)
 
-    if satellite.policy == "Delete" and disks is Disks.KEPT:
+    if satellite.deletion_policy == "Delete" and disks is Disks.KEPT:
         text = f"with deletionPolicy Delete, LINSTOR forgets the replicas on the kept disks of {node.name}"
-        fix = safe(f"set deletionPolicy: Retain, or Evacuate for workers, in {_CONFIGURATION}")
+        fix = safe_remedy(f"set deletionPolicy: Retain, or Evacuate for workers, in {_CONFIGURATION}")
         yield _setup_hold(node, "linstor/delete", text, fix)
 
-    if satellite.policy == "Evacuate":
+    if satellite.deletion_policy == "Evacuate":
         text = f"Piraeus has set no deletion hook on the Machine of {node.name}, so it would go before its evacuation"
-        fix = safe("use Piraeus 2.10 or later, and set its CLUSTER_API_KUBECONFIG if another cluster has the Machines")
+        fix = safe_remedy(
+            "use Piraeus 2.10 or later, and set its CLUSTER_API_KUBECONFIG if another cluster has the Machines"
+        )
         yield replace(_setup_hold(node, "linstor/hooks", text, fix), unless_annotated=EVACUATION_HOOK)
 
 
-def _unknown_count_hold(state: State, volume: Volume, replica: Replica) -> LastCopy:
+def _unknown_count_hold(state: LinstorState, volume: Volume, replica: Replica) -> LastCopy:
     text = f"no StorageClass gives the placementCount of {volume}, so a run cannot tell when it is rebuilt"
-    fix = safe(f"create the StorageClass of {volume} with its placementCount, and without nodeList or clientList")
+    fix = safe_remedy(
+        f"create the StorageClass of {volume} with its placementCount, and without nodeList or clientList"
+    )
     remedies = [fix] if volume.claim else []  # a resource that was made by hand has no class
-    return _setup_hold(replica.node, volume.name, text, look_at(state, volume), *remedies)
+    return _setup_hold(replica.node, volume.name, text, inspect_replicas_remedy(state, volume), *remedies)
 
 
-def _check_rebuild(state: State, volume: Volume, replica: Replica) -> Iterator[LastCopy]:
+def _check_rebuild(state: LinstorState, volume: Volume, replica: Replica) -> Iterator[LastCopy]:
     """Yield a hold if nothing would replace this replica under the policy `Delete`.
 
     After `node lost`, only balancing adds a replica, and only up to the group's count.
@@ -172,20 +176,22 @@ def _check_rebuild(state: State, volume: Volume, replica: Replica) -> Iterator[L
     disk_count = len(permanent_disks)
     if not volume.balanced:
         text = f"BalanceResourcesEnabled is false for {volume}, so nothing would replace its replica"
-        enable = state.command(f"resource-definition set-property {volume.resource} BalanceResourcesEnabled true")
-        fix = safe(f"turn balancing on for {volume}", enable)
+        enable = state.cli_command(f"resource-definition set-property {volume.resource} BalanceResourcesEnabled true")
+        fix = safe_remedy(f"turn balancing on for {volume}", enable)
         if state.from_metrics:  # a run would not see the command's effect
             declare = Step(f"remove that property from the LinstorCluster and the StorageClass of {volume}")
-            fix = safe(fix.text, enable, declare)
+            fix = safe_remedy(fix.text, enable, declare)
         yield _setup_hold(replica.node, volume.name, text, fix)
-    elif disk_count > volume.wanted:  # manual placement does not set the count
-        text = f"{volume} has {disk_count} replicas, but LINSTOR would rebuild only the {volume.wanted} of its group"
-        fix = raise_count(state, volume, disk_count)
-        yield _setup_hold(replica.node, volume.name, text, fix, safe(f"wait until balancing has trimmed {volume}"))
+    elif disk_count > volume.desired_copies:  # manual placement does not set the count
+        text = f"{volume} has {disk_count} replicas, but LINSTOR would rebuild only the {volume.desired_copies} of its group"
+        fix = replica_count_remedy(state, volume, disk_count)
+        yield _setup_hold(
+            replica.node, volume.name, text, fix, safe_remedy(f"wait until balancing has trimmed {volume}")
+        )
 
 
 def _check_evacuation(
-    state: State, volume: Volume, replica: Replica, reserved_kib: Counter[tuple[str, str]]
+    state: LinstorState, volume: Volume, replica: Replica, reserved_kib: Counter[tuple[str, str]]
 ) -> Iterator[LastCopy]:
     """Yield a hold if the policy `Evacuate` could not move this replica to another node.
 
@@ -196,10 +202,12 @@ def _check_evacuation(
     never_ends = f"so the deletion of {replica.node.name} would never end"
     if not volume.replicated:
         text = f"an evacuation does not move {volume}, which does not use DRBD, {never_ends}"
-        yield _setup_hold(replica.node, volume.name, text, safe(f"move the data of {volume}, and delete its claim"))
+        yield _setup_hold(
+            replica.node, volume.name, text, safe_remedy(f"move the data of {volume}, and delete its claim")
+        )
         return
 
-    if len([copy for copy in volume.copies if copy is not replica]) >= volume.wanted:  # it needs no replacement
+    if len([copy for copy in volume.copies if copy is not replica]) >= volume.desired_copies:  # it needs no replacement
         return
 
     free_kib = _free_kib_by_pool(state, volume, reserved_kib)
@@ -208,13 +216,13 @@ def _check_evacuation(
         reserved_kib[target] += replica.allocated_kib
     else:
         text = f"no other Node can take a replica of {volume}, {never_ends}"
-        add_node = safe(f"add a Node with room for {volume}")
-        change_policy = safe(f"set deletionPolicy: Delete in {_CONFIGURATION}")
+        add_node = safe_remedy(f"add a Node with room for {volume}")
+        change_policy = safe_remedy(f"set deletionPolicy: Delete in {_CONFIGURATION}")
         yield _setup_hold(replica.node, volume.name, text, add_node, change_policy)
 
 
 def _free_kib_by_pool(
-    state: State, volume: Volume, reserved_kib: Counter[tuple[str, str]]
+    state: LinstorState, volume: Volume, reserved_kib: Counter[tuple[str, str]]
 ) -> dict[tuple[str, str], int]:
     """Return the free KiB of each node and pool that may take the volume. `replicasOnDifferent` is not evaluated."""
     free_kib = {}
@@ -240,7 +248,7 @@ def _may_skip_a_sync(volume: Volume) -> bool:
 
 
 def _deletion_policy(node: Node) -> str:
-    return node.satellite.policy if node.satellite else ""
+    return node.satellite.deletion_policy if node.satellite else ""
 
 
 def _setup_hold(node: Node, name: str, text: str, *remedies: Remedy) -> LastCopy:

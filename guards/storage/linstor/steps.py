@@ -6,31 +6,31 @@ afterwards wait until the successor has the same pools.
 
 from guards.checks.linstor.reading import read_state
 from guards.storage.capacity import Capacity
-from guards.storage.linstor.successor import require_no_leftover, usable_capacity
-from guards.storage.steps import Action, Call, Record, Refused
+from guards.storage.linstor.successor import measure_capacity, require_no_leftover
+from guards.storage.steps import Action, Call, Refused, StorageRecord
 
 
-def record(call: Call) -> Record:
+def record(call: Call) -> StorageRecord:
     """Return the names of the storage pools on the machine's Node."""
     node = read_state(call.reader, call.entry.namespace).nodes.get(call.values["node"])
     return {"pools": sorted(node.pools)} if node and node.pools else {}
 
 
-def describe(record: Record) -> str:
+def describe(record: StorageRecord) -> str:
     return f"the storage pools {', '.join(_parse_pool_names(record))}"
 
 
-def prepare(call: Call, record: Record) -> list[Action]:
+def prepare(call: Call, record: StorageRecord) -> list[Action]:
     return []
 
 
-def discard(call: Call, record: Record) -> list[Action]:
+def discard(call: Call, record: StorageRecord) -> list[Action]:
     """Wait until Piraeus has dropped or moved the old Node's replicas, as its `deletionPolicy` says."""
     await_return(call, record)
     return []
 
 
-def await_return(call: Call, record: Record) -> None:
+def await_return(call: Call, record: StorageRecord) -> None:
     """Raise Refused while LINSTOR still has replicas on the old Node.
 
     A successor with the same Node name passes at once. `capacity` then waits for its pools, and the health check for
@@ -40,21 +40,21 @@ def await_return(call: Call, record: Record) -> None:
     require_no_leftover(state, call.values["node"], call.values["successor_node"])
 
 
-def capacity(call: Call, record: Record) -> list[Capacity]:
+def capacity(call: Call, record: StorageRecord) -> list[Capacity]:
     """Count the recorded storage pools that are usable on the successor."""
     state = read_state(call.reader, call.entry.namespace)
-    return [usable_capacity(state, _parse_pool_names(record), call.values["successor_node"])]
+    return [measure_capacity(state, _parse_pool_names(record), call.values["successor_node"])]
 
 
-def prompt(call: Call, record: Record) -> list[Action]:
+def prompt(call: Call, record: StorageRecord) -> list[Action]:
     return []
 
 
-def release(call: Call, record: Record | None) -> list[Action]:
+def release(call: Call, record: StorageRecord | None) -> list[Action]:
     return []
 
 
-def _parse_pool_names(record: Record) -> list[str]:
+def _parse_pool_names(record: StorageRecord) -> list[str]:
     pools = record.get("pools")
     if isinstance(pools, list) and pools and all(isinstance(name, str) for name in pools):
         return pools

@@ -2,14 +2,14 @@
 
 from collections.abc import Iterator
 
-from guards.checks.linstor.state import Node, Replica, State, Volume
-from guards.shared.remedies import Remedy, inspection, safe
+from guards.checks.linstor.state import LinstorState, Node, Replica, Volume
+from guards.shared.remedies import Remedy, inspection_remedy, safe_remedy
 from guards.shared.resources import LINSTOR_SATELLITES
 from guards.storage.capacity import Capacity
 from guards.storage.steps import Refused
 
 
-def require_no_leftover(state: State, old_node: str, successor: str) -> None:
+def require_no_leftover(state: LinstorState, old_node: str, successor: str) -> None:
     """Raise Refused if the successor has a new Node name, and LINSTOR still has replicas on `old_node`.
 
     LINSTOR counts those replicas as present, so it would never rebuild them elsewhere.
@@ -32,11 +32,11 @@ def require_no_leftover(state: State, old_node: str, successor: str) -> None:
     cause = (
         f"LINSTOR still has {leftover_count} replicas on {old_node}, whose machine is gone, and does not replace them"
     )
-    inspect = inspection(f"list the replicas on {old_node}", state.command(f"resource list -n {old_node}"))
+    inspect = inspection_remedy(f"list the replicas on {old_node}", state.cli_command(f"resource list -n {old_node}"))
     if last_copies:
-        rescue = safe(f"start the host with its disks under the Node name {old_node}")
+        rescue = safe_remedy(f"start the host with its disks under the Node name {old_node}")
         raise Refused(f"{cause}; they are the last of {', '.join(last_copies[:5])}", remedies=(inspect, rescue))
-    forget_command = state.command(f"node lost {old_node}")
+    forget_command = state.cli_command(f"node lost {old_node}")
     forget = Remedy(f"if the disks of {old_node} do not return, drop its replicas", forget_command)
     raise Refused(cause, remedies=(inspect, forget))
 
@@ -49,7 +49,7 @@ def _is_last_copy(volume: Volume, replica: Replica) -> bool:
     return not any(copy is not replica for copy in volume.copies)
 
 
-def usable_capacity(state: State, recorded_pools: list[str], successor: str) -> Capacity:
+def measure_capacity(state: LinstorState, recorded_pools: list[str], successor: str) -> Capacity:
     """Count the recorded pools that work on the successor. They count by name, as a resource group selects them."""
     node = state.nodes.get(successor)
     usable = set()
@@ -66,15 +66,19 @@ def usable_capacity(state: State, recorded_pools: list[str], successor: str) -> 
     )
 
 
-def _shortage_remedies(state: State, node: Node | None, name: str, missing: list[str]) -> Iterator[Remedy]:
+def _shortage_remedies(state: LinstorState, node: Node | None, name: str, missing: list[str]) -> Iterator[Remedy]:
     """Yield how to find out why the Node `name` lacks the `missing` storage pools."""
     describe = f"kubectl describe {LINSTOR_SATELLITES} {name}"
     if node is None or not node.is_live:
-        yield inspection(f"find out why the satellite of {name} is not online, such as a missing DRBD module", describe)
+        yield inspection_remedy(
+            f"find out why the satellite of {name} is not online, such as a missing DRBD module", describe
+        )
         return
 
     if broken := [pool for pool in missing if pool in node.pools]:
-        pools = state.command(f"storage-pool list -n {name}")
-        yield inspection(f"create or repair the volume group or zpool of {', '.join(broken)}", pools)
+        pools = state.cli_command(f"storage-pool list -n {name}")
+        yield inspection_remedy(f"create or repair the volume group or zpool of {', '.join(broken)}", pools)
     if absent := [pool for pool in missing if pool not in node.pools]:
-        yield inspection(f"check that the hostDevices of {', '.join(absent)} exist on {name} and are empty", describe)
+        yield inspection_remedy(
+            f"check that the hostDevices of {', '.join(absent)} exist on {name} and are empty", describe
+        )

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from guards.kube.ports import Object
 from guards.storage.longhorn.profile import GROUP
 from guards.storage.longhorn.record import Recorded
-from guards.storage.longhorn.state import INHERITED, Disk, Node, Replica, path_of
+from guards.storage.longhorn.state import INHERITED_ANNOTATION, Disk, Node, Replica, disk_path
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,36 +36,38 @@ class Delete:
 Change = Patch | Delete
 
 
-def kubectl(namespace: str, verb: str, plural: str, *words: str) -> str:
+def kubectl_command(namespace: str, verb: str, plural: str, *words: str) -> str:
     return shlex.join(["kubectl", "-n", namespace, verb, f"{plural}.{GROUP}", *words])
 
 
 def merge_command(namespace: str, plural: str, name: str, patch: Object) -> str:
-    return kubectl(namespace, "patch", plural, name, "--type=merge", "-p", json.dumps(patch, separators=(",", ":")))
+    return kubectl_command(
+        namespace, "patch", plural, name, "--type=merge", "-p", json.dumps(patch, separators=(",", ":"))
+    )
 
 
-def command(namespace: str, change: Change) -> str:
+def format_change(namespace: str, change: Change) -> str:
     """Return the kubectl command with which a person can make the change."""
     if isinstance(change, Delete):
         plural = "nodes" if isinstance(change.target, Node) else "replicas"
-        return kubectl(namespace, "delete", plural, change.target.name, "--ignore-not-found")
+        return kubectl_command(namespace, "delete", plural, change.target.name, "--ignore-not-found")
     patch = json.dumps(change.operations, separators=(",", ":"))
-    return kubectl(namespace, "patch", "nodes", change.node.name, "--type=json", "-p", patch)
+    return kubectl_command(namespace, "patch", "nodes", change.node.name, "--type=json", "-p", patch)
 
 
-def commands(namespace: str, changes: Iterable[Change]) -> str:
-    return " && ".join(command(namespace, change) for change in changes)
+def format_changes(namespace: str, changes: Iterable[Change]) -> str:
+    return " && ".join(format_change(namespace, change) for change in changes)
 
 
 def delete_replica(replica: Replica) -> Delete:
-    return Delete(f"delete replica {replica.name} of volume {replica.volume} on disk {replica.disk}", replica)
+    return Delete(f"delete replica {replica.name} of volume {replica.volume} on disk {replica.disk_uuid}", replica)
 
 
 def delete_node(node: Node) -> Delete:
     return Delete(f"delete Longhorn Node {node.name}", node)
 
 
-def retire(node: Node) -> list[Change]:
+def retire_node(node: Node) -> list[Change]:
     """Return the changes that remove a Longhorn Node. Scheduling must be disabled before it can be deleted."""
     return [disable_node(node), delete_node(node)]
 
@@ -87,18 +89,18 @@ def swap_disks(node: Node, disks: list[Disk], old: Recorded) -> Patch:
     """
     operations: list[Object] = []
     for disk in disks:
-        spec = disk.spec | {"allowScheduling": old.by_uuid[disk.uuid].schedulable, "evictionRequested": False}
+        spec = disk.spec | {"allowScheduling": old.disks_by_uuid[disk.uuid].schedulable, "evictionRequested": False}
         operations.append({"op": "remove", "path": _disk_pointer(disk.name)})
         operations.append(_set_op(_disk_pointer(_unused_name(node, disk.uuid)), spec))
     return _guarded_patch(f"replace {_describe_disks(node, disks)}", node, disks, operations)
 
 
-def inherit(node: Node, old: Recorded) -> Patch:
+def inherit_disks(node: Node, old: Recorded) -> Patch:
     """Give a new Longhorn Node the disks, tags and scheduling of its predecessor. It keeps what it already has."""
     existing_by_path = {disk.path: disk for disk in node.disks}
     specs = {disk.name: disk.spec for disk in node.disks}
     for recorded in old.disks:
-        if existing := existing_by_path.get(path_of(recorded.spec)):  # such as the default disk, which Longhorn adds
+        if existing := existing_by_path.get(disk_path(recorded.spec)):  # such as the default disk, which Longhorn adds
             name = existing.name
             tags = sorted({*existing.tags, *recorded.spec.get("tags", ())})
             spec = existing.spec | recorded.spec | {"path": existing.spec["path"], "tags": tags}
@@ -108,7 +110,7 @@ def inherit(node: Node, old: Recorded) -> Patch:
         specs[name] = spec | {"allowScheduling": recorded.schedulable}
 
     operations = [
-        _set_op("/metadata/annotations", {**node.annotations, INHERITED: old.uid}),
+        _set_op("/metadata/annotations", {**node.annotations, INHERITED_ANNOTATION: old.uid}),
         _set_op("/spec/tags", sorted({*node.tags, *old.tags})),
         _set_op("/spec/allowScheduling", node.schedulable and old.schedulable),
         _set_op("/spec/disks", specs),
@@ -119,12 +121,14 @@ def inherit(node: Node, old: Recorded) -> Patch:
 
 def _guarded_patch(text: str, node: Node, disks: Iterable[Disk], operations: list[Object]) -> Patch:
     """Return a patch that fails if the Node, or one of `disks`, has been replaced by another of the same name."""
-    tests = [expect("/metadata/uid", node.uid)]
-    tests += [expect(f"/status/diskStatus/{_escape_pointer(disk.name)}/diskUUID", disk.uuid) for disk in disks]
+    tests = [require_value_op("/metadata/uid", node.uid)]
+    tests += [
+        require_value_op(f"/status/diskStatus/{_escape_pointer(disk.name)}/diskUUID", disk.uuid) for disk in disks
+    ]
     return Patch(text, node, (*tests, *operations))
 
 
-def expect(path: str, value: str) -> Object:
+def require_value_op(path: str, value: str) -> Object:
     """Return the operation that makes a JSON patch fail unless the path has this value."""
     return {"op": "test", "path": path, "value": value}
 

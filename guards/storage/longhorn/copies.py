@@ -5,7 +5,7 @@ from guards.kube.errors import Forbidden
 from guards.shared.storage import Disks, Entry
 from guards.storage.copies import Copies, LastCopy
 from guards.storage.longhorn import holds
-from guards.storage.longhorn.drains import blocked_drains
+from guards.storage.longhorn.drains import find_blocked_drains
 from guards.storage.longhorn.profile import DRAIN_POLICY, OFFLINE_REBUILDING
 from guards.storage.longhorn.reading import read_setting, read_state
 
@@ -21,14 +21,14 @@ def copies(entry: Entry, reader: Client) -> Copies:
     node_holds: list[LastCopy] = []
     if not keeps_disks:
         offline_rebuilding = read_setting(reader, entry.namespace, OFFLINE_REBUILDING)
-        node_holds += holds.when_wiped(state, offline_rebuilding)
+        node_holds += holds.find_wipe_holds(state, offline_rebuilding)
 
     unchecked = []
     try:
         drain_policy = read_setting(reader, entry.namespace, DRAIN_POLICY)
-        node_holds += blocked_drains(state, drain_policy, kept=keeps_disks)
+        node_holds += find_blocked_drains(state, drain_policy, kept=keeps_disks)
     except Forbidden:
-        if keeps_disks:  # with kept disks, only `blocked_drains` reports a last replica, so it must not be skipped
+        if keeps_disks:  # with kept disks, only `find_blocked_drains` reports a last replica, so it must not be skipped
             raise
         text = f"whether Longhorn would block a drain is unknown, because its setting {DRAIN_POLICY} may not be read"
         unchecked.append((f"{entry.namespace}/{DRAIN_POLICY}", text))
@@ -37,7 +37,7 @@ def copies(entry: Entry, reader: Client) -> Copies:
     return Copies(
         covered=covered_claims,
         last=tuple(node_holds),
-        missing=tuple(holds.shortages(state)),
+        missing=tuple(holds.find_shortages(state)),
         unchecked=tuple(unchecked),
         data_nodes=frozenset(node.name for node in state.nodes.values() if node.disks),
     )

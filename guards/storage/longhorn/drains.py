@@ -8,12 +8,12 @@ themselves. This module finds the cases in which they would stay.
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.shared.remedies import Remedy, Risk, Step, safe
+from guards.shared.remedies import Remedy, Risk, Step, safe_remedy
 from guards.storage.copies import LastCopy
 from guards.storage.longhorn.changes import merge_command
-from guards.storage.longhorn.holds import hold, in_use, spread
+from guards.storage.longhorn.holds import add_replica_remedy, make_volume_hold, volumes_with_replicas
 from guards.storage.longhorn.profile import DRAIN_POLICY
-from guards.storage.longhorn.state import State, Volume
+from guards.storage.longhorn.state import LonghornState, Volume
 
 # The values of Longhorn's setting `node-drain-policy` that can block a drain.
 _DEFAULT_POLICY = "block-if-contains-last-replica"
@@ -22,13 +22,13 @@ _EVICTS_LAST = "block-for-eviction-if-contains-last-replica"
 _ALLOWS_IF_STOPPED = "allow-if-replica-is-stopped"
 
 
-def blocked_drains(state: State, policy: str, *, kept: bool) -> Iterator[LastCopy]:
+def find_blocked_drains(state: LonghornState, policy: str, *, kept: bool) -> Iterator[LastCopy]:
     """Yield a hold for each volume and Node whose drain would never end under this `node-drain-policy`.
 
     `kept` says that the entry has `disks: kept`.
     """
     policy = policy or _DEFAULT_POLICY
-    for volume, replicas in in_use(state):
+    for volume, replicas in volumes_with_replicas(state):
         nodes = {replica.node for replica in replicas if state.is_copy(replica)}
         if policy in (_EVICTS_ALL, _EVICTS_LAST) and _can_move_replica(state, volume, nodes):
             continue  # Longhorn moves the replica, and then lets the drain finish
@@ -38,19 +38,23 @@ def blocked_drains(state: State, policy: str, *, kept: bool) -> Iterator[LastCop
         elif policy == _EVICTS_ALL:
             text = f"has no Node to move a replica to, so with the {DRAIN_POLICY} {policy} the drain never ends"
             reset_policy = _set_policy_command(state, _DEFAULT_POLICY)
-            fix = safe(f"set Longhorn's default {DRAIN_POLICY}, also in the chart's values", reset_policy)
+            fix = safe_remedy(f"set Longhorn's default {DRAIN_POLICY}, also in the chart's values", reset_policy)
             for node in sorted(nodes):
-                yield _as_setup_hold(hold(node, volume, text, fix))
+                yield _as_setup_hold(make_volume_hold(node, volume, text, fix))
 
 
-def _check_last_replica(state: State, volume: Volume, node: str, policy: str, *, kept: bool) -> Iterator[LastCopy]:
+def _check_last_replica(
+    state: LonghornState, volume: Volume, node: str, policy: str, *, kept: bool
+) -> Iterator[LastCopy]:
     """Yield a hold if the policy blocks the drain of the only Node that has a healthy replica of the volume."""
     # The replica of a detached volume is stopped, and that of a strict-local one stops when its workload is evicted.
     may_keep_running = volume.state != "detached" and not volume.strict_local
 
     if policy in (_DEFAULT_POLICY, _EVICTS_ALL, _EVICTS_LAST):
         text = "has its last replica here, which blocks the drain"
-        last_copy = hold(node, volume, text, spread(state, volume), _accept_outage_remedy(state, volume))
+        last_copy = make_volume_hold(
+            node, volume, text, add_replica_remedy(state, volume), _accept_outage_remedy(state, volume)
+        )
         if kept and policy == _DEFAULT_POLICY:
             # Users may have waived this case under the rule `last-copy`, so it must keep that rule.
             yield last_copy
@@ -59,7 +63,7 @@ def _check_last_replica(state: State, volume: Volume, node: str, policy: str, *,
     elif policy == _ALLOWS_IF_STOPPED and may_keep_running:
         text = "has its last replica here, which blocks the drain while a workload on another Node can run it"
         stop = Remedy(f"accept that {volume} is unavailable, and stop its workload", loss=Risk.SAFEGUARDS)
-        yield _as_setup_hold(hold(node, volume, text, spread(state, volume), stop))
+        yield _as_setup_hold(make_volume_hold(node, volume, text, add_replica_remedy(state, volume), stop))
 
 
 def _as_setup_hold(last_copy: LastCopy) -> LastCopy:
@@ -67,7 +71,7 @@ def _as_setup_hold(last_copy: LastCopy) -> LastCopy:
     return replace(last_copy, rule="storage-setup", only_blocks_drain=True)
 
 
-def _can_move_replica(state: State, volume: Volume, occupied_nodes: set[str]) -> bool:
+def _can_move_replica(state: LonghornState, volume: Volume, occupied_nodes: set[str]) -> bool:
     """Return whether a Node without a replica of the volume may get one. Free space and zones are not checked."""
     if volume.strict_local:
         return False
@@ -79,7 +83,7 @@ def _can_move_replica(state: State, volume: Volume, occupied_nodes: set[str]) ->
     return False
 
 
-def _accept_outage_remedy(state: State, volume: Volume) -> Remedy:
+def _accept_outage_remedy(state: LonghornState, volume: Volume) -> Remedy:
     """Return the remedy that allows the drain, at the cost of an outage of the volume.
 
     A workload that can move must be stopped first, or it would start the replica again from another Node.
@@ -89,5 +93,5 @@ def _accept_outage_remedy(state: State, volume: Volume) -> Remedy:
     return Remedy(text, _set_policy_command(state, _ALLOWS_IF_STOPPED), Risk.SAFEGUARDS, first_steps)
 
 
-def _set_policy_command(state: State, policy: str) -> str:
+def _set_policy_command(state: LonghornState, policy: str) -> str:
     return merge_command(state.namespace, "settings", DRAIN_POLICY, {"value": policy})

@@ -7,7 +7,7 @@ the permit, so the replicas are counted again before the host is rebooted to be 
 from collections.abc import Iterator
 
 from guards.kube.api.client import Client
-from guards.shared.remedies import safe
+from guards.shared.remedies import safe_remedy
 from guards.shared.storage import Entry
 from guards.storage.copies import LastCopy, Wipe
 from guards.storage.longhorn import holds
@@ -19,19 +19,19 @@ def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
     state = read_state(reader, entry.namespace)
     had_disks = wipe.node in state.nodes and bool(state.nodes[wipe.node].disks)
 
-    for volume, replicas in holds.in_use(state):
+    for volume, replicas in holds.volumes_with_replicas(state):
         if volume.sharded and had_disks:
-            back_up = safe(f"back {volume} up")
-            yield holds.hold(wipe.node, volume, "is erasure-coded, which is not supported", back_up)
+            back_up = safe_remedy(f"back {volume} up")
+            yield holds.make_volume_hold(wipe.node, volume, "is erasure-coded, which is not supported", back_up)
 
         if not replicas and not volume.faulted:  # it was never written to
             continue
-        if any(state.is_copy(replica) and replica.node not in wipe.leaving for replica in replicas):
+        if any(state.is_copy(replica) and replica.node not in wipe.leaving_nodes for replica in replicas):
             continue
 
         # Deleting a Replica object while its Node is gone leaves the data on the disk. So a replica that the volume
         # lacks may still be on the host.
         lacks_replica = len(replicas) < volume.replicas
         if lacks_replica or any(replica.node == wipe.node for replica in replicas):
-            add_replica = holds.spread(state, volume)
-            yield holds.hold(wipe.node, volume, "has no healthy replica on another Node", add_replica)
+            add_replica = holds.add_replica_remedy(state, volume)
+            yield holds.make_volume_hold(wipe.node, volume, "has no healthy replica on another Node", add_replica)

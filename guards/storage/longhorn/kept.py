@@ -6,47 +6,47 @@ each refusal contains the commands for a person to run.
 """
 
 from guards.storage.longhorn import changes
-from guards.storage.longhorn.changes import Change, command, commands, kubectl
+from guards.storage.longhorn.changes import Change, format_change, format_changes, kubectl_command
 from guards.storage.longhorn.record import Recorded
-from guards.storage.longhorn.state import Node, State, is_block, path_of
-from guards.storage.longhorn.wiped import has_inherited, require_live_node, retirement
+from guards.storage.longhorn.state import LonghornState, Node, disk_path, is_block_device
+from guards.storage.longhorn.wiped import has_inherited, plan_node_removal, require_live_node
 from guards.storage.steps import Refused
 
 
-def require_return(state: State, old: Recorded, successor: str) -> None:
+def require_return(state: LonghornState, old: Recorded, successor: str) -> None:
     """Raise Refused until each recorded disk is Ready on some Node, or a person has removed it with its replicas."""
     if not old.disks:
         return
-    missing_uuids = [uuid for uuid in old.by_uuid if _is_missing(state, uuid)]
+    missing_uuids = [uuid for uuid in old.disks_by_uuid if _is_missing(state, uuid)]
     node = require_live_node(state, successor) if successor else None
 
     # Longhorn finds the default disk under a new Node name by itself, but not the other disks, nor any tags.
     if node and not has_inherited(node, old) and (missing_uuids or _lacks_tags(node, old)):
-        inherit_command = command(state.namespace, changes.inherit(node, old))
+        inherit_command = format_change(state.namespace, changes.inherit_disks(node, old))
         raise Refused(
             f"The Longhorn disks and tags of {old.node} must move to its successor {node.name}. Next: mount the disks "
             f"at their old paths{_formatting_warning(old)}, and run: {inherit_command}"
         )
 
     if missing_uuids:
-        disks = ", ".join(f"{path_of(old.by_uuid[uuid].spec)} ({uuid})" for uuid in missing_uuids)
+        disks = ", ".join(f"{disk_path(old.disks_by_uuid[uuid].spec)} ({uuid})" for uuid in missing_uuids)
         raise Refused(
             f"The Longhorn disks {disks} of {old.node} are not back. Next: mount them at their old paths. "
             + _lost_disks_advice(state, old, missing_uuids)
         )
 
-    if retirement(state, old):
+    if plan_node_removal(state, old):
         raise Refused(
             f"The disks of Longhorn Node {old.node} have moved, and it is left over. Next: "
-            + commands(state.namespace, changes.retire(state.nodes[old.node]))
+            + format_changes(state.namespace, changes.retire_node(state.nodes[old.node]))
         )
 
 
-def _is_missing(state: State, uuid: str) -> bool:
+def _is_missing(state: LonghornState, uuid: str) -> bool:
     """Return whether a disk is Ready nowhere, although a Node or a replica still refers to it."""
-    if state.serving(uuid):
+    if state.nodes_serving_disk(uuid):
         return False
-    return bool(state.holders(uuid)) or any(replica.disk == uuid for replica in state.replicas)
+    return bool(state.locate_disk(uuid)) or any(replica.disk_uuid == uuid for replica in state.replicas)
 
 
 def _lacks_tags(node: Node, old: Recorded) -> bool:
@@ -61,10 +61,10 @@ def _lacks_tags(node: Node, old: Recorded) -> bool:
     return False
 
 
-def _lost_disks_advice(state: State, old: Recorded, missing_uuids: list[str]) -> str:
+def _lost_disks_advice(state: LonghornState, old: Recorded, missing_uuids: list[str]) -> str:
     """Return the advice for disks that never come back."""
-    lost_replicas = [replica for replica in state.replicas if replica.disk in missing_uuids]
-    if volumes := state.without_copy(lost_replicas):
+    lost_replicas = [replica for replica in state.replicas if replica.disk_uuid in missing_uuids]
+    if volumes := state.volumes_without_copy(lost_replicas):
         return f"They have the last replicas of the volumes {', '.join(volumes)}: do not remove them"
 
     removals: list[Change] = []
@@ -73,16 +73,18 @@ def _lost_disks_advice(state: State, old: Recorded, missing_uuids: list[str]) ->
         if not disks:
             continue
         if state.is_gone(node):
-            removals += changes.retire(node)
+            removals += changes.retire_node(node)
         else:
             removals += [changes.disable_disks(node, disks), changes.swap_disks(node, disks, old)]
 
-    steps = [kubectl(state.namespace, "delete", "replicas", "-l", f"longhorndiskuuid in ({','.join(missing_uuids)})")]
-    steps += [command(state.namespace, change) for change in removals]
+    steps = [
+        kubectl_command(state.namespace, "delete", "replicas", "-l", f"longhorndiskuuid in ({','.join(missing_uuids)})")
+    ]
+    steps += [format_change(state.namespace, change) for change in removals]
     return f"If they are lost, have Longhorn rebuild their replicas{_formatting_warning(old)}: {' && '.join(steps)}"
 
 
 def _formatting_warning(old: Recorded) -> str:
     """Return a parenthesis that warns of Longhorn formatting block devices, or "" if none were recorded."""
-    devices = [path_of(disk.spec) for disk in old.disks if is_block(disk.spec)]
+    devices = [disk_path(disk.spec) for disk in old.disks if is_block_device(disk.spec)]
     return f" (Longhorn formats any other device that it finds at {', '.join(devices)})" if devices else ""

@@ -5,16 +5,16 @@ from collections.abc import Iterator
 from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.hooks import Phase
 from guards.shared.storage import Disks, Entry
-from guards.shared.workload_access import HEARTBEATS, KUBECONFIGS, Grant
+from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET, AccessRule
 from guards.storage.profile import Profile, Step
 
 GROUP = "longhorn.io"
 VERSION = "v1beta2"
-MANAGER = "longhorn-manager"
+MANAGER_NAME = "longhorn-manager"
 """The name of the DaemonSet that writes every status, and the `app` label of its pods."""
 DRAIN_POLICY = "node-drain-policy"
 OFFLINE_REBUILDING = "offline-replica-rebuilding"
-SINGLE_REPLICAS = "docs/storage.md#a-database-on-single-replicas"
+SINGLE_REPLICA_DOCS = "docs/storage.md#a-database-on-single-replicas"
 
 # A detached volume reports nothing about its replicas. `holds` judges those.
 _VOLUME_HEALTHY_CEL = (
@@ -40,8 +40,8 @@ def profile(entry: Entry) -> Profile:
     wiped = entry.disks is Disks.WIPED
     after_summary = "replace the wiped Longhorn disks" if wiped else "wait for the Longhorn disks to return"
     write_grants = (
-        Grant(group=GROUP, resources=("nodes",), verbs=("patch", "delete"), namespace=namespace),
-        Grant(group=GROUP, resources=("replicas",), verbs=("delete",), namespace=namespace),
+        AccessRule(group=GROUP, resources=("nodes",), verbs=("patch", "delete"), namespace=namespace),
+        AccessRule(group=GROUP, resources=("replicas",), verbs=("delete",), namespace=namespace),
     )
 
     return Profile(
@@ -60,20 +60,20 @@ def profile(entry: Entry) -> Profile:
     )
 
 
-def _reader_grants(namespace: str, *, wiped: bool) -> Iterator[Grant]:
-    yield Grant(group=GROUP, resources=("nodes", "replicas", "volumes"), verbs=("list",), namespace=namespace)
+def _reader_grants(namespace: str, *, wiped: bool) -> Iterator[AccessRule]:
+    yield AccessRule(group=GROUP, resources=("nodes", "replicas", "volumes"), verbs=("list",), namespace=namespace)
     if wiped:
-        yield Grant(
+        yield AccessRule(
             group=GROUP, resources=("settings",), verbs=("get",), namespace=namespace, names=(OFFLINE_REBUILDING,)
         )
     # `last-copy` depends on the drain policy only if the disks are kept.
-    yield Grant(
+    yield AccessRule(
         group=GROUP, resources=("settings",), verbs=("get",), namespace=namespace, names=(DRAIN_POLICY,), advisory=wiped
     )
-    yield Grant(group="", resources=("pods",), verbs=("list",), namespace=namespace)
-    yield Grant(group="", resources=("nodes",), verbs=("list",))
+    yield AccessRule(group="", resources=("pods",), verbs=("list",), namespace=namespace)
+    yield AccessRule(group="", resources=("nodes",), verbs=("list",))
     if wiped:
-        yield from HEARTBEATS
+        yield from HEARTBEAT_ACCESS
 
 
 def _health_checks(namespace: str) -> tuple[Check, ...]:
@@ -84,7 +84,7 @@ def _health_checks(namespace: str) -> tuple[Check, ...]:
         resource="volumes",
         expression=_VOLUME_HEALTHY_CEL,
         namespace=namespace,
-        secret=KUBECONFIGS,
+        secret=KUBECONFIGS_SECRET,
         allow_empty=True,
     )
     nodes = ObjectCheck(
@@ -93,7 +93,7 @@ def _health_checks(namespace: str) -> tuple[Check, ...]:
         resource="nodes",
         expression=_NODE_HEALTHY_CEL,
         namespace=namespace,
-        secret=KUBECONFIGS,
+        secret=KUBECONFIGS_SECRET,
     )
     managers = ObjectCheck(
         api_version="apps/v1",
@@ -101,8 +101,8 @@ def _health_checks(namespace: str) -> tuple[Check, ...]:
         resource="daemonsets",
         expression=_MANAGERS_READY_CEL,
         namespace=namespace,
-        name=MANAGER,
-        secret=KUBECONFIGS,
+        name=MANAGER_NAME,
+        secret=KUBECONFIGS_SECRET,
     )
 
     # Longhorn polls a volume every 5 s and a disk every 30 s, and each stable period covers several polls. The period

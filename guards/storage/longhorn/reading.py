@@ -6,14 +6,14 @@ from datetime import datetime
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, LEASE, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import NotFound
-from guards.kube.fields import created, instant, items, required, text
+from guards.kube.fields import creation_time, get_list, get_str, get_time, require_str
 from guards.kube.ports import Object
-from guards.shared.workload_access import HEARTBEATS
+from guards.shared.workload_access import HEARTBEAT_ACCESS
 from guards.storage import volumes as core
 from guards.storage.conditions import ready_condition
-from guards.storage.longhorn.objects import read_node, read_replica, read_volume
-from guards.storage.longhorn.profile import GROUP, MANAGER, VERSION
-from guards.storage.longhorn.state import State, refreshed
+from guards.storage.longhorn.objects import parse_node, parse_replica, parse_volume
+from guards.storage.longhorn.profile import GROUP, MANAGER_NAME, VERSION
+from guards.storage.longhorn.state import LonghornState, find_reporting_nodes
 
 NODE = Kind("Node", GROUP, "nodes", (VERSION,))
 REPLICA = Kind("Replica", GROUP, "replicas", (VERSION,))
@@ -23,49 +23,49 @@ _RENEWAL_WAIT_SECONDS = 15
 """A kubelet renews its Lease every 10 s."""
 
 
-def read_state(reader: Client, namespace: str) -> State:
+def read_state(reader: Client, namespace: str) -> LonghornState:
     """Read Longhorn's objects, and the Nodes and managers that show whose status is current. Raises KubeError."""
     kubernetes_nodes = dict(reader.list(core.NODE, CLUSTER_WIDE, ANY_LABELS, _parse_kubernetes_node))
-    managers = reader.list(core.POD, namespace, f"app={MANAGER}", _parse_manager_pod)
+    managers = reader.list(core.POD, namespace, f"app={MANAGER_NAME}", _parse_manager_pod)
     ready_nodes = {name: created_at for name, created_at in kubernetes_nodes.items() if created_at}
     ready_managers = {node: ready_since for node, ready_since in managers if ready_since}
 
-    return State(
+    return LonghornState(
         namespace=namespace,
-        nodes={node.name: node for node in reader.list(NODE, namespace, ANY_LABELS, read_node)},
-        replicas=tuple(reader.list(REPLICA, namespace, ANY_LABELS, read_replica)),
-        volumes={volume.name: volume for volume in reader.list(VOLUME, namespace, ANY_LABELS, read_volume)},
-        present=frozenset(kubernetes_nodes),
-        refreshed=refreshed(ready_nodes, ready_managers, reader.now()),
+        nodes={node.name: node for node in reader.list(NODE, namespace, ANY_LABELS, parse_node)},
+        replicas=tuple(reader.list(REPLICA, namespace, ANY_LABELS, parse_replica)),
+        volumes={volume.name: volume for volume in reader.list(VOLUME, namespace, ANY_LABELS, parse_volume)},
+        kubernetes_nodes=frozenset(kubernetes_nodes),
+        reporting_nodes=find_reporting_nodes(ready_nodes, ready_managers, reader.now()),
     )
 
 
 def read_setting(reader: Client, namespace: str, name: str) -> str:
     """Return a setting's value. Empty if this release of Longhorn lacks it."""
     try:
-        return text(reader.get(SETTING, namespace, name), "value")
+        return get_str(reader.get(SETTING, namespace, name), "value")
     except NotFound:
         return ""
 
 
 def nodes_with_heartbeat(reader: Client, sleep: Callable[[float], None]) -> frozenset[str]:
     """Return the Nodes whose kubelet renews its Lease while this waits. It compares no clocks."""
-    before = dict(reader.list(LEASE, HEARTBEATS[0].namespace, ANY_LABELS, _parse_renewal))
+    before = dict(reader.list(LEASE, HEARTBEAT_ACCESS[0].namespace, ANY_LABELS, _parse_renewal))
     sleep(_RENEWAL_WAIT_SECONDS)
-    after = reader.list(LEASE, HEARTBEATS[0].namespace, ANY_LABELS, _parse_renewal)
+    after = reader.list(LEASE, HEARTBEAT_ACCESS[0].namespace, ANY_LABELS, _parse_renewal)
     return frozenset(name for name, renewal in after if before.get(name) != renewal)
 
 
 def _parse_renewal(lease: Object) -> tuple[str, str]:
-    return required(lease, "metadata", "name"), text(lease, "spec", "renewTime")
+    return require_str(lease, "metadata", "name"), get_str(lease, "spec", "renewTime")
 
 
 def _parse_kubernetes_node(node: Object) -> tuple[str, datetime | None]:
     """Return the Node's name and its creation time. The time is None unless the Node is Ready."""
-    return required(node, "metadata", "name"), created(node) if core.is_ready(node) else None
+    return require_str(node, "metadata", "name"), creation_time(node) if core.is_ready(node) else None
 
 
 def _parse_manager_pod(pod: Object) -> tuple[str, datetime | None]:
     """Return the name of the pod's Node, and since when the pod is Ready. The time is None if it is not Ready."""
-    ready = ready_condition(items(pod, "status", "conditions"))
-    return text(pod, "spec", "nodeName"), instant(ready, "lastTransitionTime") if core.is_ready(pod) else None
+    ready = ready_condition(get_list(pod, "status", "conditions"))
+    return get_str(pod, "spec", "nodeName"), get_time(ready, "lastTransitionTime") if core.is_ready(pod) else None

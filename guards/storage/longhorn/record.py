@@ -10,7 +10,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_valida
 
 from guards.kube.ports import Object
 from guards.storage.longhorn.state import Node
-from guards.storage.steps import Record, Refused
+from guards.storage.steps import Refused, StorageRecord
 
 _NonEmptyString = Annotated[str, Field(min_length=1)]
 _INHERITED_FIELDS = ("path", "diskType", "diskDriver", "storageReserved", "tags")
@@ -46,11 +46,11 @@ class Recorded(BaseModel):
     disks: list[RecordedDisk]
 
     @property
-    def by_uuid(self) -> dict[str, RecordedDisk]:
+    def disks_by_uuid(self) -> dict[str, RecordedDisk]:
         return {disk.uuid: disk for disk in self.disks}
 
 
-def record_of(node: Node) -> Record:
+def make_record(node: Node) -> StorageRecord:
     """Return the record of a Longhorn Node, as JSON values."""
     disks = []
     for disk in node.disks:
@@ -63,8 +63,8 @@ def record_of(node: Node) -> Record:
     return recorded.model_dump()
 
 
-def parse_record(record: Record) -> Recorded:
-    """Parse the result of `record_of`. Raises Refused if it is invalid."""
+def parse_record(record: StorageRecord) -> Recorded:
+    """Parse the result of `make_record`. Raises Refused if it is invalid."""
     try:
         return Recorded.model_validate(record)
     except ValidationError as error:

@@ -11,18 +11,18 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from guards.kube.fields import text
+from guards.kube.fields import get_str
 from guards.kube.ports import Object
 
-SETTLE = timedelta(seconds=90)
+MANAGER_SETTLE_TIME = timedelta(seconds=90)
 """How long a manager must have been Ready before its Node's status is trusted. It first reads the disks after 30 s."""
-INHERITED = "capi-rollout.github.io/inherited-from"
+INHERITED_ANNOTATION = "capi-rollout.github.io/inherited-from"
 """Marks a Longhorn Node that was given its predecessor's disks and tags. The value is the predecessor's UID."""
 
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    true: bool
+    is_true: bool
     reason: str
     message: str
 
@@ -39,7 +39,7 @@ class Disk:
 
     @property
     def path(self) -> str:
-        return path_of(self.spec)
+        return disk_path(self.spec)
 
     @property
     def tags(self) -> Iterable[str]:
@@ -58,7 +58,7 @@ class Disk:
         signs: tuple[str, ...] = ()
         if self.ready.reason == "DiskFilesystemChanged":
             signs = ("diskUUID doesn't match", "cannot find disk config file")
-        elif self.ready.reason == "NoDiskInfo" and is_block(self.spec):
+        elif self.ready.reason == "NoDiskInfo" and is_block_device(self.spec):
             signs = ("cannot find lvstore", "current state: error")
         return any(sign in self.ready.message for sign in signs)
 
@@ -74,7 +74,7 @@ class Node:
     schedulable: bool
     tags: tuple[str, ...]
     disks: tuple[Disk, ...]
-    unsynced: frozenset[str]
+    unsynced_disks: frozenset[str]
     """The disks that only the spec or only the status lists. Longhorn's webhook refuses changes while there are any."""
     annotations: Mapping[str, str]
 
@@ -88,9 +88,9 @@ class Replica:
     version: str
     volume: str
     node: str
-    disk: str
+    disk_uuid: str
     healthy: bool
-    used: bool
+    may_hold_data: bool
     """Whether it may hold data. A failed replica can be salvaged."""
     running: bool
     deleting: bool
@@ -120,26 +120,26 @@ class Volume:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class State:
+class LonghornState:
     """Longhorn's objects in the workload cluster, as read at one moment."""
 
     namespace: str
     nodes: Mapping[str, Node]
     replicas: tuple[Replica, ...]
     volumes: Mapping[str, Volume]
-    present: frozenset[str]
+    kubernetes_nodes: frozenset[str]
     """The names of the Kubernetes Nodes."""
-    refreshed: frozenset[str]
+    reporting_nodes: frozenset[str]
     """The names of the Nodes on which a manager keeps the status of the disks up to date."""
 
     def is_live(self, node: Node) -> bool:
-        return node.ready.true and node.name in self.refreshed
+        return node.ready.is_true and node.name in self.reporting_nodes
 
     def is_gone(self, node: Node) -> bool:
         """Return whether both Longhorn and Kubernetes say that the Kubernetes Node was deleted."""
-        return node.ready.reason == "KubernetesNodeGone" and node.name not in self.present
+        return node.ready.reason == "KubernetesNodeGone" and node.name not in self.kubernetes_nodes
 
-    def holders(self, uuid: str) -> list[tuple[Node, Disk]]:
+    def locate_disk(self, uuid: str) -> list[tuple[Node, Disk]]:
         """Return where a disk is listed. One that moved to another Node is listed twice."""
         holders = []
         for node in self.nodes.values():
@@ -148,16 +148,16 @@ class State:
                     holders.append((node, disk))
         return holders
 
-    def serving(self, uuid: str) -> set[str]:
+    def nodes_serving_disk(self, uuid: str) -> set[str]:
         """Return the Nodes on which a disk is Ready now."""
-        return {node.name for node, disk in self.holders(uuid) if disk.ready.true and self.is_live(node)}
+        return {node.name for node, disk in self.locate_disk(uuid) if disk.ready.is_true and self.is_live(node)}
 
     def usable_disks(self, name: str) -> list[Disk]:
         """Return the disks of a Node that are Ready now, and may be given replicas."""
         node = self.nodes[name]
         if not node.schedulable or not self.is_live(node):
             return []
-        return [disk for disk in node.disks if disk.ready.true and disk.schedulable]
+        return [disk for disk in node.disks if disk.ready.is_true and disk.schedulable]
 
     def is_copy(self, replica: Replica) -> bool:
         """Return whether a replica is evidence that its volume's data exists."""
@@ -168,27 +168,29 @@ class State:
             return False
         if volume.state == "attached" and not replica.running:  # it misses the volume's writes
             return False
-        return replica.node in self.serving(replica.disk)
+        return replica.node in self.nodes_serving_disk(replica.disk_uuid)
 
-    def without_copy(self, lost: Iterable[Replica]) -> list[str]:
+    def volumes_without_copy(self, lost: Iterable[Replica]) -> list[str]:
         """Return the volumes whose data would exist nowhere without these replicas, none of which is a copy."""
-        affected = {replica.volume for replica in lost if replica.used}
+        affected = {replica.volume for replica in lost if replica.may_hold_data}
         with_copy = {replica.volume for replica in self.replicas if self.is_copy(replica)}
         deleting = {volume.name for volume in self.volumes.values() if volume.deleting}
         return [str(self.volumes.get(name, name)) for name in sorted(affected - with_copy - deleting)]
 
 
-def refreshed(nodes: Mapping[str, datetime], managers: Mapping[str, datetime], now: datetime) -> frozenset[str]:
+def find_reporting_nodes(
+    nodes: Mapping[str, datetime], managers: Mapping[str, datetime], now: datetime
+) -> frozenset[str]:
     """Return the Nodes with a settled manager, given when each Ready Node was created and each manager became Ready.
 
     A manager's pod can outlive its Node, and so look Ready on a successor with the same name.
     """
     return frozenset(
-        name for name in nodes.keys() & managers.keys() if max(nodes[name], managers[name]) + SETTLE <= now
+        name for name in nodes.keys() & managers.keys() if max(nodes[name], managers[name]) + MANAGER_SETTLE_TIME <= now
     )
 
 
-def setting_for(volume: Volume, value: str) -> str:
+def resolve_setting(volume: Volume, value: str) -> str:
     """Return a setting's value for a volume. Some releases store a JSON object with a value for each data engine."""
     try:
         by_engine = json.loads(value)
@@ -197,9 +199,9 @@ def setting_for(volume: Volume, value: str) -> str:
     return str(by_engine.get(volume.engine, "")) if isinstance(by_engine, dict) else value
 
 
-def path_of(spec: Object) -> str:
-    return posixpath.normpath(text(spec, "path"))
+def disk_path(spec: Object) -> str:
+    return posixpath.normpath(get_str(spec, "path"))
 
 
-def is_block(spec: Object) -> bool:
-    return text(spec, "diskType") == "block"
+def is_block_device(spec: Object) -> bool:
+    return get_str(spec, "diskType") == "block"

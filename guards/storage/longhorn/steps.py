@@ -9,36 +9,36 @@ from functools import partial
 
 from guards.kube.access import ANY_LABELS
 from guards.storage.capacity import Capacity
-from guards.storage.longhorn.changes import Change, Delete, expect
+from guards.storage.longhorn.changes import Change, Delete, require_value_op
 from guards.storage.longhorn.kept import require_return
-from guards.storage.longhorn.objects import read_node
+from guards.storage.longhorn.objects import parse_node
 from guards.storage.longhorn.reading import NODE, REPLICA, nodes_with_heartbeat, read_state
-from guards.storage.longhorn.record import parse_record, record_of
+from guards.storage.longhorn.record import make_record, parse_record
 from guards.storage.longhorn.state import Replica
-from guards.storage.longhorn.successor import usable_capacity
-from guards.storage.longhorn.wiped import next_changes
-from guards.storage.steps import Action, Call, Record
+from guards.storage.longhorn.successor import measure_capacity
+from guards.storage.longhorn.wiped import plan_next_changes
+from guards.storage.steps import Action, Call, StorageRecord
 
 
-def record(call: Call) -> Record:
+def record(call: Call) -> StorageRecord:
     """Return the disks and tags of the machine's Longhorn Node, or an empty record if it has no such Node."""
-    for node in call.reader.list(NODE, call.entry.namespace, ANY_LABELS, read_node):
+    for node in call.reader.list(NODE, call.entry.namespace, ANY_LABELS, parse_node):
         if node.name == call.values["node"]:
-            return record_of(node)
+            return make_record(node)
     return {}
 
 
-def describe(record: Record) -> str:
+def describe(record: StorageRecord) -> str:
     disks = ", ".join(disk.spec["path"] for disk in parse_record(record).disks)
     return f"the replicas on the disks {disks}" if disks else "its Longhorn Node, which has no disk"
 
 
-def prepare(call: Call, record: Record) -> list[Action]:
+def prepare(call: Call, record: StorageRecord) -> list[Action]:
     """Longhorn needs nothing before a drain."""
     return []
 
 
-def discard(call: Call, record: Record) -> list[Action]:
+def discard(call: Call, record: StorageRecord) -> list[Action]:
     """Return the next changes that remove the wiped replicas and disks, and set up the successor's disks."""
     recorded = parse_record(record)
     namespace = call.entry.namespace
@@ -46,7 +46,7 @@ def discard(call: Call, record: Record) -> list[Action]:
     # If the recorded machine was itself a successor that did not work, its disks and tags are not passed on: the next
     # successor inherits those of the original machine. An empty name skips the inheritance.
     successor = "" if call.retried else call.values["successor_node"]
-    changes = next_changes(read_state(call.reader, namespace), recorded, successor)
+    changes = plan_next_changes(read_state(call.reader, namespace), recorded, successor)
 
     deletes_a_replica = any(isinstance(change, Delete) and isinstance(change.target, Replica) for change in changes)
     if deletes_a_replica:
@@ -54,28 +54,30 @@ def discard(call: Call, record: Record) -> list[Action]:
         # decide again, trusting only the Nodes that are seen to send a heartbeat.
         live_nodes = nodes_with_heartbeat(call.reader, call.sleep)
         state = read_state(call.reader, namespace)
-        changes = next_changes(replace(state, refreshed=state.refreshed & live_nodes), recorded, successor)
+        changes = plan_next_changes(
+            replace(state, reporting_nodes=state.reporting_nodes & live_nodes), recorded, successor
+        )
 
     return [Action(change.text, partial(_apply_change, call, change)) for change in changes]
 
 
-def await_return(call: Call, record: Record) -> None:
+def await_return(call: Call, record: StorageRecord) -> None:
     """Raise Refused until the recorded disks are Ready again."""
     state = read_state(call.reader, call.entry.namespace)
     require_return(state, parse_record(record), call.values["successor_node"])
 
 
-def capacity(call: Call, record: Record) -> list[Capacity]:
+def capacity(call: Call, record: StorageRecord) -> list[Capacity]:
     """Count the usable disks that have taken the place of the recorded ones."""
     state = read_state(call.reader, call.entry.namespace)
-    return [usable_capacity(state, parse_record(record), call.values["successor_node"])]
+    return [measure_capacity(state, parse_record(record), call.values["successor_node"])]
 
 
-def prompt(call: Call, record: Record) -> list[Action]:
+def prompt(call: Call, record: StorageRecord) -> list[Action]:
     return []  # its controllers keep reconciling
 
 
-def release(call: Call, record: Record | None) -> list[Action]:
+def release(call: Call, record: StorageRecord | None) -> list[Action]:
     return []
 
 
@@ -88,5 +90,5 @@ def _apply_change(call: Call, change: Change) -> None:
         kind = REPLICA if isinstance(target, Replica) else NODE
         client.delete(kind, namespace, target.name, target.uid, target.version)
     else:
-        unchanged = expect("/metadata/resourceVersion", change.node.version)
+        unchanged = require_value_op("/metadata/resourceVersion", change.node.version)
         client.patch(NODE, namespace, change.node.name, [unchanged, *change.operations])

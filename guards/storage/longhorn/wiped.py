@@ -13,16 +13,24 @@ Inheriting comes first, because only then can a disk that survived show its UUID
 from collections.abc import Iterable
 
 from guards.kube.ports import Object
-from guards.shared.remedies import Remedy, inspection
+from guards.shared.remedies import Remedy, inspection_remedy
 from guards.storage.longhorn import changes
-from guards.storage.longhorn.changes import Change, Patch, command, commands, kubectl, merge_command
-from guards.storage.longhorn.profile import MANAGER, SINGLE_REPLICAS
+from guards.storage.longhorn.changes import Change, Patch, format_change, format_changes, kubectl_command, merge_command
+from guards.storage.longhorn.profile import MANAGER_NAME, SINGLE_REPLICA_DOCS
 from guards.storage.longhorn.record import Recorded
-from guards.storage.longhorn.state import INHERITED, SETTLE, Node, Replica, State, is_block, path_of
+from guards.storage.longhorn.state import (
+    INHERITED_ANNOTATION,
+    MANAGER_SETTLE_TIME,
+    LonghornState,
+    Node,
+    Replica,
+    disk_path,
+    is_block_device,
+)
 from guards.storage.steps import Refused
 
 
-def next_changes(state: State, old: Recorded, successor: str) -> list[Change]:
+def plan_next_changes(state: LonghornState, old: Recorded, successor: str) -> list[Change]:
     """Return the changes of the first unfinished stage, or none once all is done. Raise Refused to wait.
 
     `successor` is the name of the successor's Node, or empty if no Node is to inherit, as after a scale-down.
@@ -32,39 +40,39 @@ def next_changes(state: State, old: Recorded, successor: str) -> list[Change]:
         if inheritance:
             return [inheritance]
 
-    dead_disks = {uuid for uuid in old.by_uuid if _is_disk_dead(state, uuid)}
+    dead_disks = {uuid for uuid in old.disks_by_uuid if _is_disk_dead(state, uuid)}
     if deletions := _plan_replica_deletions(state, dead_disks):
         return deletions
     if replacement := _plan_disk_replacement(state, old, dead_disks):
         return replacement
-    return retirement(state, old)
+    return plan_node_removal(state, old)
 
 
-def require_live_node(state: State, name: str) -> Node:
+def require_live_node(state: LonghornState, name: str) -> Node:
     """Return a Longhorn Node. Raise Refused unless its status is current."""
     node = state.nodes.get(name)
     if node is None or not state.is_live(node):
         raise Refused(
             f"Longhorn has no current status of Node {name}: its kubelet must be running, and its manager must have "
-            f"been Ready for {SETTLE.seconds}s. Next: {_list_managers_command(state)}"
+            f"been Ready for {MANAGER_SETTLE_TIME.seconds}s. Next: {_list_managers_command(state)}"
         )
     return node
 
 
 def has_inherited(node: Node, old: Recorded) -> bool:
     """Return whether this is the recorded Longhorn Node itself, or has already been given its disks and tags."""
-    return old.uid in (node.uid, node.annotations.get(INHERITED))
+    return old.uid in (node.uid, node.annotations.get(INHERITED_ANNOTATION))
 
 
-def _plan_inheritance(state: State, old: Recorded, node: Node) -> Patch | None:
+def _plan_inheritance(state: LonghornState, old: Recorded, node: Node) -> Patch | None:
     """Return the patch that gives the successor the recorded disks, or None once Longhorn has read them all."""
     _require_synced(state, node)
     if not has_inherited(node, old):
         existing_paths = {disk.path for disk in node.disks}
-        added_specs = (disk.spec for disk in old.disks if path_of(disk.spec) not in existing_paths)
-        return _require_safe_formatting(state, changes.inherit(node, old), added_specs)
+        added_specs = (disk.spec for disk in old.disks if disk_path(disk.spec) not in existing_paths)
+        return _require_safe_formatting(state, changes.inherit_disks(node, old), added_specs)
 
-    recorded_paths = {path_of(disk.spec) for disk in old.disks}
+    recorded_paths = {disk_path(disk.spec) for disk in old.disks}
     for disk in node.disks:
         if disk.path in recorded_paths and not disk.uuid:  # it may yet turn out to be a disk that survived
             raise Refused(
@@ -74,11 +82,11 @@ def _plan_inheritance(state: State, old: Recorded, node: Node) -> Patch | None:
     return None
 
 
-def _is_disk_dead(state: State, uuid: str) -> bool:
+def _is_disk_dead(state: LonghornState, uuid: str) -> bool:
     """Return True if the disk is wiped or gone, and False if it has survived. Raise Refused if that is uncertain."""
-    if state.serving(uuid):
+    if state.nodes_serving_disk(uuid):
         return False
-    for node, disk in state.holders(uuid):
+    for node, disk in state.locate_disk(uuid):
         if state.is_gone(node):  # no manager is left there to report the disk as wiped
             continue
         require_live_node(state, node.name)
@@ -90,19 +98,21 @@ def _is_disk_dead(state: State, uuid: str) -> bool:
     return True
 
 
-def _plan_replica_deletions(state: State, dead_disks: set[str]) -> list[Change]:
+def _plan_replica_deletions(state: LonghornState, dead_disks: set[str]) -> list[Change]:
     """Return the deletions of the replicas on these disks. Raise Refused if one may be alive or needed."""
-    lost_replicas = [replica for replica in state.replicas if replica.disk in dead_disks]
+    lost_replicas = [replica for replica in state.replicas if replica.disk_uuid in dead_disks]
     to_delete = [replica for replica in lost_replicas if not replica.deleting]
     if running := [replica.name for replica in to_delete if replica.running]:
         raise Refused(
             f"Longhorn reports the replicas {', '.join(running)} as running, although their disk is gone. "
-            f"Next: {kubectl(state.namespace, 'describe', 'replicas', *running)}"
+            f"Next: {kubectl_command(state.namespace, 'describe', 'replicas', *running)}"
         )
 
-    if volumes := state.without_copy(to_delete):
+    if volumes := state.volumes_without_copy(to_delete):
         cause = f"No healthy replica on a Ready disk is left of the Longhorn volumes {', '.join(volumes)}"
-        rescue = inspection("bring back a Node or disk that has one", kubectl(state.namespace, "get", "replicas"))
+        rescue = inspection_remedy(
+            "bring back a Node or disk that has one", kubectl_command(state.namespace, "get", "replicas")
+        )
         restore = Remedy(f"if none comes back, delete {', '.join(volumes)}, and restore their backups")
         raise Refused(cause, remedies=(rescue, *_recreate_database_remedies(state, to_delete), restore))
 
@@ -110,31 +120,31 @@ def _plan_replica_deletions(state: State, dead_disks: set[str]) -> list[Change]:
         names = [replica.name for replica in lost_replicas]
         raise Refused(
             f"Longhorn is still deleting the replicas {', '.join(names)}. "
-            f"Next: {kubectl(state.namespace, 'describe', 'replicas', *names)}"
+            f"Next: {kubectl_command(state.namespace, 'describe', 'replicas', *names)}"
         )
     return [changes.delete_replica(replica) for replica in to_delete]
 
 
-def _recreate_database_remedies(state: State, lost_replicas: list[Replica]) -> list[Remedy]:
+def _recreate_database_remedies(state: LonghornState, lost_replicas: list[Replica]) -> list[Remedy]:
     """Return the remedy for a lost volume with a single replica, which a database may be able to recreate.
 
     Longhorn refuses to delete a volume's only replica, and to remove its disk. So the volume itself must go.
     """
     for replica in lost_replicas:
         volume = state.volumes.get(replica.volume)
-        if volume is None or not state.without_copy([replica]):
+        if volume is None or not state.volumes_without_copy([replica]):
             continue
         if volume.replicas == 1 and volume.claim:
             condition = f"if {volume.claim} is of a database with a Ready primary elsewhere"
             destroy = f"kubectl cnpg destroy -n {volume.claim.partition('/')[0]} CLUSTER INSTANCE"
-            return [Remedy(f"{condition}, destroy its instance ({SINGLE_REPLICAS})", destroy)]
+            return [Remedy(f"{condition}, destroy its instance ({SINGLE_REPLICA_DOCS})", destroy)]
     return []
 
 
-def _plan_disk_replacement(state: State, old: Recorded, dead_disks: set[str]) -> list[Change]:
+def _plan_disk_replacement(state: LonghornState, old: Recorded, dead_disks: set[str]) -> list[Change]:
     """Return the next change that replaces these disks by empty ones."""
     for node in state.nodes.values():
-        if state.is_gone(node):  # `retirement` deletes it with its disks
+        if state.is_gone(node):  # `plan_node_removal` deletes it with its disks
             continue
         disks = [disk for disk in node.disks if disk.uuid in dead_disks]
         if not disks:
@@ -148,65 +158,67 @@ def _plan_disk_replacement(state: State, old: Recorded, dead_disks: set[str]) ->
     return []
 
 
-def retirement(state: State, old: Recorded) -> list[Change]:
+def plan_node_removal(state: LonghornState, old: Recorded) -> list[Change]:
     """Return the next change that removes the recorded Longhorn Node, if its Kubernetes Node is gone."""
     node = state.nodes.get(old.node)
-    if node is None or node.uid != old.uid or node.name in state.present:
+    if node is None or node.uid != old.uid or node.name in state.kubernetes_nodes:
         return []
     if not state.is_gone(node):
         raise Refused(f"Longhorn has not noticed that Node {node.name} is gone. Next: {_list_managers_command(state)}")
     _require_synced(state, node)
 
-    unrecorded_disks = [disk.path for disk in node.disks if disk.uuid and disk.uuid not in old.by_uuid]
+    unrecorded_disks = [disk.path for disk in node.disks if disk.uuid and disk.uuid not in old.disks_by_uuid]
     replicas = [replica.name for replica in state.replicas if replica.node == node.name]
     if unrecorded_disks or replicas:
         raise Refused(
             f"Longhorn Node {node.name} is gone, but still has {', '.join(unrecorded_disks + replicas)}. "
             "Next: if their data exists elsewhere, delete the Node's replicas, and run: "
-            + commands(state.namespace, changes.retire(node))
+            + format_changes(state.namespace, changes.retire_node(node))
         )
 
     # Longhorn deletes the Node itself when it changes, but gives up after three refusals of its own webhook.
     return [changes.disable_node(node) if node.schedulable else changes.delete_node(node)]
 
 
-def _require_safe_formatting(state: State, patch: Patch, added_specs: Iterable[Object]) -> Patch:
+def _require_safe_formatting(state: LonghornState, patch: Patch, added_specs: Iterable[Object]) -> Patch:
     """Return the patch, or raise Refused if it could make Longhorn format the wrong device.
 
     Longhorn formats each block device that it is given. A path such as /dev/sdb may name another disk on the
     successor, so a person must check it first.
     """
-    devices = [path_of(spec) for spec in added_specs if is_block(spec)]
+    devices = [disk_path(spec) for spec in added_specs if is_block_device(spec)]
     ambiguous = [path for path in devices if not path.startswith("/dev/disk/by-id/")]
     if ambiguous:
         raise Refused(
             f"Longhorn would format {', '.join(ambiguous)} on Node {patch.node.name}, "
             "and only a path in /dev/disk/by-id identifies a device. "
-            f"Next: check or correct the path, and run: {command(state.namespace, patch)}"
+            f"Next: check or correct the path, and run: {format_change(state.namespace, patch)}"
         )
     return patch
 
 
-def _require_synced(state: State, node: Node) -> None:
+def _require_synced(state: LonghornState, node: Node) -> None:
     """Raise Refused while the Node's spec and status list different disks, because Longhorn then rejects changes."""
-    if node.unsynced and state.is_gone(node):
+    if node.unsynced_disks and state.is_gone(node):
         # No manager will update the status, so the patch makes it list exactly the disks of the spec.
         names_in_spec = {disk.name for disk in node.disks}
-        status: Object = {"diskStatus": {name: {} if name in names_in_spec else None for name in sorted(node.unsynced)}}
+        status: Object = {
+            "diskStatus": {name: {} if name in names_in_spec else None for name in sorted(node.unsynced_disks)}
+        }
         raise Refused(
             f"The disks of Longhorn Node {node.name} changed too late for it to read them, so it cannot be removed. "
             f"Next: {merge_command(state.namespace, 'nodes', node.name, {'status': status})} --subresource=status"
         )
-    if node.unsynced:
+    if node.unsynced_disks:
         raise Refused(
             f"Longhorn has not read the changed disks of Node {node.name} yet. "
-            f"Next: {kubectl(state.namespace, 'describe', 'nodes', node.name)}"
+            f"Next: {kubectl_command(state.namespace, 'describe', 'nodes', node.name)}"
         )
 
 
-def _list_managers_command(state: State) -> str:
-    return f"kubectl -n {state.namespace} get pods -o wide -l app={MANAGER}"
+def _list_managers_command(state: LonghornState) -> str:
+    return f"kubectl -n {state.namespace} get pods -o wide -l app={MANAGER_NAME}"
 
 
-def _edit_command(state: State, node: Node) -> str:
-    return kubectl(state.namespace, "edit", "nodes", node.name)
+def _edit_command(state: LonghornState, node: Node) -> str:
+    return kubectl_command(state.namespace, "edit", "nodes", node.name)

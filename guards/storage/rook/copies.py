@@ -14,16 +14,16 @@ from guards.storage.rook import holds, setup
 from guards.storage.rook.objects import (
     CEPH_CLUSTER,
     DEPLOYMENT,
-    MONITORS,
-    OSDS,
-    TOOLBOX,
+    MONITOR_SELECTOR,
+    OSD_SELECTOR,
+    TOOLBOX_SELECTOR,
     Daemon,
-    daemon,
-    health,
+    parse_daemon,
+    parse_health,
 )
 from guards.storage.volumes import POD, is_ready
 
-POOL_OWNERS = (
+POOL_OWNER_KINDS = (
     Kind("CephBlockPool", "ceph.rook.io", "cephblockpools", ("v1",)),
     Kind("CephFilesystem", "ceph.rook.io", "cephfilesystems", ("v1",)),
     Kind("CephObjectStore", "ceph.rook.io", "cephobjectstores", ("v1",)),
@@ -35,30 +35,30 @@ def copies(entry: Entry, reader: Client) -> Copies:
     """Read Rook's objects, and return its claims, the holds on its Nodes, and the copies that Ceph lacks."""
     namespace = entry.namespace
     covered_claims = _covered_claims(entry, reader)
-    monitors = read_daemons(reader, namespace, MONITORS)
-    osds = read_daemons(reader, namespace, OSDS)
+    monitors = read_daemons(reader, namespace, MONITOR_SELECTOR)
+    osds = read_daemons(reader, namespace, OSD_SELECTOR)
 
     # A monitor's store is on the system disk or on a claim, so it counts as wiped whatever `disks` says.
-    node_holds = list(holds.lost_quorums(namespace, monitors, count_monitors(reader, namespace)))
+    node_holds = list(holds.find_quorum_holds(namespace, monitors, count_monitors(reader, namespace)))
     if entry.disks is Disks.WIPED:
         osds_per_node = Counter(osd.node for osd in osds)
-        for kind in POOL_OWNERS:
+        for kind in POOL_OWNER_KINDS:
             for owner in reader.list(kind, namespace, ANY_LABELS, dict):
-                node_holds += holds.lost_pools(kind.name, owner, osds_per_node)
+                node_holds += holds.find_pool_holds(kind.name, owner, osds_per_node)
 
     obstacles: list[setup.Obstacle] = []
     shortages: list[Shortage] = []
-    for cluster_health in reader.list(CEPH_CLUSTER, namespace, ANY_LABELS, health):
-        obstacles += setup.lasting_warnings(namespace, cluster_health)
-        shortages += holds.shortages(namespace, cluster_health)
-    obstacles += setup.stranded_monitors(namespace, monitors)
+    for cluster_health in reader.list(CEPH_CLUSTER, namespace, ANY_LABELS, parse_health):
+        obstacles += setup.find_permanent_warnings(namespace, cluster_health)
+        shortages += holds.find_shortages(namespace, cluster_health)
+    obstacles += setup.find_stranded_monitors(namespace, monitors)
     for obstacle in obstacles:
-        node_holds += holds.of_obstacle(namespace, obstacle, osds)
+        node_holds += holds.hold_osd_nodes(namespace, obstacle, osds)
 
-    has_toolbox = any(reader.list(POD, namespace, TOOLBOX, is_ready))
+    has_toolbox = any(reader.list(POD, namespace, TOOLBOX_SELECTOR, is_ready))
     if not has_toolbox:
         pinned_osds = [osd for osd in osds if osd.pinned]  # a portable OSD needs no step, and so no toolbox
-        node_holds += holds.of_obstacle(namespace, setup.missing_toolbox(namespace), pinned_osds)
+        node_holds += holds.hold_osd_nodes(namespace, setup.missing_toolbox_obstacle(namespace), pinned_osds)
 
     data_nodes = frozenset(osd.node for osd in osds if osd.pinned)
     return Copies(covered=covered_claims, last=tuple(node_holds), missing=tuple(shortages), data_nodes=data_nodes)
@@ -66,9 +66,9 @@ def copies(entry: Entry, reader: Client) -> Copies:
 
 def _covered_claims(entry: Entry, reader: Client) -> frozenset[str]:
     """Return the claims, as `NAMESPACE/NAME`, of the Ceph daemons that a rollout can handle by itself."""
-    apps = [MONITORS]
+    apps = [MONITOR_SELECTOR]
     if entry.disks is not Disks.WIPED:  # the claim of a wiped OSD would have to go, and the step deletes none
-        apps.append(OSDS)
+        apps.append(OSD_SELECTOR)
 
     names = []
     for app in apps:
@@ -84,7 +84,7 @@ def _claim_names(deployment: Object) -> list[str]:
 
 def count_monitors(reader: Client, namespace: str) -> int:
     """Return the number of monitor Deployments, whether or not their pods run."""
-    return len(reader.list(DEPLOYMENT, namespace, f"{MONITORS},!mon_canary", _claim_names))
+    return len(reader.list(DEPLOYMENT, namespace, f"{MONITOR_SELECTOR},!mon_canary", _claim_names))
 
 
 def read_daemons(reader: Client, namespace: str, app: str) -> list[Daemon]:
@@ -93,7 +93,7 @@ def read_daemons(reader: Client, namespace: str, app: str) -> list[Daemon]:
     A graceful shutdown leaves finished pods behind. One of them counts only if its daemon runs nowhere, because the
     data is then still on its Node.
     """
-    pods = [pod for pod in reader.list(POD, namespace, f"{app},!mon_canary", daemon) if pod.node]
+    pods = [pod for pod in reader.list(POD, namespace, f"{app},!mon_canary", parse_daemon) if pod.node]
     running = [pod for pod in pods if not pod.finished]
     running_names = {pod.name for pod in running}
     stopped = {(pod.name, pod.node): pod for pod in pods if pod.name not in running_names}

@@ -11,7 +11,14 @@ read only after the manager has received all those reports.
 import re
 from collections.abc import Callable, Collection
 
-from guards.storage.rook.maps import OsdMap, groups, named, osd_map, others_down, why_needed
+from guards.storage.rook.maps import (
+    OsdMap,
+    find_data_risk,
+    find_other_down_osds,
+    format_osds,
+    parse_osd_map,
+    parse_placement_groups,
+)
 from guards.storage.rook.toolbox import Toolbox
 from guards.storage.steps import Refused
 
@@ -20,26 +27,26 @@ _POLL_SECONDS = 2
 """The manager takes in the OSDs' reports every 2 to 5 seconds."""
 
 
-def why_unproven(
+def find_removal_risk(
     toolbox: Toolbox, current_map: OsdMap, leaving_uuids: Collection[str], sleep: Callable[[float], None]
 ) -> str:
     """Return why the OSDs with these UUIDs may still be needed. Empty if they are not."""
     if not toolbox.read("mgr", "stat")["available"]:
         return "no manager is active, so the states of the placement groups are unknown"
-    if down := others_down(current_map, leaving_uuids):
-        return f"{named(down)} of another machine is down"
+    if down := find_other_down_osds(current_map, leaving_uuids):
+        return f"{format_osds(down)} of another machine is down"
 
     remaining_osds = [osd for osd in current_map.osds if osd.up and osd.uuid not in leaving_uuids]
     sent_sequences = _request_reports(toolbox)
     unresponsive = [osd for osd in remaining_osds if osd.number not in sent_sequences]
     if unresponsive:  # the map still shows a hung OSD as up
-        return f"{named(unresponsive)} of another machine does not answer"
+        return f"{format_osds(unresponsive)} of another machine does not answer"
 
     for _ in range(_MAX_POLLS):
         received_sequences = _received_reports(toolbox)
         if all(received_sequences.get(osd.number, 0) >= sent_sequences[osd.number] for osd in remaining_osds):
-            placement_groups = groups(toolbox.read("pg", "ls"))
-            return why_needed(current_map, placement_groups, {osd.number for osd in remaining_osds})
+            placement_groups = parse_placement_groups(toolbox.read("pg", "ls"))
+            return find_data_risk(current_map, placement_groups, {osd.number for osd in remaining_osds})
         sleep(_POLL_SECONDS)
     return "the manager has not received the current statistics of every OSD"
 
@@ -56,13 +63,13 @@ def _received_reports(toolbox: Toolbox) -> dict[int, int]:
     return {stats["osd"]: stats["seq"] for stats in toolbox.read("pg", "dump", "osds").get("osd_stats", ())}
 
 
-def map_of(toolbox: Toolbox, fsid: str) -> OsdMap:
+def read_osd_map(toolbox: Toolbox, fsid: str) -> OsdMap:
     """Read the OSD map. Raise Refused if it is of another Ceph cluster than the recorded one."""
-    current_map = osd_map(toolbox.read("osd", "dump"))
+    current_map = parse_osd_map(toolbox.read("osd", "dump"))
     if current_map.fsid != fsid:
         raise Refused(
             f"the toolbox in {toolbox.namespace} reaches Ceph cluster {current_map.fsid}, but the OSDs were recorded "
-            f"in {fsid}. Next: compare {toolbox.by_hand('fsid')} with the CephCluster's status",
+            f"in {fsid}. Next: compare {toolbox.format_command('fsid')} with the CephCluster's status",
             final=True,
         )
     return current_map

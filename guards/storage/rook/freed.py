@@ -8,29 +8,29 @@ The host's pods have gone with its Node, so any daemon without a pod on another 
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.kube.access import ANY_LABELS
 from guards.kube.api.client import Client
-from guards.kube.fields import instant
+from guards.kube.fields import get_time
 from guards.kube.ports import Object
-from guards.shared.remedies import inspection
+from guards.shared.remedies import inspection_remedy
 from guards.shared.storage import Entry
 from guards.storage.copies import LastCopy, Wipe
 from guards.storage.rook import holds
-from guards.storage.rook.copies import POOL_OWNERS, count_monitors, read_daemons
+from guards.storage.rook.copies import POOL_OWNER_KINDS, count_monitors, read_daemons
 from guards.storage.rook.objects import (
     CEPH_CLUSTER,
     DEPLOYMENT,
-    HOSTNAME,
-    MONITORS,
-    OSDS,
+    HOSTNAME_LABEL,
+    MONITOR_SELECTOR,
+    OSD_SELECTOR,
     Daemon,
     OsdDeployment,
     ceph_command,
-    health,
-    osd_deployment,
+    parse_health,
+    parse_osd_deployment,
 )
-from guards.storage.rook.profile import STATUS_SECONDS
+from guards.storage.rook.profile import MAX_STATUS_AGE_SECONDS
 
 _ALARMING_CODES = ("OBJECT_UNFOUND", "PG_DAMAGED", "PG_AVAILABILITY", "MGR_DOWN", "error")
 """The health codes that one missing host does not explain. Rook reports `error` if it cannot reach Ceph."""
@@ -39,16 +39,16 @@ _ALARMING_CODES = ("OBJECT_UNFOUND", "PG_DAMAGED", "PG_AVAILABILITY", "MGR_DOWN"
 def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
     """Yield each reason why Ceph may still need a monitor or an OSD on the host."""
     namespace = entry.namespace
-    inspect = inspection("see what Ceph lacks", ceph_command(namespace, "health detail"))
+    inspect = inspection_remedy("see what Ceph lacks", ceph_command(namespace, "health detail"))
     for name, text in (*_check_monitors(wipe, namespace, reader), *_check_osds(wipe, namespace, reader)):
         yield LastCopy(wipe.node, f"{namespace}/{name}", text, remedies=(inspect,))
 
 
 def _check_monitors(wipe: Wipe, namespace: str, reader: Client) -> Iterator[tuple[str, str]]:
     """Yield a name for waivers and a cause, if the monitors have no majority without the hosts to be wiped."""
-    monitors = read_daemons(reader, namespace, MONITORS)
+    monitors = read_daemons(reader, namespace, MONITOR_SELECTOR)
     total = max(len(monitors), count_monitors(reader, namespace))
-    remaining = [monitor for monitor in monitors if monitor.node not in wipe.leaving]
+    remaining = [monitor for monitor in monitors if monitor.node not in wipe.leaving_nodes]
     has_quorum = 2 * sum(monitor.ready for monitor in remaining) > total
     if len(remaining) < total and not has_quorum:
         yield "rook-ceph-mon", f"the monitors of Ceph in {namespace} have no quorum on the other Nodes"
@@ -56,17 +56,17 @@ def _check_monitors(wipe: Wipe, namespace: str, reader: Client) -> Iterator[tupl
 
 def _check_osds(wipe: Wipe, namespace: str, reader: Client) -> Iterator[tuple[str, str]]:
     """Yield a name for waivers and a cause, for each sign that Ceph may still need the OSDs on those hosts."""
-    osds = reader.list(DEPLOYMENT, namespace, OSDS, osd_deployment)
-    pods = {f"rook-ceph-osd-{pod.name}": pod for pod in read_daemons(reader, namespace, OSDS)}
+    osds = reader.list(DEPLOYMENT, namespace, OSD_SELECTOR, parse_osd_deployment)
+    pods = {f"rook-ceph-osd-{pod.name}": pod for pod in read_daemons(reader, namespace, OSD_SELECTOR)}
     leaving_osds = [osd for osd in osds if _may_be_leaving(osd, pods.get(osd.name), wipe)]
     if not leaving_osds:
         return
 
     missing_osds = [osd for osd in osds if osd in leaving_osds or not _is_running(osd, pods.get(osd.name))]
-    names = few(osd.name for osd in missing_osds)
-    for kind in POOL_OWNERS:
+    names = join_truncated(osd.name for osd in missing_osds)
+    for kind in POOL_OWNER_KINDS:
         for owner in reader.list(kind, namespace, ANY_LABELS, dict):
-            if not all(_can_spare(pool, missing_osds) for pool in holds.pools_of(owner)):
+            if not all(_can_spare(pool, missing_osds) for pool in holds.pool_specs(owner)):
                 name = owner["metadata"]["name"]
                 yield name, f"{kind.name} {namespace}/{name} may have no complete copy without {names}"
 
@@ -75,7 +75,7 @@ def _check_osds(wipe: Wipe, namespace: str, reader: Client) -> Iterator[tuple[st
         yield "rook-ceph-osd", f"no CephCluster in {namespace} reports the health of its OSDs"
     for cluster in clusters:
         if cause := _find_health_risk(cluster, reader.now()):
-            yield health(cluster).cluster, f"Ceph in {namespace} {cause}"
+            yield parse_health(cluster).cluster, f"Ceph in {namespace} {cause}"
 
 
 def _is_running(osd: OsdDeployment, pod: Daemon | None) -> bool:
@@ -87,13 +87,13 @@ def _may_be_leaving(osd: OsdDeployment, pod: Daemon | None, wipe: Wipe) -> bool:
     if not osd.selector:  # it is portable, so its volume is on no host
         return False
     if pod is not None:
-        return pod.node in wipe.leaving
-    return not osd.running or osd.selector.get(HOSTNAME) in wipe.leaving
+        return pod.node in wipe.leaving_nodes
+    return not osd.running or osd.selector.get(HOSTNAME_LABEL) in wipe.leaving_nodes
 
 
 def _can_spare(pool: Object, missing_osds: Sequence[OsdDeployment]) -> bool:
     """Return whether a Ceph pool keeps all its data without these OSDs."""
-    spare = holds.spare_copies(pool)
+    spare = holds.count_spare_copies(pool)
     if pool.get("failureDomain") == "osd":
         lost_domains = {osd.name for osd in missing_osds}
     else:
@@ -106,8 +106,8 @@ def _find_health_risk(cluster: Object, now: datetime) -> str:
 
     Unlike Rook's other objects, the health covers pools that were made by hand, and a failed disk under a running OSD.
     """
-    checked_at = instant(cluster, "status", "ceph", "lastChecked")
-    if checked_at is None or now - checked_at >= timedelta(seconds=STATUS_SECONDS):
+    checked_at = get_time(cluster, "status", "ceph", "lastChecked")
+    if checked_at is None or now - checked_at >= timedelta(seconds=MAX_STATUS_AGE_SECONDS):
         return "has no current status, so Rook's operator may be down"
-    codes = [code for code in health(cluster).codes if code in _ALARMING_CODES]
+    codes = [code for code in parse_health(cluster).codes if code in _ALARMING_CODES]
     return f"reports {', '.join(codes)}" if codes else ""

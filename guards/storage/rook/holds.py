@@ -8,7 +8,7 @@ defines it.
 from collections.abc import Iterator, Mapping, Sequence
 
 from guards.kube.ports import Object
-from guards.shared.remedies import inspection, safe
+from guards.shared.remedies import inspection_remedy, safe_remedy
 from guards.storage.copies import LastCopy, Shortage
 from guards.storage.rook import setup
 from guards.storage.rook.objects import (
@@ -18,7 +18,7 @@ from guards.storage.rook.objects import (
 )
 
 
-def lost_quorums(namespace: str, monitors: Sequence[Daemon], deployment_count: int) -> Iterator[LastCopy]:
+def find_quorum_holds(namespace: str, monitors: Sequence[Daemon], deployment_count: int) -> Iterator[LastCopy]:
     """Yield the Nodes without whose monitors no majority is Ready. Rook needs one to replace a monitor.
 
     A monitor whose pod has no Node still counts towards the total, so that comes from the Deployments too.
@@ -28,29 +28,31 @@ def lost_quorums(namespace: str, monitors: Sequence[Daemon], deployment_count: i
         survivors = sum(monitor.ready for monitor in monitors if monitor.node != node)
         if 2 * survivors <= total:
             text = f"Ceph in {namespace} loses its quorum with the monitor on Node {node}"
-            fix = safe("wait if a monitor is down, or set the CephCluster's spec.mon.count to 3, on different Nodes")
+            fix = safe_remedy(
+                "wait if a monitor is down, or set the CephCluster's spec.mon.count to 3, on different Nodes"
+            )
             yield LastCopy(node, f"{namespace}/rook-ceph-mon", text, remedies=(fix,))
 
 
-def lost_pools(kind: str, owner: Object, osds_per_node: Mapping[str, int]) -> Iterator[LastCopy]:
+def find_pool_holds(kind: str, owner: Object, osds_per_node: Mapping[str, int]) -> Iterator[LastCopy]:
     """Yield the Nodes that may have more copies or shards of an object than one of the owner's pools can lose."""
     name = f"{owner['metadata']['namespace']}/{owner['metadata']['name']}"
     for node, osd_count in sorted(osds_per_node.items()):
-        for pool in pools_of(owner):
+        for pool in pool_specs(owner):
             if cause := _describe_weakness(pool, osd_count):
                 text = f"{kind} {name} {cause}, so Node {node} may hold its only copy"
-                fix = safe(f"give the pool of {name} size 3 and failureDomain host")
+                fix = safe_remedy(f"give the pool of {name} size 3 and failureDomain host")
                 yield LastCopy(node, name, text, remedies=(fix,))
                 break
 
 
-def pools_of(owner: Object) -> tuple[Object, ...]:
+def pool_specs(owner: Object) -> tuple[Object, ...]:
     """Return every part of the owner's spec that can define a pool. For a CephBlockPool, that is the spec itself."""
     spec = owner["spec"]
     return (spec, spec.get("metadataPool", {}), spec.get("dataPool", {}), *spec.get("dataPools", ()))
 
 
-def spare_copies(pool: Object) -> int | None:
+def count_spare_copies(pool: Object) -> int | None:
     """Return how many copies or shards of an object the pool can lose. None if no pool is defined here."""
     if size := pool.get("replicated", {}).get("size"):
         return int(size) - 1
@@ -60,7 +62,7 @@ def spare_copies(pool: Object) -> int | None:
 
 def _describe_weakness(pool: Object, osds_on_node: int) -> str:
     """Return why the pool could lose data with a Node that has this many OSDs, or "" if it could not."""
-    spare = spare_copies(pool)
+    spare = count_spare_copies(pool)
     if spare is None:
         return ""
     if not spare:
@@ -70,16 +72,16 @@ def _describe_weakness(pool: Object, osds_on_node: int) -> str:
     return ""
 
 
-def of_obstacle(namespace: str, obstacle: setup.Obstacle, osds: Sequence[Daemon]) -> Iterator[LastCopy]:
+def hold_osd_nodes(namespace: str, obstacle: setup.Obstacle, osds: Sequence[Daemon]) -> Iterator[LastCopy]:
     """Turn a fault in Rook's setup into a hold on each Node that has one of these OSDs."""
     name, cause, remedies = obstacle
     for node in sorted({osd.node for osd in osds}):
         yield LastCopy(node, f"{namespace}/{name}", cause, remedies=remedies, rule="storage-setup")
 
 
-def shortages(namespace: str, state: Health) -> Iterator[Shortage]:
+def find_shortages(namespace: str, state: Health) -> Iterator[Shortage]:
     """Yield the health codes, muted or not, by which Ceph reports a missing copy."""
-    inspect = inspection("see what Ceph lacks", ceph_command(namespace, "health detail"))
+    inspect = inspection_remedy("see what Ceph lacks", ceph_command(namespace, "health detail"))
     for code in ("OBJECT_UNFOUND", "PG_DEGRADED", "OSD_DOWN"):
         if code in state.codes:
             yield Shortage(f"Ceph in {namespace} last reported {code} ({state.codes[code]})", inspect)

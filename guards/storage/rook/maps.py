@@ -29,10 +29,10 @@ class Osd:
 
 
 @dataclass(frozen=True, slots=True)
-class Pool:
+class CephPool:
     name: str
     min_size: int
-    groups: int
+    group_count: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,11 +41,11 @@ class OsdMap:
 
     fsid: str
     osds: tuple[Osd, ...]
-    pools: Mapping[int, Pool]
+    pools: Mapping[int, CephPool]
     noout_buckets: frozenset[str]
     """The names of the CRUSH buckets, such as hosts, that have the flag `noout`."""
 
-    def having(self, uuids: Collection[str]) -> list[Osd]:
+    def find_osds(self, uuids: Collection[str]) -> list[Osd]:
         """Return the OSDs that have one of these UUIDs."""
         return [osd for osd in self.osds if osd.uuid in uuids]
 
@@ -56,21 +56,21 @@ class OsdMap:
 
 
 @dataclass(frozen=True, slots=True)
-class Group:
+class PlacementGroup:
     """A placement group."""
 
     name: str
     pool: int
     states: frozenset[str]
-    complete: Mapping[int, str]
+    complete_copies: Mapping[int, str]
     """The OSDs that miss none of its objects, each with a name for its copy. Duplicates of a shard share a name."""
-    unfound: bool
+    has_unfound_objects: bool
 
 
-def osd_map(dump: Object) -> OsdMap:
+def parse_osd_map(dump: Object) -> OsdMap:
     """Parse `ceph osd dump`."""
     osds = (_parse_osd(row) for row in dump["osds"])
-    pools = {row["pool"]: Pool(row["pool_name"], row["min_size"], row["pg_num"]) for row in dump["pools"]}
+    pools = {row["pool"]: CephPool(row["pool_name"], row["min_size"], row["pg_num"]) for row in dump["pools"]}
     noout_buckets = frozenset(name for name, flags in dump["crush_node_flags"].items() if "noout" in flags)
     return OsdMap(fsid=dump["fsid"], osds=tuple(osds), pools=pools, noout_buckets=noout_buckets)
 
@@ -85,14 +85,14 @@ def _parse_osd(row: Object) -> Osd:
     )
 
 
-def groups(listing: Object) -> list[Group]:
+def parse_placement_groups(listing: Object) -> list[PlacementGroup]:
     """Parse `ceph pg ls`."""
     if not listing["pg_ready"]:  # the manager has not heard from all OSDs yet
         return []
     return [_parse_group(stats) for stats in listing.get("pg_stats", ())]
 
 
-def _parse_group(stats: Object) -> Group:
+def _parse_group(stats: Object) -> PlacementGroup:
     states = frozenset(stats["state"].split("+"))
 
     # As in `ceph osd ok-to-stop`. A shard of an erasure-coded pool is written as `OSD(SHARD)`.
@@ -103,44 +103,46 @@ def _parse_group(stats: Object) -> Group:
         copies[int(osd)] = shard or osd
 
     pool = int(stats["pgid"].partition(".")[0])
-    return Group(
+    return PlacementGroup(
         name=stats["pgid"],
         pool=pool,
         states=states,
-        complete=copies,
-        unfound=stats["stat_sum"]["num_objects_unfound"] > 0,
+        complete_copies=copies,
+        has_unfound_objects=stats["stat_sum"]["num_objects_unfound"] > 0,
     )
 
 
-def others_down(current_map: OsdMap, leaving_uuids: Collection[str]) -> list[Osd]:
+def find_other_down_osds(current_map: OsdMap, leaving_uuids: Collection[str]) -> list[Osd]:
     """Return the OSDs that should have data and are down, apart from those with these UUIDs."""
     return [osd for osd in current_map.osds if osd.has_data and not osd.up and osd.uuid not in leaving_uuids]
 
 
-def why_needed(current_map: OsdMap, all_groups: Sequence[Group], staying: Collection[int]) -> str:
+def find_data_risk(current_map: OsdMap, all_groups: Sequence[PlacementGroup], staying: Collection[int]) -> str:
     """Return why the data may need more than the `staying` OSDs. Empty if every pool has `min_size` copies on them."""
     for number, pool in current_map.pools.items():
         pool_groups = [group for group in all_groups if group.pool == number]
-        if len(pool_groups) < pool.groups:
-            return f"the manager knows {len(pool_groups)} of the {pool.groups} placement groups of pool {pool.name}"
+        if len(pool_groups) < pool.group_count:
+            return (
+                f"the manager knows {len(pool_groups)} of the {pool.group_count} placement groups of pool {pool.name}"
+            )
         for group in pool_groups:
             if risk := _find_group_risk(group, pool, staying):
                 return f"placement group {group.name} of pool {pool.name} {risk}"
     return ""
 
 
-def _find_group_risk(group: Group, pool: Pool, staying: Collection[int]) -> str:
+def _find_group_risk(group: PlacementGroup, pool: CephPool, staying: Collection[int]) -> str:
     """Return why the placement group is not safe with only the `staying` OSDs, or "" if it is."""
     if "active" not in group.states or group.states & _DOUBTFUL_STATES:
         return f"is {'+'.join(sorted(group.states))}"
-    if group.unfound:
+    if group.has_unfound_objects:
         return "has unfound objects"
 
-    copies = {copy for osd, copy in group.complete.items() if osd in staying}  # duplicates of a shard count once
+    copies = {copy for osd, copy in group.complete_copies.items() if osd in staying}  # duplicates of a shard count once
     if len(copies) < pool.min_size:
         return f"has {len(copies)} complete copies on other OSDs, and needs {pool.min_size}"
     return ""
 
 
-def named(osds: Iterable[Osd]) -> str:
+def format_osds(osds: Iterable[Osd]) -> str:
     return ", ".join(map(str, osds))

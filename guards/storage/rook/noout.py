@@ -17,19 +17,19 @@ from guards.storage.rook.maps import Osd, OsdMap
 from guards.storage.rook.toolbox import Toolbox
 from guards.storage.steps import Action
 
-MARK = "capi-rollout/noout/"
+MARK_PREFIX = "capi-rollout/noout/"
 """The prefix of the keys. The OSD's UUID follows."""
-MUTED_FOR = "24h"
+MUTE_DURATION = "24h"
 """The mute expires, so that a flag which a killed run has left behind shows in Ceph's health again."""
 
 
-def setting(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[str]) -> list[Action]:
+def plan_set_flags(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[str]) -> list[Action]:
     """Return the actions that set `noout` on the OSDs with these UUIDs, and mute Ceph's warning about the flag."""
     # A flag that somebody else has set gets no mark, so that it is not cleared later.
-    unflagged = [osd for osd in current_map.having(uuids) if not osd.noout]
+    unflagged = [osd for osd in current_map.find_osds(uuids) if not osd.noout]
     actions = [Action(f"set noout on {osd} ({osd.uuid})", partial(_set_flag, toolbox, osd)) for osd in unflagged]
 
-    flagged_earlier = [osd for osd in current_map.having(_read_marked_uuids(toolbox)) if osd.noout]
+    flagged_earlier = [osd for osd in current_map.find_osds(_read_marked_uuids(toolbox)) if osd.noout]
     # An earlier attempt may have ended between setting the flag and muting the warning.
     if unflagged or (flagged_earlier and not _read_flag_warning(toolbox).get("muted")):
         expected_messages = {f"{osd} has flags noout" for osd in (*flagged_earlier, *unflagged)}
@@ -37,7 +37,7 @@ def setting(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[str]) -> li
     return actions
 
 
-def clearing(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[str] | None) -> list[Action]:
+def plan_clear_flags(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[str] | None) -> list[Action]:
     """Return the actions that clear our `noout` from the OSDs with these UUIDs, or from all if `uuids` is None."""
     marked = _read_marked_uuids(toolbox)
     if uuids is not None:
@@ -47,7 +47,7 @@ def clearing(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[str] | Non
 
 def _read_marked_uuids(toolbox: Toolbox) -> list[str]:
     """Return the UUIDs of the OSDs whose flag is marked as set by a run."""
-    return [key.removeprefix(MARK) for key in toolbox.read("config-key", "dump", MARK)]
+    return [key.removeprefix(MARK_PREFIX) for key in toolbox.read("config-key", "dump", MARK_PREFIX)]
 
 
 def _read_flag_warning(toolbox: Toolbox) -> Object:
@@ -55,7 +55,7 @@ def _read_flag_warning(toolbox: Toolbox) -> Object:
 
 
 def _set_flag(toolbox: Toolbox, osd: Osd) -> None:
-    toolbox.run("config-key", "set", MARK + osd.uuid, str(osd))
+    toolbox.run("config-key", "set", MARK_PREFIX + osd.uuid, str(osd))
     toolbox.run("osd", "set-group", "noout", str(osd))
 
 
@@ -63,10 +63,10 @@ def _mute_warning(toolbox: Toolbox, expected_messages: set[str]) -> None:
     """Mute the warning, unless it is also about somebody else's flag."""
     messages = {detail["message"] for detail in _read_flag_warning(toolbox).get("detail", ())}
     if messages and messages <= expected_messages:
-        toolbox.run("health", "mute", "OSD_FLAGS", MUTED_FOR)
+        toolbox.run("health", "mute", "OSD_FLAGS", MUTE_DURATION)
 
 
 def _clear_flag(toolbox: Toolbox, current_map: OsdMap, uuid: str) -> None:
-    for osd in current_map.having([uuid]):
+    for osd in current_map.find_osds([uuid]):
         toolbox.run("osd", "unset-group", "noout", str(osd))
-    toolbox.run("config-key", "rm", MARK + uuid)
+    toolbox.run("config-key", "rm", MARK_PREFIX + uuid)

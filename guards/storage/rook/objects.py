@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from guards.kube.access import Kind
-from guards.kube.fields import flag, items, label, mapping, text, texts
+from guards.kube.fields import get_bool, get_dict, get_label, get_list, get_str, get_str_list
 from guards.kube.ports import Object
 from guards.storage.volumes import is_ready
 
@@ -16,11 +16,11 @@ DEPLOYMENT = Kind("Deployment", "apps", "deployments", ("v1",))
 CEPH_CLUSTER = Kind("CephCluster", "ceph.rook.io", "cephclusters", ("v1",))
 
 # The label selectors for Rook's Deployments and their pods.
-OSDS = "app=rook-ceph-osd"
-MONITORS = "app=rook-ceph-mon"
-TOOLBOX = "app=rook-ceph-tools"
+OSD_SELECTOR = "app=rook-ceph-osd"
+MONITOR_SELECTOR = "app=rook-ceph-mon"
+TOOLBOX_SELECTOR = "app=rook-ceph-tools"
 
-HOSTNAME = "kubernetes.io/hostname"
+HOSTNAME_LABEL = "kubernetes.io/hostname"
 
 
 def ceph_command(namespace: str, arguments: str) -> str:
@@ -45,12 +45,12 @@ class OsdDeployment:
     """Whether the OSD stores its data on a PersistentVolumeClaim, and not directly on a disk."""
     running: bool
 
-    def is_on(self, labels: Mapping[str, str]) -> bool:
+    def is_pinned_to(self, labels: Mapping[str, str]) -> bool:
         """Return whether the OSD is pinned to the Node that has these labels."""
         return bool(self.selector) and self.selector.items() <= labels.items()
 
 
-def osd_deployment(item: Object) -> OsdDeployment:
+def parse_osd_deployment(item: Object) -> OsdDeployment:
     metadata = item["metadata"]
     pod = item["spec"]["template"]["spec"]
     variables = {}
@@ -87,25 +87,25 @@ class Daemon:
 
 
 def _public_address(pod: Object) -> str:
-    for container in items(pod, "spec", "containers"):
-        for argument in texts(container, "args"):
+    for container in get_list(pod, "spec", "containers"):
+        for argument in get_str_list(container, "args"):
             option, _, value = argument.partition("=")
             if option == "--public-addr":
                 return value
     return ""
 
 
-def daemon(pod: Object) -> Daemon:
+def parse_daemon(pod: Object) -> Daemon:
     announced = _public_address(pod)
-    addresses = [text(pod, "status", "hostIP")]
-    addresses += [text(address, "ip") for address in items(pod, "status", "hostIPs")]
+    addresses = [get_str(pod, "status", "hostIP")]
+    addresses += [get_str(address, "ip") for address in get_list(pod, "status", "hostIPs")]
     return Daemon(
-        name=label(pod, "ceph_daemon_id") or "",
-        node=text(pod, "spec", "nodeName"),
+        name=get_label(pod, "ceph_daemon_id") or "",
+        node=get_str(pod, "spec", "nodeName"),
         ready=is_ready(pod),
-        finished=text(pod, "status", "phase") in ("Succeeded", "Failed"),
-        pinned=bool(mapping(pod, "spec", "nodeSelector")),
-        address=announced if flag(pod, "spec", "hostNetwork") else "",
+        finished=get_str(pod, "status", "phase") in ("Succeeded", "Failed"),
+        pinned=bool(get_dict(pod, "spec", "nodeSelector")),
+        address=announced if get_bool(pod, "spec", "hostNetwork") else "",
         node_addresses=frozenset(filter(None, addresses)),
     )
 
@@ -121,22 +121,22 @@ class Health:
     """The message of each health code, muted or not."""
 
 
-def health(cluster: Object) -> Health:
-    details = mapping(cluster, "status", "ceph", "details")
-    codes = {code: text(details, code, "message") for code in sorted(details)}
-    return Health(text(cluster, "metadata", "name"), text(cluster, "status", "ceph", "health"), codes)
+def parse_health(cluster: Object) -> Health:
+    details = get_dict(cluster, "status", "ceph", "details")
+    codes = {code: get_str(details, code, "message") for code in sorted(details)}
+    return Health(get_str(cluster, "metadata", "name"), get_str(cluster, "status", "ceph", "health"), codes)
 
 
-def listed_nodes(cluster: Object) -> frozenset[str] | None:
+def parse_storage_nodes(cluster: Object) -> frozenset[str] | None:
     """Return the only Nodes on whose disks a CephCluster makes OSDs. None if it does not choose them by name."""
-    names = frozenset(text(node, "name") for node in items(cluster, "spec", "storage", "nodes"))
-    if not names or flag(cluster, "spec", "storage", "useAllNodes"):
+    names = frozenset(get_str(node, "name") for node in get_list(cluster, "spec", "storage", "nodes"))
+    if not names or get_bool(cluster, "spec", "storage", "useAllNodes"):
         return None
     return names
 
 
 @dataclass(frozen=True, slots=True)
-class Recorded:
+class RecordedOsds:
     """What Ceph had on a machine."""
 
     fsid: str

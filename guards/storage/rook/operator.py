@@ -10,18 +10,18 @@ from functools import partial
 from urllib.parse import quote
 
 from guards.kube.errors import KubeError
-from guards.kube.fields import text
+from guards.kube.fields import get_str
 from guards.kube.ports import Object
 from guards.shared.text import printable
 from guards.storage.steps import Action, Call
 from guards.storage.volumes import POD
 
-OPERATOR = "app=rook-ceph-operator"
-PREPARE = "app=rook-ceph-osd-prepare"
+OPERATOR_SELECTOR = "app=rook-ceph-operator"
+PREPARE_JOB_SELECTOR = "app=rook-ceph-osd-prepare"
 CAUSE_PHRASES = ("skipping device", "failed", "no new devices")
 """The words of the lines in which a prepare job says why it made no OSD."""
-MOST_LINES = 3
-LONGEST_LINE = 170
+MAX_QUOTED_LINES = 3
+MAX_LINE_LENGTH = 170
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,29 +36,29 @@ class _Pod:
 
 def _parse_pod(item: Object) -> _Pod:
     return _Pod(
-        name=text(item, "metadata", "name"),
-        uid=text(item, "metadata", "uid"),
-        version=text(item, "metadata", "resourceVersion"),
-        created=text(item, "metadata", "creationTimestamp"),
-        node=text(item, "spec", "nodeName"),
-        phase=text(item, "status", "phase"),
+        name=get_str(item, "metadata", "name"),
+        uid=get_str(item, "metadata", "uid"),
+        version=get_str(item, "metadata", "resourceVersion"),
+        created=get_str(item, "metadata", "creationTimestamp"),
+        node=get_str(item, "spec", "nodeName"),
+        phase=get_str(item, "status", "phase"),
     )
 
 
-def restart(call: Call) -> list[Action]:
+def plan_restart(call: Call) -> list[Action]:
     """Return what restarts the operator. Empty if it is in another namespace, or is preparing the successor now."""
     namespace = call.entry.namespace
     if any(pod.phase == "Running" for pod in _list_prepare_pods(call)):
         return []
 
     actions = []
-    for pod in call.reader.list(POD, namespace, OPERATOR, _parse_pod):
+    for pod in call.reader.list(POD, namespace, OPERATOR_SELECTOR, _parse_pod):
         delete = partial(call.changer().delete, POD, namespace, pod.name, pod.uid, pod.version)
         actions.append(Action(f"restart Rook's operator by deleting Pod {namespace}/{pod.name}", delete))
     return actions
 
 
-def preparation(call: Call) -> str:
+def describe_prepare_job(call: Call) -> str:
     """Return what the latest prepare job on the successor said about its disks, or that there was none."""
     pods = _list_prepare_pods(call)
     if not pods:
@@ -67,14 +67,14 @@ def preparation(call: Call) -> str:
     latest = max(pods, key=lambda pod: pod.created)
     path = f"/api/v1/namespaces/{quote(call.entry.namespace)}/pods/{quote(latest.name)}/log?container=provision"
     try:
-        log = call.changer().raw(f"{path}&limitBytes=1000000").decode(errors="replace")
+        log = call.changer().get_raw(f"{path}&limitBytes=1000000").decode(errors="replace")
     except KubeError as error:
-        return f"the log of its prepare job {latest.name} is unreadable ({printable(str(error), LONGEST_LINE)})"
+        return f"the log of its prepare job {latest.name} is unreadable ({printable(str(error), MAX_LINE_LENGTH)})"
 
     causes = _extract_causes(log)
     if not causes:
         return f"its prepare job {latest.name} ({latest.phase}) names no cause"
-    quoted_lines = [printable(cause, LONGEST_LINE) for cause in causes[-MOST_LINES:]]
+    quoted_lines = [printable(cause, MAX_LINE_LENGTH) for cause in causes[-MAX_QUOTED_LINES:]]
     return f"its prepare job said: {' / '.join(quoted_lines)}"
 
 
@@ -91,5 +91,5 @@ def _extract_causes(log: str) -> list[str]:
 
 def _list_prepare_pods(call: Call) -> list[_Pod]:
     """Return the pods of Rook's prepare jobs on the successor's Node."""
-    pods = call.reader.list(POD, call.entry.namespace, PREPARE, _parse_pod)
+    pods = call.reader.list(POD, call.entry.namespace, PREPARE_JOB_SELECTOR, _parse_pod)
     return [pod for pod in pods if pod.node == call.values["successor_node"]]

@@ -10,7 +10,7 @@ from urllib.parse import quote, urlencode, urlsplit
 
 import websocket
 
-from guards.kube.api.clock import steady
+from guards.kube.api.clock import monotonic_seconds
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.sockets import tls_context
 from guards.kube.errors import Forbidden, Unreachable
@@ -29,7 +29,7 @@ class Container:
 
 
 @dataclass(frozen=True, slots=True)
-class Finished:
+class CommandResult:
     """The exit code, standard output and standard error of a command."""
 
     code: int
@@ -37,13 +37,13 @@ class Finished:
     errors: str
 
 
-def execute(endpoint: Endpoint, container: Container, command: Sequence[str], seconds: float) -> Finished:
+def execute(endpoint: Endpoint, container: Container, command: Sequence[str], seconds: float) -> CommandResult:
     """Return how a command ended. Raise KubeError if that is not known after `seconds`: it may then still run."""
     subject = f"exec in pod {container.namespace}/{container.pod}"
     query = urlencode({"container": container.name, "stdout": "true", "stderr": "true", "command": command}, doseq=True)
     path = f"/api/v1/namespaces/{quote(container.namespace)}/pods/{quote(container.pod)}/exec?{query}"
 
-    deadline = steady() + seconds
+    deadline = monotonic_seconds() + seconds
     try:
         with ExitStack() as stack:
             stream = _open(endpoint, path, seconds)
@@ -58,14 +58,14 @@ def execute(endpoint: Endpoint, container: Container, command: Sequence[str], se
     except (OSError, websocket.WebSocketException) as error:
         raise Unreachable(f"{subject}: {error}") from error
 
-    return Finished(_parse_exit_code(channels[_STATUS], subject), channels[_STDOUT], channels[_STDERR])
+    return CommandResult(_parse_exit_code(channels[_STATUS], subject), channels[_STDOUT], channels[_STDERR])
 
 
 def _receive(stream: websocket.WebSocket, deadline: float, subject: str) -> dict[bytes, str]:
     """Return the text of each channel, once the command's status has arrived."""
     channels = {channel: bytearray() for channel in (_STDOUT, _STDERR, _STATUS)}
     while not channels[_STATUS]:
-        seconds_left = deadline - steady()
+        seconds_left = deadline - monotonic_seconds()
         if seconds_left <= 0:
             raise TimeoutError
         stream.settimeout(seconds_left)

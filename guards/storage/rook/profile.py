@@ -5,10 +5,10 @@ import json
 from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.hooks import Phase
 from guards.shared.storage import Disks, Entry
-from guards.shared.workload_access import KUBECONFIGS, Grant
+from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule
 from guards.storage.profile import Profile, Step
 
-UNSAFE = (
+UNSAFE_HEALTH_CODES = (
     "MGR_DOWN",
     "MON_DOWN",
     "OSD_DOWN",
@@ -22,12 +22,12 @@ UNSAFE = (
 )
 """Ceph's health codes that hold a rollout even if somebody has muted them. Rook lists muted codes too."""
 
-STATUS_SECONDS = 120
+MAX_STATUS_AGE_SECONDS = 120
 """The age from which a CephCluster's status proves nothing."""
-HEALTHY = (
+HEALTHY_CEL = (
     "object.status.ceph.health == 'HEALTH_OK' && "
-    f"now - timestamp(object.status.ceph.lastChecked) < duration('{STATUS_SECONDS}s') && "
-    f"!(has(object.status.ceph.details) && object.status.ceph.details.exists(code, code in {json.dumps(UNSAFE)}))"
+    f"now - timestamp(object.status.ceph.lastChecked) < duration('{MAX_STATUS_AGE_SECONDS}s') && "
+    f"!(has(object.status.ceph.details) && object.status.ceph.details.exists(code, code in {json.dumps(UNSAFE_HEALTH_CODES)}))"
 )
 STABLE_SECONDS = 180
 """How long Ceph must stay healthy before a permit.
@@ -36,7 +36,7 @@ A status can be 120 s old, and Ceph overlooks a dead manager or OSD for 30 s. Th
 failure at its start is always seen.
 """
 
-RECOVERED = "!object.metadata.name.startsWith('rook-ceph-osd-') || object.status.expectedPods == 0"
+RECOVERED_CEL = "!object.metadata.name.startsWith('rook-ceph-osd-') || object.status.expectedPods == 0"
 """The CEL condition on each PodDisruptionBudget that shows that Ceph has finished moving data.
 
 Ceph can report HEALTH_OK while it still moves data. Until it has finished, Rook keeps budgets that block drains.
@@ -57,25 +57,25 @@ def profile(entry: Entry) -> Profile:
         api_version="ceph.rook.io/v1",
         kind="CephCluster",
         resource="cephclusters",
-        expression=HEALTHY,
+        expression=HEALTHY_CEL,
         namespace=namespace,
-        secret=KUBECONFIGS,
+        secret=KUBECONFIGS_SECRET,
     )
     recovery_check = ObjectCheck(
         api_version="policy/v1",
         kind="PodDisruptionBudget",
         resource="poddisruptionbudgets",
-        expression=RECOVERED,
+        expression=RECOVERED_CEL,
         namespace=namespace,
-        secret=KUBECONFIGS,
+        secret=KUBECONFIGS_SECRET,
         allow_empty=True,
     )
 
     rook_resources = ("cephclusters", "cephblockpools", "cephfilesystems", "cephobjectstores")
     deletion_grants = (
-        Grant(group="apps", resources=("deployments",), verbs=("delete",), namespace=namespace),
+        AccessRule(group="apps", resources=("deployments",), verbs=("delete",), namespace=namespace),
         # The step restarts Rook's operator by deleting its pod.
-        Grant(group="", resources=("pods",), verbs=("delete",), namespace=namespace, advisory=True),
+        AccessRule(group="", resources=("pods",), verbs=("delete",), namespace=namespace, advisory=True),
     )
 
     return Profile(
@@ -86,21 +86,21 @@ def profile(entry: Entry) -> Profile:
         steps=_STEPS_FOR_WIPED_DISKS if wiped else _STEPS_FOR_KEPT_DISKS,
         waivers=(f"disruption-budget/{namespace}/rook-ceph-osd-*",),
         reads=(
-            Grant(group="", resources=("namespaces",), verbs=("get",), names=(namespace,)),
-            Grant(group="", resources=("nodes",), verbs=("get",)),
-            Grant(group="", resources=("pods",), verbs=("list",), namespace=namespace),
-            Grant(group="apps", resources=("deployments",), verbs=("list",), namespace=namespace),
-            Grant(group="ceph.rook.io", resources=rook_resources, verbs=("list",), namespace=namespace),
+            AccessRule(group="", resources=("namespaces",), verbs=("get",), names=(namespace,)),
+            AccessRule(group="", resources=("nodes",), verbs=("get",)),
+            AccessRule(group="", resources=("pods",), verbs=("list",), namespace=namespace),
+            AccessRule(group="apps", resources=("deployments",), verbs=("list",), namespace=namespace),
+            AccessRule(group="ceph.rook.io", resources=rook_resources, verbs=("list",), namespace=namespace),
         ),
         changes=(
-            Grant(
+            AccessRule(
                 group="",
                 resources=("pods/exec",),
                 verbs=("get", "create"),
                 namespace=namespace,
                 amounts_to_admin=_EXEC_ACCESS_WARNING,
             ),
-            Grant(group="", resources=("pods/log",), verbs=("get",), namespace=namespace, advisory=True),
+            AccessRule(group="", resources=("pods/log",), verbs=("get",), namespace=namespace, advisory=True),
             *(deletion_grants if wiped else ()),
         ),
         tested="tested with Rook 1.16 on nodes in containers, without a CSI driver",

@@ -10,37 +10,39 @@ Ceph reuses the number of a purged OSD, so OSDs are identified by UUID throughou
 from collections.abc import Iterator, Sequence
 from functools import partial
 
-from guards.storage.rook.evidence import map_of, why_unproven
-from guards.storage.rook.maps import Osd, OsdMap, named, others_down
-from guards.storage.rook.objects import DEPLOYMENT, OsdDeployment, Recorded
+from guards.storage.rook.evidence import find_removal_risk, read_osd_map
+from guards.storage.rook.maps import Osd, OsdMap, find_other_down_osds, format_osds
+from guards.storage.rook.objects import DEPLOYMENT, OsdDeployment, RecordedOsds
 from guards.storage.rook.toolbox import Toolbox
-from guards.storage.steps import FRESH, Action, Call, Refused
+from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Action, Call, Refused
 
 
-def leaving(call: Call, recorded: Recorded) -> list[str]:
+def leaving_osd_uuids(call: Call, recorded: RecordedOsds) -> list[str]:
     """Return the UUIDs of the OSDs on all machines that the replacement removes. The data must need none of them."""
     uuids = list(recorded.osds)
-    for record in call.others:
+    for record in call.other_records:
         uuids += record.get("osds", ())
     return uuids
 
 
-def purges(
-    call: Call, toolbox: Toolbox, current_map: OsdMap, recorded: Recorded, deployments: Sequence[OsdDeployment]
+def plan_purges(
+    call: Call, toolbox: Toolbox, current_map: OsdMap, recorded: RecordedOsds, deployments: Sequence[OsdDeployment]
 ) -> list[Action]:
     """Return what purges the recorded OSDs that Ceph still has. Raise Refused if one may be alive or needed."""
-    osds = current_map.having(recorded.osds)
-    not_purged = f"{named(osds)} in {toolbox.namespace} not purged"
+    osds = current_map.find_osds(recorded.osds)
+    not_purged = f"{format_osds(osds)} in {toolbox.namespace} not purged"
 
     # The pod of an OSD that has just started can be Ready before the map shows the OSD as up.
     running_uuids = {deployment.uuid for deployment in deployments if deployment.running}
     if alive := [osd for osd in osds if osd.up or osd.uuid in running_uuids]:
         raise Refused(
-            f"{not_purged}: {named(alive)} is running, so its disk survived. Next: purge the others by hand; "
+            f"{not_purged}: {format_osds(alive)} is running, so its disk survived. Next: purge the others by hand; "
             "if replacements keep the disks, set `disks: kept`"
         )
-    if cause := why_unproven(toolbox, current_map, leaving(call, recorded), call.sleep):
-        raise Refused(f"{not_purged}: {cause}. Next: repair Ceph, starting with {toolbox.by_hand('health detail')}")
+    if cause := find_removal_risk(toolbox, current_map, leaving_osd_uuids(call, recorded), call.sleep):
+        raise Refused(
+            f"{not_purged}: {cause}. Next: repair Ceph, starting with {toolbox.format_command('health detail')}"
+        )
 
     uuids_on_claims = {deployment.uuid for deployment in deployments if deployment.on_claim}
     purgeable = [osd for osd in osds if osd.uuid not in uuids_on_claims]
@@ -52,26 +54,26 @@ def purges(
     return [Action(f"purge {osd} ({osd.uuid})", partial(_purge, call, toolbox, recorded, osd)) for osd in purgeable]
 
 
-def _purge(call: Call, toolbox: Toolbox, recorded: Recorded, osd: Osd) -> None:
+def _purge(call: Call, toolbox: Toolbox, recorded: RecordedOsds, osd: Osd) -> None:
     """Archive an OSD's crash reports while its number is still its own, and purge it.
 
     `osd purge` waits for a manager, which forwards it as `purge-actual`. The monitors refuse that if the OSD is up.
     """
     crashes = [crash["crash_id"] for crash in toolbox.read("crash", "ls-new") if crash["entity_name"] == str(osd)]
-    current_map = map_of(toolbox, recorded.fsid)
+    current_map = read_osd_map(toolbox, recorded.fsid)
 
     # The command takes a number, which Ceph reuses, so that must still belong to the recorded UUID.
-    current_numbers = [match.number for match in current_map.having([osd.uuid])]
-    if current_numbers != [osd.number] or others_down(current_map, leaving(call, recorded)):
-        raise Refused(f"{osd} not purged: Ceph's OSDs changed just now. Next: run {toolbox.by_hand('osd tree')}")
+    current_numbers = [match.number for match in current_map.find_osds([osd.uuid])]
+    if current_numbers != [osd.number] or find_other_down_osds(current_map, leaving_osd_uuids(call, recorded)):
+        raise Refused(f"{osd} not purged: Ceph's OSDs changed just now. Next: run {toolbox.format_command('osd tree')}")
 
     for crash in crashes:
         toolbox.run("crash", "archive", crash)
-    toolbox.run("osd", "purge-actual", str(osd), "--yes-i-really-mean-it", within=FRESH)
+    toolbox.run("osd", "purge-actual", str(osd), "--yes-i-really-mean-it", within=MAX_EVIDENCE_AGE_SECONDS)
 
 
-def leftovers(
-    call: Call, toolbox: Toolbox, current_map: OsdMap, recorded: Recorded, deployments: Sequence[OsdDeployment]
+def plan_cleanup(
+    call: Call, toolbox: Toolbox, current_map: OsdMap, recorded: RecordedOsds, deployments: Sequence[OsdDeployment]
 ) -> Iterator[Action]:
     """Yield the actions that remove the CRUSH hosts, Deployments and keys of purged OSDs."""
     # The hosts go first, because deleting a Deployment makes Rook's operator prepare the empty disks.
@@ -85,7 +87,7 @@ def leftovers(
             delete = partial(client.delete, DEPLOYMENT, namespace, deployment.name, deployment.uid, deployment.version)
             yield Action(f"delete Deployment {namespace}/{deployment.name}", delete)
 
-    yield from stale_keys(toolbox, current_map, recorded)
+    yield from plan_key_removals(toolbox, current_map, recorded)
 
 
 def _plan_host_cleanup(toolbox: Toolbox, current_map: OsdMap, unused_hosts: set[str]) -> Iterator[Action]:
@@ -102,7 +104,7 @@ def _plan_host_cleanup(toolbox: Toolbox, current_map: OsdMap, unused_hosts: set[
             yield Action(f"clear noout of CRUSH host {host}", clear_flag)
 
 
-def stale_keys(toolbox: Toolbox, current_map: OsdMap, recorded: Recorded) -> Iterator[Action]:
+def plan_key_removals(toolbox: Toolbox, current_map: OsdMap, recorded: RecordedOsds) -> Iterator[Action]:
     """Yield what removes the keys of the numbers that the successor's OSDs will get.
 
     A purged OSD's pod recreates its key whenever it restarts, and Ceph then refuses a new OSD with the same number.
@@ -113,13 +115,13 @@ def stale_keys(toolbox: Toolbox, current_map: OsdMap, recorded: Recorded) -> Ite
             yield Action(f"remove the key of the purged osd.{number}", partial(_remove_key, toolbox, recorded, number))
 
 
-def _remove_key(toolbox: Toolbox, recorded: Recorded, number: int) -> None:
+def _remove_key(toolbox: Toolbox, recorded: RecordedOsds, number: int) -> None:
     """Remove the authentication key of an OSD number, unless an OSD has that number.
 
     Read the map again, because a new OSD may have got the number, and with it this key, since the first reading.
     """
-    if all(osd.number != number for osd in map_of(toolbox, recorded.fsid).osds):
-        toolbox.run("auth", "rm", f"osd.{number}", within=FRESH)
+    if all(osd.number != number for osd in read_osd_map(toolbox, recorded.fsid).osds):
+        toolbox.run("auth", "rm", f"osd.{number}", within=MAX_EVIDENCE_AGE_SECONDS)
 
 
 def _run_osd_command(toolbox: Toolbox, *words: str) -> None:

@@ -4,8 +4,8 @@ import shlex
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from guards.shared.remedies import Remedy, Risk, inspection, safe
-from guards.storage.rook.objects import TOOLBOX, Daemon, Health, ceph_command
+from guards.shared.remedies import Remedy, Risk, inspection_remedy, safe_remedy
+from guards.storage.rook.objects import TOOLBOX_SELECTOR, Daemon, Health, ceph_command
 
 
 class Obstacle(NamedTuple):
@@ -17,15 +17,17 @@ class Obstacle(NamedTuple):
     remedies: tuple[Remedy, ...]
 
 
-def missing_toolbox(namespace: str) -> Obstacle:
+def missing_toolbox_obstacle(namespace: str) -> Obstacle:
     """Return the obstacle that there is no toolbox pod in which to run `ceph`. Rook's chart has none by default."""
-    enable = safe("set toolbox.enabled to true in the chart rook-ceph-cluster, or apply Rook's toolbox.yaml")
-    inspect = inspection("see why the toolbox does not run", f"kubectl -n {namespace} describe pods -l {TOOLBOX}")
-    cause = f"no toolbox pod ({TOOLBOX}) is Ready in {namespace}, and the storage steps run `ceph` there"
+    enable = safe_remedy("set toolbox.enabled to true in the chart rook-ceph-cluster, or apply Rook's toolbox.yaml")
+    inspect = inspection_remedy(
+        "see why the toolbox does not run", f"kubectl -n {namespace} describe pods -l {TOOLBOX_SELECTOR}"
+    )
+    cause = f"no toolbox pod ({TOOLBOX_SELECTOR}) is Ready in {namespace}, and the storage steps run `ceph` there"
     return Obstacle("rook-ceph-tools", cause, (enable, inspect))
 
 
-def lasting_warnings(namespace: str, health: Health) -> Iterator[Obstacle]:
+def find_permanent_warnings(namespace: str, health: Health) -> Iterator[Obstacle]:
     """Yield an obstacle if Ceph is unhealthy only because of insecure keys, which no waiting would fix.
 
     The default keys of Rook's chart cause this. Rook also lists muted codes, so the overall status is checked too.
@@ -38,7 +40,7 @@ def lasting_warnings(namespace: str, health: Health) -> Iterator[Obstacle]:
         return
 
     detail = ceph_command(namespace, "health detail")
-    remedies = [inspection("see which keys or settings Ceph objects to, and replace them", detail)]
+    remedies = [inspection_remedy("see which keys or settings Ceph objects to, and replace them", detail)]
     if health.status == "HEALTH_WARN":
         mute = " && ".join(
             ceph_command(namespace, f"health mute {shlex.quote(code)} --sticky") for code in health.codes
@@ -49,7 +51,7 @@ def lasting_warnings(namespace: str, health: Health) -> Iterator[Obstacle]:
     yield Obstacle(health.cluster, cause, tuple(remedies))
 
 
-def stranded_monitors(namespace: str, monitors: Iterable[Daemon]) -> Iterator[Obstacle]:
+def find_stranded_monitors(namespace: str, monitors: Iterable[Daemon]) -> Iterator[Obstacle]:
     """Yield an obstacle for each monitor that is down, and announces an address that its Node no longer has.
 
     This happens on the host network. Rook does not stop such a monitor, so no new monitor fits on its Node.
@@ -62,7 +64,7 @@ def stranded_monitors(namespace: str, monitors: Iterable[Daemon]) -> Iterator[Ob
         cause = f"{namespace}/{name} is down, and its address {monitor.address} is not that of Node {monitor.node}"
         stop = f"kubectl -n {namespace} scale deployment {name} --replicas=0"
         text = f"if the address of Node {monitor.node} has changed, stop the monitor, so that Rook replaces it"
-        yield Obstacle(name, cause, (safe(text, stop),))
+        yield Obstacle(name, cause, (safe_remedy(text, stop),))
 
 
 def _has_lost_its_address(monitor: Daemon) -> bool:

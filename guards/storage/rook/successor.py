@@ -8,18 +8,18 @@ the old machine, and most of this module builds the advice for when they do not.
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from guards.shared.remedies import Remedy, Step, inspection, safe
+from guards.shared.remedies import Remedy, Step, inspection_remedy, safe_remedy
 from guards.shared.resources import CEPH_CLUSTERS
 from guards.storage.capacity import Capacity
-from guards.storage.rook.maps import Osd, OsdMap, named
-from guards.storage.rook.objects import HOSTNAME, OSDS, OsdDeployment, Recorded, ceph_command
+from guards.storage.rook.maps import Osd, OsdMap, format_osds
+from guards.storage.rook.objects import HOSTNAME_LABEL, OSD_SELECTOR, OsdDeployment, RecordedOsds, ceph_command
 from guards.storage.steps import Refused
 
-WIPING = "docs/storage.md#how-to-wipe-a-disk"
+DISK_WIPING_DOCS = "docs/storage.md#how-to-wipe-a-disk"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Successor:
+class SuccessorNode:
     """The successor's Node, and what Rook's objects say about its OSDs."""
 
     namespace: str
@@ -28,25 +28,25 @@ class Successor:
     labels: Mapping[str, str]
     deployments: Sequence[OsdDeployment]
     """The OSD Deployments of all Nodes."""
-    listed: frozenset[str] | None
+    storage_nodes: frozenset[str] | None
     """The CephCluster's `storage.nodes`. None if it does not choose its Nodes by name."""
     discarded: bool
     """Whether the step has deleted the recorded Deployments. Otherwise their device paths may be stale."""
 
     @property
     def local_deployments(self) -> list[OsdDeployment]:
-        return [deployment for deployment in self.deployments if deployment.is_on(self.labels)]
+        return [deployment for deployment in self.deployments if deployment.is_pinned_to(self.labels)]
 
     def kubectl(self, arguments: str) -> str:
         return f"kubectl -n {self.namespace} {arguments}"
 
 
-def capacity(successor: Successor, current_map: OsdMap, recorded: Recorded) -> Capacity:
+def measure_capacity(successor: SuccessorNode, current_map: OsdMap, recorded: RecordedOsds) -> Capacity:
     """Count the new OSDs that take data on the successor, and the recorded ones that are back."""
     local_uuids = {deployment.uuid for deployment in successor.local_deployments}
     new_uuids = local_uuids.difference(recorded.osds)
-    running = [osd for osd in current_map.having(recorded.osds) if osd.up]
-    running += [osd for osd in current_map.having(new_uuids) if osd.up and osd.has_data]
+    running = [osd for osd in current_map.find_osds(recorded.osds) if osd.up]
+    running += [osd for osd in current_map.find_osds(new_uuids) if osd.up and osd.has_data]
     causes = tuple(_shortage_remedies(successor, current_map, recorded, {osd.uuid for osd in running}))
     return Capacity(
         unit=f"OSDs running on Node {successor.node}", found=len(running), wanted=len(recorded.osds), causes=causes
@@ -54,7 +54,7 @@ def capacity(successor: Successor, current_map: OsdMap, recorded: Recorded) -> C
 
 
 def _shortage_remedies(
-    successor: Successor, current_map: OsdMap, recorded: Recorded, running: set[str]
+    successor: SuccessorNode, current_map: OsdMap, recorded: RecordedOsds, running: set[str]
 ) -> Iterator[Remedy]:
     """Yield what to do about each likely cause of a missing OSD, the likeliest first."""
     idle = [deployment for deployment in successor.local_deployments if deployment.uuid not in running]
@@ -64,35 +64,37 @@ def _shortage_remedies(
 
     names = _join_names(purged)
     delete = successor.kubectl(f"delete deployment {names}")
-    skip_advice = f"see why Rook skips each disk: it may be in use, filtered out, or not wiped completely ({WIPING})"
+    skip_advice = (
+        f"see why Rook skips each disk: it may be in use, filtered out, or not wiped completely ({DISK_WIPING_DOCS})"
+    )
 
     if purged and successor.discarded:
         cause = "Rook has found a purged OSD again, so its disk was not wiped completely: look up its ROOK_BLOCK_PATH"
-        yield inspection(cause, successor.kubectl(f"describe deployment {names}"))
+        yield inspection_remedy(cause, successor.kubectl(f"describe deployment {names}"))
         # The user may read this advice much later, when the device path and the Deployment's name can belong to
         # another OSD. So the disk is identified by its UUID.
-        wipe = f"wipe only that disk on Node {successor.node} whose label has {_describe_uuids(purged)} ({WIPING})"
+        wipe = f"wipe only that disk on Node {successor.node} whose label has {_describe_uuids(purged)} ({DISK_WIPING_DOCS})"
         yield Remedy(f"{wipe}, and delete its Deployment", delete)
     elif purged:
-        yield safe("delete the Deployment of the purged OSD, so that Rook looks at the disks again", delete)
-        yield inspection(skip_advice, _prepare_log_command(successor))
+        yield safe_remedy("delete the Deployment of the purged OSD, so that Rook looks at the disks again", delete)
+        yield inspection_remedy(skip_advice, _prepare_log_command(successor))
     elif idle:
         describe = successor.kubectl(f"describe deployment {_join_names(idle)}")
-        yield inspection("find out why a new OSD is not up and in", describe)
+        yield inspection_remedy("find out why a new OSD is not up and in", describe)
     else:
-        yield inspection(skip_advice, _prepare_log_command(successor))
+        yield inspection_remedy(skip_advice, _prepare_log_command(successor))
 
     describe = f"kubectl describe node {successor.node}"
-    yield inspection("see whether the Node's labels and taints fit the CephCluster's placement", describe)
+    yield inspection_remedy("see whether the Node's labels and taints fit the CephCluster's placement", describe)
     yield _restart_operator_remedy(successor)
 
 
-def not_returned(successor: Successor, missing: Sequence[Osd], old_node: str) -> Refused:
+def missing_osds_refusal(successor: SuccessorNode, missing: Sequence[Osd], old_node: str) -> Refused:
     """Return why kept OSDs are not back. Purging is offered only if nothing known keeps them from their disks."""
-    cause = f"{named(missing)} of Node {old_node} has not returned"
+    cause = f"{format_osds(missing)} of Node {old_node} has not returned"
     uuids = {osd.uuid for osd in missing}
     deployments = [deployment for deployment in successor.deployments if deployment.uuid in uuids]
-    pinned_elsewhere = [deployment for deployment in deployments if not deployment.is_on(successor.labels)]
+    pinned_elsewhere = [deployment for deployment in deployments if not deployment.is_pinned_to(successor.labels)]
 
     if successor.node and pinned_elsewhere:  # after a scale-down, there is no Node to move them to
         cause += f": its Deployment is pinned to the old hostname, but the successor is Node {successor.node}"
@@ -104,21 +106,21 @@ def not_returned(successor: Successor, missing: Sequence[Osd], old_node: str) ->
 
     numbers = ",".join(str(osd.number) for osd in missing)
     if deployments:
-        pods = successor.kubectl(f"describe pods -l '{OSDS},osd in ({numbers})'")
-        remedies = [inspection("find out why it does not start", pods)]
+        pods = successor.kubectl(f"describe pods -l '{OSD_SELECTOR},osd in ({numbers})'")
+        remedies = [inspection_remedy("find out why it does not start", pods)]
     else:
         remedies = [
-            inspection("see whether Rook finds its disk", _prepare_log_command(successor)),
+            inspection_remedy("see whether Rook finds its disk", _prepare_log_command(successor)),
             _restart_operator_remedy(successor),
         ]
 
     purge = f"kubectl rook-ceph -n {successor.namespace} rook purge-osd {numbers} --force"
     conditions = f"`ceph osd dump` still shows it with {_describe_uuids(missing)}, and every placement group is active"
-    remedies.append(Remedy(f"only if its disk is certainly lost, {conditions}, purge {named(missing)}", purge))
+    remedies.append(Remedy(f"only if its disk is certainly lost, {conditions}, purge {format_osds(missing)}", purge))
     return Refused(cause, remedies=remedies)
 
 
-def _move_osds_remedy(successor: Successor, pinned: Sequence[OsdDeployment]) -> Remedy:
+def _move_osds_remedy(successor: SuccessorNode, pinned: Sequence[OsdDeployment]) -> Remedy:
     """Return the remedy that moves kept OSDs to a successor with another hostname.
 
     Their Deployments must be deleted, because Rook neither changes a Deployment's Node nor creates a second one.
@@ -130,20 +132,20 @@ def _move_osds_remedy(successor: Successor, pinned: Sequence[OsdDeployment]) -> 
     steps += [Step("delete the Deployment, which keeps the data, so that Rook finds the disk on the new Node", delete)]
     hosts = sorted({deployment.host for deployment in pinned})
     remove = " && ".join(ceph_command(successor.namespace, f"osd crush rm {host}") for host in hosts)
-    return safe("once the OSD is up, remove the empty CRUSH host", remove, *steps)
+    return safe_remedy("once the OSD is up, remove the empty CRUSH host", remove, *steps)
 
 
-def _unlisted_node_remedies(successor: Successor) -> Iterator[Remedy]:
+def _unlisted_node_remedies(successor: SuccessorNode) -> Iterator[Remedy]:
     """Yield the remedy if the CephCluster chooses its Nodes by name, and omits the successor."""
-    if not successor.node or successor.listed is None:
+    if not successor.node or successor.storage_nodes is None:
         return
-    hostname = successor.labels.get(HOSTNAME, successor.node)
-    if successor.listed.isdisjoint({hostname, successor.node}):
+    hostname = successor.labels.get(HOSTNAME_LABEL, successor.node)
+    if successor.storage_nodes.isdisjoint({hostname, successor.node}):
         text = f"add {hostname} to the CephCluster's spec.storage.nodes, which does not list it"
-        yield safe(text, successor.kubectl(f"edit {CEPH_CLUSTERS}"))
+        yield safe_remedy(text, successor.kubectl(f"edit {CEPH_CLUSTERS}"))
 
 
-def _prepare_log_command(successor: Successor) -> str:
+def _prepare_log_command(successor: SuccessorNode) -> str:
     """Return the command that shows why the successor's prepare job has skipped disks.
 
     It searches the whole log, because the reason can be anywhere. It leaves out the jobs of other Nodes, which rightly
@@ -161,6 +163,6 @@ def _join_names(deployments: Sequence[OsdDeployment]) -> str:
     return " ".join(deployment.name for deployment in deployments)
 
 
-def _restart_operator_remedy(successor: Successor) -> Remedy:
+def _restart_operator_remedy(successor: SuccessorNode) -> Remedy:
     restart = successor.kubectl("rollout restart deployment rook-ceph-operator")
-    return safe("restart Rook's operator, so that it looks at the disks again", restart)
+    return safe_remedy("restart Rook's operator, so that it looks at the disks again", restart)

@@ -8,37 +8,39 @@ import json
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from guards.kube.api.clock import steady
+from guards.kube.api.clock import monotonic_seconds
 from guards.kube.ports import Object
 from guards.shared.text import printable
-from guards.storage.rook.objects import TOOLBOX, ceph_command
-from guards.storage.rook.pod_exec import Container, Finished, execute
-from guards.storage.rook.setup import missing_toolbox
+from guards.storage.rook.objects import TOOLBOX_SELECTOR, ceph_command
+from guards.storage.rook.pod_exec import CommandResult, Container, execute
+from guards.storage.rook.setup import missing_toolbox_obstacle
 from guards.storage.steps import Call, Refused
 from guards.storage.volumes import POD, is_ready
 
-COMMAND_SECONDS = 30
-LIFETIME = 60
+COMMAND_TIMEOUT_SECONDS = 30
+SESSION_SECONDS = 60
 """For how many seconds one Toolbox works."""
 
-BOUNDED = 'left=$(($1 - $(date +%s) - 1)); shift; [ "$left" -gt 0 ] || exit 124; exec timeout -s KILL "$left" "$@"'
+DEADLINE_SCRIPT = (
+    'left=$(($1 - $(date +%s) - 1)); shift; [ "$left" -gt 0 ] || exit 124; exec timeout -s KILL "$left" "$@"'
+)
 """A shell script whose arguments are a deadline, in seconds since 1970, and a command."""
 _TIMEOUT_EXIT_CODES = (124, 137)
-"""The exit codes of `BOUNDED` if the command would have started after its deadline, and if it was killed at it."""
+"""The exit codes of `DEADLINE_SCRIPT` if the command would have started after its deadline, and if it was killed at it."""
 
-Run = Callable[[Sequence[str], float], Finished]
+CommandRunner = Callable[[Sequence[str], float], CommandResult]
 """Runs a command in the toolbox, and waits for up to that many seconds."""
 
 
 class Toolbox:
     """A session in the toolbox, Rook's pod with the `ceph` CLI. It reads the pod's clock once, when it is opened."""
 
-    def __init__(self, namespace: str, run: Run, monotonic: Callable[[], float] = steady) -> None:
+    def __init__(self, namespace: str, run: CommandRunner, monotonic: Callable[[], float] = monotonic_seconds) -> None:
         self.namespace = namespace
         self._run = run
         self._monotonic = monotonic
 
-        clock = run(("date", "+%s"), COMMAND_SECONDS)
+        clock = run(("date", "+%s"), COMMAND_TIMEOUT_SECONDS)
         if clock.code or not clock.output.strip().isdecimal():
             raise Refused(f"the toolbox in {namespace} cannot run date: {printable(clock.errors, 200)}")
         self._opened_on_pod_clock = int(clock.output)
@@ -51,30 +53,30 @@ class Toolbox:
         except ValueError as error:
             raise Refused(f"`ceph {' '.join(arguments)}` in {self.namespace} printed no JSON: {error}") from error
 
-    def run(self, *arguments: str, partial: bool = False, within: int = LIFETIME) -> str:
+    def run(self, *arguments: str, partial: bool = False, within: int = SESSION_SECONDS) -> str:
         """Return a command's output. Raise Refused if it fails; with `partial`, only if it is late.
 
         It ends at the latest `within` seconds after the Toolbox was opened.
         """
         elapsed = int(self._monotonic() - self._opened_at)
-        deadline = self._opened_on_pod_clock + min(elapsed + COMMAND_SECONDS, within)
-        command = ("sh", "-c", BOUNDED, "sh", str(deadline), "ceph", "--format=json", *arguments)
-        result = self._run(command, COMMAND_SECONDS + 5)
+        deadline = self._opened_on_pod_clock + min(elapsed + COMMAND_TIMEOUT_SECONDS, within)
+        command = ("sh", "-c", DEADLINE_SCRIPT, "sh", str(deadline), "ceph", "--format=json", *arguments)
+        result = self._run(command, COMMAND_TIMEOUT_SECONDS + 5)
 
         subject = f"`ceph {' '.join(arguments)}` in {self.namespace}"
-        hint = f"Next: run {self.by_hand('health detail')}"
+        hint = f"Next: run {self.format_command('health detail')}"
         if result.code in _TIMEOUT_EXIT_CODES:
             raise Refused(f"{subject} did not finish in time: the toolbox is slow, or a daemon does not answer. {hint}")
         if result.code and not partial:
             raise Refused(f"{subject} ended with {result.code}: {printable(result.errors.strip(), 300)}. {hint}")
         return result.output
 
-    def by_hand(self, command: str) -> str:
+    def format_command(self, command: str) -> str:
         """Return the kubectl command with which a person runs this `ceph` command, quoted for a message."""
         return f"`{ceph_command(self.namespace, command)}`"
 
 
-def toolbox_of(call: Call) -> Toolbox:
+def open_toolbox(call: Call) -> Toolbox:
     """Open a session in a Ready toolbox pod, with the account that may change Ceph."""
     container = require_toolbox(call)
     endpoint = call.changer().connection.endpoint
@@ -84,10 +86,10 @@ def toolbox_of(call: Call) -> Toolbox:
 def require_toolbox(call: Call) -> Container:
     """Return a Ready toolbox, or raise Refused. It needs only the read-only account."""
     namespace = call.entry.namespace
-    for container in call.reader.list(POD, namespace, TOOLBOX, _ready_container):
+    for container in call.reader.list(POD, namespace, TOOLBOX_SELECTOR, _ready_container):
         if container is not None:
             return container
-    obstacle = missing_toolbox(namespace)
+    obstacle = missing_toolbox_obstacle(namespace)
     raise Refused(obstacle.cause, remedies=obstacle.remedies)
 
 

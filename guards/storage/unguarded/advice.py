@@ -8,17 +8,24 @@ the answer, so each remedy pairs a line with the condition under which it is rig
 
 import json
 
-from guards.shared.remedies import Remedy, Risk, safe
-from guards.shared.storage import NAMESPACES, StorageKind
+from guards.shared.remedies import Remedy, Risk, safe_remedy
+from guards.shared.storage import DEFAULT_NAMESPACES, StorageKind
 from guards.shared.text import printable
-from guards.storage.unguarded.decision import ONE_CLAIM, RULE, BoundVolume, Policy, Question, Selector
-from guards.storage.unguarded.drivers import Place
+from guards.storage.unguarded.decision import (
+    CLAIM_WAIVER_PREFIX,
+    UNGUARDED_RULE,
+    BoundVolume,
+    Question,
+    Selector,
+    VolumePolicy,
+)
+from guards.storage.unguarded.drivers import DataLocation
 
-MOST_NAMED = 20
+MAX_NAMED_CLAIMS = 20
 """How many claims a remedy names. A run stores its remedies in the Lease."""
 
 
-def cause(question: Question) -> str:
+def describe_question(question: Question) -> str:
     """Return the sentence that says which data is not accounted for.
 
     It does not count the volumes, because the text of a finding must stay the same while its cause lasts.
@@ -33,7 +40,7 @@ def cause(question: Question) -> str:
         return f"{volumes} were created with one replica, so the check for their driver cannot guard them"
 
     if _can_be_external(question):
-        likely = "probably" if question.backend.place is Place.MACHINES or question.is_node_local else "may"
+        likely = "probably" if question.backend.place is DataLocation.MACHINES or question.is_node_local else "may"
         place = f"{likely} keep their data on the machines"
     elif question.is_unplaced:
         place = "keep their data on a machine that cannot be identified"
@@ -42,44 +49,48 @@ def cause(question: Question) -> str:
     return f"{volumes} {place}, and nothing accounts for them"
 
 
-def answers(question: Question, policy: Policy) -> tuple[Remedy, ...]:
+def question_remedies(question: Question, policy: VolumePolicy) -> tuple[Remedy, ...]:
     """Return the lines to choose from, each with the condition under which it is true."""
     backend = question.backend
     remedies = []
     if question.is_unplaced:
-        remedies.append(safe("bring back the Node or the pod of each such claim, or delete a claim whose data is gone"))
+        remedies.append(
+            safe_remedy("bring back the Node or the pod of each such claim, or delete a claim whose data is gone")
+        )
     if backend.kind:
-        remedies.append(safe(_entry_instruction(backend.kind, backend.namespace)))
+        remedies.append(safe_remedy(_entry_instruction(backend.kind, backend.namespace)))
     elif question.is_node_local and all(entry.kind is not StorageKind.CLOUDNATIVEPG for entry in policy.entries):
         add_entry = _entry_instruction(StorageKind.CLOUDNATIVEPG, namespace="")
-        remedies.append(safe(f"if they belong to CloudNativePG, {add_entry}"))
+        remedies.append(safe_remedy(f"if they belong to CloudNativePG, {add_entry}"))
 
     if _can_be_external(question):
         remedies.append(_external_remedy(question.selector))
     remedies.append(_check_remedy(question, policy))
     if question.is_node_local:  # this waiver loses no data, because the rule `local-volume` still holds each machine
-        waive = _waiver_instruction(f"{RULE}/{question.name}")
-        remedies.append(safe(f"to wait only at the machines that have them, and move the data, {waive}"))
+        waive = _waiver_instruction(f"{UNGUARDED_RULE}/{question.name}")
+        remedies.append(safe_remedy(f"to wait only at the machines that have them, and move the data, {waive}"))
     return (*remedies, *(Remedy(text, loss=Risk.DATA) for text in _data_loss_options(question)))
 
 
-def local_cause(bound: BoundVolume, node: str) -> str:
+def describe_local_volume(bound: BoundVolume, node: str) -> str:
     """Return why a node-local volume holds its own machine."""
     place = "is tied to" if bound.can_be_external else "is on a disk of"
     return f"claim {bound.volume.claim} {place} Node {node}, and no storage entry covers it"
 
 
-def local_answers(bound: BoundVolume, policy: Policy) -> tuple[Remedy, ...]:
+def local_volume_remedies(bound: BoundVolume, policy: VolumePolicy) -> tuple[Remedy, ...]:
     """Return the remedies for a node-local volume that holds its own machine."""
     claim = bound.volume.claim
-    fix = safe(f"move the data of {claim}, or add the entry for its storage system and connect again (docs/storage.md)")
+    fix = safe_remedy(
+        f"move the data of {claim}, or add the entry for its storage system and connect again (docs/storage.md)"
+    )
     remedies = [fix]
     if bound.can_be_external:
         remedies.append(_external_remedy((bound.backend.driver, bound.volume.storage_class)))
     if any(line.check and line.driver == bound.backend.driver for line in policy.declarations):
         copies = "the application's own copies of every claim of its class"
-        add_line = _line_instruction(bound.its_class, "check: NAME")
-        remedies.append(safe(f"if your check NAME waits for {copies}, {add_line}"))
+        add_line = _line_instruction(bound.class_selector, "check: NAME")
+        remedies.append(safe_remedy(f"if your check NAME waits for {copies}, {add_line}"))
     return tuple(remedies)
 
 
@@ -92,10 +103,10 @@ def _can_be_external(question: Question) -> bool:
 
 
 def _external_remedy(selector: Selector) -> Remedy:
-    return safe(f"if the data is outside the machines, {_line_instruction(selector, 'data: external')}")
+    return safe_remedy(f"if the data is outside the machines, {_line_instruction(selector, 'data: external')}")
 
 
-def _check_remedy(question: Question, policy: Policy) -> Remedy:
+def _check_remedy(question: Question, policy: VolumePolicy) -> Remedy:
     """Return the remedy that declares one of the user's checks as the protection of these volumes."""
     _, storage_class = question.selector
     # The check of a storage system passes with a single replica, so it is never proposed for a class.
@@ -107,7 +118,7 @@ def _check_remedy(question: Question, policy: Policy) -> Remedy:
         copies = "the data's copies"
     else:
         copies = f"the application's own copies of {_format_claim_count(question)}"
-    return safe(f"if your check {check} waits for {copies}, {add_line}")
+    return safe_remedy(f"if your check {check} waits for {copies}, {add_line}")
 
 
 def _data_loss_options(question: Question) -> list[str]:
@@ -117,12 +128,12 @@ def _data_loss_options(question: Question) -> list[str]:
     without the claims that it gives up.
     """
     if not question.volumes:
-        waive = _waiver_instruction(f"{RULE}/{question.name}")
+        waive = _waiver_instruction(f"{UNGUARDED_RULE}/{question.name}")
         return [f"if it has no data on the machines that you need, {waive}"]
 
     first, *others = question.volumes
     claim = "NAMESPACE/CLAIM" if others else printable(first.volume.claim, 320)
-    rule = "local-volume/" if all(bound.nodes for bound in question.volumes) else ONE_CLAIM
+    rule = "local-volume/" if all(bound.nodes for bound in question.volumes) else CLAIM_WAIVER_PREFIX
     condition = "may be lost, or has more replicas by now" if question.is_single_replica else "may be lost"
 
     disposable = _line_instruction(question.selector, "data: disposable")
@@ -138,8 +149,8 @@ def _format_claim_count(question: Question) -> str:
 
 
 def _format_claim_names(question: Question) -> str:
-    names = ", ".join(printable(bound.volume.claim, 320) for bound in question.selected[:MOST_NAMED])
-    if others := question.selected[MOST_NAMED:]:
+    names = ", ".join(printable(bound.volume.claim, 320) for bound in question.selected[:MAX_NAMED_CLAIMS])
+    if others := question.selected[MAX_NAMED_CLAIMS:]:
         return f"{names}, and {len(others)} more that `kubectl describe pv` shows in the workload cluster"
     return names
 
@@ -150,7 +161,7 @@ def _waiver_instruction(waiver: str) -> str:
 
 def _entry_instruction(kind: StorageKind, namespace: str) -> str:
     """Return the instruction to add a `storage` entry for this system."""
-    namespace_field = "" if namespace == NAMESPACES[kind] else f", namespace: {json.dumps(namespace)}"
+    namespace_field = "" if namespace == DEFAULT_NAMESPACES[kind] else f", namespace: {json.dumps(namespace)}"
     line = f"- {{kind: {kind}{namespace_field}, disks: wiped}}"
     return f"add `{line}` to the cluster's `storage`, with `kept` if the disks return with their data"
 

@@ -1,6 +1,6 @@
 """Decide which bound volumes nothing accounts for, and whether they hold a run. No I/O.
 
-rollout.yaml accounts for a volume with a `storage` entry for its system, or with a *line* (a `Declaration`) that
+rollout.yaml accounts for a volume with a `storage` entry for its system, or with a *line* (a `VolumeDeclaration`) that
 selects it by driver, by StorageClass or by both. The most specific line applies:
 
     volumes:
@@ -16,23 +16,23 @@ from collections.abc import Iterable, Mapping, Set
 from dataclasses import dataclass, replace
 
 from guards.parameters import Parameters
-from guards.shared.check_specs import Check, decode
+from guards.shared.check_specs import Check, decode_checks
 from guards.shared.preconditions import Probe, is_waived, parse_probes
 from guards.shared.rules import RuleId
 from guards.shared.storage import Entry, parse_storage
-from guards.shared.volumes import Data, Declaration, parse_volumes
-from guards.storage.unguarded.drivers import NFS_IN_CLUSTER, Backend, Place, system_name
+from guards.shared.volumes import Data, VolumeDeclaration, parse_volumes
+from guards.storage.unguarded.drivers import NFS_IN_CLUSTER, Backend, DataLocation, system_name
 from guards.storage.volumes import Volume
 
-RULE: RuleId = "unguarded-volume"
-ONE_CLAIM = f"{RULE}/claim/"
+UNGUARDED_RULE: RuleId = "unguarded-volume"
+CLAIM_WAIVER_PREFIX = f"{UNGUARDED_RULE}/claim/"
 """The start of a waiver for single claims."""
 Selector = tuple[str | None, str | None]
 """The driver and the StorageClass of a line of `volumes`. None matches any."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Policy:
+class VolumePolicy:
     """What the config file states about the volumes of one cluster."""
 
     local_volumes: bool = False
@@ -40,7 +40,7 @@ class Policy:
     all_volumes: bool = False
     """Whether every volume must be accounted for, so that each question holds the run."""
     entries: tuple[Entry, ...] = ()
-    declarations: tuple[Declaration, ...] = ()
+    declarations: tuple[VolumeDeclaration, ...] = ()
     checks: tuple[Check, ...] = ()
     """The user's own checks. The checks of a `storage` entry are left out, as they cover only that system."""
     waivers: tuple[str, ...] = ()
@@ -48,13 +48,13 @@ class Policy:
     """Whether runs compare a successor's workloads with the baseline."""
 
     @classmethod
-    def of(cls, parameters: Parameters) -> "Policy":
+    def from_parameters(cls, parameters: Parameters) -> "VolumePolicy":
         return cls(
             local_volumes=Probe.LOCAL_VOLUMES in parse_probes(parameters.preconditions),
             all_volumes=parameters.all_volumes,
             entries=parse_storage(parameters.storage),
             declarations=parse_volumes(parameters.volumes),
-            checks=tuple(check for check in decode(parameters.checks) if "/" not in check.name),
+            checks=tuple(check for check in decode_checks(parameters.checks) if "/" not in check.name),
             waivers=parameters.waive,
             workloads=parameters.compares_workloads,
         )
@@ -72,7 +72,11 @@ class Policy:
 
         Other waivers are ignored, so that a pattern for drivers or classes, such as `c*`, cannot match `claim/...`.
         """
-        return is_waived((waiver for waiver in self.waivers if waiver.startswith(ONE_CLAIM)), RULE, f"claim/{claim}")
+        return is_waived(
+            (waiver for waiver in self.waivers if waiver.startswith(CLAIM_WAIVER_PREFIX)),
+            UNGUARDED_RULE,
+            f"claim/{claim}",
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +102,7 @@ class BoundVolume:
         return self.backend.can_be_external(is_pinned=self.is_located)
 
     @property
-    def its_class(self) -> Selector:
+    def class_selector(self) -> Selector:
         """The narrowest line that selects it."""
         return (None, self.volume.storage_class) if self.volume.storage_class else (self.backend.driver, "")
 
@@ -140,7 +144,7 @@ class Question:
 
 
 @dataclass(frozen=True, slots=True)
-class Unguarded:
+class UnguardedVolumes:
     """The volumes of a cluster that the user must be told about."""
 
     questions: tuple[Question, ...] = ()
@@ -149,16 +153,16 @@ class Unguarded:
     disposable: tuple[BoundVolume, ...] = ()
     """With `preconditions.workloads`, the node-local volumes that are declared disposable."""
 
-    def local_outside(self, questions: Iterable[Question], policy: Policy) -> list[BoundVolume]:
+    def local_volumes_outside(self, questions: Iterable[Question], policy: VolumePolicy) -> list[BoundVolume]:
         """Return the node-local volumes for which none of these questions holds the run already."""
         held_volume_names: set[str] = set()
         for question in questions:
-            if policy.all_volumes and not is_waived(policy.waivers, RULE, question.name):
+            if policy.all_volumes and not is_waived(policy.waivers, UNGUARDED_RULE, question.name):
                 held_volume_names.update(bound.volume.name for bound in question.volumes)
         return [bound for bound in self.local if bound.volume.name not in held_volume_names]
 
 
-def unguarded(volumes: Iterable[BoundVolume], policy: Policy, covered: Set[str]) -> Unguarded:
+def classify_volumes(volumes: Iterable[BoundVolume], policy: VolumePolicy, covered: Set[str]) -> UnguardedVolumes:
     """Sort the volumes. `covered` has the claims whose node-local volumes a `storage` entry looks after."""
     declarations = {(line.driver, line.storage_class): line for line in policy.declarations}
     groups: dict[tuple[Selector, str, bool, bool], list[BoundVolume]] = {}
@@ -168,7 +172,7 @@ def unguarded(volumes: Iterable[BoundVolume], policy: Policy, covered: Set[str])
 
     for bound in sorted(volumes, key=lambda bound: bound.volume.claim):
         is_covered = bool(bound.nodes) and bound.volume.claim in covered
-        if bound.backend.place is Place.EXTERNAL or is_covered:
+        if bound.backend.place is DataLocation.EXTERNAL or is_covered:
             continue
         for selector in _deciding_selectors(bound, declarations):
             selected.setdefault(selector, []).append(bound)
@@ -182,7 +186,7 @@ def unguarded(volumes: Iterable[BoundVolume], policy: Policy, covered: Set[str])
 
         if _needs_an_answer(bound, declaration, policy):
             is_single_replica = _escapes_the_check(bound, declaration)
-            selector = bound.its_class if is_single_replica else _proposed_selector(bound)
+            selector = bound.class_selector if is_single_replica else _proposed_selector(bound)
             group_key = (selector, bound.backend.namespace, bound.is_located, is_single_replica)
             groups.setdefault(group_key, []).append(bound)
 
@@ -198,10 +202,10 @@ def unguarded(volumes: Iterable[BoundVolume], policy: Policy, covered: Set[str])
         )
         questions.append(question)
     questions.sort(key=lambda question: question.name)
-    return Unguarded(tuple(questions), tuple(local), tuple(disposable))
+    return UnguardedVolumes(tuple(questions), tuple(local), tuple(disposable))
 
 
-def may_be_lost(bound: BoundVolume, policy: Policy) -> bool:
+def may_be_lost(bound: BoundVolume, policy: VolumePolicy) -> bool:
     """Return whether the config file declares a node-local volume disposable, or waives its loss."""
     declarations = {(line.driver, line.storage_class): line for line in policy.declarations}
     declaration = _declaration_for(bound, declarations, policy)
@@ -210,11 +214,11 @@ def may_be_lost(bound: BoundVolume, policy: Policy) -> bool:
     return is_waived(policy.waivers, "local-volume", bound.volume.claim)
 
 
-def holds(question: Question, policy: Policy, pools: Iterable[str]) -> bool:
+def holds_rollout(question: Question, policy: VolumePolicy, pools: Iterable[str]) -> bool:
     """Return whether the question holds a rollout of the pools with these keys. Otherwise it is a warning."""
     if policy.all_volumes or (policy.local_volumes and question.is_single_replica):
         return True
-    if not policy.local_volumes or question.backend.place is not Place.MACHINES:
+    if not policy.local_volumes or question.backend.place is not DataLocation.MACHINES:
         return False
     if any(bound.volume.source.has_one_replica for bound in question.volumes):
         return True  # a storage system's check passes until a single replica is wiped
@@ -225,7 +229,7 @@ def holds(question: Question, policy: Policy, pools: Iterable[str]) -> bool:
     return "" not in checked_pools and not checked_pools.issuperset(pools)
 
 
-def _needs_an_answer(bound: BoundVolume, declaration: Declaration | None, policy: Policy) -> bool:
+def _needs_an_answer(bound: BoundVolume, declaration: VolumeDeclaration | None, policy: VolumePolicy) -> bool:
     """Return whether the volume belongs in a question to the user."""
     if policy.has_entry(bound.backend.system) or policy.waives_claim(bound.volume.claim):
         return False
@@ -238,7 +242,7 @@ def _needs_an_answer(bound: BoundVolume, declaration: Declaration | None, policy
     return declaration is None or (_escapes_the_check(bound, declaration) and not bound.is_located)
 
 
-def _escapes_the_check(bound: BoundVolume, declaration: Declaration | None) -> bool:
+def _escapes_the_check(bound: BoundVolume, declaration: VolumeDeclaration | None) -> bool:
     """Return whether the volume has a single replica, and only a check for its whole driver to protect it.
 
     Such a check passes until the replica is wiped. A line for the volume's StorageClass is trusted, because with it the
@@ -258,17 +262,17 @@ def _proposed_selector(bound: BoundVolume) -> Selector:
     """
     if not (bound.is_located or bound.is_unplaced):
         return bound.backend.driver, None
-    return bound.its_class
+    return bound.class_selector
 
 
 def _group_backend(members: list[BoundVolume]) -> Backend:
     """Return the backend of a group of volumes. It counts as on the machines if any of the volumes is."""
-    if any(bound.backend.place is Place.MACHINES for bound in members):
-        return replace(members[0].backend, place=Place.MACHINES)
+    if any(bound.backend.place is DataLocation.MACHINES for bound in members):
+        return replace(members[0].backend, place=DataLocation.MACHINES)
     return members[0].backend
 
 
-def _deciding_selectors(bound: BoundVolume, lines: Mapping[Selector, Declaration]) -> list[Selector]:
+def _deciding_selectors(bound: BoundVolume, lines: Mapping[Selector, VolumeDeclaration]) -> list[Selector]:
     """Return the selectors that match the volume, from the most specific one to the first that has a line."""
     drivers = [bound.backend.driver]
     if bound.backend.driver not in (NFS_IN_CLUSTER, bound.volume.source.driver):
@@ -282,13 +286,15 @@ def _deciding_selectors(bound: BoundVolume, lines: Mapping[Selector, Declaration
     return selectors
 
 
-def _declaration_for(bound: BoundVolume, lines: Mapping[Selector, Declaration], policy: Policy) -> Declaration | None:
+def _declaration_for(
+    bound: BoundVolume, lines: Mapping[Selector, VolumeDeclaration], policy: VolumePolicy
+) -> VolumeDeclaration | None:
     """Return the most specific line that selects the volume. None also if that line's check does not exist."""
     line = lines.get(_deciding_selectors(bound, lines)[-1])
     return line if line and (line.data or line.check in policy.cluster_checks) else None
 
 
-def _releases_its_machine(bound: BoundVolume, declaration: Declaration | None) -> bool:
+def _releases_its_machine(bound: BoundVolume, declaration: VolumeDeclaration | None) -> bool:
     """Return whether this line of `volumes` allows the machine that has a node-local volume to be removed."""
     if declaration is None or _escapes_the_check(bound, declaration):
         return False

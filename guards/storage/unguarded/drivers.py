@@ -9,9 +9,9 @@ from collections.abc import Set
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from guards.shared.storage import NAMESPACES, StorageKind
+from guards.shared.storage import DEFAULT_NAMESPACES, StorageKind
 from guards.storage.external import EXTERNAL_DRIVERS
-from guards.storage.volumes import Source
+from guards.storage.volumes import VolumeSource
 
 NFS = "nfs"
 """The driver name for both the in-tree NFS source and the CSI driver, so that one line of `volumes` covers both."""
@@ -34,7 +34,7 @@ _GENERATED_ID = re.compile(r"[-0-9a-f]{32,36}")
 _SERVICE_HOSTNAME = re.compile(r"[^.]+\.[^.]+\.svc(\.|$)")
 
 
-class Place(Enum):
+class DataLocation(Enum):
     """Where a volume's data is: on the cluster's machines, outside them, or possibly either."""
 
     MACHINES = auto()
@@ -48,7 +48,7 @@ class Backend:
 
     driver: str
     """The name by which a line of `volumes` selects it."""
-    place: Place
+    place: DataLocation
     kind: StorageKind | None = None
     """The kind of the `storage` entry that would cover it."""
     namespace: str = ""
@@ -78,16 +78,18 @@ class Backend:
             return not is_pinned  # it can be a client of hosts elsewhere, but pins a volume to its replica
         if self.driver in _PATH_DRIVERS:
             return False
-        return self.place is not Place.MACHINES or self.kind is StorageKind.ROOK or self.driver in _HYBRID_DRIVERS
+        return (
+            self.place is not DataLocation.MACHINES or self.kind is StorageKind.ROOK or self.driver in _HYBRID_DRIVERS
+        )
 
 
 @dataclass(frozen=True, slots=True)
-class Cephs:
+class CephLocations:
     """Where the Cephs behind Rook's drivers are."""
 
-    external: Set[str] = frozenset()
+    external_namespaces: Set[str] = frozenset()
     """The namespaces whose CephCluster only stands for a Ceph elsewhere."""
-    others: Place = Place.MACHINES
+    default_location: DataLocation = DataLocation.MACHINES
     """Where the data of the CephClusters in all other namespaces is assumed to be."""
 
 
@@ -95,10 +97,10 @@ def backend_of_system(kind: StorageKind, namespace: str) -> Backend:
     """Return the backend that the volumes of a system on the machines have by default."""
     drivers = {entry_kind: driver for driver, entry_kind in _ENTRY_KIND_BY_DRIVER.items()}
     drivers[StorageKind.ROOK] = f"{namespace}.rbd.csi.ceph.com"
-    return Backend(driver=drivers[kind], place=Place.MACHINES, kind=kind, namespace=namespace)
+    return Backend(driver=drivers[kind], place=DataLocation.MACHINES, kind=kind, namespace=namespace)
 
 
-def is_ceph(source: Source) -> bool:
+def is_ceph(source: VolumeSource) -> bool:
     return _CEPH_DRIVER.fullmatch(source.driver) is not None
 
 
@@ -107,21 +109,21 @@ def system_name(kind: StorageKind, namespace: str) -> str:
     return f"{kind}/{namespace}" if kind is StorageKind.ROOK else str(kind)
 
 
-def backend_of(source: Source, node_addresses: Set[str], cephs: Cephs) -> Backend:
+def identify_backend(source: VolumeSource, node_addresses: Set[str], cephs: CephLocations) -> Backend:
     """Return the backend of a volume's source. `node_addresses` reveal an NFS server that is one of the Nodes."""
     driver = source.driver
     if kind := _ENTRY_KIND_BY_DRIVER.get(driver):
-        return Backend(driver=driver, place=Place.MACHINES, kind=kind, namespace=NAMESPACES[kind])
+        return Backend(driver=driver, place=DataLocation.MACHINES, kind=kind, namespace=DEFAULT_NAMESPACES[kind])
     if match := _CEPH_DRIVER.fullmatch(driver):
         return _ceph_backend(source, match[1] or "", cephs)
     if driver in (NFS, "nfs.csi.k8s.io"):
         return _nfs_backend(source, node_addresses)
     if driver in _REPLICATING_DRIVERS or driver in _NODE_LOCAL_DRIVERS:
-        return Backend(driver, Place.MACHINES)
-    return Backend(driver, Place.EXTERNAL if driver in EXTERNAL_DRIVERS else Place.UNKNOWN)
+        return Backend(driver, DataLocation.MACHINES)
+    return Backend(driver, DataLocation.EXTERNAL if driver in EXTERNAL_DRIVERS else DataLocation.UNKNOWN)
 
 
-def _ceph_backend(source: Source, prefix: str, cephs: Cephs) -> Backend:
+def _ceph_backend(source: VolumeSource, prefix: str, cephs: CephLocations) -> Backend:
     """Return the backend of a Ceph volume, with the likeliest namespace of its CephCluster.
 
     `prefix` is the start of the driver's name, as in `rook-ceph.rbd.csi.ceph.com`. It is the namespace of Rook's
@@ -132,19 +134,19 @@ def _ceph_backend(source: Source, prefix: str, cephs: Cephs) -> Backend:
     if not prefix:  # Ceph's own driver, whose cluster ID is usually a UUID. One that is a name may be Rook's.
         return Backend(
             driver=source.driver,
-            place=Place.UNKNOWN,
+            place=DataLocation.UNKNOWN,
             kind=StorageKind.ROOK if cluster_namespace else None,
             namespace=cluster_namespace,
         )
 
     namespace = cluster_namespace or source.secret_namespace or prefix
-    place = Place.EXTERNAL if namespace in cephs.external else cephs.others
+    place = DataLocation.EXTERNAL if namespace in cephs.external_namespaces else cephs.default_location
     return Backend(driver=source.driver, place=place, kind=StorageKind.ROOK, namespace=namespace)
 
 
-def _nfs_backend(source: Source, node_addresses: Set[str]) -> Backend:
+def _nfs_backend(source: VolumeSource, node_addresses: Set[str]) -> Backend:
     if source.server.strip("[]") in node_addresses:
-        return Backend(NFS_IN_CLUSTER, Place.MACHINES)
+        return Backend(NFS_IN_CLUSTER, DataLocation.MACHINES)
     if source.is_exported_by_a_pod or _SERVICE_HOSTNAME.search(source.server):
-        return Backend(NFS_IN_CLUSTER, Place.UNKNOWN)  # the pod's own storage may be anywhere
-    return Backend(NFS, Place.UNKNOWN)
+        return Backend(NFS_IN_CLUSTER, DataLocation.UNKNOWN)  # the pod's own storage may be anywhere
+    return Backend(NFS, DataLocation.UNKNOWN)

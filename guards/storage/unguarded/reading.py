@@ -2,7 +2,7 @@
 
 A volume is *accounted for* if rollout.yaml says what protects it: a `storage` entry, or a line under `volumes` that
 names a check or calls the data external or disposable. Any other volume that may be on the machines is *unguarded*.
-This module collects the facts in an `Inventory`, and `decision` and `systems` classify them.
+This module collects the facts in an `StorageInventory`, and `decision` and `systems` classify them.
 
 In all functions, `policy` is what rollout.yaml states, and `covered` has the claims, as `NAMESPACE/NAME`, whose
 node-local volumes a `storage` entry looks after.
@@ -14,73 +14,77 @@ from dataclasses import dataclass, replace
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, NotServed
-from guards.kube.fields import flag, text
-from guards.storage.rook.objects import CEPH_CLUSTER, MONITORS, OSDS
-from guards.storage.rook.operator import OPERATOR
-from guards.storage.unguarded.decision import BoundVolume, Policy, Unguarded, unguarded
-from guards.storage.unguarded.drivers import Backend, Cephs, Place, backend_of, is_ceph
-from guards.storage.unguarded.signs import systems_on_the_machines
-from guards.storage.unguarded.systems import system_questions
+from guards.kube.fields import get_bool, get_str
+from guards.storage.rook.objects import CEPH_CLUSTER, MONITOR_SELECTOR, OSD_SELECTOR
+from guards.storage.rook.operator import OPERATOR_SELECTOR
+from guards.storage.unguarded.decision import BoundVolume, UnguardedVolumes, VolumePolicy, classify_volumes
+from guards.storage.unguarded.drivers import Backend, CephLocations, DataLocation, identify_backend, is_ceph
+from guards.storage.unguarded.signs import find_undeclared_systems
+from guards.storage.unguarded.systems import find_system_questions
 from guards.storage.volumes import (
     NODE,
     POD,
     VOLUME,
     LocalVolume,
     Node,
-    ephemeral_claims,
-    local_volumes,
     nodes_by_volume,
+    read_ephemeral_claims,
+    read_local_volumes,
     read_node,
     read_volume,
 )
 
 
 @dataclass(frozen=True, slots=True)
-class Inventory:
+class StorageInventory:
     """The places where a workload cluster may keep data."""
 
     volumes: list[BoundVolume]
     systems: list[Backend]
     """The storage systems that run on the machines, but have no `storage` entry."""
 
-    def unguarded(self, policy: Policy, covered: Set[str] = frozenset()) -> Unguarded:
+    def find_unguarded(self, policy: VolumePolicy, covered: Set[str] = frozenset()) -> UnguardedVolumes:
         """Return the volumes and systems of this inventory that the policy does not account for."""
-        result = unguarded(self.volumes, policy, covered)
-        questions_about_systems = system_questions(self.systems, self.volumes, result.questions, policy)
+        result = classify_volumes(self.volumes, policy, covered)
+        questions_about_systems = find_system_questions(self.systems, self.volumes, result.questions, policy)
         return replace(result, questions=(*result.questions, *questions_about_systems))
 
 
-def read_unguarded(reader: Client, policy: Policy, covered: Set[str] = frozenset()) -> Unguarded:
+def read_unguarded(reader: Client, policy: VolumePolicy, covered: Set[str] = frozenset()) -> UnguardedVolumes:
     """Read the cluster, and return the volumes and systems that nothing accounts for. Raises KubeError."""
-    return read_inventory(reader, policy, covered).unguarded(policy, covered)
+    return read_inventory(reader, policy, covered).find_unguarded(policy, covered)
 
 
-def read_inventory(reader: Client, policy: Policy, covered: Set[str] = frozenset()) -> Inventory:
+def read_inventory(reader: Client, policy: VolumePolicy, covered: Set[str] = frozenset()) -> StorageInventory:
     """Read the bound volumes and the storage systems. Raises KubeError.
 
     Ephemeral volumes are left out, because they are deleted with their pod anyway. Recognizing them takes a list of all
     claims. If everything is accounted for, that request is skipped, and the inventory is empty.
     """
     volumes = _read_bound_volumes(reader)
-    systems = systems_on_the_machines(reader, policy) if policy.all_volumes else []
-    if not systems and unguarded(volumes, policy, covered) == Unguarded():
-        return Inventory([], [])
+    systems = find_undeclared_systems(reader, policy) if policy.all_volumes else []
+    if not systems and classify_volumes(volumes, policy, covered) == UnguardedVolumes():
+        return StorageInventory([], [])
 
-    ephemeral = ephemeral_claims(reader)
-    return Inventory([bound for bound in volumes if bound.volume.claim_uid not in ephemeral], systems)
+    ephemeral = read_ephemeral_claims(reader)
+    return StorageInventory([bound for bound in volumes if bound.volume.claim_uid not in ephemeral], systems)
 
 
-def volumes_on_disks(reader: Client, nodes: Collection[Node] | None = None) -> list[LocalVolume]:
+def read_volumes_on_disks(reader: Client, nodes: Collection[Node] | None = None) -> list[LocalVolume]:
     """Return the volumes whose data is on the disks of a single Node. Raises KubeError.
 
     A volume of an external Ceph can be restricted to a zone. If that zone has one Node, the volume looks node-local
     although its data is elsewhere, so it is left out. Pass `nodes` if they have been listed already.
     """
-    pinned = local_volumes(reader, nodes)
+    pinned = read_local_volumes(reader, nodes)
     if not any(is_ceph(local.volume.source) for local in pinned):
         return pinned
     cephs = _locate_cephs(reader)
-    return [local for local in pinned if backend_of(local.volume.source, set(), cephs).place is not Place.EXTERNAL]
+    return [
+        local
+        for local in pinned
+        if identify_backend(local.volume.source, set(), cephs).place is not DataLocation.EXTERNAL
+    ]
 
 
 def _read_bound_volumes(reader: Client) -> list[BoundVolume]:
@@ -93,19 +97,19 @@ def _read_bound_volumes(reader: Client) -> list[BoundVolume]:
     addresses: set[str] = set()
     for node in nodes:
         addresses.update((node.name, *node.addresses))
-    cephs = _locate_cephs(reader) if any(is_ceph(volume.source) for volume in volumes) else Cephs()
+    cephs = _locate_cephs(reader) if any(is_ceph(volume.source) for volume in volumes) else CephLocations()
     volume_nodes = nodes_by_volume(reader, volumes, nodes)
     node_names = {node.name for node in nodes}
 
     bound = []
     for volume in volumes:
-        backend = backend_of(volume.source, addresses, cephs)
+        backend = identify_backend(volume.source, addresses, cephs)
         pinned = frozenset(volume_nodes[volume.name])
         bound.append(BoundVolume(volume, backend, pinned, is_located=bool(pinned & node_names)))
     return bound
 
 
-def _locate_cephs(reader: Client) -> Cephs:
+def _locate_cephs(reader: Client) -> CephLocations:
     """Find out which of Rook's CephClusters only connect to a Ceph outside the machines.
 
     The volumes do not show this, because they have the same driver either way.
@@ -113,15 +117,15 @@ def _locate_cephs(reader: Client) -> Cephs:
     try:
         clusters = reader.list(CEPH_CLUSTER, CLUSTER_WIDE, ANY_LABELS, dict)
     except NotServed:
-        return Cephs()
+        return CephLocations()
     except Forbidden:  # an account from an earlier release may not list CephClusters, so judge by the pods
-        return Cephs(others=Place.UNKNOWN) if _rook_runs_no_ceph(reader) else Cephs()
+        return CephLocations(default_location=DataLocation.UNKNOWN) if _rook_runs_no_ceph(reader) else CephLocations()
 
     external, internal = set[str](), set[str]()
     for cluster in clusters:
-        namespaces = external if flag(cluster, "spec", "external", "enable") else internal
-        namespaces.add(text(cluster, "metadata", "namespace"))
-    return Cephs(external - internal)
+        namespaces = external if get_bool(cluster, "spec", "external", "enable") else internal
+        namespaces.add(get_str(cluster, "metadata", "namespace"))
+    return CephLocations(external - internal)
 
 
 def _rook_runs_no_ceph(reader: Client) -> bool:
@@ -130,6 +134,6 @@ def _rook_runs_no_ceph(reader: Client) -> bool:
     Finding no daemons proves nothing by itself, because Rook may be shut down or may use other labels. Finding the
     operator's pod rules out both.
     """
-    if any(reader.list(POD, CLUSTER_WIDE, labels, bool) for labels in (MONITORS, OSDS)):
+    if any(reader.list(POD, CLUSTER_WIDE, labels, bool) for labels in (MONITOR_SELECTOR, OSD_SELECTOR)):
         return False
-    return bool(reader.list(POD, CLUSTER_WIDE, OPERATOR, bool))
+    return bool(reader.list(POD, CLUSTER_WIDE, OPERATOR_SELECTOR, bool))

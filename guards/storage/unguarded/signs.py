@@ -7,15 +7,15 @@ custom resources, or by its pods if the account may not list those resources.
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, NotServed
-from guards.kube.fields import flag, text
+from guards.kube.fields import get_bool, get_str
 from guards.kube.ports import Object
-from guards.shared.storage import NAMESPACES, StorageKind
-from guards.storage.rook.objects import OSDS
-from guards.storage.unguarded.decision import Policy
+from guards.shared.storage import DEFAULT_NAMESPACES, StorageKind
+from guards.storage.rook.objects import OSD_SELECTOR
+from guards.storage.unguarded.decision import VolumePolicy
 from guards.storage.unguarded.drivers import Backend, backend_of_system
 from guards.storage.volumes import POD
 
-SIGNS = {
+MARKER_KINDS = {
     StorageKind.ROOK: Kind("CephCluster", "ceph.rook.io", "cephclusters", ("v1",)),
     StorageKind.LONGHORN: Kind("Node", "longhorn.io", "nodes", ("v1beta2",)),
     StorageKind.CLOUDNATIVEPG: Kind("Cluster", "postgresql.cnpg.io", "clusters", ("v1",)),
@@ -23,14 +23,14 @@ SIGNS = {
 }
 """The kind whose objects show that a system is in use. Its CRD alone is often a leftover."""
 _POD_SELECTORS = {
-    StorageKind.ROOK: OSDS,
+    StorageKind.ROOK: OSD_SELECTOR,
     StorageKind.LONGHORN: "app=longhorn-manager",
     StorageKind.LINSTOR: "app.kubernetes.io/component=linstor-satellite",
 }
 """The labels of the pods that serve the machines' disks. CloudNativePG has no data outside its volumes."""
 
 
-def systems_on_the_machines(reader: Client, policy: Policy) -> list[Backend]:
+def find_undeclared_systems(reader: Client, policy: VolumePolicy) -> list[Backend]:
     """Return the systems that use the machines' disks, but have no `storage` entry. Raises KubeError."""
     systems = []
     for kind in _POD_SELECTORS:
@@ -46,14 +46,14 @@ def systems_on_the_machines(reader: Client, policy: Policy) -> list[Backend]:
 def _find_namespaces(reader: Client, kind: StorageKind) -> set[str]:
     """Return the namespaces in which a storage system of this kind runs."""
     try:
-        namespaces = set(reader.list(SIGNS[kind], CLUSTER_WIDE, ANY_LABELS, namespace_with_data))
+        namespaces = set(reader.list(MARKER_KINDS[kind], CLUSTER_WIDE, ANY_LABELS, namespace_with_data))
     except NotServed:
         return set()
     except Forbidden:  # an account that an earlier release created lacks this permission
         return _find_pod_namespaces(reader, kind)
 
     if namespaces and kind is StorageKind.LINSTOR:  # satellites have no namespace
-        return _find_pod_namespaces(reader, kind) or {NAMESPACES[kind]}
+        return _find_pod_namespaces(reader, kind) or {DEFAULT_NAMESPACES[kind]}
     return namespaces - {""}
 
 
@@ -64,4 +64,4 @@ def _find_pod_namespaces(reader: Client, kind: StorageKind) -> set[str]:
 
 def namespace_with_data(item: Object) -> str:
     """Return an object's namespace, or "" for a CephCluster that only stands for a Ceph elsewhere."""
-    return "" if flag(item, "spec", "external", "enable") else text(item, "metadata", "namespace")
+    return "" if get_bool(item, "spec", "external", "enable") else get_str(item, "metadata", "namespace")

@@ -9,20 +9,23 @@ from collections.abc import Collection, Iterable
 
 from guards.shared.preconditions import is_waived
 from guards.shared.storage import StorageKind
-from guards.storage.unguarded.decision import RULE, BoundVolume, Policy, Question
-from guards.storage.unguarded.drivers import Backend, Cephs, backend_of
-from guards.storage.volumes import Source
+from guards.storage.unguarded.decision import UNGUARDED_RULE, BoundVolume, Question, VolumePolicy
+from guards.storage.unguarded.drivers import Backend, CephLocations, identify_backend
+from guards.storage.volumes import VolumeSource
 
 
-def system_questions(
-    systems: Iterable[Backend], volumes: Collection[BoundVolume], volume_questions: Iterable[Question], policy: Policy
+def find_system_questions(
+    systems: Iterable[Backend],
+    volumes: Collection[BoundVolume],
+    volume_questions: Iterable[Question],
+    policy: VolumePolicy,
 ) -> list[Question]:
     """Return the questions about these systems, which have no entry. `volume_questions` are those about the volumes."""
     systems_in_question = set()
     for question in volume_questions:
         # A question about a system's volumes already proposes its entry, so a second question is not needed. One about
         # node-local volumes does not count, because a run drops it unless their machines are to be replaced.
-        if not question.is_node_local and not is_waived(policy.waivers, RULE, question.name):
+        if not question.is_node_local and not is_waived(policy.waivers, UNGUARDED_RULE, question.name):
             systems_in_question.add(question.backend.system)
 
     questions = []
@@ -33,7 +36,7 @@ def system_questions(
     return questions
 
 
-def _is_answered(backend: Backend, drivers_in_use: Collection[str], policy: Policy) -> bool:
+def _is_answered(backend: Backend, drivers_in_use: Collection[str], policy: VolumePolicy) -> bool:
     """Return whether the system's data is covered by a line of `volumes`, or by the questions about its volumes."""
     # Ceph can also serve objects and other clusters, so giving up its volumes does not give up all its data.
     has_only_volumes = backend.kind is not StorageKind.ROOK
@@ -43,7 +46,7 @@ def _is_answered(backend: Backend, drivers_in_use: Collection[str], policy: Poli
     for line in policy.declarations:
         if not line.driver or line.storage_class is not None:
             continue
-        line_backend = backend_of(Source(driver=line.driver), frozenset(), Cephs())
+        line_backend = identify_backend(VolumeSource(driver=line.driver), frozenset(), CephLocations())
         selects_system = line.driver in drivers_in_use or line_backend.system == backend.system
         covers_all_data = line.check in policy.cluster_checks or (has_only_volumes and line.data)
         if selects_system and covers_all_data:

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from guards.checks.expression import Expression, why_invalid
-from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, decode, encode
+from guards.checks.expression import Expression, find_compile_error
+from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, decode_checks, encode_checks
 
 NOW = datetime(2026, 11, 24, 12, tzinfo=UTC)
 STATUS = {"ready": True, "phase": "Ready", "count": 3, "none": None, "at": "2026-11-24T11:59:00Z"}
@@ -28,7 +28,7 @@ OBJECT = {"status": STATUS | {"conditions": [{"type": "Ready", "status": "True"}
     ],
 )
 def test_expression_that_evaluates_to_true_passes(text: str) -> None:
-    assert Expression(text).objection(OBJECT, NOW) is None
+    assert Expression(text).explain_failure(OBJECT, NOW) is None
 
 
 @pytest.mark.parametrize(
@@ -48,11 +48,11 @@ def test_expression_that_evaluates_to_true_passes(text: str) -> None:
     ],
 )
 def test_health_check_fails_if_its_cel_expression_is_false_raises_an_error_or_is_not_a_boolean(text: str) -> None:
-    assert Expression(text).objection(OBJECT, NOW)
+    assert Expression(text).explain_failure(OBJECT, NOW)
 
 
 def test_a_failure_names_the_values_that_the_expression_reads() -> None:
-    seen = Expression("object.status.phase.endsWith('x') || object.status.count > 3").objection(OBJECT, NOW)
+    seen = Expression("object.status.phase.endsWith('x') || object.status.count > 3").explain_failure(OBJECT, NOW)
     assert seen == 'status.phase="Ready" status.count=3'
 
 
@@ -74,12 +74,12 @@ PARTS = {"a": {"conditions": [DOWN, DOWN | {"type": "Other"}]}, "b": {"condition
 )
 def test_a_failure_names_the_reasons_in_the_lists_and_maps_that_the_expression_reads(value: object, seen: str) -> None:
     expression = Expression("has(object.status) && size(object.status.x) == size('Ready')")
-    assert expression.objection({"status": {"x": value, "unread": [DOWN]}}, NOW) == seen
+    assert expression.explain_failure({"status": {"x": value, "unread": [DOWN]}}, NOW) == seen
 
 
 @pytest.mark.parametrize("text", ["", "object.status ==", "status.phase == 'x'", "healthy(object)", "1 + 1", "now > 1"])
 def test_cel_expression_with_a_syntax_error_unknown_name_or_wrong_type_is_invalid_before_evaluation(text: str) -> None:
-    assert why_invalid(text)
+    assert find_compile_error(text)
 
 
 @pytest.mark.thorough
@@ -87,16 +87,18 @@ def test_cel_expression_with_a_syntax_error_unknown_name_or_wrong_type_is_invali
 @example("{{{workflow.name}}} $(HOME) ${x} \\{{")
 def test_encoded_checks_round_trip_and_contain_no_substitution_markers(text: str) -> None:
     checks = (Check("a", 5, PrometheusCheck("http://p", text), "web"), Check("b", 0, ObjectCheck("v1", "P", "p", "x")))
-    parameter = encode(checks)
-    assert decode(parameter) == checks
+    parameter = encode_checks(checks)
+    assert decode_checks(parameter) == checks
     assert "{{" not in json.dumps(parameter)
     assert "$" not in parameter
 
 
-@pytest.mark.parametrize("text", ["{", "[1]", '[{"name": "a"}]', encode([Check("a", "1", PrometheusCheck("u", "q"))])])
+@pytest.mark.parametrize(
+    "text", ["{", "[1]", '[{"name": "a"}]', encode_checks([Check("a", "1", PrometheusCheck("u", "q"))])]
+)
 def test_decoding_malformed_checks_parameter_raises(text: str) -> None:
     with pytest.raises(ValueError, match="checks"):
-        decode(text)
+        decode_checks(text)
 
 
 @pytest.mark.thorough

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 import pytest
 
 from guards.checks.heartbeats import HeartbeatMonitor, read_lease
-from guards.core.heartbeats import NodeLease, Pulse, estimated
+from guards.core.heartbeats import HeartbeatStatus, NodeLease, estimate_heartbeats
 from guards.kube.errors import Unreachable
 from tests.support.core.builders import NOON, after
 from tests.support.rollouts.kubelets import lease
@@ -25,7 +25,9 @@ class Pod:
     def now(self) -> datetime:
         return self.time
 
-    def reads(self, at: float, renewal: str | Exception | None, takes: float = 0, duration: int = 40) -> Pulse:
+    def reads(
+        self, at: float, renewal: str | Exception | None, takes: float = 0, duration: int = 40
+    ) -> HeartbeatStatus:
         def read() -> list[NodeLease]:
             self.time = after(at + takes)
             if isinstance(renewal, Exception):
@@ -34,13 +36,17 @@ class Pod:
 
         self.time, self.monitor.read = after(at), read
         self.monitor.refresh()
-        return self.monitor.latest.pulse("n")
+        return self.monitor.latest.status_of("n")
 
 
 def test_a_lease_that_never_changes_is_never_fresh_however_young_it_looks() -> None:
     pod = Pod()
-    assert pod.monitor.latest.pulse("n") is Pulse.AWAITED
-    assert [pod.reads(at, "a") for at in (0, 12, 12.1)] == [Pulse.AWAITED, Pulse.AWAITED, Pulse.STALE]
+    assert pod.monitor.latest.status_of("n") is HeartbeatStatus.AWAITED
+    assert [pod.reads(at, "a") for at in (0, 12, 12.1)] == [
+        HeartbeatStatus.AWAITED,
+        HeartbeatStatus.AWAITED,
+        HeartbeatStatus.STALE,
+    ]
 
 
 @pytest.mark.parametrize(("duration", "limit"), [(40, 12), (120, 36)])
@@ -48,17 +54,17 @@ def test_a_change_is_fresh_until_the_next_one_is_overdue(duration: int, limit: i
     pod = Pod()
     pod.reads(0, "later")
     found = [pod.reads(at, "earlier", duration=duration) for at in (2, 2 + limit, 2.1 + limit)]
-    assert found == [Pulse.FRESH, Pulse.FRESH, Pulse.STALE]
+    assert found == [HeartbeatStatus.FRESH, HeartbeatStatus.FRESH, HeartbeatStatus.STALE]
 
 
 def test_slow_reads_do_not_make_a_live_node_stale() -> None:
     pod = Pod()
     pod.reads(0, "a", takes=5)
-    assert [pod.reads(7, "b", takes=5), pod.reads(21, "b", takes=5)] == [Pulse.FRESH, Pulse.FRESH]
+    assert [pod.reads(7, "b", takes=5), pod.reads(21, "b", takes=5)] == [HeartbeatStatus.FRESH, HeartbeatStatus.FRESH]
 
 
-@pytest.mark.parametrize(("gap", "pulse"), [(13, Pulse.FRESH), (13.1, Pulse.AWAITED)])
-def test_a_change_during_an_outage_proves_nothing(gap: float, pulse: Pulse) -> None:
+@pytest.mark.parametrize(("gap", "pulse"), [(13, HeartbeatStatus.FRESH), (13.1, HeartbeatStatus.AWAITED)])
+def test_a_change_during_an_outage_proves_nothing(gap: float, pulse: HeartbeatStatus) -> None:
     pod = Pod()
     pod.reads(0, "a")
     pod.reads(2, Unreachable("refused"))
@@ -69,7 +75,13 @@ def test_a_change_during_an_outage_proves_nothing(gap: float, pulse: Pulse) -> N
 def test_a_deleted_lease_is_missing_and_a_new_one_has_to_change() -> None:
     pod = Pod()
     found = [pod.reads(2 * n, renewal) for n, renewal in enumerate(("a", "b", None, "c", "d"))]
-    assert found == [Pulse.AWAITED, Pulse.FRESH, Pulse.MISSING, Pulse.AWAITED, Pulse.FRESH]
+    assert found == [
+        HeartbeatStatus.AWAITED,
+        HeartbeatStatus.FRESH,
+        HeartbeatStatus.MISSING,
+        HeartbeatStatus.AWAITED,
+        HeartbeatStatus.FRESH,
+    ]
 
 
 def test_a_bug_in_a_read_is_reported_as_an_error() -> None:
@@ -94,12 +106,14 @@ def test_follow_starts_one_thread_that_reads() -> None:
     assert monitor.follow(stop).read_at == NOON
 
 
-@pytest.mark.parametrize(("age", "pulse"), [(-500, Pulse.FRESH), (20, Pulse.FRESH), (21, Pulse.STALE)])
-def test_an_estimate_uses_the_time_of_the_api_server_and_not_the_kubelets(age: int, pulse: Pulse) -> None:
+@pytest.mark.parametrize(
+    ("age", "pulse"), [(-500, HeartbeatStatus.FRESH), (20, HeartbeatStatus.FRESH), (21, HeartbeatStatus.STALE)]
+)
+def test_an_estimate_uses_the_time_of_the_api_server_and_not_the_kubelets(age: int, pulse: HeartbeatStatus) -> None:
     item = lease("n", "2099-01-01T00:00:00.000000Z", f"{after(-age):%FT%TZ}")
-    assert estimated([read_lease(item, NOON)], after(777)).pulse("n") is pulse
+    assert estimate_heartbeats([read_lease(item, NOON)], after(777)).status_of("n") is pulse
 
 
 def test_a_lease_without_managed_fields_or_a_spec_gives_no_estimate() -> None:
     found = read_lease({"metadata": {"name": "n"}}, NOON)
-    assert (found.duration.seconds, estimated([found], NOON).pulse("n")) == (40, Pulse.AWAITED)
+    assert (found.duration.seconds, estimate_heartbeats([found], NOON).status_of("n")) == (40, HeartbeatStatus.AWAITED)

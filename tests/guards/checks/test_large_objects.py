@@ -8,7 +8,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from guards.checks.outcome import Outcome, State
+from guards.checks.outcome import CheckOutcome, CheckState
 from guards.kube.api import answers
 from tests.support.api.faulty import Reply, Request, reply
 from tests.support.checks.sources import Source, listing, volume, volumes
@@ -30,7 +30,7 @@ class Paginated(Source):
         self.unhealthy: int | None = None
         self.limits: list[int] = []
 
-    def check(self, **changes: str) -> Outcome:
+    def check(self, **changes: str) -> CheckOutcome:
         return self.evaluator(volumes(**changes), timeout=60)()
 
     def _answer(self, request: Request) -> Reply:
@@ -58,23 +58,23 @@ def server() -> Iterator[Paginated]:
 def test_check_evaluates_every_object_exactly_once_whatever_its_size(server: Paginated, sizes: list[int]) -> None:
     server.sizes = sizes
     passed = server.check()
-    assert passed.state is State.PASSING
-    assert len(sizes) == 1 or passed.seen == f"all {len(sizes)} Volume objects"
+    assert passed.state is CheckState.PASSING
+    assert len(sizes) == 1 or passed.message == f"all {len(sizes)} Volume objects"
     server.unhealthy = max(reversed(range(len(sizes))), key=sizes.__getitem__)
     failed = server.check()
-    assert failed.state == State.FAILING
-    assert f"storage/v{server.unhealthy} " in failed.seen
+    assert failed.state == CheckState.FAILING
+    assert f"storage/v{server.unhealthy} " in failed.message
 
 
 def test_pages_of_small_objects_grow_to_the_maximum_size(server: Paginated) -> None:
     server.sizes = [100] * 1300
-    assert server.check().state is State.PASSING
+    assert server.check().state is CheckState.PASSING
     assert server.limits == [50, 100, 200, 400, 500, 500]
 
 
 def test_list_page_size_shrinks_for_a_large_object_and_grows_back_afterwards(server: Paginated) -> None:
     server.sizes = [3 * MIB, *[100] * 200]
-    assert server.check().state is State.PASSING
+    assert server.check().state is CheckState.PASSING
     assert server.limits == [50, 16, 5, 1, 1, 2, 4, 8, 16, 32, 64, 128]
 
 
@@ -82,9 +82,9 @@ def test_list_response_above_the_page_size_limit_is_discarded_without_being_pars
     server: Paginated, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     parsed: list[int] = []
-    monkeypatch.setattr(answers, "parse", lambda data: parsed.append(len(data)) or json.loads(data))
+    monkeypatch.setattr(answers, "parse_strict_json", lambda data: parsed.append(len(data)) or json.loads(data))
     server.sizes = [*[KIB] * 50, *[150 * KIB] * 50]
-    assert server.check().state is State.PASSING
+    assert server.check().state is CheckState.PASSING
     assert MIB / 2 < max(parsed) <= 2 * MIB
 
 
@@ -94,24 +94,24 @@ def test_check_memory_use_does_not_grow_with_the_number_of_listed_objects(source
 
     evaluate = source.evaluator(volumes(), timeout=60)
     source.script = [listing(volume("a")), *map(page, range(1, 41))]
-    assert evaluate().state is State.PASSING  # loads the CEL library
+    assert evaluate().state is CheckState.PASSING  # loads the CEL library
     tracemalloc.start()
     try:
         outcome, peak = evaluate(), tracemalloc.get_traced_memory()[1]
     finally:
         tracemalloc.stop()
-    assert outcome.seen == "all 40 Volume objects"
+    assert outcome.message == "all 40 Volume objects"
     assert peak < 10 * MIB
 
 
 def test_object_fetched_by_name_may_be_larger_than_the_size_limit_of_a_list_page(source: Source) -> None:
     source.script = [reply(200, volume("a") | {"x": "x" * 3 * MIB})]
-    assert source.evaluator(volumes(namespace="storage", name="a"))().state is State.PASSING
+    assert source.evaluator(volumes(namespace="storage", name="a"))().state is CheckState.PASSING
 
 
 def test_check_fails_if_a_single_object_exceeds_the_size_limit(server: Paginated) -> None:
     server.sizes = [100, 8 * MIB]
     outcome = server.check()
-    assert outcome.state == State.FAILING
-    assert "for a single Volume" in outcome.seen
+    assert outcome.state == CheckState.FAILING
+    assert "for a single Volume" in outcome.message
     assert server.limits[-1] == 1

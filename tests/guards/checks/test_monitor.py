@@ -2,19 +2,19 @@
 
 import threading
 
-from guards.checks.monitor import Monitor
-from guards.checks.outcome import Outcome, State
+from guards.checks.monitor import CheckMonitor
+from guards.checks.outcome import CheckOutcome, CheckState
 from guards.shared.check_specs import Check, PrometheusCheck
 from tests.guards.checks.test_expressions import NOW
 from tests.support.kube.served import StandingClock
 
 SLOW, QUICK = (Check(name, 0, PrometheusCheck("http://prometheus", name)) for name in ("slow", "quick"))
-PASS = Outcome(State.PASSING, "")
+PASS = CheckOutcome(CheckState.PASSING, "")
 
 
 def test_a_hanging_evaluation_delays_neither_the_step_nor_another_check() -> None:
     stop, woken = threading.Event(), threading.Event()
-    monitor = Monitor({SLOW: lambda: stop.wait() and PASS, QUICK: lambda: PASS}, StandingClock(NOW), woken.set)
+    monitor = CheckMonitor({SLOW: lambda: stop.wait() and PASS, QUICK: lambda: PASS}, StandingClock(NOW), woken.set)
     monitor.follow(stop)
     try:
         assert woken.wait(20)
@@ -25,9 +25,9 @@ def test_a_hanging_evaluation_delays_neither_the_step_nor_another_check() -> Non
 
 
 def test_monitor_wakes_the_step_only_when_a_check_starts_or_stops_passing() -> None:
-    script = [PASS, PASS, Outcome(State.UNKNOWN, ""), Outcome(State.FAILING, ""), PASS]
+    script = [PASS, PASS, CheckOutcome(CheckState.UNKNOWN, ""), CheckOutcome(CheckState.FAILING, ""), PASS]
     wakes, seen = [], []
-    monitor = Monitor({QUICK: lambda: script.pop(0)}, StandingClock(NOW), lambda: wakes.append(len(seen)))
+    monitor = CheckMonitor({QUICK: lambda: script.pop(0)}, StandingClock(NOW), lambda: wakes.append(len(seen)))
     for _ in range(6):  # the last evaluation raises
         monitor.evaluate(QUICK)
         seen.append(monitor.readings()[QUICK].passing_since is not None)

@@ -7,9 +7,9 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 
 from guards.checks import prometheus
-from guards.checks.outcome import State
+from guards.checks.outcome import CheckState
 from guards.kube.api.transport import Response
-from guards.shared.check_specs import PrometheusCheck, decode
+from guards.shared.check_specs import PrometheusCheck, decode_checks
 from tests.support.api.faulty import reply
 from tests.support.checks.sources import AUTHORITY, TOKEN, Source
 
@@ -23,14 +23,16 @@ def result(kind: str, value: object) -> dict:
     return {"status": "success", "data": {"resultType": kind, "result": value}}
 
 
-def judged(body: object, status: int = 200) -> State:
-    return prometheus.judge(Response(status, {}, reply(status, body).partition(b"\r\n\r\n")[2]), "url").state
+def judged(body: object, status: int = 200) -> CheckState:
+    return prometheus.evaluate_response(
+        Response(status, {}, reply(status, body).partition(b"\r\n\r\n")[2]), "url"
+    ).state
 
 
 @pytest.mark.parametrize("body", [vector("1"), vector("1", "1"), result("scalar", [1.5, "1"])])
 def test_query_passes_if_all_samples_are_one_and_status_is_200(body: dict) -> None:
-    assert judged(body) is State.PASSING
-    assert State.PASSING not in (judged(body, 206), judged(body, 503))
+    assert judged(body) is CheckState.PASSING
+    assert CheckState.PASSING not in (judged(body, 206), judged(body, 503))
 
 
 @pytest.mark.parametrize(
@@ -50,7 +52,7 @@ def test_query_passes_if_all_samples_are_one_and_status_is_200(body: dict) -> No
     ],
 )
 def test_check_does_not_pass_if_the_query_result_is_empty_malformed_or_has_a_value_other_than_1(body: object) -> None:
-    assert judged(body) is not State.PASSING
+    assert judged(body) is not CheckState.PASSING
 
 
 M3_LIMITED = '{"Series":1,"Datapoints":1,"TotalSeries":3,"Limited":true}'
@@ -74,8 +76,8 @@ def test_health_check_fails_if_the_prometheus_response_is_marked_as_partial(
     source.secrets["prom", "ca.crt"] = AUTHORITY.crt
     source.script = [reply(200, vector("1") | fields, **headers)]
     outcome = source.evaluator(PrometheusCheck(source.url, "up", "prom"))()
-    assert outcome.state == State.FAILING
-    assert marker in outcome.seen
+    assert outcome.state == CheckState.FAILING
+    assert marker in outcome.message
 
 
 @pytest.mark.parametrize(
@@ -90,7 +92,7 @@ def test_health_check_fails_if_the_prometheus_response_is_marked_as_partial(
 )
 def test_check_passes_if_the_prometheus_response_is_not_flagged_as_partial(fields: dict, headers: dict) -> None:
     answer = Response(200, headers, json.dumps(vector("1") | fields).encode())
-    assert prometheus.judge(answer, "url").state is State.PASSING
+    assert prometheus.evaluate_response(answer, "url").state is CheckState.PASSING
 
 
 @pytest.fixture
@@ -102,8 +104,8 @@ def check(source: Source) -> PrometheusCheck:
 def test_promql_query_is_sent_unchanged_with_the_bearer_token(source: Source, check: PrometheusCheck) -> None:
     source.script = [reply(200, vector("1", "0"))]
     outcome = source.evaluator(check)()
-    assert outcome.state == State.FAILING
-    assert '{osd="1"} is 0' in outcome.seen
+    assert outcome.state == CheckState.FAILING
+    assert '{osd="1"} is 0' in outcome.message
     request = urlsplit(source.seen[0].path)
     assert (request.path, parse_qs(request.query)["query"]) == ("/prefix/api/v1/query", [check.query])
     assert source.seen[0].headers["authorization"] == f"Bearer {TOKEN}"
@@ -112,40 +114,40 @@ def test_promql_query_is_sent_unchanged_with_the_bearer_token(source: Source, ch
 def test_redirect_is_not_followed_and_its_body_is_not_reported(source: Source, check: PrometheusCheck) -> None:
     source.script = [reply(302, TOKEN.encode(), Location=f"{source.url}/other"), reply(200, vector("1"))]
     outcome = source.evaluator(check)()
-    assert outcome.state == State.UNKNOWN
+    assert outcome.state == CheckState.UNKNOWN
     assert len(source.seen) == 1
-    assert TOKEN not in outcome.seen
+    assert TOKEN not in outcome.message
 
 
 def test_check_result_omits_the_bearer_token_if_the_server_repeats_it_in_an_error(
     source: Source, check: PrometheusCheck
 ) -> None:
     source.script = [reply(401, {"status": "error", "error": f"invalid token {TOKEN}"})]
-    assert TOKEN not in source.evaluator(check)().seen
+    assert TOKEN not in source.evaluator(check)().message
 
 
 def test_missing_secret_fails_check_without_sending_a_query(source: Source, check: PrometheusCheck) -> None:
     source.secrets.clear()
-    assert (source.evaluator(check)().state, source.connections) == (State.FAILING, [])
+    assert (source.evaluator(check)().state, source.connections) == (CheckState.FAILING, [])
 
 
 def test_check_result_is_unknown_if_prometheus_closes_the_connection(source: Source, check: PrometheusCheck) -> None:
     source.on_connection = lambda connection: None
-    assert source.evaluator(check)().state is State.UNKNOWN
+    assert source.evaluator(check)().state is CheckState.UNKNOWN
 
 
 def test_prometheus_check_fails_if_the_query_response_is_too_large(source: Source, check: PrometheusCheck) -> None:
     source.script = [reply(200, vector("1") | {"padding": "x" * 2 * 1024 * 1024})]
     outcome = source.evaluator(check)()
-    assert outcome.state == State.FAILING
-    assert "aggregate" in outcome.seen
+    assert outcome.state == CheckState.FAILING
+    assert "aggregate" in outcome.message
 
 
 @pytest.mark.thorough
 def test_x_scope_orgid_header_is_sent_only_if_a_tenant_is_configured(source: Source, check: PrometheusCheck) -> None:
     source.script = [reply(401, b"no org id"), reply(200, vector("1"))]
-    assert "tenant" in source.evaluator(check)().seen
-    assert source.evaluator(replace(check, tenant="team-a|team_b"))().state is State.PASSING
+    assert "tenant" in source.evaluator(check)().message
+    assert source.evaluator(replace(check, tenant="team-a|team_b"))().state is CheckState.PASSING
     assert [request.headers.get("x-scope-orgid") for request in source.seen] == [None, "team-a|team_b"]
 
 
@@ -153,7 +155,7 @@ def test_x_scope_orgid_header_is_sent_only_if_a_tenant_is_configured(source: Sou
 def test_parsing_a_prometheus_check_raises_value_error_if_its_tenant_id_is_invalid(tenant: str) -> None:
     row = {"name": "a", "stable_seconds": 0, "source": {"url": "u", "query": "q", "tenant": tenant}}
     with pytest.raises(ValueError, match="not a tenant ID"):
-        decode(json.dumps([row]))
+        decode_checks(json.dumps([row]))
 
 
 LOGIN = {("prom", "username"): b"Aladdin\n", ("prom", "password"): b"open sesame\n"}
@@ -169,14 +171,14 @@ def test_prometheus_query_uses_basic_authentication_if_the_secret_has_no_bearer_
     source.script = [reply(200, vector("1"))]
     source.evaluator(check)()
     del source.secrets["prom", "token"]
-    assert source.evaluator(check)().state is State.PASSING
+    assert source.evaluator(check)().state is CheckState.PASSING
     assert [request.headers["authorization"] for request in source.seen] == [f"Bearer {TOKEN}", f"Basic {ENCODED}"]
 
 
 def test_an_error_that_repeats_the_password_is_redacted(source: Source, check: PrometheusCheck) -> None:
     source.secrets |= LOGIN | {("prom", "token"): b""}
     source.script = [reply(401, {"status": "error", "error": f"{ENCODED} has open sesame"})]
-    assert source.evaluator(check)().seen == "query failed: (credential) has (credential)"
+    assert source.evaluator(check)().message == "query failed: (credential) has (credential)"
 
 
 @pytest.mark.parametrize(
@@ -188,6 +190,6 @@ def test_check_with_incomplete_or_invalid_basic_auth_credentials_fails_without_a
 ) -> None:
     source.secrets |= LOGIN | {("prom", "token"): b"", ("prom", key): value}
     outcome = source.evaluator(check)()
-    assert outcome.state == State.FAILING
-    assert named in outcome.seen
+    assert outcome.state == CheckState.FAILING
+    assert named in outcome.message
     assert source.connections == []

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from guards.checks import prometheus
-from guards.checks.outcome import Outcome, State
+from guards.checks.outcome import CheckOutcome, CheckState
 from guards.kube.errors import Unreachable
 from guards.shared.check_specs import PrometheusCheck
 from tests.guards.checks.test_recipes import CHECKS
@@ -35,7 +35,7 @@ class Server:
         self.url, self._folder, self._exporters = url, folder, exporters
         self._generation = 0
 
-    def query(self, text: str, **secret: bytes) -> Outcome:
+    def query(self, text: str, **secret: bytes) -> CheckOutcome:
         check = PrometheusCheck(self.url, text, "prometheus")
         return prometheus.evaluate(check, lambda _, key: (SECRET | secret).get(key), self._folder)
 
@@ -52,9 +52,9 @@ class Server:
         deadline, seen = time.monotonic() + 90, ""
         while time.monotonic() < deadline:
             try:
-                if (outcome := self.query(text)).state is State.PASSING:
+                if (outcome := self.query(text)).state is CheckState.PASSING:
                     return
-                seen = outcome.seen
+                seen = outcome.message
             except Unreachable as error:  # it is still starting
                 seen = str(error)
             time.sleep(0.2)  # noqa: TID251 - waits for a real process
@@ -102,15 +102,15 @@ def documented(name: str) -> str:
 
 def test_ceph_check_fails_on_the_health_metric_before_the_prometheus_alert_starts_firing(server: Server) -> None:
     server.expose("ceph_health_status 0", "", "")
-    assert server.query(documented("ceph-metrics")).state is State.PASSING
+    assert server.query(documented("ceph-metrics")).state is CheckState.PASSING
     server.expose("ceph_health_status 1", "", "")
     server.wait_for('ALERTS{alertname="CephHealthWarning", alertstate="pending"}')
-    assert server.query(documented("ceph-metrics")) == Outcome(State.FAILING, "the value is 0")
+    assert server.query(documented("ceph-metrics")) == CheckOutcome(CheckState.FAILING, "the value is 0")
 
 
 def test_metric_query_fails_if_the_metric_is_missing(server: Server) -> None:
     server.expose("ceph_helth_status 0", "", "")
-    assert server.query(documented("ceph-metrics")) == Outcome(State.FAILING, "the result is empty")
+    assert server.query(documented("ceph-metrics")) == CheckOutcome(CheckState.FAILING, "the result is empty")
 
 
 def drbd(**states: str) -> str:
@@ -138,13 +138,13 @@ SERIES = {  # check -> what a healthy Node reports, and what a faulty one may re
 def test_documented_query_counts_a_node_once_however_often_it_is_scraped(server: Server, name: str) -> None:
     healthy, faults = SERIES[name]
     server.expose(healthy, healthy, healthy)
-    assert server.query(documented(name)).state is State.PASSING
+    assert server.query(documented(name)).state is CheckState.PASSING
     for metrics in [*((healthy, healthy, fault) for fault in faults), (healthy, faults[0], ""), ("", "", "")]:
         server.expose(*metrics)
-        assert server.query(documented(name)).state is State.FAILING, metrics
+        assert server.query(documented(name)).state is CheckState.FAILING, metrics
 
 
 def test_check_does_not_pass_if_the_prometheus_password_is_wrong(server: Server) -> None:
     outcome = server.query("vector(1)", password=b"wrong")
-    assert outcome.state == State.UNKNOWN
-    assert "HTTP 401" in outcome.seen
+    assert outcome.state == CheckState.UNKNOWN
+    assert "HTTP 401" in outcome.message

@@ -34,5 +34,5 @@ def test_documented_check_is_valid_and_passes_only_for_healthy_objects(name: str
     source, (healthy, unhealthy) = check.spec().source, STATUSES[name]
     expression = Expression(source.expression)
     objects = [{"metadata": {}, "status": status} for status in (*healthy, *unhealthy, {})]
-    passed = [expression.objection(each, NOW) is None for each in objects]
+    passed = [expression.explain_failure(each, NOW) is None for each in objects]
     assert passed == [True] * len(healthy) + [False] * (len(unhealthy) + 1)

@@ -6,10 +6,10 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from guards.core.checkpoint import lasting_part, resumed
+from guards.core.checkpoint import extract_persisted_state, restore_run_state
 from guards.core.model import Machine, Snapshot
-from guards.core.rollout.advance import advance
-from guards.core.run_state import Handover, Milestone, Progress, Rank, RunState
+from guards.core.rollout.advance import build_poll
+from guards.core.run_state import Handover, LifecycleStage, Milestone, Progress, RunState
 from guards.exits import Exit
 from guards.parameters import Scope
 from tests.support.core.builders import (
@@ -135,7 +135,7 @@ def test_run_times_out_ten_minutes_after_the_api_server_clock_starts_jumping_bac
 def test_object_ages_are_counted_anew_after_each_jump_of_the_api_server_clock() -> None:
     run_state = RunState(started_at=NOON)
     for poll in (at(0, 0), at(10, 3_600), at(20, 0)):
-        run_state = advance(run_state, poll, parameters()).run_state
+        run_state = build_poll(run_state, poll, parameters()).run_state
     assert run_state.ages_since == after(20)
 
 
@@ -162,14 +162,14 @@ GAPS = [0, 1, 59, 299, 300, 301, 3_600, 86_400, -1, -59, -3_600]
 
 def remembered() -> RunState:
     seen = snapshot(deleting("cp-2", since=after(-10)), down("cp-4"), down("w-1"), old("w-2"), old("w-3"))
-    run_state = advance(RunState(started_at=after(-900)), seen, parameters()).run_state
+    run_state = build_poll(RunState(started_at=after(-900)), seen, parameters()).run_state
     return replace(
         run_state,
         ages_since=after(-500),
         jumping_since=after(-400),
         outage_since=after(-300),
         handover=Handover("uid-cp-2", "uid-cp-4", after(-10)),
-        milestones={"uid-w-1": Milestone("w-1", WORKERS, Rank.HAS_A_NODE, after(-1_000))},
+        milestones={"uid-w-1": Milestone("w-1", WORKERS, LifecycleStage.HAS_A_NODE, after(-1_000))},
         down_since={"uid-w-1": after(-800)},
         silent_since={"uid-w-1": after(-700)},
         progress={scope: Progress(after(-600), "x") for scope in (Scope.CONTROL_PLANE, Scope.WORKERS)},
@@ -191,8 +191,8 @@ def test_run_timers_advance_by_at_most_five_minutes_while_no_pod_is_running(gap:
     """The five-minute cap applies to every stored duration, because the clocks of the old and the
     new pod may differ.
     """
-    kept, now = lasting_part(remembered()), after(gap)
-    again = resumed(kept, NOON, now)
+    kept, now = extract_persisted_state(remembered()), after(gap)
+    again = restore_run_state(kept, NOON, now)
     credit = timedelta(seconds=min(max(gap, 0), 300))
     own = [f.name for f in fields(RunState) if f.metadata["persisted"] and not f.metadata["server_time"]]
     own.remove("ages_since")  # the origin of object ages, which may always move later
@@ -207,8 +207,8 @@ def test_run_timers_advance_by_at_most_five_minutes_while_no_pod_is_running(gap:
 
 @pytest.mark.parametrize("gap", GAPS)
 def test_pod_restart_changes_no_saved_run_state_except_timestamps_from_the_pods_own_clock(gap: int) -> None:
-    kept = lasting_part(remembered())
-    again = resumed(kept, NOON, after(gap))
+    kept = extract_persisted_state(remembered())
+    again = restore_run_state(kept, NOON, after(gap))
     for field in fields(RunState):
         if not instants(getattr(kept, field.name)) or field.metadata.get("server_time"):
             assert getattr(again, field.name) == getattr(kept, field.name), field.name
@@ -221,19 +221,24 @@ def test_restarted_pod_measures_object_ages_from_zero_if_the_server_clock_may_ha
     gap: int, anew: bool
 ) -> None:
     """After a gap of over five minutes, or over 30 s backwards, the server's clock may have jumped unobserved."""
-    kept = replace(lasting_part(remembered()), ages_since=None)
-    assert resumed(kept, NOON, after(gap)).ages_since == (after(gap) if anew else None)
+    kept = replace(extract_persisted_state(remembered()), ages_since=None)
+    assert restore_run_state(kept, NOON, after(gap)).ages_since == (after(gap) if anew else None)
     assert kept.silent_since
-    assert bool(resumed(kept, NOON, after(gap)).silent_since) is not anew, "who was silent may have spoken meanwhile"
+    assert bool(restore_run_state(kept, NOON, after(gap)).silent_since) is not anew, (
+        "who was silent may have spoken meanwhile"
+    )
 
 
 def test_lease_stores_startup_progress_only_for_machines_that_are_not_ready() -> None:
     """A healthy machine's lifecycle stage can be observed again after a restart; for other machines, the stage's start
     time would be lost.
     """
-    way, ready = Milestone("w-1", WORKERS, Rank.HAS_A_NODE, NOON), Milestone("w-2", WORKERS, Rank.READY, NOON)
+    way, ready = (
+        Milestone("w-1", WORKERS, LifecycleStage.HAS_A_NODE, NOON),
+        Milestone("w-2", WORKERS, LifecycleStage.READY, NOON),
+    )
     kept = RunState(started_at=NOON, milestones={"way": way, "ready": ready, "fell": ready}, down_since={"fell": NOON})
-    assert lasting_part(kept).milestones == {"way": way, "fell": ready}
+    assert extract_persisted_state(kept).milestones == {"way": way, "fell": ready}
 
 
 @pytest.mark.parametrize("ahead", [31, 3_600, 86_400])

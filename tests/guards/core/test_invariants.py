@@ -8,9 +8,9 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.invariants import violations
+from guards.core.invariants import find_permit_violations
 from guards.core.permits import MACHINE, MACHINE_SET, Permit
-from guards.shared.check_specs import encode
+from guards.shared.check_specs import encode_checks
 from guards.shared.strict import HeldPools
 from tests.support.core.builders import after
 from tests.support.gate.builders import check
@@ -44,7 +44,7 @@ def violated(new: Permit, *, permits=(), updated=(), **description) -> set[str]:
     for name, seconds in dict(updated).items():
         poll = with_machine(poll, name, update_changed_at=after(-seconds))
     gate = replace(poll.snapshot.gate, permits=(*permits, new))
-    return {each.invariant for each in violations(poll.snapshot, poll.parameters, gate, new)}
+    return {each.invariant for each in find_permit_violations(poll.snapshot, poll.parameters, gate, new)}
 
 
 @pytest.mark.parametrize("new", [permit("cp-9"), permit("w-gone", 2), permit("cp-1", uid="uid-of-a-namesake")], ids=str)
@@ -118,7 +118,7 @@ def test_quorum_ignores_a_permit_that_can_remove_no_other_machine(other) -> None
 @pytest.mark.parametrize(("revoked", "counts"), [(None, True), (73.9, True), (74, False)])
 def test_quorum_counts_a_usable_permit_that_the_same_write_drops(revoked, counts) -> None:
     poll = make_poll(cp=OLD, permits=[permit("cp-2", revoked=revoked)])
-    found = violations(poll.snapshot, poll.parameters, replace(poll.snapshot.gate, permits=(CP_1,)), CP_1)
+    found = find_permit_violations(poll.snapshot, poll.parameters, replace(poll.snapshot.gate, permits=(CP_1,)), CP_1)
     assert ("quorum" in {each.invariant for each in found}) == counts
 
 
@@ -126,7 +126,7 @@ def test_quorum_counts_a_usable_permit_that_the_same_write_drops(revoked, counts
 def test_quorum_measures_a_revocation_on_the_clock_of_the_api_server(ahead, expected) -> None:
     poll = make_poll(cp=OLD, permits=[permit("cp-2", revoked=60), CP_1])
     snapshot = replace(poll.snapshot, server_ahead=timedelta(seconds=ahead))
-    found = violations(snapshot, poll.parameters, snapshot.gate, CP_1)
+    found = find_permit_violations(snapshot, poll.parameters, snapshot.gate, CP_1)
     assert {each.invariant for each in found} - {"budget"} == expected
 
 
@@ -232,7 +232,7 @@ def test_budget_counts_an_override_for_a_current_machine_set_only_if_its_scale_d
     opened = override(MACHINE_SET, "x-new", uid="uid-x-new", generation=1, floor=2)
     poll = make_poll(w=OLD, x="new new new", permits=[WORKER], overrides=[opened])
     gate = replace(poll.snapshot.gate, held_pools=HeldPools.parse(held))
-    assert {each.invariant for each in violations(poll.snapshot, poll.parameters, gate, WORKER)} == expected
+    assert {each.invariant for each in find_permit_violations(poll.snapshot, poll.parameters, gate, WORKER)} == expected
 
 
 @pytest.mark.parametrize(("scope", "expected"), [("scope", set()), ("cluster", {"budget"})])
@@ -284,7 +284,7 @@ def test_budget_is_not_needed_for_a_machine_that_is_down_and_marked_for_deletion
 @pytest.mark.parametrize(("state", "expected"), [("unmet+marked", set()), ("broken", {"budget"})])
 def test_budget_assumes_that_only_a_marked_machine_goes_before_one_that_is_up_but_unhealthy(state, expected) -> None:
     poll = with_machine(make_poll(w=f"old old old+{state}", permits=[WORKER]), "w-1", failing=True)
-    found = violations(poll.snapshot, poll.parameters, poll.snapshot.gate, WORKER)
+    found = find_permit_violations(poll.snapshot, poll.parameters, poll.snapshot.gate, WORKER)
     assert {each.invariant for each in found} == expected
 
 
@@ -309,7 +309,9 @@ def test_budget_is_not_needed_for_a_silent_worker_that_goes_first_by_age(order, 
     poll = make_poll(w="old old old+off", w_pool={"deletion_order": order}, permits=[WORKER])
     *others, silent = poll.snapshot.machines
     silent = replace(silent, created_at=silent.created_at - timedelta(days=age))
-    found = violations(replace(poll.snapshot, machines=(*others, silent)), poll.parameters, poll.snapshot.gate, WORKER)
+    found = find_permit_violations(
+        replace(poll.snapshot, machines=(*others, silent)), poll.parameters, poll.snapshot.gate, WORKER
+    )
     assert {each.invariant for each in found} == expected
 
 
@@ -318,7 +320,7 @@ def test_budget_is_needed_once_the_workers_are_too_old_for_an_order_by_age(days,
     poll = make_poll(w="old old old+off", w_pool={"deletion_order": "Oldest"}, permits=[WORKER])
     for older, name in enumerate(["w-1", "w-2", "w-3"]):
         poll = with_machine(poll, name, created_at=after(0) - timedelta(days=days + older))
-    found = violations(poll.snapshot, poll.parameters, poll.snapshot.gate, WORKER)
+    found = find_permit_violations(poll.snapshot, poll.parameters, poll.snapshot.gate, WORKER)
     assert {each.invariant for each in found} == expected
 
 
@@ -442,7 +444,7 @@ def test_order_makes_its_exception_only_for_the_named_successor(change) -> None:
 
 GUARDS = {
     "a soak time": lambda pool: {"canary": f'{{"{pool}": {{"soak": "10m"}}}}'},
-    "a check": lambda pool: {"checks": encode([check(pool=pool)])},
+    "a check": lambda pool: {"checks": encode_checks([check(pool=pool)])},
     "a beforeMachine hook": lambda pool: {"hooks": f'{{"{pool}": {{"beforeMachine": ["drain"]}}}}'},
     "an afterMachine hook": lambda pool: {"hooks": f'{{"{pool}": {{"afterMachine": ["purge"]}}}}'},
 }

@@ -5,23 +5,23 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.checkpoint import lasting_part
+from guards.core.checkpoint import extract_persisted_state
 from guards.core.lease_state import (
     Action,
+    ActionState,
     LastRun,
     LeaseState,
     RemediationRecord,
-    State,
-    pruned,
-    refusals,
-    settled,
-    spent,
-    with_act,
-    withdrawn,
+    find_budgeted_actions,
+    find_refused_reboots,
+    prune_actions,
+    with_action,
+    with_action_state,
+    without_action,
 )
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
-from guards.kube.lease.annotations import annotations, lease_state_of
+from guards.kube.lease.annotations import encode_lease_state, parse_lease_state
 from tests.support.core.builders import NOON, WORKERS, down, old, parameters, pool, snapshot
 
 ACT = RemediationRecord(
@@ -32,7 +32,7 @@ ACT = RemediationRecord(
     run="run-1",
     pool="uid-workers",
     generation=1,
-    state=State.INTENDED,
+    state=ActionState.INTENDED,
     boot_time=1_767_000_000,
     why="no progress for 30m",
 )
@@ -52,68 +52,70 @@ def seen(hours: float, generation: int = 1, *gone: str) -> object:
 def test_remediation_counts_towards_max_remediations_until_it_is_a_day_old_and_the_spec_has_changed(
     hours: float, generation: int, counts: bool
 ) -> None:
-    lease_state = LeaseState(acts=(replace(ACT, state=State.PROVEN),))
-    assert bool(spent(lease_state, seen(hours, generation))) is counts  # type: ignore[arg-type]
+    lease_state = LeaseState(acts=(replace(ACT, state=ActionState.PROVEN),))
+    assert bool(find_budgeted_actions(lease_state, seen(hours, generation))) is counts  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(
     ("hours", "generation", "gone", "state", "kept"),
     [
-        (25, 2, ("w-1",), State.PROVEN, False),
-        (25, 2, (), State.PROVEN, True),
-        (1, 2, ("w-1",), State.PROVEN, True),
-        (25, 1, ("w-1",), State.PROVEN, True),
-        (25, 2, ("w-1",), State.UNKNOWN, True),
-        (1, 2, ("w-1",), State.REFUSED, True),
-        (24, 2, ("w-1",), State.REFUSED, False),
+        (25, 2, ("w-1",), ActionState.PROVEN, False),
+        (25, 2, (), ActionState.PROVEN, True),
+        (1, 2, ("w-1",), ActionState.PROVEN, True),
+        (25, 1, ("w-1",), ActionState.PROVEN, True),
+        (25, 2, ("w-1",), ActionState.UNKNOWN, True),
+        (1, 2, ("w-1",), ActionState.REFUSED, True),
+        (24, 2, ("w-1",), ActionState.REFUSED, False),
     ],
     ids=["for-ever-done", "machine-is-there", "today", "same-generation", "open", "refused-today", "refused-a-day-ago"],
 )
 def test_remediation_record_is_dropped_once_its_machine_is_gone_and_it_no_longer_uses_up_the_budget(
-    hours: float, generation: int, gone: tuple[str, ...], state: State, kept: bool
+    hours: float, generation: int, gone: tuple[str, ...], state: ActionState, kept: bool
 ) -> None:
     lease_state = LeaseState(acts=(replace(ACT, state=state),))
-    assert bool(pruned(lease_state, seen(hours, generation, *gone), {f"uid-{name}" for name in gone}).acts) is kept  # type: ignore[arg-type]
+    assert (
+        bool(prune_actions(lease_state, seen(hours, generation, *gone), {f"uid-{name}" for name in gone}).acts) is kept
+    )  # type: ignore[arg-type]
 
 
 def test_same_remediation_action_cannot_be_recorded_twice_for_a_machine() -> None:
-    lease_state = with_act(LeaseState(), ACT)
+    lease_state = with_action(LeaseState(), ACT)
     with pytest.raises(AssertionError, match="once-only"):
-        with_act(lease_state, replace(ACT, run="run-2"))
-    assert with_act(lease_state, replace(ACT, action=Action.DELETE)).acts[1].action is Action.DELETE
+        with_action(lease_state, replace(ACT, run="run-2"))
+    assert with_action(lease_state, replace(ACT, action=Action.DELETE)).acts[1].action is Action.DELETE
 
 
 def test_lookup_of_refused_remediation_actions_returns_only_those_of_the_given_machine() -> None:
-    refused = [replace(ACT, uid=uid, state=State.REFUSED) for uid in ("uid-w-1", "uid-w-2")]
-    done = replace(ACT, action=Action.DELETE, state=State.PROVEN)
-    assert refusals(LeaseState(acts=(*refused, done)), "uid-w-1") == (refused[0],)
+    refused = [replace(ACT, uid=uid, state=ActionState.REFUSED) for uid in ("uid-w-1", "uid-w-2")]
+    done = replace(ACT, action=Action.DELETE, state=ActionState.PROVEN)
+    assert find_refused_reboots(LeaseState(acts=(*refused, done)), "uid-w-1") == (refused[0],)
 
 
 def test_record_of_a_reboot_or_delete_cannot_be_withdrawn_once_the_request_was_sent() -> None:
-    lease_state = with_act(LeaseState(), ACT)
-    assert withdrawn(lease_state, ACT).acts == ()
+    lease_state = with_action(LeaseState(), ACT)
+    assert without_action(lease_state, ACT).acts == ()
     with pytest.raises(AssertionError):
-        withdrawn(lease_state, replace(ACT, state=State.SENT))
+        without_action(lease_state, replace(ACT, state=ActionState.SENT))
 
 
 def test_lease_state_round_trips_through_annotations() -> None:
     poll = snapshot(down("w-1"), old("w-2"), old("w-3"))
-    run_state = advance(RunState(started_at=NOON), poll, parameters()).run_state
+    run_state = build_poll(RunState(started_at=NOON), poll, parameters()).run_state
     lease_state = LeaseState(
-        acts=(replace(ACT, state=State.PROVEN), replace(ACT, action=Action.DELETE, at=NOON + timedelta(hours=1))),
+        acts=(replace(ACT, state=ActionState.PROVEN), replace(ACT, action=Action.DELETE, at=NOON + timedelta(hours=1))),
         outcome=LastRun("run-1", "capi-x", {"uid-workers": 1}, 3, "two machines are down", NOON),
         progress_run="run-1",
         progress_step="workers",
-        progress=lasting_part(run_state),
+        progress=extract_persisted_state(run_state),
     )
-    written = {key: value for key, value in annotations(lease_state).items() if value is not None}
+    written = {key: value for key, value in encode_lease_state(lease_state).items() if value is not None}
     lease = {"kind": "Lease", "metadata": {"namespace": "default", "name": "capi-rollout-a", "annotations": written}}
     assert set(written) == {f"capi-rollout/{name}" for name in ("budget", "intent", "outcome", "progress")}
-    assert lease_state_of(lease) == lease_state
-    assert lease_state_of({"kind": "Lease", "metadata": {}}) == LeaseState()
+    assert parse_lease_state(lease) == lease_state
+    assert parse_lease_state({"kind": "Lease", "metadata": {}}) == LeaseState()
 
 
 def test_storing_the_result_of_a_remediation_action_keeps_the_order_of_the_actions_in_the_lease() -> None:
-    lease_state = with_act(with_act(LeaseState(), ACT), replace(ACT, action=Action.DELETE))
-    after = settled(lease_state, ACT, State.PROVEN)
-    assert [act.state for act in after.acts] == [State.PROVEN, State.INTENDED]
+    lease_state = with_action(with_action(LeaseState(), ACT), replace(ACT, action=Action.DELETE))
+    after = with_action_state(lease_state, ACT, ActionState.PROVEN)
+    assert [act.state for act in after.acts] == [ActionState.PROVEN, ActionState.INTENDED]

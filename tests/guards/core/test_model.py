@@ -1,7 +1,7 @@
 """Tests of how object references and truncated lists are formatted in messages."""
 
 from guards.core.model import Reference
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 
 
 def test_object_reference_is_formatted_as_kind_and_name_or_as_absent_if_empty() -> None:
@@ -10,5 +10,5 @@ def test_object_reference_is_formatted_as_kind_and_name_or_as_absent_if_empty() 
 
 
 def test_long_list_in_a_message_is_shortened_to_three_items_and_a_count_of_the_rest() -> None:
-    assert few("abc") == "a, b, c"
-    assert few("abcde") == "a, b, c and 2 more"
+    assert join_truncated("abc") == "a, b, c"
+    assert join_truncated("abcde") == "a, b, c and 2 more"

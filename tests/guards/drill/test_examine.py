@@ -8,15 +8,15 @@ from typing import Any
 
 import pytest
 
-from guards.checks.outcome import Outcome, State
+from guards.checks.outcome import CheckOutcome, CheckState
 from guards.core import outcomes
-from guards.core.rollout.messages.notifications import Event
-from guards.drill.examine import Drill, evaluations
+from guards.core.rollout.messages.notifications import NotificationEvent
+from guards.drill.examine import Drill, build_evaluators
 from guards.drill.rows import DrillRow, parse_rows
 from guards.exits import Exit
 from guards.kube.errors import Forbidden, Unreachable
 from guards.output.journal import Journal
-from guards.probes.context import Tools
+from guards.probes.context import ProbeTools
 from guards.simulator import Simulation
 from tests.support.status.world import parameters, poller
 from tests.support.storage.cloudnativepg import World, serve
@@ -29,7 +29,7 @@ class Outputs(Journal):
         super().__init__(io.StringIO())
         self.values: dict[str, str] = {}
 
-    def outputs(self, values: Any) -> None:
+    def write_outputs(self, values: Any) -> None:
         self.values |= values
 
 
@@ -41,7 +41,7 @@ def cluster() -> Simulation:
 def drill(cluster: Any, checks: Any = None, receiver: Any = None, **given: str) -> tuple[dict[str, DrillRow], Any]:
     """Return the rows by item, and the values of each trial."""
     journal, own = Outputs(), parameters(**{"enforce": "true"} | given)
-    assert Drill(cluster, cluster, own, Tools(), checks or {}, receiver).run(journal).exit is Exit.DONE
+    assert Drill(cluster, cluster, own, ProbeTools(), checks or {}, receiver).run(journal).exit is Exit.DONE
     calls = json.loads(base64.b64decode(journal.values.get("call") or "e30="))
     return {row.item: row for row in parse_rows(journal.values["rows"])}, calls
 
@@ -63,7 +63,7 @@ def test_unreadable_cluster_fails_and_the_checks_are_still_evaluated(
         raise error("no answer")
 
     monkeypatch.setattr("guards.drill.examine.Observer.poll", fail)
-    rows, _ = drill(cluster, {"check a": lambda: Outcome(State.PASSING, "")})
+    rows, _ = drill(cluster, {"check a": lambda: CheckOutcome(CheckState.PASSING, "")})
     assert rows["cluster"].result == "bad"
     assert rows["cluster"].next.startswith(command)
     assert rows["check a"] == DrillRow("check a", "good", "passes")
@@ -72,13 +72,15 @@ def test_unreadable_cluster_fails_and_the_checks_are_still_evaluated(
 @pytest.mark.parametrize(
     ("state", "seen", "said", "verb"),
     [
-        (State.FAILING, "red", "red", "doctor"),
-        (State.UNKNOWN, "refused", "cannot be evaluated from a pod: refused", "doctor"),
-        (State.UNKNOWN, "run capi-rollout connect", "cannot be evaluated", "connect"),
+        (CheckState.FAILING, "red", "red", "doctor"),
+        (CheckState.UNKNOWN, "refused", "cannot be evaluated from a pod: refused", "doctor"),
+        (CheckState.UNKNOWN, "run capi-rollout connect", "cannot be evaluated", "connect"),
     ],
 )
-def test_check_that_does_not_pass_fails(cluster: Simulation, state: State, seen: str, said: str, verb: str) -> None:
-    row = drill(cluster, {"check a": lambda: Outcome(state, seen)})[0]["check a"]
+def test_check_that_does_not_pass_fails(
+    cluster: Simulation, state: CheckState, seen: str, said: str, verb: str
+) -> None:
+    row = drill(cluster, {"check a": lambda: CheckOutcome(state, seen)})[0]["check a"]
     assert row.result == "bad"
     assert row.seen.startswith(said)
     assert row.next.split()[1] == verb
@@ -113,7 +115,7 @@ def test_one_test_notification_is_sent(cluster: Simulation, why: str | None, res
     sent: list[Any] = []
     receiver = SimpleNamespace(form="ntfy", send=lambda message: sent.append(message.event) or why)
     row = drill(cluster, receiver=receiver)[0]["notification"]
-    assert (row.result, row.seen, sent) == (result, why or "ntfy accepted a test message", [Event.DRILL])
+    assert (row.result, row.seen, sent) == (result, why or "ntfy accepted a test message", [NotificationEvent.DRILL])
 
 
 def test_each_hook_gets_a_machine_of_its_own_pool_which_is_its_own_successor(cluster: Simulation) -> None:
@@ -140,7 +142,7 @@ def test_hook_outside_the_scope_is_not_tried(cluster: Simulation) -> None:
 
 @pytest.mark.parametrize(("stored", "items"), [(None, []), (b"not a kubeconfig", ["heartbeats"])])
 def test_heartbeats_are_tried_only_if_the_cluster_is_connected(stored: Any, items: list[str]) -> None:
-    assert list(evaluations(parameters(enforce="true"), None, lambda *_: stored)) == items  # type: ignore[arg-type]
+    assert list(build_evaluators(parameters(enforce="true"), None, lambda *_: stored)) == items  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(("all_volumes", "result"), [("true", "bad"), ("false", "good")])

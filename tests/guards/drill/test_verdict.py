@@ -7,20 +7,20 @@ from typing import Any
 
 import pytest
 
-from guards.drill.rows import DrillRow, encode_rows, lines
+from guards.drill.rows import DrillRow, encode_rows, format_table_lines
 from guards.drill.verdict import run_verdict
 from guards.exits import Exit
-from guards.kube.argo.unstarted import CANNOT_START, unscheduled_hook, with_causes
-from guards.kube.argo.workflow import judge
+from guards.kube.argo.unstarted import CANNOT_START_PREFIX, describe_unscheduled_hook, explain_unstarted_pods
+from guards.kube.argo.workflow import derive_run_result
 from guards.kube.errors import Forbidden
 from guards.output.journal import Journal
 from guards.parameters import Parameters, VerdictParameters
 from guards.shared.hooks import encode_call
-from guards.shared.trials import Method, Trial, encode_trials
-from workflows.drills.workflow import rows_of
+from guards.shared.trials import Trial, TrialMethod, encode_trials
+from workflows.drills.workflow import read_drill_rows
 
 NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
-TRIAL = Trial("after-machine-a", "afterMachine hook a", Method.IMPORTS, 120)
+TRIAL = Trial("after-machine-a", "afterMachine hook a", TrialMethod.IMPORTS, 120)
 CALL = encode_call({TRIAL.name: {}})
 DEADLINE = "Pod was active on the node longer than the specified deadline"
 MOUNT = ("FailedMount", 'MountVolume.SetUp failed for volume "v" : secret "token" not found', "")
@@ -87,8 +87,8 @@ class Argo:
 )
 def test_cause_is_a_warning_that_the_pod_has_not_got_past(phase: str, message: str, events: Any, cause: Any) -> None:
     argo = Argo(node(TRIAL.template, phase, message), events=events)
-    found = with_causes(argo, argo.workflow, lambda _: True)["status"]["nodes"]["wf-0"]["message"]
-    assert found == (CANNOT_START + cause if cause else message)
+    found = explain_unstarted_pods(argo, argo.workflow, lambda _: True)["status"]["nodes"]["wf-0"]["message"]
+    assert found == (CANNOT_START_PREFIX + cause if cause else message)
 
 
 @pytest.mark.parametrize(
@@ -116,7 +116,7 @@ def test_verdict_waits_for_a_trial_that_argo_has_not_finished(nodes: Any) -> Non
 def test_call_without_hooks_or_with_an_unknown_one_fails_and_a_reference_is_not_tried() -> None:
     assert Argo().verdict(call="e30=").exit is Exit.CONTRACT
     assert Argo().verdict(call=encode_call({"other": {}})).exit is Exit.REFUSED
-    result = Argo().verdict(trial=Trial(TRIAL.name, "a", Method.REFERENCE, 1))
+    result = Argo().verdict(trial=Trial(TRIAL.name, "a", TrialMethod.REFERENCE, 1))
     assert (result.exit, result.sentence) == (Exit.DONE, "0 passed, 0 failed, 1 not tried")
 
 
@@ -136,7 +136,7 @@ def test_failed_check_fails_a_drill_without_hooks() -> None:
 
 def test_run_ends_with_the_message_of_its_verdict() -> None:
     nodes = node("trials", "Failed", kind="Steps"), node("verdict", "Failed", "main: Error (exit code 3): why [hook]")
-    result = judge(workflow(*nodes), Parameters(cluster_name="lab", workflow_uid="u"))
+    result = derive_run_result(workflow(*nodes), Parameters(cluster_name="lab", workflow_uid="u"))
     assert result is not None
     assert (result.exit, result.sentence) == (Exit.REFUSED, "why [hook]")
 
@@ -155,8 +155,8 @@ def test_hook_without_a_node_fails_at_its_timeout(seconds: int, more: Any, fails
         node("hook-after-machine-a", "Pending", "Unschedulable: full") | {"name": "wf[1].after-machine[0].a(0)"} | more
     )
     stored = {"storedWorkflowTemplateSpec": {"templates": [{"name": pod["templateName"], "activeDeadlineSeconds": 60}]}}
-    found = unscheduled_hook({"status": stored}, {"id": pod}, NOON + timedelta(seconds=seconds))
-    assert found == (f"afterMachine hook a failed ({CANNOT_START}Unschedulable: full)" if fails else "")
+    found = describe_unscheduled_hook({"status": stored}, {"id": pod}, NOON + timedelta(seconds=seconds))
+    assert found == (f"afterMachine hook a failed ({CANNOT_START_PREFIX}Unschedulable: full)" if fails else "")
 
 
 @pytest.mark.parametrize(
@@ -167,18 +167,18 @@ def test_hook_without_a_node_fails_at_its_timeout(seconds: int, more: Any, fails
         ([node("verdict", "Succeeded", rows=encode_rows([GOOD]))], "Failed", ["bad"]),
         ([node("verdict", "Failed", rows=encode_rows([GOOD, BAD]))], "Running", ["good", "bad"]),
         ([node("drill", "Succeeded", rows=encode_rows([GOOD]))], "Succeeded", ["bad"]),
-        ([node("drill", "Pending", CANNOT_START + "no image")], "Running", ["bad"]),
+        ([node("drill", "Pending", CANNOT_START_PREFIX + "no image")], "Running", ["bad"]),
         ([node("drill", "Error", 'pods "p" is forbidden: violates PodSecurity')], "Running", ["bad"]),
         ([], "Succeeded", ["bad"]),
     ],
 )
 def test_command_passes_only_on_the_verdict_of_a_drill_that_succeeded(nodes: Any, phase: str, results: Any) -> None:
-    assert [row.result for row in rows_of(workflow(*nodes, phase=phase), NOON, NOON)] == results
+    assert [row.result for row in read_drill_rows(workflow(*nodes, phase=phase), NOON, NOON)] == results
 
 
 def test_table_ends_a_row_with_its_command_and_prints_no_control_character() -> None:
     rows = [GOOD, DrillRow("check a", "bad", "one\ntwo\x1b", "fix it")]
-    found = [line for line, _ in lines(rows)]
+    found = [line for line, _ in format_table_lines(rows)]
     assert found[:2] == ["✔ cluster  read", "✖ check a  one"]
     assert found[-1] == " " * 11 + "next: fix it"
     assert "\x1b" not in found[2]

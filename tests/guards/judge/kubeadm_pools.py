@@ -7,7 +7,7 @@ from typing import Any
 import yaml
 
 from guards.judge.successor import Successor
-from guards.kube.access import BOOTSTRAP, CAPI, CONTROL_PLANE, INFRASTRUCTURE
+from guards.kube.access import BOOTSTRAP_GROUP, CAPI_GROUP, CONTROL_PLANE_GROUP, INFRA_GROUP
 from guards.kube.ports import Object
 from tests.guards.judge.pools import part, successor
 from tests.support.verify.trees import committed, written
@@ -38,15 +38,19 @@ def repository(version: str, config: Object, *, from_class: bool = False) -> lis
     def template(item: Object) -> Object:
         return {"templateRef": {"apiVersion": item["apiVersion"], "kind": item["kind"], "name": "lab"}}
 
-    machine = manifest(INFRASTRUCTURE, "DevMachineTemplate", {"template": {"spec": {}}})
+    machine = manifest(INFRA_GROUP, "DevMachineTemplate", {"template": {"spec": {}}})
     own = {"kubeadmConfigSpec": config, "rollout": {"strategy": {"rollingUpdate": {"maxSurge": 0}}}}
     if not from_class:
-        named = {"infrastructureRef": {"apiGroup": INFRASTRUCTURE, "kind": "DevMachineTemplate", "name": "lab"}}
+        named = {"infrastructureRef": {"apiGroup": INFRA_GROUP, "kind": "DevMachineTemplate", "name": "lab"}}
         own |= {"version": version, "replicas": 3, "machineTemplate": {"spec": named}}
-        cluster = {"controlPlaneRef": {"apiGroup": CONTROL_PLANE, "kind": "KubeadmControlPlane", "name": "lab"}}
-        return [manifest(CAPI, "Cluster", cluster), manifest(CONTROL_PLANE, "KubeadmControlPlane", own), machine]
-    above = manifest(CONTROL_PLANE, "KubeadmControlPlaneTemplate", {"template": {"spec": own}})
-    below = manifest(BOOTSTRAP, "KubeadmConfigTemplate", {"template": {"spec": config}})
+        cluster = {"controlPlaneRef": {"apiGroup": CONTROL_PLANE_GROUP, "kind": "KubeadmControlPlane", "name": "lab"}}
+        return [
+            manifest(CAPI_GROUP, "Cluster", cluster),
+            manifest(CONTROL_PLANE_GROUP, "KubeadmControlPlane", own),
+            machine,
+        ]
+    above = manifest(CONTROL_PLANE_GROUP, "KubeadmControlPlaneTemplate", {"template": {"spec": own}})
+    below = manifest(BOOTSTRAP_GROUP, "KubeadmConfigTemplate", {"template": {"spec": config}})
     pools = [{"class": "small", "bootstrap": template(below), "infrastructure": template(machine)}]
     of_class = {
         "controlPlane": template(above) | {"machineInfrastructure": template(machine)},
@@ -59,11 +63,17 @@ def repository(version: str, config: Object, *, from_class: bool = False) -> lis
         "workers": {"machineDeployments": [{"class": "small", "name": "web", "replicas": 3}]},
     }
     cluster = {"topology": topology}
-    return [manifest(CAPI, "Cluster", cluster), manifest(CAPI, "ClusterClass", of_class), above, below, machine]
+    return [
+        manifest(CAPI_GROUP, "Cluster", cluster),
+        manifest(CAPI_GROUP, "ClusterClass", of_class),
+        above,
+        below,
+        machine,
+    ]
 
 
 def planned(folder: Path, before: list[Object], after: list[Object], rule: str) -> list[str]:
     """Return the level of each finding of one rule in `plan --git`."""
     committed(written(folder, {"all.yaml": yaml.safe_dump_all(before)}))
     written(folder, {"all.yaml": yaml.safe_dump_all(after)})
-    return [str(each.level) for each in read(str(folder), "HEAD").objections if each.rule == rule]
+    return [str(each.level) for each in read(str(folder), "HEAD").notices if each.rule == rule]

@@ -4,14 +4,14 @@ from typing import Any
 
 import yaml
 
-from guards.judge.findings import Finding
+from guards.judge.findings import RuleFinding
 from guards.judge.rules import RULES
-from guards.judge.successor import NOWHERE, Part, Successor
-from guards.shared.located import written
+from guards.judge.successor import NO_LOCATION, ConfigObject, Successor
+from guards.shared.located import to_node
 
 
-def part(kind: str, spec: Any) -> Part:
-    return Part(kind, "lab", written(spec, NOWHERE))
+def part(kind: str, spec: Any) -> ConfigObject:
+    return ConfigObject(kind, "lab", to_node(spec, NO_LOCATION))
 
 
 def talos(*patches: Any, contract: object = "v1.12", **more: Any) -> dict[str, Any]:
@@ -34,11 +34,11 @@ def successor(
     kind = "KubeadmConfig" if config is None else "TalosConfig"
     pool, bootstrap = part("Pool", {}), more.pop("bootstrap", part(kind, config or {}))
     return Successor(
-        pool, control_plane, written(version, NOWHERE), kind, bootstrap, template[0], part(*template), **more
+        pool, control_plane, to_node(version, NO_LOCATION), kind, bootstrap, template[0], part(*template), **more
     )
 
 
-def found(machine: Successor, rule: str) -> list[Finding]:
+def found(machine: Successor, rule: str) -> list[RuleFinding]:
     (chosen,) = (each for each in RULES if each.name == rule)
     return list(chosen.find(machine))
 

@@ -14,20 +14,20 @@ import yaml
 from guards.core.gate.conditions.preconditions import reasons_not_to_start
 from guards.core.outcomes import Status
 from guards.core.poll import Poll
-from guards.core.preconditions.images import Image, Problem
+from guards.core.preconditions.images import Image, ImageProblem
 from guards.core.run_state import RunState
 from guards.judge import rules
-from guards.kube.access import BOOTSTRAP, INFRASTRUCTURE, Kind
+from guards.kube.access import BOOTSTRAP_GROUP, INFRA_GROUP, Kind
 from guards.kube.errors import NotFound
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes import images
 from guards.probes import successors as in_runs
-from guards.probes.context import Context, Tools
+from guards.probes.context import ProbeContext, ProbeTools
 from guards.probes.prober import Prober
 from guards.probes.talos_config import talos_config
 from guards.shared.preconditions import parse_probes
-from guards.talos.talosctl import SWITCH
+from guards.talos.talosctl import TALOSCTL_ENV_VAR
 from tests.guards.judge.commits import BEFORE, COMMITS, OF_A_KUBEADM_CONTROL_PLANE, Commit, varied
 from tests.support.core.builders import old, parameters, pool, snapshot
 from tests.support.probes.images import environment
@@ -41,10 +41,13 @@ from workflows.plan.files import read
 from workflows.site import Site, SiteError
 from workflows.verify.rules import successors as in_verify
 
-IDS = {name for each in rules.RULES for name in (each.precondition, each.in_verify)} - {""}
+IDS = {name for each in rules.RULES for name in (each.precondition, each.verify_id)} - {""}
 FEEDERS = {"export": patch_checks, "verify": in_verify, "run": in_runs}
 """The modules that call the list. `plan` uses that of `verify` for files, and that of the run for a cluster."""
-NOT_FROM_THE_LIST = {"export": {"talos_version_format", "downgrade"}, "run": {each.name for each in rules.OF_THE_GATE}}
+NOT_FROM_THE_LIST = {
+    "export": {"talos_version_format", "downgrade"},
+    "run": {each.name for each in rules.GATE_VERSION_RULES},
+}
 """What a command rejects by other means: the config file's schema, the workers' skew, or the gate."""
 TALOSCTL = """#!/bin/sh
 [ "$1" = version ] && echo v1.12.6
@@ -93,7 +96,7 @@ def objects_of(commit: Commit, *, applied: bool = True) -> list[Object]:
     if on_workers:
         spec = commit.kubeadm if commit.talos is None else {"generateType": "worker", **commit.talos}
         kind = "KubeadmConfigTemplate" if commit.talos is None else "TalosConfigTemplate"
-        config = other(BOOTSTRAP, kind, "new", {"template": {"spec": spec}})
+        config = other(BOOTSTRAP_GROUP, kind, "new", {"template": {"spec": spec}})
         workers["spec"]["template"]["spec"]["bootstrap"]["configRef"] |= {"kind": kind, "name": "new"}
     for item, scope in ((cp, Scope.CONTROL_PLANE), (workers, Scope.WORKERS)):
         item["metadata"] |= {"uid": pool(scope).uid, "generation": 1}
@@ -102,10 +105,7 @@ def objects_of(commit: Commit, *, applied: bool = True) -> list[Object]:
     return [
         *[provider] * (commit.rule == "too_new_for_the_provider"),
         *(cp, workers, config, other("cluster.x-k8s.io", "Cluster", "homelab", {})),
-        *(
-            other(INFRASTRUCTURE, f"{commit.kind}Template", name, {"template": {"spec": spec}})
-            for name, spec in templates
-        ),
+        *(other(INFRA_GROUP, f"{commit.kind}Template", name, {"template": {"spec": spec}}) for name, spec in templates),
     ]
 
 
@@ -142,22 +142,22 @@ def run_rejects(commit: Commit, talosctl: Path, enabled: str = "talosctl,images"
     machines = [each if each.scope == scope else replace(each, outdated=()) for each in machines]
     state = replace(snapshot(*machines), pools=tuple(pools))
     given = parameters(enforce="true", preconditions=enabled, waive=waive)
-    prober = Prober(Live(objects_of(commit)), given, parse_probes(enabled), Tools(talosctl=lambda: talosctl))  # type: ignore[arg-type]
+    prober = Prober(Live(objects_of(commit)), given, parse_probes(enabled), ProbeTools(talosctl=lambda: talosctl))  # type: ignore[arg-type]
     poll = Poll(prober.with_results(state), RunState(started_at=state.taken_at), given)
-    return [each.advised for each in reasons_not_to_start(poll)]
+    return [each.text_with_remedies for each in reasons_not_to_start(poll)]
 
 
 @pytest.fixture
 def talosctl(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Return a stand-in for talosctl, which every command finds, and let image lookups answer without the network."""
 
-    def look_up(image: Image, _deadline: float) -> Problem | None:
-        known = next((each for each in image.sources if isinstance(each, Problem)), None)
-        return known or (Problem(Status.FAILED, "HTTP 404") if "withdrawn" in image.label else None)
+    def look_up(image: Image, _deadline: float) -> ImageProblem | None:
+        known = next((each for each in image.sources if isinstance(each, ImageProblem)), None)
+        return known or (ImageProblem(Status.FAILED, "HTTP 404") if "withdrawn" in image.label else None)
 
     program = written(tmp_path, {"talosctl": TALOSCTL}) / "talosctl"
     program.chmod(0o755)
-    monkeypatch.setenv(SWITCH, str(program))
+    monkeypatch.setenv(TALOSCTL_ENV_VAR, str(program))
     monkeypatch.setattr(images, "look_up", look_up)
     return program
 
@@ -189,9 +189,7 @@ def disagreements(commit: Commit, folder: Path, talosctl: Path, fired: set[tuple
     commands: dict[str, Callable[[], bool | None]] = {
         "export": lambda: export_rejects(commit),
         "verify": lambda: any(each.rule in IDS and each.level == "error" for each in report(folder).findings),
-        "plan": lambda: any(
-            each.rule in IDS and each.level == "error" for each in read(str(folder), "HEAD").objections
-        ),
+        "plan": lambda: any(each.rule in IDS and each.level == "error" for each in read(str(folder), "HEAD").notices),
         "run": lambda: bool(run_rejects(commit, talosctl)),
     }
     wrong = []
@@ -275,11 +273,11 @@ def test_the_waiver_that_export_names_also_holds_in_verify(tmp_path: Path) -> No
 def test_config_files_of_the_recorded_releases_are_not_refused(
     release: Path, tmp_path: Path, tool: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def air_gapped(image: Image, _deadline: float) -> Problem | None:
-        return None if "installer" in image.label else Problem(Status.UNKNOWN, "no response in time")
+    def air_gapped(image: Image, _deadline: float) -> ImageProblem | None:
+        return None if "installer" in image.label else ImageProblem(Status.UNKNOWN, "no response in time")
 
     monkeypatch.setattr(images, "look_up", air_gapped)
-    monkeypatch.setenv(SWITCH, tool("talosctl"))
+    monkeypatch.setenv(TALOSCTL_ENV_VAR, tool("talosctl"))
     recorded = json.loads(release.read_text())
     for name in recorded.keys() & {"rollout.yaml", "enforced.yaml"}:
         folder = written(tmp_path / name, {"rollout.yaml": recorded[name]})
@@ -306,7 +304,7 @@ def held_in_a_run(folder: Path, talosctl: Path) -> list[str]:
         environment("default"),
     ]
     given = parameters(enforce="true", preconditions="talosctl,images")
-    context = Context(Live(objects), given, snapshot(old("w-1")), Tools(talosctl=lambda: talosctl))  # type: ignore[arg-type]
+    context = ProbeContext(Live(objects), given, snapshot(old("w-1")), ProbeTools(talosctl=lambda: talosctl))  # type: ignore[arg-type]
     assert len(pools) > 1
     found = [each for own in pools for probe in (talos_config, images.images) for each in probe(context, own)]
     return [each.text for each in found if each.status is not Status.SKIPPED or each.is_warning]

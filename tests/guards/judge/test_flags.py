@@ -8,12 +8,12 @@ import pytest
 
 from guards.core.outcomes import Status
 from guards.judge.flags.table import NEWEST
-from guards.judge.successor import Means, Successor
-from guards.kube.access import BOOTSTRAP, Kind
+from guards.judge.successor import Capabilities, Successor
+from guards.kube.access import BOOTSTRAP_GROUP, Kind
 from guards.kube.errors import Forbidden
 from guards.parameters import Scope
-from guards.probes.context import Context
-from guards.probes.successors import evident, successor_of
+from guards.probes.context import ProbeContext
+from guards.probes.successors import evident, read_successor
 from tests.guards.judge.kubeadm_pools import arguments, joining, kubeadm, planned, repository
 from tests.guards.judge.pools import found, levels, part, successor, talos
 from tests.support.core.builders import old, parameters, pool, snapshot
@@ -55,7 +55,7 @@ FORMS = {
 
 
 def refused(machine: Successor) -> list[str]:
-    return [each.waiver for each in found(machine, RULE) if each.level == "error"]
+    return [each.waiver_name for each in found(machine, RULE) if each.level == "error"]
 
 
 @pytest.mark.parametrize("form", FORMS)
@@ -167,7 +167,7 @@ def test_a_template_that_may_be_patched_only_warns() -> None:
 def test_the_finding_names_the_server_and_the_patch_but_no_value() -> None:
     server = part("Server", talos({"debug": True}, patch(KUBELET, PAUSE)))
     (each,) = found(successor(config=talos(), servers=(server,)), RULE)
-    assert each.of is server
+    assert each.part is server
     assert "machine.kubelet.extraArgs of strategicPatches[1]" in each.text
     assert "hunter" not in each.text
 
@@ -214,13 +214,15 @@ class Denying(Stored):
 )
 def test_a_run_reads_the_kubeadm_template_of_workers(cluster: Any, version: str, statuses: list[Status]) -> None:
     objects = workers("DevMachineTemplate", {})
-    named = {"apiGroup": BOOTSTRAP, "kind": "KubeadmConfigTemplate", "name": "new"}
+    named = {"apiGroup": BOOTSTRAP_GROUP, "kind": "KubeadmConfigTemplate", "name": "new"}
     deployment = next(each for each in objects if each["kind"] == "MachineDeployment")
     deployment["spec"]["template"]["spec"]["bootstrap"] = {"configRef": named}
     objects.append(stored("KubeadmConfigTemplate", "new", spec={"template": {"spec": joining(arguments(PAUSE))}}))
-    context = Context(cluster(objects), parameters(enforce="true", preconditions="references"), snapshot(old("w-1")))
+    context = ProbeContext(
+        cluster(objects), parameters(enforce="true", preconditions="references"), snapshot(old("w-1"))
+    )
     own = pool(Scope.WORKERS, version=version)
-    assert (successor_of(context, own, Means()).kubeadm is None) == (cluster is Denying)
+    assert (read_successor(context, own, Capabilities()).kubeadm_config is None) == (cluster is Denying)
     assert [each.status for each in evident(context, own)] == statuses
 
 

@@ -9,9 +9,9 @@ import pytest
 from guards.core.outcomes import Status
 from guards.core.preconditions.images import Image
 from guards.judge.rules import judge
-from guards.judge.successor import Means, Successor
+from guards.judge.successor import Capabilities, Successor
 from guards.probes import images as probe
-from guards.probes.successors import OF_IMAGES
+from guards.probes.successors import IMAGE_RULES
 from tests.guards.judge.pools import installer, levels, part, successor, talos
 from tests.support.api.faulty import Faulty, reply
 from tests.support.probes import images as live
@@ -31,8 +31,8 @@ def server() -> Iterator[Faulty]:
 
 def asked(*arguments: Any, **more: Any) -> list[str]:
     seen: list[Image] = []
-    machine: Successor = successor(*arguments, **more, means=Means(look_up=seen.append))
-    list(judge(machine, OF_IMAGES))
+    machine: Successor = successor(*arguments, **more, capabilities=Capabilities(look_up_image=seen.append))
+    list(judge(machine, IMAGE_RULES))
     return [each.label for each in seen]
 
 
@@ -104,7 +104,7 @@ def test_a_default_registry_that_hangs_leaves_the_named_images_their_time(
 ) -> None:
     monkeypatch.setattr(probe, "LOOKUP_SECONDS", 2.0)
     server.script = [server.hold, reply(404)]
-    lookups = probe._Lookups(live.Context(live.Stored([]), live.parameters(), live.snapshot()))
+    lookups = probe._Lookups(live.ProbeContext(live.Stored([]), live.parameters(), live.snapshot()))
     problems = [lookups.find_problem(Image("a", (server.url,), implied=implied)) for implied in (True, False)]
     assert [each and each.status for each in problems] == [Status.SKIPPED, Status.FAILED]
 
@@ -151,5 +151,5 @@ def test_a_withdrawn_hetzner_image_fails(server: Faulty) -> None:
 
 def test_an_invalid_reference_is_to_be_corrected_and_not_published() -> None:
     machine = successor(config=talos({"machine": {"kubelet": {"image": "ghcr.io/Acme/kubelet:v1.35.1"}}}))
-    (text,) = (each.text for _, each in judge(machine, OF_IMAGES) if "not a valid" in each.text)
+    (text,) = (each.text for _, each in judge(machine, IMAGE_RULES) if "not a valid" in each.text)
     assert text.endswith("; correct it in git")

@@ -6,11 +6,11 @@ import pytest
 import yaml
 
 from guards.core.outcomes import Status
-from guards.core.preconditions.images import Image, Problem, in_registry
-from guards.judge.successor import NOWHERE, Part, Successor
-from guards.judge.talos_images import needed
-from guards.shared.located import written
-from guards.shared.preconditions import is_waived, valid_waiver
+from guards.core.preconditions.images import Image, ImageProblem, image_from_reference
+from guards.judge.successor import NO_LOCATION, ConfigObject, Successor
+from guards.judge.talos_images import require_images
+from guards.shared.located import to_node
+from guards.shared.preconditions import is_waived, validate_waiver
 
 IMAGE = {"machine": {"install": {"image": "r.example/talos:v1"}}}
 PATH = "/talos/manifests/v1"
@@ -19,8 +19,8 @@ DIGEST = "sha256:" + "a" * 64
 
 
 def installer(config: dict[str, Any], server_class: dict[str, Any] | None = None) -> Image | None:
-    own, later = (Part("Kind", "name", written(each or {}, NOWHERE)) for each in (config, server_class))
-    found = needed(Successor(own, False, written("", NOWHERE), "TalosConfig", own, server_class=later))
+    own, later = (ConfigObject("Kind", "name", to_node(each or {}, NO_LOCATION)) for each in (config, server_class))
+    found = require_images(Successor(own, False, to_node("", NO_LOCATION), "TalosConfig", own, server_class=later))
     return found["installer"].image if found else None
 
 
@@ -86,7 +86,7 @@ def test_installer_image_urls_follow_talos_registry_mirror_auth_and_tls_settings
 ) -> None:
     found = installer(strategic(IMAGE, *patches))
     assert found is not None
-    assert [each.status if isinstance(each, Problem) else each for each in found.sources] == expected
+    assert [each.status if isinstance(each, ImageProblem) else each for each in found.sources] == expected
 
 
 @pytest.mark.parametrize(
@@ -109,13 +109,13 @@ def test_error_about_an_unreadable_talos_patch_does_not_reveal_the_patchs_conten
     ],
 )
 def test_image_reference_is_converted_to_the_registry_url_of_its_manifest(reference: str, url: str) -> None:
-    image = in_registry(reference, {}, ())
+    image = image_from_reference(reference, {}, ())
     assert image.sources == (url,)
-    assert is_waived([valid_waiver(f"missing-image/{image.name}")], "missing-image", image.name)
+    assert is_waived([validate_waiver(f"missing-image/{image.name}")], "missing-image", image.name)
 
 
 @pytest.mark.parametrize("reference", ["https://r.example/a:1", "u:hunter2@r.example/a", "r.example/a:${TAG}"])
 def test_invalid_image_reference_fails_without_appearing_in_the_message(reference: str) -> None:
-    image = in_registry(reference, {}, ())
-    assert [each.status for each in image.sources if isinstance(each, Problem)] == [Status.FAILED]
+    image = image_from_reference(reference, {}, ())
+    assert [each.status for each in image.sources if isinstance(each, ImageProblem)] == [Status.FAILED]
     assert "r.example" not in repr(image)

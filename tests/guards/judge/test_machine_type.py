@@ -4,8 +4,8 @@ import pytest
 
 from guards.judge.findings import Level
 from guards.judge.rules import judge
-from guards.judge.successor import NOWHERE, Part, Successor
-from guards.shared.located import written
+from guards.judge.successor import NO_LOCATION, ConfigObject, Successor
+from guards.shared.located import to_node
 from tests.support.talos.samples import operations, strategic
 
 CONTROL_PLANE, WORKERS = True, False
@@ -13,8 +13,8 @@ CONTROL_PLANE, WORKERS = True, False
 
 def levels(is_control_plane, spec, *, certain=True, **inputs):
     usual = {"generateType": "controlplane" if is_control_plane else "worker"}
-    config = Part("Kind", "name", written(usual | spec, NOWHERE), certain)
-    successor = Successor(config, is_control_plane, written("", NOWHERE), "TalosConfig", config, **inputs)
+    config = ConfigObject("Kind", "name", to_node(usual | spec, NO_LOCATION), certain)
+    successor = Successor(config, is_control_plane, to_node("", NO_LOCATION), "TalosConfig", config, **inputs)
     return [finding.level for rule, finding in judge(successor) if rule.name == "wrong_machine_type"]
 
 
@@ -55,7 +55,7 @@ def test_patch_corrects_only_a_type_that_has_the_keys_of_a_member(generated, exp
 
 
 def test_patch_of_a_server_class_counts():
-    server_class = Part("ServerClass", "any", written(strategic("machine: {type: init}"), NOWHERE))
+    server_class = ConfigObject("ServerClass", "any", to_node(strategic("machine: {type: init}"), NO_LOCATION))
     assert levels(CONTROL_PLANE, {}, server_class=server_class) == [Level.ERROR]
 
 

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from guards.core.outcomes import Status
-from guards.judge.successor import NOWHERE, Part
-from guards.shared.located import written
+from guards.judge.successor import NO_LOCATION, ConfigObject
+from guards.shared.located import to_node
 from tests.guards.judge.pools import found, installer, levels, part, successor, talos
 from tests.support.probes.images import SECRET, environment, evaluated
 from tests.support.probes.workers import stored, workers
@@ -15,11 +15,11 @@ RELEASE = "https://github.com/siderolabs/talos/releases/download/{}/initramfs-am
 OLDER = "talos_older_than_its_configuration"
 
 
-def server(spec: Any, name: str = "a", *, certain: bool = True) -> Part:
-    return Part("Server", name, written(spec, NOWHERE), certain)
+def server(spec: Any, name: str = "a", *, certain: bool = True) -> ConfigObject:
+    return ConfigObject("Server", name, to_node(spec, NO_LOCATION), certain)
 
 
-def booting(url: str, *servers: Part, config: Any = None, version: str = "v1.34.1") -> Any:
+def booting(url: str, *servers: ConfigObject, config: Any = None, version: str = "v1.34.1") -> Any:
     urls = {"default": url, "new": RELEASE.format("v1.13.9")}
     environments = {name: part("Environment", {"initrd": {"url": each}}) for name, each in urls.items()}
     more = {"server_class": part("ServerClass", {}), "servers": servers or None, "environments": environments}
@@ -33,7 +33,7 @@ def test_the_installer_of_one_server_must_support_the_kubernetes_version() -> No
 
 
 @pytest.mark.parametrize(("others", "level"), [((), ""), ((server({}, "b"),), "error")])
-def test_an_installer_that_every_server_replaces_does_not_count(others: tuple[Part, ...], level: str) -> None:
+def test_an_installer_that_every_server_replaces_does_not_count(others: tuple[ConfigObject, ...], level: str) -> None:
     servers = server(talos(installer("v1.12.6"))), *others
     assert levels(successor("v1.35.1", talos(installer("v1.11.5")), servers=servers), "kubernetes_too_new") == level
 
@@ -51,7 +51,9 @@ def test_an_installer_that_every_server_replaces_does_not_count(others: tuple[Pa
         ("http://10.1.11.5/initramfs.xz", [server({})], ""),
     ],
 )
-def test_the_talos_of_the_environment_must_read_the_configuration(url: str, servers: list[Part], level: str) -> None:
+def test_the_talos_of_the_environment_must_read_the_configuration(
+    url: str, servers: list[ConfigObject], level: str
+) -> None:
     assert levels(booting(url, *servers), OLDER) == level
 
 

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from guards.judge.rules import judge
-from guards.judge.successor import Means
+from guards.judge.successor import Capabilities
 from guards.talos.talosctl import Rejection
 from tests.guards.judge.pools import levels, successor, talos
 from tests.support.talos.samples import document, file, strategic
@@ -23,23 +23,25 @@ class Rejecting:
         return True
 
 
-def errors(config: Any, means: Means) -> list[str]:
-    return [rule.name for rule, found in judge(successor(config=config, means=means)) if found.level == "error"]
+def errors(config: Any, means: Capabilities) -> list[str]:
+    return [rule.name for rule, found in judge(successor(config=config, capabilities=means)) if found.level == "error"]
 
 
 @pytest.mark.parametrize("image", ["ENC[AES256_GCM,data:a]", "{{ .a }}", "$(A)", "${A}", "<path:a#b>", "INSTALLER"])
 def test_an_image_that_is_filled_in_later_is_refused_only_once_it_is_applied(image: str) -> None:
     config = talos({"machine": {"install": {"image": image}}})
-    assert errors(config, Means(unfinished=True)) == []
-    assert errors(config, Means(live=True)) == ["installer_image"]
+    assert errors(config, Capabilities(may_have_placeholders=True)) == []
+    assert errors(config, Capabilities(live=True)) == ["installer_image"]
 
 
 def test_a_file_whose_folder_is_filled_in_later_may_be_under_var() -> None:
-    assert errors(strategic(file("create", "'/${FOLDER}/a'")), Means(unfinished=True)) == []
+    assert errors(strategic(file("create", "'/${FOLDER}/a'")), Capabilities(may_have_placeholders=True)) == []
 
 
 @pytest.mark.parametrize(("kind", "level"), [("TCPProbeConfig", "unknown"), ("TCPProbConfig", "error")])
 def test_an_older_talosctl_has_no_verdict_on_a_kind_of_a_newer_talos(kind: str, level: str) -> None:
     talosctl: Any = Rejecting
-    machine = successor(config=strategic(document(kind, "name: a"), talos="v1.10"), means=Means(talosctl=talosctl))
+    machine = successor(
+        config=strategic(document(kind, "name: a"), talos="v1.10"), capabilities=Capabilities(talosctl=talosctl)
+    )
     assert levels(machine, "rejected_by_talosctl") == level

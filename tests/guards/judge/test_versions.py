@@ -125,14 +125,14 @@ def test_a_kubelet_that_the_version_does_not_reach_is_a_warning(tag: str, level:
     [("v1.34.0", "", ""), ("v1.33.0", "error", ""), ("v1.36.0", "", "warning"), ("v1.37.0", "", "error")],
 )
 def test_a_control_plane_goes_up_by_one_minor_version(before: str, skip: str, down: str) -> None:
-    machine = successor("v1.35.1", before=successor(before))
+    machine = successor("v1.35.1", before_change=successor(before))
     assert (levels(machine, "minor_skip"), levels(machine, "downgrade")) == (skip, down)
     assert levels(successor("v1.35.1"), "minor_skip") == "not checked"
 
 
 def test_kubeadm_workers_may_stay_behind_until_they_are_replaced() -> None:
     for rolls, expected in ((False, 0), (True, 1)):
-        workers = successor("v1.34.0", control_plane=False, rolls=rolls)
+        workers = successor("v1.34.0", control_plane=False, is_rolling=rolls)
         workers = replace(workers, control_plane=successor("v1.35.1"))
         assert len(found(workers, "worker_skew")) == expected
 

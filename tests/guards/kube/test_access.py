@@ -2,13 +2,13 @@
 
 import pytest
 
-from guards.kube.access import INFRASTRUCTURE, Kind, infrastructure_kind, no_infrastructure, pluralized
+from guards.kube.access import INFRA_GROUP, Kind, infrastructure_kind, pluralize_kind, why_not_infrastructure
 
 
 def test_infrastructure_machine_kind_is_template_kind_without_suffix() -> None:
-    found = infrastructure_kind("MetalMachineTemplate", INFRASTRUCTURE, "v1alpha3")
-    assert found == Kind("MetalMachine", INFRASTRUCTURE, "metalmachines", ("v1alpha3",))
-    assert infrastructure_kind("TemplateMachine", INFRASTRUCTURE, "v1").name == "TemplateMachine"
+    found = infrastructure_kind("MetalMachineTemplate", INFRA_GROUP, "v1alpha3")
+    assert found == Kind("MetalMachine", INFRA_GROUP, "metalmachines", ("v1alpha3",))
+    assert infrastructure_kind("TemplateMachine", INFRA_GROUP, "v1").name == "TemplateMachine"
 
 
 @pytest.mark.parametrize(
@@ -17,13 +17,13 @@ def test_infrastructure_machine_kind_is_template_kind_without_suffix() -> None:
      ("Proxy", "proxies"), ("Gateway", "gateways")],
 )  # fmt: skip
 def test_kind_is_pluralized_to_resource_name(kind: str, resource: str) -> None:
-    assert pluralized(kind) == resource
+    assert pluralize_kind(kind) == resource
 
 
 def test_invalid_api_group_or_kind_for_an_infrastructure_machine_gets_an_explanatory_error() -> None:
-    assert no_infrastructure("infrastructure.example.com", "MetalMachine") is None
+    assert why_not_infrastructure("infrastructure.example.com", "MetalMachine") is None
     expected = "its group is 'apps', expected one like infrastructure.cluster.x-k8s.io"
-    assert no_infrastructure("apps", "MetalMachine") == expected
+    assert why_not_infrastructure("apps", "MetalMachine") == expected
     for kind in ("Secret", "metal", "Metal-Machine", ""):
         told = f"its kind is {kind!r}, expected one like MetalMachine"
-        assert no_infrastructure(INFRASTRUCTURE, kind) == told
+        assert why_not_infrastructure(INFRA_GROUP, kind) == told

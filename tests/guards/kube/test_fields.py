@@ -8,15 +8,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from guards.kube import fields
-from guards.kube.capi.health_checks import health_check_row
+from guards.kube.capi.health_checks import parse_health_check
 from guards.kube.capi.rows import (
-    cluster_row,
-    control_plane_row,
-    deployment_row,
-    infrastructure_row,
-    machine_row,
-    machine_set_row,
-    talos_config_row,
+    parse_cluster,
+    parse_control_plane,
+    parse_deployment,
+    parse_infrastructure_machine,
+    parse_machine,
+    parse_machine_set,
+    parse_talos_config,
 )
 from guards.kube.errors import Malformed
 from tests.support.kube.wire import (
@@ -36,13 +36,13 @@ NAMED = {"kind": "Machine", "metadata": {"namespace": "default", "name": "w-1"}}
 @pytest.mark.parametrize(
     ("reader", "value"),
     [
-        (fields.text, 1), (fields.text, ["a"]), (fields.flag, "true"), (fields.flag, 1), (fields.whole, "3"),
-        (fields.whole, True), (fields.whole, 3.0), (fields.replicas, -1), (fields.replicas, 10_001),
-        (fields.replicas, "3"), (fields.int_or_text, True), (fields.int_or_text, 1.5), (fields.items, {"a": 1}),
-        (fields.items, ["a"]), (fields.instant, "yesterday"), (fields.instant, "2026-01-01T00:00:00"),
-        (fields.instant, 1767225600), (fields.required, ""), (fields.instant, "2026-02-45T00:00:00Z"),
-        (fields.instant, "0001-01-01T00:00:00+14:00"), (fields.seconds, -1), (fields.seconds, 2**31),
-        (fields.texts, "a"), (fields.texts, [1]), (fields.strings, {"a": 1}), (fields.strings, {"a": None}),
+        (fields.get_str, 1), (fields.get_str, ["a"]), (fields.get_bool, "true"), (fields.get_bool, 1), (fields.get_int, "3"),
+        (fields.get_int, True), (fields.get_int, 3.0), (fields.get_replicas, -1), (fields.get_replicas, 10_001),
+        (fields.get_replicas, "3"), (fields.get_int_or_str, True), (fields.get_int_or_str, 1.5), (fields.get_list, {"a": 1}),
+        (fields.get_list, ["a"]), (fields.get_time, "yesterday"), (fields.get_time, "2026-01-01T00:00:00"),
+        (fields.get_time, 1767225600), (fields.require_str, ""), (fields.get_time, "2026-02-45T00:00:00Z"),
+        (fields.get_time, "0001-01-01T00:00:00+14:00"), (fields.get_duration, -1), (fields.get_duration, 2**31),
+        (fields.get_str_list, "a"), (fields.get_str_list, [1]), (fields.get_str_dict, {"a": 1}), (fields.get_str_dict, {"a": None}),
     ],
 )  # fmt: skip
 def test_reading_a_field_with_a_wrong_type_or_value_raises_malformed_error(reader, value) -> None:  # type: ignore[no-untyped-def]
@@ -82,14 +82,14 @@ def config(version: str = "") -> dict[str, Any]:
 
 
 READERS: dict[str, tuple[Any, Any]] = {
-    "Cluster": (cluster, cluster_row),
-    "MachineHealthCheck": (health_check, health_check_row),
-    "MetalMachine": (metal, infrastructure_row),
-    "TalosConfig": (config, talos_config_row),
-    "Machine": (machine, lambda item, version: machine_row(item, version, ("Settled",))),
-    "MachineDeployment": (deployment, deployment_row),
-    "MachineSet": (machine_set, machine_set_row),
-    "TalosControlPlane": (control_plane, control_plane_row),
+    "Cluster": (cluster, parse_cluster),
+    "MachineHealthCheck": (health_check, parse_health_check),
+    "MetalMachine": (metal, parse_infrastructure_machine),
+    "TalosConfig": (config, parse_talos_config),
+    "Machine": (machine, lambda item, version: parse_machine(item, version, ("Settled",))),
+    "MachineDeployment": (deployment, parse_deployment),
+    "MachineSet": (machine_set, parse_machine_set),
+    "TalosControlPlane": (control_plane, parse_control_plane),
 }
 
 

@@ -9,7 +9,7 @@ from guards.kube.access import MACHINE
 from guards.kube.api import watch
 from guards.kube.api.client import Client
 from guards.kube.capi.observe import Observer
-from guards.kube.rate_limit import Pace
+from guards.kube.rate_limit import RateLimiter
 from guards.parameters import Parameters
 from tests.guards.kube.api.conftest import FakeTime, connection_to
 from tests.support.kube.homelab import homelab
@@ -32,7 +32,7 @@ def server() -> Iterator[Served]:
 def test_constant_changes_cause_at_most_two_reads_per_second(
     server: Served, time: FakeTime, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(watch, "COALESCE", 0)
+    monkeypatch.setattr(watch, "COALESCE_SECONDS", 0)
     client = Client(connection_to(server), sleep=time.sleep, monotonic=time.monotonic)
     eye = Observer(client, client, Parameters(cluster_name="homelab"))
     looks, changed = [], eye.kinds
@@ -57,18 +57,18 @@ def test_first_watch_event_after_startup_is_not_delayed_by_the_rate_limiter(serv
     client.watch((), "default", "")
     client._changed_kinds.mark(MACHINE)
     assert client.wait(30) == {MACHINE}
-    assert time.slept == [watch.COALESCE], "for the rest of the burst alone"
+    assert time.slept == [watch.COALESCE_SECONDS], "for the rest of the burst alone"
     client.close()
 
 
 def test_rate_limiter_allows_burst_then_steady_rate(time: FakeTime) -> None:
-    pace = Pace(3, 6, time.monotonic)
-    assert [pace.count() for _ in range(5)] == [0, 0, 0, 10, 20]
-    assert pace.owed() == 30
+    pace = RateLimiter(3, 6, time.monotonic)
+    assert [pace.record_request() for _ in range(5)] == [0, 0, 0, 10, 20]
+    assert pace.seconds_until_allowed() == 30
     time.sleep(30)
-    assert pace.owed() == 0
-    assert [pace.count(), pace.count()] == [0, 10]
+    assert pace.seconds_until_allowed() == 0
+    assert [pace.record_request(), pace.record_request()] == [0, 10]
     time.sleep(3600)
-    assert [pace.count() for _ in range(4)] == [0, 0, 0, 10], "an hour of silence saves up no more than that"
-    pace.forgive()
-    assert pace.owed() == 0
+    assert [pace.record_request() for _ in range(4)] == [0, 0, 0, 10], "an hour of silence saves up no more than that"
+    pace.reset()
+    assert pace.seconds_until_allowed() == 0

@@ -6,7 +6,7 @@ import pytest
 
 from guards.core.replacements import Cause, Records, Replacement
 from guards.kube.errors import Malformed
-from guards.kube.replacements import parse_records, record_fields, timestamp
+from guards.kube.replacements import format_timestamp, parse_records, serialize_records
 from tests.support.core.builders import CP, WORKERS
 from tests.support.gate.builders import CP_KEY, WORKERS_KEY, ago, opened, succeeded
 
@@ -50,10 +50,10 @@ def with_entry(**changes: Any) -> dict[str, Any]:
 
 
 def test_replacement_records_are_written_to_the_rollout_permit_without_empty_fields() -> None:
-    written = record_fields(RECORDS)
+    written = serialize_records(RECORDS)
     assert written == STATUS
     assert type(written["replacements"]["cp-1"]["cause"]) is str
-    assert timestamp(None) is None
+    assert format_timestamp(None) is None
 
 
 def test_replacement_records_are_parsed_from_the_rollout_permit_status() -> None:

@@ -10,8 +10,8 @@ from guards.exits import Exit
 from guards.kube import access
 from guards.kube.capi.control_planes import registry
 from guards.kube.errors import KubeError
-from guards.library.results import public_findings
-from guards.library.sources import ReadOnly
+from guards.library.results import to_public_findings
+from guards.library.sources import ReadOnlyCluster
 from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.simulator import faults
@@ -25,7 +25,7 @@ EVERY_SCENARIO = pytest.mark.parametrize("name", SCENARIOS)
 KINDS = (
     access.CLUSTER, access.MACHINE, access.MACHINE_SET, access.MACHINE_DEPLOYMENT, access.MACHINE_HEALTH_CHECK,
     access.ROLLOUT_PERMIT, access.LEASE, access.EVENT,
-    access.infrastructure_kind("MetalMachine", access.INFRASTRUCTURE, "v1alpha3"),
+    access.infrastructure_kind("MetalMachine", access.INFRA_GROUP, "v1alpha3"),
 )  # fmt: skip
 
 
@@ -36,7 +36,7 @@ class Scene:
         workers = {"homelab-workers": scenario.workers}
         self.world = Person(seed=3, cluster="homelab", workers=workers, provider=provider, enforce=enforce)
         scenario.prepare(self.world)
-        self.adapter = registry.of_provider(provider)
+        self.adapter = registry.adapter_for_provider(provider)
         self.values = {"clusterName": "homelab", "clusterNamespace": "default", "enforce": str(enforce).lower()}
         self.values |= scenario.parameters
         self.live = live(self.world, self.values)
@@ -56,7 +56,7 @@ class Scene:
 
 
 def live(world, values) -> guards.Cluster:
-    return guards.Cluster(lambda: nullcontext((ReadOnly(world), world)), values)
+    return guards.Cluster(lambda: nullcontext((ReadOnlyCluster(world), world)), values)
 
 
 @EVERY_SCENARIO
@@ -78,7 +78,7 @@ def test_preflight_gives_the_decision_and_the_findings_of_a_run(name: str, enfor
         assert (name, public.exit_code) == ("blind", Exit.REFUSED)  # the run waits in its next step
     elif scene.world.now() == began:
         assert (public.exit_code, public.decision) == (of_a_run.exit, of_a_run.decision)
-        assert public.findings == public_findings(of_a_run)
+        assert public.findings == to_public_findings(of_a_run)
     else:  # the run has waited, and decided on a later state
         assert public.exit_code == Exit.REFUSED
         assert public.findings[0].text.startswith("a run would be waiting")
@@ -152,12 +152,12 @@ def test_no_function_writes_although_the_credentials_would_allow_it(monkeypatch:
     assert guards.within_budget(scene.live)
     assert not guards.wait_until_settled(scene.live, timeout=30)
     with pytest.raises(KubeError, match="only reads"):
-        ReadOnly(scene.world).update_status(access.ROLLOUT_PERMIT, "default", {})
+        ReadOnlyCluster(scene.world).update_status(access.ROLLOUT_PERMIT, "default", {})
 
 
 def gated(cluster: harness.Cluster) -> guards.Cluster:
     values = {"clusterName": "homelab", "clusterNamespace": "default", "enforce": "true"}
-    return guards.Cluster(lambda: nullcontext((ReadOnly(cluster), cluster)), values)
+    return guards.Cluster(lambda: nullcontext((ReadOnlyCluster(cluster), cluster)), values)
 
 
 @pytest.mark.thorough

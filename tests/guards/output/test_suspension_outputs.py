@@ -17,7 +17,7 @@ def test_step_outputs_the_suspend_duration_rounded_up_to_whole_seconds(
     tmp_path: Path, left: timedelta | None, suspend: str
 ) -> None:
     wait = Wait("approval", "seen {{{workflow.uid}}}", key="spec:workers")
-    Journal(io.StringIO(), outputs=tmp_path).end(NOON, Result(Exit.DONE, "", suspension=wait, resume_in=left))
+    Journal(io.StringIO(), outputs=tmp_path).finish(NOON, Result(Exit.DONE, "", suspension=wait, resume_in=left))
     assert [(tmp_path / name).read_text() for name in ("suspend", "key")] == [suspend, "spec:workers"]
     assert "workflow.uid" in (reason := (tmp_path / "reason").read_text())
     assert "{{" not in reason
@@ -26,6 +26,6 @@ def test_step_outputs_the_suspend_duration_rounded_up_to_whole_seconds(
 @pytest.mark.parametrize("code", Exit)
 def test_step_that_argo_will_retry_does_not_cancel_a_pending_approval_request(tmp_path: Path, code: Exit) -> None:
     journal = Journal(io.StringIO(), outputs=tmp_path)
-    journal.release("first")
-    journal.end(NOON, Result(code, ""))
+    journal.cancel_approval_on_exit("first")
+    journal.finish(NOON, Result(code, ""))
     assert (tmp_path / "released").read_text() == ("" if code in (Exit.UNREACHABLE, Exit.INTERRUPTED) else "first")

@@ -18,12 +18,12 @@ from hypothesis import strategies as st
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW, Kind
-from guards.kube.argo.nodes import nodes_of
-from guards.kube.argo.timelines import NOTHING, lines
+from guards.kube.argo.nodes import list_argo_nodes
+from guards.kube.argo.timelines import NO_TIMELINE_NOTE, format_attempt_logs
 from guards.kube.errors import KubeError, Malformed, Unreachable
 from guards.kube.ports import Object
 from guards.output.journal import Journal
-from guards.output.timeline import OF_A_RUN, OF_AN_ATTEMPT, Timeline
+from guards.output.timeline import MAX_ATTEMPT_LOG_BYTES, MAX_RUN_LOG_BYTES, Timeline
 from guards.simulator.simulation import Simulation
 from guards.steps import Environment, run_step
 from tests.support.core.builders import parameters
@@ -97,10 +97,10 @@ def journal(tmp_path: Path) -> Journal:
 def test_timeline_output_parameter_contains_the_steps_log_lines_with_date_and_time(
     journal: Journal, tmp_path: Path
 ) -> None:
-    journal.say(NOW, "one is down", "two are old")
-    journal.say(NOW + timedelta(hours=1), "one is down")
-    journal.line(NOW + timedelta(hours=1), "cp-2\x1b[31m is back\nreally")
-    journal.end(NOW + timedelta(days=1), Result(Exit.REFUSED, "two are down"))
+    journal.log_new_lines(NOW, "one is down", "two are old")
+    journal.log_new_lines(NOW + timedelta(hours=1), "one is down")
+    journal.log_line(NOW + timedelta(hours=1), "cp-2\x1b[31m is back\nreally")
+    journal.finish(NOW + timedelta(days=1), Result(Exit.REFUSED, "two are down"))
 
     assert (tmp_path / "timeline").read_text().splitlines() == [
         "01-31 23:59:05 one is down",
@@ -113,17 +113,17 @@ def test_timeline_output_parameter_contains_the_steps_log_lines_with_date_and_ti
 @pytest.mark.thorough
 def test_timeline_is_limited_to_16_kib_per_attempt_and_64_kib_per_run(journal: Journal, tmp_path: Path) -> None:
     for number in range(10_000):
-        journal.line(NOW, f"{number:05} ü")
+        journal.log_line(NOW, f"{number:05} ü")
     of_an_attempt = Journal(io.StringIO(), outputs=tmp_path / "attempt")
     for number in range(10_000):
-        of_an_attempt.line(NOW, f"{number:05} ü")
-    of_an_attempt.end(NOW, Result(Exit.DONE, "done"))
-    journal.recall(f"{number:05} ü" for number in range(10_000))
-    journal.end(NOW, Result(Exit.DONE, "done"))
+        of_an_attempt.log_line(NOW, f"{number:05} ü")
+    of_an_attempt.finish(NOW, Result(Exit.DONE, "done"))
+    journal.replace_timeline(f"{number:05} ü" for number in range(10_000))
+    journal.finish(NOW, Result(Exit.DONE, "done"))
 
     sizes = [len((tmp_path / name / "timeline").read_bytes()) for name in ("attempt", ".")]
-    assert OF_AN_ATTEMPT * 0.9 < sizes[0] <= OF_AN_ATTEMPT == 16 * 1024
-    assert OF_A_RUN * 0.9 < sizes[1] <= OF_A_RUN == 64 * 1024
+    assert MAX_ATTEMPT_LOG_BYTES * 0.9 < sizes[0] <= MAX_ATTEMPT_LOG_BYTES == 16 * 1024
+    assert MAX_RUN_LOG_BYTES * 0.9 < sizes[1] <= MAX_RUN_LOG_BYTES == 64 * 1024
 
 
 class Broken(io.StringIO):
@@ -135,8 +135,8 @@ class Broken(io.StringIO):
 
 def test_log_lines_are_still_saved_to_the_timeline_output_if_writing_to_stdout_fails(tmp_path: Path) -> None:
     journal = Journal(Broken(), outputs=tmp_path)
-    journal.line(NOW, "one is down")
-    journal.end(NOW, Result(Exit.INTERRUPTED, "interrupted"))
+    journal.log_line(NOW, "one is down")
+    journal.finish(NOW, Result(Exit.INTERRUPTED, "interrupted"))
 
     assert len((tmp_path / "timeline").read_text().splitlines()) == 2
 
@@ -177,7 +177,7 @@ RUN = [
     "first",
     "ok",
     "--- control-plane, attempt 2 of 3, 2026-01-01T12:00:01Z, Error, pod deleted",
-    NOTHING,
+    NO_TIMELINE_NOTE,
     "--- control-plane, attempt 3 of 3, 2026-01-01T12:00:02Z, Succeeded",
     "third",
     "--- workers, 2026-01-01T12:00:00Z, Skipped, when … evaluated false",
@@ -185,11 +185,11 @@ RUN = [
 
 
 def test_run_timeline_is_ordered_by_step_and_attempt() -> None:
-    assert list(lines(a_run(), "uid-1")) == RUN
+    assert list(format_attempt_logs(a_run(), "uid-1")) == RUN
 
 
 def test_stored_step_logs_are_not_read_from_a_workflow_with_the_same_name_but_another_uid() -> None:
-    assert list(lines(a_run(), "uid-2")) == []
+    assert list(format_attempt_logs(a_run(), "uid-2")) == []
 
 
 def test_stored_step_logs_can_still_be_read_after_argo_compresses_the_workflows_nodes() -> None:
@@ -199,7 +199,7 @@ def test_stored_step_logs_can_still_be_read_after_argo_compresses_the_workflows_
         gzip.compress(json.dumps(run["status"].pop("nodes")).encode())
     ).decode()
 
-    assert list(lines(run, "uid-1")) == RUN
+    assert list(format_attempt_logs(run, "uid-1")) == RUN
 
 
 BROKEN = {
@@ -213,7 +213,7 @@ BROKEN = {
 @pytest.mark.parametrize("case", BROKEN)
 def test_corrupt_compressed_nodes_field_in_the_workflow_status_raises_a_malformed_error(case: str) -> None:
     with pytest.raises(Malformed, match="compressedNodes"):
-        nodes_of({"status": {"compressedNodes": BROKEN[case]}})
+        list_argo_nodes({"status": {"compressedNodes": BROKEN[case]}})
 
 
 class Management(Simulation):

@@ -4,16 +4,16 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.explain.findings import WARNING, not_checked
-from guards.core.explain.storage_setup import setup_ahead
-from guards.core.gate.conditions.volumes import against_a_wipe
+from guards.core.explain.findings import WARNING_KEY, unchecked_preconditions
+from guards.core.explain.storage_setup import upcoming_storage_failures
+from guards.core.gate.conditions.volumes import find_wipe_blockers
 from guards.core.model import HealthCheck
 from guards.core.poll import Poll
 from guards.kube.errors import Forbidden
 from guards.probes.prober import Prober
 from guards.shared.preconditions import Probe
 from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
-from guards.storage.contradictions import Circumstances, contradictions
+from guards.storage.contradictions import RemovalCircumstances, find_contradictions
 from guards.storage.copies import Copies
 from tests.support.core.builders import NOON
 from tests.support.gate.polls import OLD, make_poll, record
@@ -56,13 +56,13 @@ def probed(monkeypatch):
 def held(poll: Poll) -> list[str]:
     outcomes = []
     for pool in poll.snapshot.pools:
-        outcomes += against_a_wipe(poll, pool, poll.snapshot.machines_in(pool))
+        outcomes += find_wipe_blockers(poll, pool, poll.snapshot.machines_in(pool))
     return [f"{outcome.machine} {outcome.rule}/{outcome.name}" for outcome in outcomes]
 
 
 def warnings(poll: Poll) -> list[str]:
     names = [outcome.name for outcome in poll.snapshot.probed.outcomes[Probe.STORAGE] if outcome.is_warning]
-    assert len([finding for finding in not_checked(poll) if finding.key == WARNING]) == len(names)
+    assert len([finding for finding in unchecked_preconditions(poll) if finding.key == WARNING_KEY]) == len(names)
     return names
 
 
@@ -76,9 +76,9 @@ def test_kept_disks_under_sidero_hold_the_machine_with_data_until_waived(probed,
 
 
 def test_hold_is_announced_unless_it_is_due_or_a_rebuild_may_end_it(probed):
-    assert [finding.key for finding in setup_ahead(probed())] == ["storage-setup/cloudnativepg/kept"]
-    assert setup_ahead(probed(on="w-1")) == []
-    assert setup_ahead(probed(w="old old new", records=[record("w", "w-3", departed_at=NOON)])) == []
+    assert [finding.key for finding in upcoming_storage_failures(probed())] == ["storage-setup/cloudnativepg/kept"]
+    assert upcoming_storage_failures(probed(on="w-1")) == []
+    assert upcoming_storage_failures(probed(w="old old new", records=[record("w", "w-3", departed_at=NOON)])) == []
 
 
 @pytest.mark.parametrize(
@@ -117,6 +117,6 @@ def test_removal_that_skips_a_safeguard_warns_once_and_holds_nothing(probed, sta
 
 
 def test_each_way_to_delete_a_machine_without_a_permit_has_a_remedy():
-    circumstances = Circumstances(remediation_deletes=True, health_checks=("workers",))
-    warnings = contradictions(Entry(StorageKind.ROOK, Disks.WIPED), circumstances)
+    circumstances = RemovalCircumstances(remediation_deletes=True, health_checks=("workers",))
+    warnings = find_contradictions(Entry(StorageKind.ROOK, Disks.WIPED), circumstances)
     assert [len(warning.remedies) for warning in warnings] == [1, 1]

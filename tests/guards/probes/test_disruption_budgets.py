@@ -10,12 +10,12 @@ import pytest
 
 from guards.core.model import Machine, Ready
 from guards.core.outcomes import Outcome, Status
-from guards.core.preconditions.disruption_budgets import DRAIN_LABEL, namespaces_to_inspect, obstacles
+from guards.core.preconditions.disruption_budgets import DRAIN_LABEL, find_drain_obstacles, namespaces_to_inspect
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes import disruption_budgets as probe
-from guards.probes.context import Context, Tools
-from guards.shared.sentences import advised
+from guards.probes.context import ProbeContext, ProbeTools
+from guards.shared.sentences import format_with_remedies
 from tests.support.api.faulty import failure, reply
 from tests.support.checks.sources import KUBECONFIGS, TOKEN, Source
 from tests.support.core.builders import deleting, machine, old, parameters, pool, snapshot
@@ -82,7 +82,7 @@ CASES = {
 def test_pod_disruption_budget_fails_the_precondition_only_if_it_can_never_allow_eviction(case: str) -> None:
     listed, pods, expected = CASES[case]
     budgets = [probe.read_budget(each) for each in listed]
-    assert [each.status for each in obstacles(budgets, [probe.read_pod(each) for each in pods])] == expected
+    assert [each.status for each in find_drain_obstacles(budgets, [probe.read_pod(each) for each in pods])] == expected
     assert not expected or namespaces_to_inspect(budgets) == ["apps"]
 
 
@@ -107,7 +107,7 @@ def workload() -> Iterator[Source]:
 def evaluated(workload: Source, *machines: Machine, **fields: Any) -> list[Outcome]:
     management = Stored([stored("Machine", each.name) | fields for each in machines])
     enabled = parameters(preconditions=f"disruptionBudgets={KUBECONFIGS}")
-    context = Context(management, enabled, snapshot(*machines), Tools(lambda *key: workload.secrets.get(key)))
+    context = ProbeContext(management, enabled, snapshot(*machines), ProbeTools(lambda *key: workload.secrets.get(key)))
     return [
         each
         for scope in (Scope.CONTROL_PLANE, Scope.WORKERS)
@@ -181,14 +181,16 @@ def test_precondition_result_is_unknown_if_the_workload_kubeconfig_is_missing_or
     ],
 )
 def test_budget_that_an_operator_lifts_gets_the_pattern_that_waives_it(name: str, owner: str, advice: str) -> None:
-    (found,) = obstacles([probe.read_budget(budget(name, {"minAvailable": 1}))], [probe.read_pod(pod(owner=owner))])
+    (found,) = find_drain_obstacles(
+        [probe.read_budget(budget(name, {"minAvailable": 1}))], [probe.read_pod(pod(owner=owner))]
+    )
     assert found.status == Status.FAILED
-    assert advice in advised("", [found.fix])
+    assert advice in format_with_remedies("", [found.fix])
 
 
 @pytest.mark.parametrize(("other", "advice"), [("orders", "disruption-budget/apps/*-primary"), ("stock", "enablePDB")])
 def test_budget_of_a_primary_is_lifted_only_if_its_own_database_has_another_instance(other: str, advice: str) -> None:
     primary = pod(owner="Cluster", labels=APP | {"cnpg.io/cluster": "orders"})
     pods = [probe.read_pod(each) for each in (primary, pod("w-2", owner="Cluster", labels={"cnpg.io/cluster": other}))]
-    (found,) = obstacles([probe.read_budget(budget("orders-primary", {"minAvailable": 1}))], pods)
+    (found,) = find_drain_obstacles([probe.read_budget(budget("orders-primary", {"minAvailable": 1}))], pods)
     assert advice in found.fix.text

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 import pytest
 
 from guards.core.outcomes import Outcome, Status
-from guards.kube.access import INFRASTRUCTURE, Kind, pluralized
+from guards.kube.access import INFRA_GROUP, Kind, pluralize_kind
 from guards.kube.errors import Forbidden
 from guards.kube.ports import Object
 from guards.parameters import Scope
@@ -17,7 +17,7 @@ from guards.shared.preconditions import Probe
 from tests.support.core import builders
 from tests.support.hosts.cases import CASES, Case
 from tests.support.hosts.racks import NEW, NOW, PASSWORD, Metal3, Rack, Sidero
-from workflows.plan.preconditions import probed
+from workflows.plan.preconditions import evaluate_preconditions
 
 MACHINES = {f"cp-{n}": builders.old(f"homelab-cp-{n}", scope=Scope.CONTROL_PLANE, pool="homelab-cp") for n in (1, 2, 3)}
 MACHINES |= {f"w-{n}": builders.old(f"w-{n}") for n in (1, 2)}
@@ -32,7 +32,7 @@ class Api:
     lists: list[str] = field(default_factory=list)
 
     def discovered(self, group: str, name: str) -> Kind:
-        return Kind(name, group, pluralized(name), ("v1",))
+        return Kind(name, group, pluralize_kind(name), ("v1",))
 
     def get(self, kind: Kind, _namespace: str, _name: str) -> Object:
         spec = {"infrastructureTemplate": self._template(0)}
@@ -52,7 +52,7 @@ class Api:
         return [read(o | {"metadata": o["metadata"] | deleted} if "deleting" in o else o) for o in found]
 
     def _template(self, pool: int) -> Object:
-        return {"apiGroup": INFRASTRUCTURE, "kind": f"{self.rack.machine_kind}Template", "name": NEW[POOLS[pool].name]}
+        return {"apiGroup": INFRA_GROUP, "kind": f"{self.rack.machine_kind}Template", "name": NEW[POOLS[pool].name]}
 
     def _metadata(self, pool: int) -> Object:
         return {"name": POOLS[pool].name, "uid": POOLS[pool].uid, "generation": 1}
@@ -109,9 +109,9 @@ def test_plan_reports_unusable_hosts_even_if_the_hosts_precondition_is_not_enabl
 ) -> None:
     api = Api(rack_of(Sidero), denied)
     api.rack.hosts["w-1"]["spec"]["cordoned"] = True
-    found = probed(api, builders.parameters(preconditions=enabled), SNAPSHOT, applied=True).probed.outcomes.get(
-        Probe.HOSTS
-    )
+    found = evaluate_preconditions(
+        api, builders.parameters(preconditions=enabled), SNAPSHOT, applied=True
+    ).probed.outcomes.get(Probe.HOSTS)
     assert (found and {each.status for each in found}) == expected
 
 

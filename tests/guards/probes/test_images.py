@@ -13,7 +13,7 @@ import urllib3
 from guards.core.outcomes import Status
 from guards.kube.ports import Object
 from guards.probes import images as probe
-from guards.probes.image_lookup import REDIRECTS
+from guards.probes.image_lookup import MAX_REDIRECTS
 from tests.support import registry
 from tests.support.api.faulty import Faulty, Reply, reply, reset
 from tests.support.checks.sources import AUTHORITY, TLS
@@ -64,7 +64,7 @@ def test_image_precondition_maps_each_http_response_to_passed_failed_skipped_or_
 
 def test_image_precondition_gives_up_on_an_http_redirect_loop_and_reports_an_unknown_result(server: Faulty) -> None:
     server.script = [reply(302, Location="/os")]
-    assert (statuses(metal3(f"{server.url}/os")), len(server.seen)) == ([UNKNOWN], REDIRECTS + 1)
+    assert (statuses(metal3(f"{server.url}/os")), len(server.seen)) == ([UNKNOWN], MAX_REDIRECTS + 1)
 
 
 def test_image_url_that_contains_credentials_is_not_requested(server: Faulty) -> None:

@@ -7,19 +7,19 @@ import pytest
 import yaml
 
 from guards.kube.errors import Unreachable
-from guards.shared.check_specs import encode
-from guards.shared.preconditions import valid_waiver
-from guards.shared.sentences import advised
+from guards.shared.check_specs import encode_checks
+from guards.shared.preconditions import validate_waiver
+from guards.shared.sentences import format_with_remedies
 from guards.shared.storage import Disks, Entry, StorageKind
-from guards.shared.volumes import Data, Declaration
-from guards.shared.workload_access import EXTERNAL_CEPHS, LOCAL_VOLUMES
+from guards.shared.volumes import Data, VolumeDeclaration
+from guards.shared.workload_access import EXTERNAL_CEPH_ACCESS, LOCAL_VOLUME_ACCESS
 from guards.storage.cloudnativepg.profile import profile
 from guards.storage.cloudnativepg.steps import record
 from guards.storage.copies import copies_of
-from guards.storage.unguarded.advice import answers, cause
-from guards.storage.unguarded.decision import Policy
+from guards.storage.unguarded.advice import describe_question, question_remedies
+from guards.storage.unguarded.decision import VolumePolicy
 from guards.storage.unguarded.reading import read_unguarded
-from guards.storage.volumes import local_volumes
+from guards.storage.volumes import read_local_volumes
 from tests.guards.probes.test_unguarded import (
     ALL,
     LINSTOR,
@@ -40,25 +40,25 @@ from tests.support.gate.polls import OLD
 from tests.support.storage.cloudnativepg import WIPED, Account, on
 from tests.support.storage.wipes import lost
 
-FAST, CHECKED = {"storageClassName": "fast"}, {"checks": encode([check()])}
+FAST, CHECKED = {"storageClassName": "fast"}, {"checks": encode_checks([check()])}
 SINGLE = csi(LONGHORN, numberOfReplicas="1") | FAST
-OF_LONGHORN = Declaration(LONGHORN, check="copies")
+OF_LONGHORN = VolumeDeclaration(LONGHORN, check="copies")
 
 
 def advice(*lines, **state):
     wait = next(iter(held(probed(*lines, w=OLD, **state))))
-    return advised(wait.reason, wait.remedies)
+    return format_with_remedies(wait.reason, wait.remedies)
 
 
 def last_waiver(text):
-    return valid_waiver(re.findall(r"add (\S+) to preconditions.waive", text)[-1])
+    return validate_waiver(re.findall(r"add (\S+) to preconditions.waive", text)[-1])
 
 
 def printed(text, word):
     (line,) = [line for line, _ in printed_lines(text) if word in line]
     (keys,) = yaml.safe_load(line)
     data = Data(keys["data"]) if "data" in keys else None
-    return Declaration(keys.get("driver"), keys.get("storageClass"), data, keys.get("check"))
+    return VolumeDeclaration(keys.get("driver"), keys.get("storageClass"), data, keys.get("check"))
 
 
 @pytest.mark.parametrize("source", [LOCAL | on("node-w-1"), LOCAL, csi(LONGHORN)], ids=["local", "unplaced", "spread"])
@@ -78,7 +78,7 @@ def test_line_names_every_claim_that_it_would_decide_and_no_other(world):
     world.claim("later", LOCAL | on("node-cp-1"))
     world.claim("other", LOCAL | on("node-w-1") | {"storageClassName": "slow"})
     world.claim("own-line", csi(LONGHORN) | FAST)
-    text = advice(Declaration(LONGHORN, "fast", check="copies"), **CHECKED, **ALL)
+    text = advice(VolumeDeclaration(LONGHORN, "fast", check="copies"), **CHECKED, **ALL)
     assert "3 claims (db/cache, db/idle, db/later)" in text
 
 
@@ -86,7 +86,10 @@ def test_no_shortened_message_has_the_line_without_the_claims(world):
     for number in range(25):
         world.claim(f"data-{number:02}", LOCAL | on("node-w-1"))
     (question,) = questions(world)
-    texts = [advised(cause(question), answers(question, Policy()), limit) for limit in range(200, 2000, 50)]
+    texts = [
+        format_with_remedies(describe_question(question), question_remedies(question, VolumePolicy()), limit)
+        for limit in range(200, 2000, 50)
+    ]
     assert {("disposable" in text, "db/data-19, and 5 more" in text) for text in texts} == {(False,) * 2, (True,) * 2}
 
 
@@ -107,32 +110,32 @@ def test_pattern_for_drivers_waives_no_claim(world):
     ],
 )
 def test_only_the_check_of_its_class_guards_a_single_replica(world, driver, attribute, one, more, state):
-    of_driver = Declaration(driver, check="copies")
+    of_driver = VolumeDeclaration(driver, check="copies")
     world.claim("safe", csi(driver, **{attribute: more}))
     assert waits(of_driver, **CHECKED, **state) == []
     world.claim("data", csi(driver, **{attribute: one}) | FAST)
     assert waits(of_driver, **CHECKED, **state) == [f"{RULE}/fast/single-replica"]
-    assert waits(of_driver, Declaration(None, "fast", check="copies"), **CHECKED, **state) == []
+    assert waits(of_driver, VolumeDeclaration(None, "fast", check="copies"), **CHECKED, **state) == []
 
 
 def test_single_replica_is_not_offered_the_drivers_check_and_can_be_waived(world):
     world.claim("data", SINGLE)
     text = advice(OF_LONGHORN, **CHECKED)
-    assert printed(text, "check") == Declaration(None, "fast", check="NAME")
+    assert printed(text, "check") == VolumeDeclaration(None, "fast", check="NAME")
     assert waits(OF_LONGHORN, waive=last_waiver(text), **CHECKED) == []
-    assert waits(Declaration(LONGHORN, data=Data.DISPOSABLE)) == []
+    assert waits(VolumeDeclaration(LONGHORN, data=Data.DISPOSABLE)) == []
 
 
 def test_entry_judges_single_replicas_itself(world):
     world.claim("data", SINGLE)
     entry = Entry(StorageKind.LONGHORN, Disks.WIPED, "longhorn-system")
-    policy = Policy(all_volumes=True, entries=(entry,), declarations=(OF_LONGHORN,), checks=(check(),))
-    assert read_unguarded(world.account(LOCAL_VOLUMES), policy).questions == ()
+    policy = VolumePolicy(all_volumes=True, entries=(entry,), declarations=(OF_LONGHORN,), checks=(check(),))
+    assert read_unguarded(world.account(LOCAL_VOLUME_ACCESS), policy).questions == ()
 
 
 def test_pinned_single_replica_of_an_unknown_driver_holds_its_machine(world):
     world.claim("data", csi("csi.example.org", repl="1") | on("node-w-1"))
-    assert waits(Declaration("csi.example.org", check="copies"), **CHECKED, **ALL) == ["local-volume/db/data"]
+    assert waits(VolumeDeclaration("csi.example.org", check="copies"), **CHECKED, **ALL) == ["local-volume/db/data"]
 
 
 @pytest.mark.parametrize(
@@ -151,7 +154,7 @@ def test_system_without_volumes_holds_until_it_has_an_answer(world, plural, name
     assert printed_lines(text)[0] == (f"- {{kind: {entry}, disks: wiped}}", "storage")
     assert waits(printed(text, "check"), **CHECKED, **ALL) == []
     assert waits(printed(text, "check"), **ALL), "the check does not exist"
-    assert waits(Declaration("nfs", check="copies"), **CHECKED, **ALL)
+    assert waits(VolumeDeclaration("nfs", check="copies"), **CHECKED, **ALL)
     assert waits(waive=last_waiver(text), **ALL) == []
 
 
@@ -183,9 +186,9 @@ def test_answer_for_cephs_volumes_does_not_give_up_its_other_data(world):
     world.claim("cache", csi(ROOK, clusterID="s3") | FAST)
     assert waits(**ALL) == [f"{RULE}/{ROOK}"]
     assert waits(waive=f"{RULE}/{ROOK}", **ALL) == [f"{RULE}/system/rook/s3"]
-    for line in (Declaration(ROOK, data=Data.DISPOSABLE), Declaration(ROOK, "fast", check="copies")):
+    for line in (VolumeDeclaration(ROOK, data=Data.DISPOSABLE), VolumeDeclaration(ROOK, "fast", check="copies")):
         assert waits(line, **CHECKED, **ALL) == [f"{RULE}/system/rook/s3"]
-    assert waits(Declaration(ROOK, check="copies"), **CHECKED, **ALL) == []
+    assert waits(VolumeDeclaration(ROOK, check="copies"), **CHECKED, **ALL) == []
 
 
 def test_volume_that_the_rollout_does_not_reach_hides_no_system(world):
@@ -196,9 +199,9 @@ def test_volume_that_the_rollout_does_not_reach_hides_no_system(world):
 
 def test_answer_for_longhorns_volumes_is_one_for_the_system(world):
     world.add("nodes.longhorn.io", "one", "longhorn-system")
-    assert waits(Declaration(LONGHORN, data=Data.DISPOSABLE), **ALL) == []
+    assert waits(VolumeDeclaration(LONGHORN, data=Data.DISPOSABLE), **ALL) == []
     world.claim("cache", csi(LONGHORN) | FAST)
-    assert waits(Declaration(None, "fast", Data.DISPOSABLE), **ALL) == []
+    assert waits(VolumeDeclaration(None, "fast", Data.DISPOSABLE), **ALL) == []
 
 
 @pytest.mark.parametrize("source", [csi("csi.hetzner.cloud"), csi(ROOK, clusterID="far")], ids=["cloud", "Ceph"])
@@ -211,7 +214,7 @@ def test_external_volume_in_a_zone_with_one_node_holds_nothing(world, source):
 
 def test_storage_step_does_not_take_an_external_volume_for_a_wiped_one(world):
     world.claim("data", csi("ebs.csi.aws.com") | on("node-w-1"))
-    assert local_volumes(world.account(LOCAL_VOLUMES)) == []
+    assert read_local_volumes(world.account(LOCAL_VOLUME_ACCESS)) == []
 
 
 @pytest.mark.parametrize("affinity", [{}, on("node-w-1"), on("gone")], ids=["free", "pinned", "unmatched"])
@@ -238,7 +241,7 @@ def test_class_with_a_local_volume_is_not_offered_the_external_line(world, sourc
 @pytest.mark.parametrize(("driver", "source"), [("topolvm.io", csi("topolvm.io")), ("local", LOCAL)])
 def test_check_for_a_driver_that_never_replicates_releases_no_machine(world, driver, source):
     world.claim("data", source | FAST | on("node-w-1"))
-    of_driver = Declaration(driver, check="copies")
+    of_driver = VolumeDeclaration(driver, check="copies")
     assert waits(of_driver, **CHECKED, **ALL) == ["local-volume/db/data"]
     text = advice(of_driver, **CHECKED, **ALL)
     assert waits(of_driver, printed(text.replace("NAME", "copies"), "check"), **CHECKED, **ALL) == []
@@ -247,7 +250,7 @@ def test_check_for_a_driver_that_never_replicates_releases_no_machine(world, dri
 
 @pytest.mark.parametrize(
     ("is_external", "grants", "is_local"),
-    [(True, EXTERNAL_CEPHS, False), (False, EXTERNAL_CEPHS, True), (True, (), True)],
+    [(True, EXTERNAL_CEPH_ACCESS, False), (False, EXTERNAL_CEPH_ACCESS, True), (True, (), True)],
 )
 def test_database_on_a_ceph_that_is_known_to_be_external_is_not_local(world, is_external, grants, is_local):
     world.add("cephclusters", "far", "far", spec={"external": {"enable": is_external}})
@@ -266,4 +269,4 @@ def test_check_without_a_line_guards_no_single_replica(world):
     world.claim("data", SINGLE)
     assert waits(**CHECKED) == [f"{RULE}/{LONGHORN}"]
     assert waits(waive=f"{RULE}/claim/db/data", **CHECKED) == []
-    assert waits(Declaration(None, "fast", check="copies"), **CHECKED) == []
+    assert waits(VolumeDeclaration(None, "fast", check="copies"), **CHECKED) == []

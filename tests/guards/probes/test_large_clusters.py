@@ -5,15 +5,15 @@ from datetime import timedelta
 
 import pytest
 
-from guards.checks.outcome import LIMITS
+from guards.checks.outcome import CHECK_LIMITS
 from guards.checks.session import WorkloadCluster
-from guards.core.gate.conditions.preconditions import are_current
+from guards.core.gate.conditions.preconditions import are_preconditions_current
 from guards.core.model import Ready
 from guards.kube.api.lists import Pager
 from guards.kube.api.transport import ConnectionFailed, Response
 from guards.kube.errors import Forbidden
-from guards.shared.workload_access import LOCAL_VOLUMES
-from guards.storage.volumes import MOST_NAMESPACES, pods_in
+from guards.shared.workload_access import LOCAL_VOLUME_ACCESS
+from guards.storage.volumes import MAX_NAMESPACE_REQUESTS, list_pods_in
 from tests.guards.probes.test_volumes import BOTH, held, probed, prober
 from tests.support.core.builders import NOON
 from tests.support.gate.polls import OLD, make_poll
@@ -21,19 +21,19 @@ from tests.support.storage.cloudnativepg import World, serve
 
 
 def test_pages_of_small_objects_grow():
-    pager = Pager(LIMITS)
+    pager = Pager(CHECK_LIMITS)
     pages = [pager.fetch(lambda limit: Response(200, {}, b"x" * limit)) for _ in range(6)]
     assert [len(page.body) for page in pages] == [50, 100, 200, 400, 500, 500]
 
 
 def test_pods_of_many_namespaces_take_one_list():
     world, lists = World(), []
-    namespaces = {f"team-{number}" for number in range(MOST_NAMESPACES + 1)}
+    namespaces = {f"team-{number}" for number in range(MAX_NAMESPACE_REQUESTS + 1)}
     for name in (*namespaces, "other"):
         world.add("pods", name, name)
-    reader = world.account(LOCAL_VOLUMES)
+    reader = world.account(LOCAL_VOLUME_ACCESS)
     reader._require = lambda *request: lists.append(request)
-    assert set(pods_in(reader, namespaces, lambda pod: pod["metadata"]["name"])) == namespaces
+    assert set(list_pods_in(reader, namespaces, lambda pod: pod["metadata"]["name"])) == namespaces
     assert len(lists) == 1
 
 
@@ -52,5 +52,5 @@ def test_results_are_current_for_later_lists_only_if_no_machine_has_changed(monk
     poll = make_poll(w=OLD, **BOTH)
     probes, (first, *others) = prober(poll), poll.snapshot.machines
     later = replace(poll.snapshot, taken_at=NOON + timedelta(seconds=20), machines=(replace(first, **change), *others))
-    snapshot = probes.carried_over(probes.with_results(poll.snapshot), later)
-    assert are_current(replace(poll, snapshot=snapshot)) is (not change)
+    snapshot = probes.carry_results_over(probes.with_results(poll.snapshot), later)
+    assert are_preconditions_current(replace(poll, snapshot=snapshot)) is (not change)

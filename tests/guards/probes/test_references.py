@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.explain.findings import findings, not_checked
+from guards.core.explain.findings import report_gate_state, unchecked_preconditions
 from guards.core.gate.conditions.preconditions import reasons_not_to_start
 from guards.core.outcomes import Outcome, Status
 from guards.core.poll import Poll
 from guards.kube.errors import Unreachable
-from guards.probes.context import Tools
+from guards.probes.context import ProbeTools
 from guards.probes.prober import Prober
 from guards.shared.preconditions import Probe
 from tests.support.gate.polls import cases
@@ -44,7 +44,7 @@ class Metal3(ServesReferences, Kubeadm):
 
     def probed(self, **parameters: str) -> Poll:
         poll = self.poll(preconditions="references", **parameters)
-        prober = Prober(self.port, poll.parameters, {Probe.REFERENCES: ""}, Tools())
+        prober = Prober(self.port, poll.parameters, {Probe.REFERENCES: ""}, ProbeTools())
         return replace(poll, snapshot=prober.with_results(poll.snapshot, fresh=True))
 
     def outcomes(self) -> tuple[Outcome, ...]:
@@ -111,8 +111,8 @@ def test_template_kind_denied_by_rbac_is_reported_as_not_checked_and_withholds_p
     lab.denied.add(kind)
     poll = lab.probed()
     assert ({each.status for each in lab.outcomes()}, permitted(poll)) == ({Status.UNKNOWN}, [])
-    assert any("not checked" in each.text and f"{kind.lower()}s" in each.text for each in findings(poll)), [
-        *findings(poll)
+    assert any("not checked" in each.text and f"{kind.lower()}s" in each.text for each in report_gate_state(poll)), [
+        *report_gate_state(poll)
     ]
 
 
@@ -183,7 +183,9 @@ def test_missing_secret_key_fails_the_precondition_without_revealing_secret_valu
     poll = lab.probed()
     assert lab.results() == [("missing-secret", Status.FAILED, pool, "vault")]
     assert "value" in lab.outcomes()[0].text
-    reported = repr([poll.snapshot, *reasons_not_to_start(poll), *findings(poll), *not_checked(poll)])
+    reported = repr(
+        [poll.snapshot, *reasons_not_to_start(poll), *report_gate_state(poll), *unchecked_preconditions(poll)]
+    )
     assert [each for each in ("hunter2", "aHVudGVyMi1k") if each in reported] == []
 
 
@@ -203,7 +205,7 @@ def test_secret_denied_by_rbac_is_reported_as_not_checked_and_does_not_withhold_
     poll = lab.probed()
     assert lab.results() == [("missing-secret", Status.SKIPPED, pool, "vault")]
     assert (lab.reads["get vault"], permitted(poll)) == (0, ["cp-1"])
-    assert ["vault" in each.text for each in not_checked(poll)] == [True]
+    assert ["vault" in each.text for each in unchecked_preconditions(poll)] == [True]
 
 
 def test_metal3_secret_in_another_namespace_is_not_checked(lab):

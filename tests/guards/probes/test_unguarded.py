@@ -4,15 +4,15 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.explain.findings import not_checked
-from guards.shared.check_specs import Check, PrometheusCheck, encode
+from guards.core.explain.findings import unchecked_preconditions
+from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
 from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
-from guards.shared.volumes import Data, Declaration, encode_volumes
-from guards.shared.workload_access import LOCAL_VOLUMES
-from guards.storage.unguarded.advice import answers
-from guards.storage.unguarded.decision import Policy, holds
+from guards.shared.volumes import Data, VolumeDeclaration, encode_volumes
+from guards.shared.workload_access import LOCAL_VOLUME_ACCESS
+from guards.storage.unguarded.advice import question_remedies
+from guards.storage.unguarded.decision import VolumePolicy, holds_rollout
 from guards.storage.unguarded.reading import read_unguarded
-from guards.storage.volumes import Term
+from guards.storage.volumes import AffinityTerm
 from tests.guards.probes.test_volumes import HOLDS, IN_PLACE, NEVER_READY, NODES, evaluated, held, prober
 from tests.support.gate.objections import against
 from tests.support.gate.polls import OLD, cases, machine_of, make_poll
@@ -49,8 +49,8 @@ def waits(*lines, **state):
 
 
 def questions(world, *entries):
-    policy = Policy(local_volumes=True, all_volumes=True, entries=entries)
-    return read_unguarded(world.account(LOCAL_VOLUMES), policy).questions
+    policy = VolumePolicy(local_volumes=True, all_volumes=True, entries=entries)
+    return read_unguarded(world.account(LOCAL_VOLUME_ACCESS), policy).questions
 
 
 @pytest.mark.parametrize(
@@ -75,10 +75,10 @@ UNKNOWN = {
 def test_an_unknown_driver_holds_a_new_config_until_it_has_a_line_and_only_warns_an_earlier_one(world, driver):
     world.claim("data", UNKNOWN[driver])
     assert waits(**ALL) == [f"{RULE}/{driver}"]
-    assert waits(Declaration(driver, data=Data.EXTERNAL), **ALL) == []
+    assert waits(VolumeDeclaration(driver, data=Data.EXTERNAL), **ALL) == []
     earlier = probed(cp=OLD, w=OLD)
     assert permitted(earlier)
-    assert [note.key for note in not_checked(earlier)] == ["warning"]
+    assert [note.key for note in unchecked_preconditions(earlier)] == ["warning"]
 
 
 def test_external_released_and_ephemeral_volumes_need_no_line(world):
@@ -94,7 +94,7 @@ def test_external_released_and_ephemeral_volumes_need_no_line(world):
 def test_every_removal_that_can_destroy_data_is_held(world, _machine, state):
     world.claim("data", csi(LONGHORN))
     assert permitted(probed(**state)) == []
-    assert permitted(probed(Declaration(LONGHORN, data=Data.DISPOSABLE), **state))
+    assert permitted(probed(VolumeDeclaration(LONGHORN, data=Data.DISPOSABLE), **state))
 
 
 @pytest.mark.parametrize("state", [{"w": OLD} | IN_PLACE, {"w": "old+broken new new"} | NEVER_READY])
@@ -122,13 +122,13 @@ def test_a_remediation_deletes_no_machine(world):
 )
 def test_only_a_users_check_on_the_pool_excuses_an_earlier_config_and_none_a_new_one(world, existing, is_held):
     world.claim("data", csi(LINSTOR))
-    assert bool(waits(checks=encode([existing]))) == is_held
-    assert waits(checks=encode([existing]), **ALL)
+    assert bool(waits(checks=encode_checks([existing]))) == is_held
+    assert waits(checks=encode_checks([existing]), **ALL)
 
 
 def test_a_later_pool_without_a_check_holds_the_first_pool(world):
     world.claim("data", csi(LINSTOR))
-    poll = probed(cp=OLD, w=OLD, checks=encode([check(pool="control-plane")]))
+    poll = probed(cp=OLD, w=OLD, checks=encode_checks([check(pool="control-plane")]))
     assert {wait.pool for wait in held(poll)} == {pool.reference for pool in poll.pools}
 
 
@@ -137,13 +137,13 @@ def test_a_later_pool_without_a_check_holds_the_first_pool(world):
 )
 def test_a_line_counts_only_if_its_check_holds_every_pool(world, existing, is_held):
     world.claim("data", csi(LINSTOR))
-    assert bool(waits(Declaration(LINSTOR, check="copies"), checks=encode([existing]), **ALL)) == is_held
+    assert bool(waits(VolumeDeclaration(LINSTOR, check="copies"), checks=encode_checks([existing]), **ALL)) == is_held
 
 
 @pytest.mark.parametrize(("storage_class", "is_held"), [("fast", False), ("slow", True), ("", True)])
 def test_a_line_for_a_class_covers_no_other(world, storage_class, is_held):
     world.claim("data", csi(LONGHORN) | {"storageClassName": "fast"})
-    assert bool(waits(Declaration(LONGHORN, storage_class, Data.DISPOSABLE))) == is_held
+    assert bool(waits(VolumeDeclaration(LONGHORN, storage_class, Data.DISPOSABLE))) == is_held
 
 
 @pytest.mark.parametrize(
@@ -159,7 +159,7 @@ def test_a_line_for_a_class_covers_no_other(world, storage_class, is_held):
 def test_a_volume_that_holds_nothing_does_not_hide_the_next_one(world, first, state):
     world.claim("a", first)
     world.claim("b", csi(LONGHORN))
-    assert waits(Declaration(None, "scratch", Data.DISPOSABLE), **state) == [f"{RULE}/{LONGHORN}"]
+    assert waits(VolumeDeclaration(None, "scratch", Data.DISPOSABLE), **state) == [f"{RULE}/{LONGHORN}"]
 
 
 def test_a_single_replica_on_a_known_node_holds_only_that_machine_for_an_earlier_config(world):
@@ -170,7 +170,7 @@ def test_a_single_replica_on_a_known_node_holds_only_that_machine_for_an_earlier
 def test_a_run_takes_its_entries_from_the_storage_parameter(world):
     world.claim("data", csi(LONGHORN))
     storage = encode_storage([Entry(StorageKind.LONGHORN, Disks.WIPED, "longhorn-system")])
-    assert questions(world, *Policy.of(make_poll(storage=storage).parameters).entries) == ()
+    assert questions(world, *VolumePolicy.from_parameters(make_poll(storage=storage).parameters).entries) == ()
 
 
 def test_an_entry_covers_only_its_own_system(world):
@@ -221,21 +221,21 @@ def test_a_ceph_is_external_only_if_its_own_ceph_cluster_can_be_read_and_says_so
 def test_the_line_for_external_data_is_never_offered_for_data_that_must_be_on_the_machines(world, source, is_offered):
     world.claim("data", source)
     (question,) = questions(world)
-    assert any("data: external" in remedy.text for remedy in answers(question, Policy())) is is_offered
+    assert any("data: external" in remedy.text for remedy in question_remedies(question, VolumePolicy())) is is_offered
 
 
 def test_a_line_for_the_nfs_driver_outranks_one_for_all_nfs(world):
     world.claim("data", csi("nfs.csi.k8s.io", server="nas.example.org"))
-    general = Declaration("nfs", None, Data.EXTERNAL)
+    general = VolumeDeclaration("nfs", None, Data.EXTERNAL)
     assert waits(general, **ALL) == []
-    assert waits(general, Declaration("nfs.csi.k8s.io", None, check="missing"), **ALL) == [f"{RULE}/nfs"]
+    assert waits(general, VolumeDeclaration("nfs.csi.k8s.io", None, check="missing"), **ALL) == [f"{RULE}/nfs"]
 
 
 def test_all_nfs_volumes_are_one_question(world):
     world.claim("a", NFS)
     world.claim("b", csi("nfs.csi.k8s.io", server="192.0.2.1") | {"storageClassName": "media"})
     assert waits(**ALL) == [f"{RULE}/nfs"]
-    assert waits(Declaration("nfs", data=Data.EXTERNAL), **ALL) == []
+    assert waits(VolumeDeclaration("nfs", data=Data.EXTERNAL), **ALL) == []
 
 
 @pytest.mark.parametrize(
@@ -252,7 +252,7 @@ def test_a_line_for_nfs_does_not_cover_a_server_in_the_cluster(world, server, an
     world.objects["nodes", "node-w-1"]["status"]["addresses"] = [{"address": "192.0.2.7"}, {"address": "2001:db8::7"}]
     world.claim("data", {"nfs": {"server": server}})
     world.objects[VOLUMES, "pv-data"]["metadata"]["annotations"] = annotations
-    assert waits(Declaration("nfs", data=Data.EXTERNAL), **ALL) == [f"{RULE}/nfs-in-cluster"]
+    assert waits(VolumeDeclaration("nfs", data=Data.EXTERNAL), **ALL) == [f"{RULE}/nfs-in-cluster"]
 
 
 def test_node_local_volumes_are_one_question_whose_waiver_still_holds_each_machine(world):
@@ -262,7 +262,7 @@ def test_node_local_volumes_are_one_question_whose_waiver_still_holds_each_machi
     assert waits(**ALL) == [f"{RULE}/fast"]
     assert waits(waive=f"{RULE}/fast", **ALL) == ["local-volume/db/w-1"]
     assert waits(waive="local-volume/db/*", **ALL) == []
-    assert waits(Declaration(None, "fast", Data.DISPOSABLE), **ALL) == []
+    assert waits(VolumeDeclaration(None, "fast", Data.DISPOSABLE), **ALL) == []
 
 
 def test_a_node_local_volume_that_the_rollout_does_not_reach_holds_only_its_machine(world):
@@ -274,7 +274,9 @@ def test_a_node_local_volume_that_the_rollout_does_not_reach_holds_only_its_mach
 @pytest.mark.parametrize("driver", [LINSTOR, "io.openebs.csi-mayastor"])
 def test_a_check_for_a_whole_system_does_not_give_up_its_single_replicas(world, driver):
     world.claim("data", csi(driver) | on("node-w-1"))
-    assert waits(Declaration(driver, check="copies"), checks=encode([check()]), **ALL) == ["local-volume/db/data"]
+    assert waits(VolumeDeclaration(driver, check="copies"), checks=encode_checks([check()]), **ALL) == [
+        "local-volume/db/data"
+    ]
 
 
 def test_volumes_that_cannot_be_listed_hold_even_if_the_local_ones_are_waived():
@@ -294,8 +296,8 @@ def test_the_work_does_not_grow_with_volumes_times_nodes(monkeypatch):
     world = World(f"n{number}" for number in range(200))
     for number in range(1000):
         world.claim(f"data-{number}", LOCAL | on(f"n{number % 200}"))
-    compared, selects = [], Term.selects
-    monkeypatch.setattr(Term, "selects", lambda term, node: compared.append(node) or selects(term, node))
+    compared, selects = [], AffinityTerm.selects
+    monkeypatch.setattr(AffinityTerm, "selects", lambda term, node: compared.append(node) or selects(term, node))
     assert [len(question.volumes) for question in questions(world)] == [1000]
     assert len(compared) <= 1000
 
@@ -316,14 +318,14 @@ def test_a_replicated_volume_with_an_outdated_affinity_holds_an_earlier_config_t
 def test_a_single_replica_holds_the_machine_of_its_deleted_node_although_its_system_only_warns(world):
     world.claim("data", csi(LINSTOR) | on("node-w-1"))
     world.wipe("node-w-1")
-    assert waits(checks=encode([check()])) == ["local-volume/db/data"]
+    assert waits(checks=encode_checks([check()])) == ["local-volume/db/data"]
 
 
 def test_the_line_for_an_idle_path_covers_no_other_class(world):
     world.claim("idle", {"hostPath": {}})
     (question,) = questions(world)
     world.claim("data", {"hostPath": {}, "storageClassName": "local-path"} | on("node-w-1"))
-    assert waits(Declaration(*question.selector, Data.DISPOSABLE), **ALL) == [f"{RULE}/local-path"]
+    assert waits(VolumeDeclaration(*question.selector, Data.DISPOSABLE), **ALL) == [f"{RULE}/local-path"]
 
 
 def test_the_waiver_for_pinned_volumes_without_a_class_does_not_cover_their_whole_driver(world):
@@ -351,4 +353,4 @@ def test_without_the_right_to_list_ceph_clusters_the_pods_decide_for_an_earlier_
     for name in pods.split():
         world.add("pods", name, "rook-ceph", {"labels": {"app": f"rook-ceph-{name}"}})
     (question,) = questions(world)
-    assert holds(question, Policy(local_volumes=True), ["workers/w"]) == is_held
+    assert holds_rollout(question, VolumePolicy(local_volumes=True), ["workers/w"]) == is_held

@@ -5,11 +5,11 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.explain.findings import not_checked
+from guards.core.explain.findings import unchecked_preconditions
 from guards.core.gate.conditions.preconditions import reasons_not_to_start
 from guards.core.gate.plan import plan
-from guards.core.gate.waits import waits
-from guards.core.outcomes import Probed, Status
+from guards.core.gate.waits import find_waits
+from guards.core.outcomes import ProbeResults, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
 from guards.probes.prober import Prober
@@ -65,7 +65,7 @@ def probed(**state) -> Poll:
 
 def held(poll: Poll) -> list[Wait]:
     """Return the waits of these rules for every pending removal, whether or not it is its turn."""
-    found = (wait for turn in plan(poll) for each in turn.removals for wait in waits(poll, turn.pool, each))
+    found = (wait for turn in plan(poll) for each in turn.removals for wait in find_waits(poll, turn.pool, each))
     return [each for each in found if each.rule in PER_MACHINE_RULES]
 
 
@@ -98,7 +98,7 @@ def test_a_machine_with_data_is_held_until_its_claim_is_waived(put, machine, sta
     assert permitted(probed(**state, waive=f"{waiver}x")) == []
     waived = probed(**state, waive=waiver)
     assert permitted(waived)
-    assert [each.text.split(":")[0] for each in not_checked(waived)] == ["waived"]
+    assert [each.text.split(":")[0] for each in unchecked_preconditions(waived)] == ["waived"]
 
 
 FREE = {
@@ -203,7 +203,7 @@ def test_a_setup_that_may_not_be_read_is_reported_and_holds_nothing(world, monke
     monkeypatch.setattr("guards.probes.volumes.copies_of", lambda *_: Copies(unchecked=(("ns/policy", "why"),)))
     poll = probed(w=OLD)
     assert permitted(poll)
-    assert [(each.rule, each.text) for each in not_checked(poll)] == [("storage-setup", "not checked: why")]
+    assert [(each.rule, each.text) for each in unchecked_preconditions(poll)] == [("storage-setup", "not checked: why")]
     assert {each.level for each in precondition_insights(poll)} == {Level.INFO}
 
 
@@ -223,7 +223,7 @@ def test_without_a_kubeconfig_nothing_is_wiped_and_the_message_names_connect():
 
 
 def test_a_machine_is_held_until_the_probes_have_run():
-    assert permitted(with_results(make_poll(w=OLD, **BOTH), Probed())) == []
+    assert permitted(with_results(make_poll(w=OLD, **BOTH), ProbeResults())) == []
 
 
 def test_a_last_copy_does_not_page_during_a_rebuild_and_is_read_again_when_that_ends(world):

@@ -8,7 +8,7 @@ from guards.core.permits import Gate
 from guards.core.poll import Poll
 from guards.kube.errors import Conflict, Invalid, NotFound
 from guards.kube.permits import read_gate, write_gate
-from guards.shared.naming import GATE_CLOCK, GATE_LIVE, GATES_SPEC
+from guards.shared.naming import GATE_CLOCK_PREFIX, GATE_LIVE_PREFIX, GATES_SPEC_MARKER
 from tests.support.core.builders import NOON
 from tests.support.gate.polls import make_poll
 
@@ -25,7 +25,7 @@ class ApiServer:
     def __init__(self, **state) -> None:
         self.state, self.objects = RUN | state, {}
         self.seconds, self.ahead = 0.0, timedelta(0)
-        self.policy = GATES_SPEC
+        self.policy = GATES_SPEC_MARKER
         """The text that the admission policy includes when it rejects a dry-run probe of the gate.
 
         None if the policy is missing.
@@ -114,6 +114,6 @@ class ApiServer:
         self._request("probe")
         if self.policy is not None:
             error = self.clock_error
-            clock = "" if error is None else f"{GATE_CLOCK}{self.now() + self.ahead + error:%FT%TZ}."
-            raise Invalid(f"{GATE_LIVE}{body['metadata']['resourceVersion']}.{self.policy}{clock}")
+            clock = "" if error is None else f"{GATE_CLOCK_PREFIX}{self.now() + self.ahead + error:%FT%TZ}."
+            raise Invalid(f"{GATE_LIVE_PREFIX}{body['metadata']['resourceVersion']}.{self.policy}{clock}")
         return body

@@ -6,10 +6,10 @@ from datetime import UTC, datetime, timedelta
 import pytest
 import yaml
 
-from guards.core.requests.expiries import ExpiryDates, expiring
+from guards.core.requests.expiries import ExpiryDates, expiry_findings
 from guards.parameters import Parameters
-from guards.runner.backstop.expiries import read_dates
-from guards.shared.workload_access import KUBECONFIGS
+from guards.runner.backstop.expiries import read_expiry_dates
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from tests.support.golden_cases import assert_golden
 from tests.support.talos.pki import DAY, Authority, talosconfig
 
@@ -32,20 +32,20 @@ def kubeconfig(authority: bytes, client: bytes) -> bytes:
     [
         ("talosconfigs", "talos", "kubectl -n runs patch secret talos"),
         ("kubeconfig_clients", "mine", "kubectl -n runs patch secret mine"),
-        ("kubeconfig_authorities", KUBECONFIGS, "capi-rollout connect --cluster default/lab"),
+        ("kubeconfig_authorities", KUBECONFIGS_SECRET, "capi-rollout connect --cluster default/lab"),
         ("machines", "cp-1", "--scope control-plane -n runs"),
     ],
 )
 def test_date_is_announced_from_14_days_before_under_one_key(kind, name, command):
     dates = ExpiryDates(**{kind: {name: NOW + 14 * DAY}})
-    assert list(expiring(dates, PARAMETERS, NOW - timedelta(seconds=1))) == []
-    (near,), (past,) = (expiring(dates, PARAMETERS, now) for now in (NOW, NOW + 99 * DAY))
+    assert list(expiry_findings(dates, PARAMETERS, NOW - timedelta(seconds=1))) == []
+    (near,), (past,) = (expiry_findings(dates, PARAMETERS, now) for now in (NOW, NOW + 99 * DAY))
     assert near.key == past.key != ""
     assert command in near.remedies[0].command
 
 
 def test_only_the_earliest_machine_is_named():
-    (finding,) = expiring(ExpiryDates(machines={"cp-1": NOW + DAY, "cp-2": NOW}), PARAMETERS, NOW)
+    (finding,) = expiry_findings(ExpiryDates(machines={"cp-1": NOW + DAY, "cp-2": NOW}), PARAMETERS, NOW)
     assert "cp-2" in finding.text
 
 
@@ -53,16 +53,16 @@ def test_expired_certificates_are_read_and_the_newest_ca_counts():
     authority = Authority()
     old, new = (authority.client(["os:operator"], NOW - DAY, end) for end in (NOW, NOW + DAY))
     kubeconfigs = {"certificate": kubeconfig(old.crt + new.crt, old.crt), "token": kubeconfig(old.crt, b"")}
-    dates = read_dates({"talos": talosconfig(authority, client=old).encode()}, kubeconfigs, {})
+    dates = read_expiry_dates({"talos": talosconfig(authority, client=old).encode()}, kubeconfigs, {})
     assert dates == ExpiryDates({"talos": NOW}, {"certificate": NOW}, {"certificate": NOW + DAY, "token": NOW})
 
 
 @pytest.mark.parametrize("content", [b"", b"\xff", b"a: [", b"a: b", kubeconfig(b"x", b""), kubeconfig(b"", b"x")])
 def test_malformed_credential_has_no_date(content):
-    assert read_dates({"a": content}, {"a": content}, {}) == ExpiryDates()
+    assert read_expiry_dates({"a": content}, {"a": content}, {}) == ExpiryDates()
 
 
 def test_advice():
-    secrets = {KUBECONFIGS: NOW, "mine": NOW + DAY}
+    secrets = {KUBECONFIGS_SECRET: NOW, "mine": NOW + DAY}
     dates = ExpiryDates({"talos": NOW}, secrets, secrets, {"cp-1": NOW})
-    assert_golden("requests", "expiries", expiring(dates, PARAMETERS, NOW))
+    assert_golden("requests", "expiries", expiry_findings(dates, PARAMETERS, NOW))

@@ -10,18 +10,18 @@ from datetime import timedelta
 import pytest
 
 from guards.core.history import PermitChanged, ReplacementChanged
-from guards.core.outcomes import Probed
-from guards.core.rounds import Display
+from guards.core.outcomes import ProbeResults
+from guards.core.rounds import RoundsStatus
 from guards.core.run_state import WorkflowState
 from guards.core.verdict import Finding, Verdict, Wait
 from guards.exits import Exit
 from guards.kube.errors import Conflict, Forbidden, Unreachable
-from guards.kube.permits import MESSAGE_LIMIT
-from guards.runner.gatekeeper import Gatekeeper, why_not_live
+from guards.kube.permits import MAX_MESSAGE_CHARS
+from guards.runner.gatekeeper import Gatekeeper, why_gate_is_inactive
 from guards.runner.session import LeaseSession
-from guards.shared.naming import GATES_DELETE
+from guards.shared.naming import GATES_DELETE_MARKER
 from guards.shared.preconditions import Probe
-from guards.shared.remedies import safe
+from guards.shared.remedies import safe_remedy
 from tests.guards.runner.api_server import NAME, ApiServer
 from tests.support.core.builders import NOON, WORKERS, after
 from tests.support.gate.polls import OLD, cases, permit, sets
@@ -48,7 +48,7 @@ class Step(ApiServer):
         self.events = []
         session = LeaseSession(self, self, self, self.parameters, WORKERS)
         if acquire:
-            session.take_up()
+            session.reacquire()
         self.keeper = Gatekeeper(self, self, self, session)
 
     def line(self, now, text, event=None):
@@ -78,7 +78,7 @@ def assert_withheld(verdict, text, seconds=2, rule="gate"):
     assert tuple(earlier) == WAIT.findings
     assert finding.rule == rule
     assert finding.text.startswith("no permit is granted: ")
-    assert text in finding.advised
+    assert text in finding.text_with_remedies
     assert verdict.poll_within == timedelta(seconds=seconds)
 
 
@@ -104,7 +104,7 @@ def test_poll_that_changes_no_permit_writes_nothing_to_the_api():
 def test_permit_is_granted_only_if_preconditions_were_evaluated_in_the_current_poll(age, verdict, permits):
     step = Step(cp=OLD, preconditions="references")
     poll = step.poll()
-    passed = Probed(poll.now - timedelta(seconds=age), {Probe.REFERENCES: ()})
+    passed = ProbeResults(poll.now - timedelta(seconds=age), {Probe.REFERENCES: ()})
     poll = replace(poll, snapshot=replace(poll.snapshot, probed=passed))
     assert (step.keeper.write_permits(poll, WAIT), step.unrevoked) == (verdict, permits)
 
@@ -170,7 +170,7 @@ def test_long_cause_in_the_status_message_is_shortened_so_that_its_remedy_remain
     step.after_poll(cluster={"marks": {"capi-rollout/hold": "maintenance " * 100}})
     assert advice
     assert step.gate.message.endswith(advice)
-    assert len(step.gate.message.encode()) <= MESSAGE_LIMIT
+    assert len(step.gate.message.encode()) <= MAX_MESSAGE_CHARS
 
 
 def test_after_a_permit_is_revoked_no_new_one_is_granted_until_all_objects_are_listed_again():
@@ -248,7 +248,7 @@ def test_retry_delay_doubles_up_to_a_minute_and_resets_after_success():
 def test_step_grants_no_permit_unless_it_holds_the_lease():
     step = Step(cp=OLD, acquire=False)
     assert_withheld(step.after_poll(), "the Lease is not held", 15, "fence")
-    step.keeper.session.fence.lost = "the Lease was deleted"
+    step.keeper.session.lock.lost_reason = "the Lease was deleted"
     verdict = step.after_poll()
     assert (verdict.exit, step.requests) == (Exit.REFUSED, [])
     assert verdict.sentence.startswith("the Lease was deleted, so this run can grant no permit")
@@ -294,7 +294,9 @@ def test_step_checks_whether_its_workflow_is_suspended_only_when_that_could_affe
 def test_workflow_object_is_read_on_each_poll_while_hooks_are_running():
     step = Step(run_state=in_round("w-1", ran(BEFORE, prepare="")))
     step.put("Workflow", "run", status={"storedWorkflowTemplateSpec": {"templates": [{"name": "main"}]}})
-    assert step.keeper.with_workflow(step.poll()).run_state.workflow.display == Display(templates=frozenset({"main"}))
+    assert step.keeper.with_workflow(step.poll()).run_state.workflow.display == RoundsStatus(
+        templates=frozenset({"main"})
+    )
 
 
 def test_suspended_run_is_assumed_to_stay_suspended_while_its_workflow_cannot_be_read():
@@ -371,7 +373,7 @@ def test_finishing_a_step_changes_and_logs_no_record_before_the_lease_has_the_la
 
 def test_long_cause_of_a_failed_step_is_shortened_so_that_its_command_remains():
     step = Step()
-    cause = Finding("gate", "a long cause " * 100, remedies=(safe("check it", "capi-rollout doctor"),))
+    cause = Finding("gate", "a long cause " * 100, remedies=(safe_remedy("check it", "capi-rollout doctor"),))
     step.keeper.finish(step.poll(), Verdict.failed(Exit.REFUSED, [cause]))
     assert step.gate.message.endswith("; next: check it: capi-rollout doctor [gate]")
 
@@ -421,21 +423,21 @@ def test_failed_step_suggests_pausing_the_pool_only_if_the_admission_policy_is_n
 def test_admission_policy_probe_is_retried_until_it_succeeds_or_attempts_run_out(failures, waits, why):
     api = ApiServer()
     api.errors["probe"] = [Unreachable("down")] * failures
-    assert (why_not_live(api, api, api.parameters, tries=3), api.waits) == (why, waits)
+    assert (why_gate_is_inactive(api, api, api.parameters, tries=3), api.waits) == (why, waits)
 
 
 @pytest.mark.parametrize(
     ("provider", "policy", "live"),
-    [("talos", "", True), ("other", "", True), ("kubeadm", "", False), ("kubeadm", GATES_DELETE, True)],
+    [("talos", "", True), ("other", "", True), ("kubeadm", "", False), ("kubeadm", GATES_DELETE_MARKER, True)],
 )
 def test_kubeadm_provider_needs_an_admission_policy_that_also_gates_machine_deletes(provider, policy, live):
     api = ApiServer(controlPlaneProvider=provider)
     api.policy += policy
-    assert (why_not_live(api, api, api.parameters, tries=1) is None) is live
+    assert (why_gate_is_inactive(api, api, api.parameters, tries=1) is None) is live
 
 
 def test_permit_that_violates_an_invariant_is_not_written_and_fails_the_run_as_a_bug(monkeypatch):
-    monkeypatch.setattr("guards.runner.gatekeeper.wanted", lambda *_: (CP1,))
+    monkeypatch.setattr("guards.runner.gatekeeper.permits_to_grant", lambda *_: (CP1,))
     step = Step(cp="old old+rebooting old")
     verdict = step.after_poll()
     assert WRITE not in step.requests

@@ -13,7 +13,7 @@ from guards.exits import Exit
 from guards.kube.access import CLUSTER, MACHINE, Kind
 from guards.kube.errors import KubeError, Malformed, Unreachable
 from guards.output.journal import Journal
-from guards.runner.loop import rest
+from guards.runner.loop import sleep_until_next_poll
 from guards.runner.poller import OutageTooLong, Poller
 from tests.support.messages import says
 
@@ -46,8 +46,8 @@ class Counting:
         return frozenset() if at is None else frozenset({self.events.pop(at)})
 
     @property
-    def pace(self) -> Any:
-        return SimpleNamespace(owed=lambda: self.owes)
+    def rate_limiter(self) -> Any:
+        return SimpleNamespace(seconds_until_allowed=lambda: self.owes)
 
     def watch(self) -> None:
         pass
@@ -120,7 +120,7 @@ def failing(world: Counting, *errors: KubeError, until: float = float("inf")) ->
 def test_step_retries_every_five_seconds_during_an_api_outage_and_logs_the_outage_once() -> None:
     world = Counting()
     polls, out = poller(world)
-    assert polls.reachable(failing(world, Unreachable("refused"), until=20)) == "there"
+    assert polls.call_with_retries(failing(world, Unreachable("refused"), until=20)) == "there"
     assert world.waits == [5, 5, 5, 5]
     (line,) = out.getvalue().splitlines()
     assert says(line, "12:00:00", "refused", "15m")
@@ -129,9 +129,9 @@ def test_step_retries_every_five_seconds_during_an_api_outage_and_logs_the_outag
 def test_api_outage_fails_the_step_after_15_minutes_not_counting_an_earlier_outage() -> None:
     world = Counting()
     polls, _ = poller(world)
-    polls.reachable(failing(world, Malformed("odd"), until=600))
+    polls.call_with_retries(failing(world, Malformed("odd"), until=600))
     with pytest.raises(OutageTooLong, match=r"^no successful poll for 15m: refused$") as caught:
-        polls.reachable(failing(world, Unreachable("refused")))
+        polls.call_with_retries(failing(world, Unreachable("refused")))
     assert world.second == 600 + 900
     assert caught.value.exit is Exit.UNREACHABLE
 
@@ -149,14 +149,14 @@ def test_step_exits_as_unreachable_after_a_long_outage_that_included_a_connectio
 ) -> None:
     world = Counting()
     with pytest.raises(OutageTooLong) as caught:
-        poller(world)[0].reachable(failing(world, *errors))
+        poller(world)[0].call_with_retries(failing(world, *errors))
     assert caught.value.exit is code
 
 
 def test_changes_during_an_outage_are_read_afterwards() -> None:
     world = Counting({2: CLUSTER, 6: MACHINE}, owes=3)
     polls, _ = poller(world)
-    polls.reachable(failing(world, Unreachable("refused"), until=8))
+    polls.call_with_retries(failing(world, Unreachable("refused"), until=8))
     polls.poll()
     assert world.looks == [{CLUSTER, MACHINE}]
 
@@ -168,5 +168,5 @@ def test_lease_is_renewed_while_a_step_waits(events: dict[float, Kind], second: 
         renew_every=timedelta(seconds=10), renew_and_store=lambda _look: kept.append(world.second)
     )
     poll: Any = None
-    rest(poller(world)[0], session, poll, timedelta(seconds=25))
+    sleep_until_next_poll(poller(world)[0], session, poll, timedelta(seconds=25))
     assert (world.second, kept) == (second, renewed)

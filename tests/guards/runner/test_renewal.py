@@ -5,9 +5,9 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.conditions.windows import until_revocation
-from guards.core.gate.machines.accounting import counted, is_open, unavailable
-from guards.core.gate.machines.attribution import unpermitted
+from guards.core.gate.conditions.windows import time_until_revocation
+from guards.core.gate.machines.accounting import count_worst_case_down, is_gate_open, usable_permits
+from guards.core.gate.machines.attribution import find_unpermitted_removals
 from guards.core.history import PermitChanged
 from guards.core.verdict import Verdict
 from guards.kube.errors import Unreachable
@@ -24,7 +24,7 @@ def poll_at(step: Step, seconds: float, *, relist: bool = True, **changes) -> Ve
     """Poll as the step's loop does, without listing all objects."""
     step.seconds = seconds
     if relist:
-        step.keeper.renewal.to_relist()
+        step.keeper.renewal.kinds_to_relist()
     poll = step.poll(**{"whole": False} | changes)
     poll = replace(poll, snapshot=replace(poll.snapshot, server_ahead=step.ahead))
     return step.keeper.write_permits(step.keeper.with_workflow(poll), RARELY)
@@ -96,12 +96,12 @@ def test_expiry_is_brought_forward_when_the_api_servers_clock_is_set_back(step: 
 
 def test_poll_with_cached_machine_sets_renews_nothing(step: Step) -> None:
     assert (poll_at(step, 60, relist=False).poll_within, expiries(step)) == (timedelta(seconds=5), [after(85)])
-    assert {kind.name for kind in step.keeper.renewal.to_relist()} == {"MachineSet", "MachineDeployment"}
+    assert {kind.name for kind in step.keeper.renewal.kinds_to_relist()} == {"MachineSet", "MachineDeployment"}
 
 
 def test_nothing_is_listed_again_before_a_renewal_is_due(step: Step) -> None:
     step.seconds = 54
-    assert step.keeper.renewal.to_relist() == frozenset()
+    assert step.keeper.renewal.kinds_to_relist() == frozenset()
 
 
 @pytest.mark.parametrize("state", ["old old old+rebooting", "old+leaving old old"], ids=["revoked", "spent"])
@@ -158,7 +158,7 @@ def test_permit_expires_no_later_than_its_window_allows(left: float, permits: in
         run_state={"replacement_times": {"TalosControlPlane cp": (timedelta(seconds=99.25),)}},
     )
     poll = step.poll()
-    last = until_revocation(poll, poll.pools[0]).total_seconds()
+    last = time_until_revocation(poll, poll.pools[0]).total_seconds()
     assert not poll_at(step, last - left, whole=True).relist
     assert expiries(step) == [after(int(last))] * permits
     poll_at(step, last - left / 2, whole=True)
@@ -217,7 +217,7 @@ def test_tie_is_not_cut_below_one_lifetime_for_a_permit_that_expires_early(store
     api = ApiServer(w=OLD)
     api.edit_gate(current_sets={"w": "w-new"}, current_sets_expire_at=after(stored))
     permits = [replace(W2, expires_at=after(10))]
-    assert Renewal(api, is_enforced=True).tied_until(api.poll(), permits, awaiting_grant=False) == after(until)
+    assert Renewal(api, is_expiry_enforced=True).tied_until(api.poll(), permits, awaiting_grant=False) == after(until)
 
 
 def test_tie_expires_also_if_it_is_written_before_the_lease_has_the_last_copies() -> None:
@@ -275,7 +275,7 @@ def test_no_permit_is_granted_while_a_policy_without_a_clock_keeps_an_expired_ov
 
 def test_expired_permit_counts_as_usable_until_it_is_revoked() -> None:
     poll = make_poll(cp=OLD, permits=[permit("cp-1", expires_at=after(-3600))])
-    assert (counted(poll), unavailable(poll, poll.pools[0])) == ((CP1,), 1)
+    assert (usable_permits(poll), count_worst_case_down(poll, poll.pools[0])) == ((CP1,), 1)
 
 
 @pytest.mark.parametrize(("expired", "counts"), [(-60, True), (39, True), (40, False)])
@@ -284,10 +284,10 @@ def test_override_counts_until_the_grace_period_after_its_expiry(expired: int, c
         override(*each, expires_at=after(-expired)) for each in (("Machine", "cp-1"), ("MachineDeployment", "w"))
     ]
     poll = make_poll(cp=OLD, w=OLD, overrides=overrides)
-    assert bool(counted(poll)) == counts
-    assert is_open(poll.snapshot, poll.pools[1]) == counts
+    assert bool(usable_permits(poll)) == counts
+    assert is_gate_open(poll.snapshot, poll.pools[1]) == counts
 
 
 def test_expired_override_still_explains_the_removal_that_it_admitted() -> None:
     poll = make_poll(cp="old+leaving old old", overrides=[override("Machine", "cp-1", expires_at=after(-600))])
-    assert unpermitted(poll.snapshot) == []
+    assert find_unpermitted_removals(poll.snapshot) == []

@@ -11,8 +11,8 @@ from guards.core.replacements import Records
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.errors import Conflict, Forbidden, Unreachable
-from guards.kube.lease.annotations import OUTCOME
-from guards.runner.revocation import revoke, revoke_all, try_publish_attention
+from guards.kube.lease.annotations import OUTCOME_KEY
+from guards.runner.revocation import revoke_all, revoke_with_retries, try_publish_attention
 from tests.guards.runner.api_server import ATTENTION, NAME, ApiServer
 from tests.support.core.builders import NOON, after
 from tests.support.gate.polls import OLD, cases, permit
@@ -100,7 +100,7 @@ def test_failed_permit_revocation_is_retried_for_up_to_two_minutes(errors, waits
 def test_revoking_permits_fails_without_retry_when_the_lease_is_malformed():
     api = with_a_permit("argo/dead")
     api.put("Lease", NAME, spec={})
-    api.objects["Lease", NAME]["metadata"]["annotations"] = {OUTCOME: "{"}
+    api.objects["Lease", NAME]["metadata"]["annotations"] = {OUTCOME_KEY: "{"}
     assert close(api).startswith(NOT_REVOKED)
     assert api.waits == []
 
@@ -113,7 +113,7 @@ def test_exiting_step_saves_its_replacement_records_only_if_the_stored_records_a
     last = api.poll(w="old+deleting old old", permits=[])
     if stored == "edited":
         api.edit_gate(records=replace(api.gate.records, cluster_uid="another"))
-    assert revoke(api, api, api.parameters, "waiting", last) == ""
+    assert revoke_with_retries(api, api, api.parameters, "waiting", last) == ""
     assert [each.name for each in api.gate.records.replacements if each.departed_at] == names
     assert api.gate.message == "waiting"
     assert "get attention" not in api.requests

@@ -16,20 +16,20 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.kube.errors import Forbidden, NotFound, Unreachable
-from guards.kube.lease.annotations import annotations
+from guards.kube.lease.annotations import encode_lease_state
 from guards.parameters import RoundParameters
-from guards.runner.rounds import SILENCE, run_round
+from guards.runner.rounds import MAX_LEASE_SILENCE, run_round
 from guards.shared.stages import Stage
 from tests.support.core.builders import NOON, parameters
 from tests.support.hooks.nodes import node
 from tests.support.hooks.polls import AFTER, BEFORE, END, hooks
 from tests.support.rollouts.watched import inputs
-from workflows.rehearse.journals import Outputs
+from workflows.rehearse.journals import OutputJournal
 
 
 def lease(*rounds: Round, run: str = "uid", ended: bool = False) -> dict:
     run_state = RunState(started_at=NOON, rounds=rounds, rounds_ended=ended)
-    found = annotations(LeaseState(progress=run_state, progress_run=run, progress_step="workers"))
+    found = encode_lease_state(LeaseState(progress=run_state, progress_run=run, progress_step="workers"))
     return {"metadata": {"resourceVersion": "1", "annotations": {k: v for k, v in found.items() if v is not None}}}
 
 
@@ -44,7 +44,7 @@ class Pod:
     """
 
     def __init__(self, *leases: dict | Exception, step: str = "Running", stage: Stage | None = None, **more) -> None:
-        self.leases, self.step, self.seconds, journal = list(leases), step, 0.0, Outputs()
+        self.leases, self.step, self.seconds, journal = list(leases), step, 0.0, OutputJournal()
         own = {"workflow_name": "run", "workflow_namespace": "argo", "workflow_uid": "uid", "stage": stage} | more
         given = RoundParameters(cluster_name="c", cluster_namespace="n", scope="workers", round=2, sequence="id", **own)
         self.result, self.outputs = run_round(self, self, journal, given), journal.values
@@ -114,14 +114,14 @@ def test_round_ends_soon_after_an_attempt_that_argo_will_not_retry(code):
         written["metadata"]["resourceVersion"] = str(version)
     pod = BesideALostPod("Failed", code, *written_by_others)
     assert pod.result.exit is Exit.REFUSED
-    assert SILENCE.seconds <= pod.seconds <= 60
+    assert MAX_LEASE_SILENCE.seconds <= pod.seconds <= 60
 
 
 @pytest.mark.parametrize(("phase", "code"), [("Failed", "255"), ("Failed", "0"), ("Failed", ""), ("Error", "1")])
 def test_round_wakes_argo_and_waits_for_the_retry_of_a_lost_pod(phase, code):
     pod = BesideALostPod(phase, code, *[lease(numbered(2))] * 40, lease(numbered(2, Stage.DONE)))
     assert pod.result.exit is Exit.DONE
-    assert pod.seconds > SILENCE.seconds
+    assert pod.seconds > MAX_LEASE_SILENCE.seconds
     assert pod.task_results == {"pod": {"progress": "1/1"}}
 
 
@@ -193,10 +193,10 @@ def test_progress_display_pod_exits_with_the_forbidden_code_if_rbac_denies_readi
 def test_exit_handler_calls_the_after_rollout_hooks_of_a_pool_only_if_its_rollout_has_started(
     monkeypatch, result, spec, pool, outcome
 ):
-    monkeypatch.setattr(steps.ending, "result_of_run", Mock(return_value=result))
+    monkeypatch.setattr(steps.ending, "wait_for_run_result", Mock(return_value=result))
     monkeypatch.setattr(steps.ending, "revoke_all", revoke := Mock(return_value=""))
     workflow = {"spec": spec, "status": {"nodes": {"a": node("machine", inputs=inputs(pool=pool))}}}
-    cluster, journal = Mock(get=Mock(return_value=workflow), now=lambda: NOON), Outputs()
+    cluster, journal = Mock(get=Mock(return_value=workflow), now=lambda: NOON), OutputJournal()
     given = parameters(enforce=True, **hooks("workers/w", **{END: ["tidy"]}))
     assert steps.run_step("conclude", steps.Environment(cluster, cluster, journal), given).exit is Exit.DONE
     calls = json.loads(base64.b64decode(journal.values["call"]) or "{}")

@@ -6,13 +6,13 @@ from io import StringIO
 import pytest
 
 from guards.core.verdict import Finding, Result
-from guards.exits import RETRIED, Exit
+from guards.exits import RETRIED_EXIT_CODES, Exit
 from guards.flags import BadInput, read_submit_parameters
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.errors import Conflict, NotFound, Unreachable
 from guards.output.journal import Journal
-from guards.parameters import ASKED
-from guards.runner.submitter import findings_json, run_name, run_submit
+from guards.parameters import USER_PARAMETER_SPECS
+from guards.runner.submitter import findings_json, run_submit, submitted_run_name
 from guards.simulator import Simulation
 from tests.support.status.world import node, run
 
@@ -34,7 +34,7 @@ class Argo:
     def __init__(self, status: dict, outer: dict | None = None) -> None:
         self.status, self.created, self.loses_the_answer = status, [], False
         self.workflows = {"up": {"metadata": {"name": "up"}, "status": outer or {}}}
-        arguments = {"parameters": [{"name": knob.name} for knob in ASKED]}
+        arguments = {"parameters": [{"name": knob.name} for knob in USER_PARAMETER_SPECS]}
         self.template = {"metadata": {}, "spec": {"arguments": arguments}}
 
     def get(self, kind, namespace, name):
@@ -88,7 +88,7 @@ def test_run_gets_the_clusters_namespace_the_controllers_instance_and_only_the_g
 def test_later_attempts_follow_the_run_even_if_the_answer_to_its_create_was_lost(pod) -> None:
     argo = Argo(DONE)
     argo.loses_the_answer = True
-    assert pod(argo)[0] in RETRIED
+    assert pod(argo)[0] in RETRIED_EXIT_CODES
     assert pod(argo, node="up[0].a(1)")[0] == 0
     assert len(argo.created) == 1
 
@@ -107,19 +107,19 @@ def test_later_attempts_follow_the_run_even_if_the_answer_to_its_create_was_lost
     ],
 )
 def test_only_attempts_of_one_step_share_a_run(one: dict, other: dict, is_same: bool) -> None:
-    names = {run_name(read_submit_parameters(INPUTS | each)) for each in (one, other)}
+    names = {submitted_run_name(read_submit_parameters(INPUTS | each)) for each in (one, other)}
     assert (len(names) == 1) == is_same
 
 
 def test_run_name_fits_argos_limit() -> None:
     name = "c" * 63
-    assert len(run_name(read_submit_parameters(INPUTS | {"cluster": name, "clusters": f"one/{name}"}))) <= 63
+    assert len(submitted_run_name(read_submit_parameters(INPUTS | {"cluster": name, "clusters": f"one/{name}"}))) <= 63
 
 
 @pytest.mark.parametrize("code", [3, 4, 69, 75])
 def test_failed_run_fails_the_step_for_good_and_its_own_code_is_the_output(pod, code: int) -> None:
     exit_code, outputs = pod(Argo(failed(code)))
-    assert exit_code not in (0, *RETRIED)
+    assert exit_code not in (0, *RETRIED_EXIT_CODES)
     assert outputs["exit-code"] == str(code)
     assert [each["text"] for each in json.loads(outputs["findings"])] == ["it's broken"]
 

@@ -29,8 +29,8 @@ class World(Counting):
     parameters: Parameters = field(default_factory=parameters)
 
     @property
-    def pace(self) -> Any:
-        return SimpleNamespace(owed=lambda: 0, forgive=lambda: self.forgiven.append(self.second))
+    def rate_limiter(self) -> Any:
+        return SimpleNamespace(seconds_until_allowed=lambda: 0, reset=lambda: self.forgiven.append(self.second))
 
     def seen(self) -> Snapshot:
         return snapshot(*self.machines, at=self.now())
@@ -52,7 +52,7 @@ class Session:
     def begin(self, first: Snapshot) -> RunState:
         return RunState(started_at=first.taken_at)
 
-    def caught_up(self, run_state: RunState) -> RunState:
+    def with_inherited_copies(self, run_state: RunState) -> RunState:
         return run_state
 
     def renew_and_store(self, poll: Poll) -> None:

@@ -4,8 +4,8 @@ from datetime import timedelta
 
 import pytest
 
-from guards.shared.durations import format_duration, go_seconds, parse_duration
-from guards.shared.text import cut, printable
+from guards.shared.durations import format_duration, parse_duration, parse_go_seconds
+from guards.shared.text import printable, truncate_bytes
 from guards.shared.urls import split_login
 
 
@@ -21,7 +21,7 @@ def test_printable_replaces_control_characters_and_truncates(text: str, line: st
     ("text", "kept"), [("abcdef", "abcdef"), ("abcdefg", "abc…"), ("äöü", "äöü"), ("äöüß", "ä…"), ("€€€", "€…")]
 )
 def test_cut_limits_bytes_without_splitting_a_character(text: str, kept: str) -> None:
-    assert cut(text, 6) == kept
+    assert truncate_bytes(text, 6) == kept
 
 
 @pytest.mark.parametrize(
@@ -54,13 +54,13 @@ def test_invalid_duration_error_suggests_a_valid_form(text: str, hint: str) -> N
     ("text", "seconds"), [("0", 0), ("10m0s", 600), ("1.5h", 5400), ("20ms", 0.02), ("1h0m0.5s", 3600.5)]
 )
 def test_go_duration_is_parsed_to_seconds(text: str, seconds: float) -> None:
-    assert go_seconds(text) == seconds
+    assert parse_go_seconds(text) == seconds
 
 
 @pytest.mark.parametrize("text", ["", "5", "x", "10m0", "-5m", "1m " + "x" * 90])
 def test_invalid_go_duration_is_rejected_and_the_error_quotes_at_most_40_characters(text: str) -> None:
     with pytest.raises(ValueError, match=f"^'{text[:40]}' is not a duration like 10m0s$"):
-        go_seconds(text)
+        parse_go_seconds(text)
 
 
 @pytest.mark.parametrize(

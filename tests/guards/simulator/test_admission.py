@@ -7,9 +7,9 @@ import pytest
 
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.errors import Conflict, Forbidden, Invalid
-from guards.shared.naming import DELETE_MACHINE, ETCD_LEAVING, GATE_LIVE
+from guards.shared.naming import DELETE_MACHINE, ETCD_LEAVING, GATE_LIVE_PREFIX
 from guards.simulator import LAB, Simulation, faults
-from guards.simulator.deployments import sets_of
+from guards.simulator.deployments import machine_sets_of
 from tests.support.simulator import permit_edits
 
 
@@ -28,7 +28,7 @@ def removed(world, after=700):
 
 
 def permit_worker(world, **changes):
-    old = sets_of(world, world.pool("w"))[0]
+    old = machine_sets_of(world, world.pool("w"))[0]
     entry = {"kind": "MachineSet", "name": old.name, "uid": old.uid, "generation": old.generation, "floor": 2}
     permit_edits.patch(world, permits=[entry | changes])
 
@@ -121,7 +121,7 @@ def test_simulated_api_server_rejects_invalid_writes_to_the_rollout_permit(world
         world.update_status(ROLLOUT_PERMIT, "default", first)
     with pytest.raises(Forbidden):
         world.update(ROLLOUT_PERMIT, "default", probe)
-    with pytest.raises(Invalid, match=rf"{GATE_LIVE}{first['metadata']['resourceVersion']}\."):
+    with pytest.raises(Invalid, match=rf"{GATE_LIVE_PREFIX}{first['metadata']['resourceVersion']}\."):
         world.update_status(ROLLOUT_PERMIT, "default", probe, dry_run=True)
     world.admission.bound = False
     world.update_status(ROLLOUT_PERMIT, "default", probe, dry_run=True)

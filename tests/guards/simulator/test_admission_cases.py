@@ -7,19 +7,19 @@ import pytest
 
 from guards.kube.errors import Invalid
 from guards.simulator import LAB, Simulation
-from guards.simulator.deployments import sets_of
-from guards.simulator.records import Condition, MachineRecord, SetRecord
+from guards.simulator.deployments import machine_sets_of
+from guards.simulator.records import Condition, MachineRecord, MachineSetRecord
 from tests.support.admission.case import CHANGED, DESIRED, Case, Delete, Scale, Start, Status, Subject, with_uid
 from tests.support.admission.table import ADMITTED, REJECTED
 from tests.support.simulator import permit_edits, strict
 
 
-def record_of(world: Simulation, subject: Subject) -> MachineRecord | SetRecord:
+def record_of(world: Simulation, subject: Subject) -> MachineRecord | MachineSetRecord:
     """Return a copy of one of the simulator's objects, with the subject's properties."""
-    pool, deleted = world.pool(subject.owner[1]), world.wall() if subject.deleting else None
+    pool, deleted = world.pool(subject.owner[1]), world.wall_clock() if subject.deleting else None
     common = {"name": subject.name, "annotations": subject.annotations, "deleted": deleted, "generation": 1}
     if subject.kind == "MachineSet":
-        return replace(sets_of(world, pool)[0], status=subject.counts, **common)
+        return replace(machine_sets_of(world, pool)[0], status=subject.counts, **common)
     since = datetime.fromisoformat(CHANGED)
     conditions = {kind: Condition(status, "Test", "", since) for kind, status in subject.conditions.items()}
     return replace(world.machines(pool)[0], conditions=conditions, **common)
@@ -56,7 +56,7 @@ def admits(case: Case) -> bool:
                 return False
             return True
         case _:
-            return admission.admits_current(record.deployment, subject.name)
+            return admission.admits_switch_to(record.deployment, subject.name)
 
 
 @pytest.mark.parametrize("name", [name for name, case in (REJECTED | ADMITTED).items() if case.is_simulated])

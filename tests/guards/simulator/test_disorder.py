@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from guards.core.evidence import Answer
+from guards.core.evidence import TalosAnswer
 from guards.kube.access import MACHINE
 from guards.simulator import LAB, SimulatedTalos, Simulation, etcd_faults, faults
 from tests.support.simulator import clocks, extra_faults, gaps, lags
@@ -36,14 +36,14 @@ def test_machine_clock_step_shifts_boot_time_but_not_uptime(simulation: Simulati
     before = answer(talos, target(simulation, FIRST))
     clocks.step_machine(simulation, FIRST, 60)
     after = answer(talos, target(simulation, FIRST))
-    assert isinstance(before, Answer)
-    assert isinstance(after, Answer)
+    assert isinstance(before, TalosAnswer)
+    assert isinstance(after, TalosAnswer)
     assert (after.boot_time - before.boot_time, after.up_for) == (60, before.up_for)
 
 
 def test_simulator_can_drop_and_restore_fields_of_a_machines_status(simulation: Simulation) -> None:
-    record, whole = faults.named(simulation, FIRST), simulation.get(MACHINE, NAMESPACE, FIRST)["status"]
-    for missing, gone in (("Ready", "Unknown"), (gaps.CONDITIONS, "Unknown"), (gaps.ADDRESSES, "True")):
+    record, whole = faults.get_machine(simulation, FIRST), simulation.get(MACHINE, NAMESPACE, FIRST)["status"]
+    for missing, gone in (("Ready", "Unknown"), (gaps.ALL_CONDITIONS, "Unknown"), (gaps.ADDRESSES, "True")):
         gaps.lose(simulation, record, missing)
         seen = machines(simulation, WORKERS)[0]
         assert ready(seen) == gone
@@ -53,7 +53,7 @@ def test_simulator_can_drop_and_restore_fields_of_a_machines_status(simulation: 
 
 
 def test_lagging_controller_updates_ready_condition_only_after_its_lag(simulation: Simulation) -> None:
-    lags.hold_back(simulation, faults.named(simulation, FIRST), 30)
+    lags.hold_back(simulation, faults.get_machine(simulation, FIRST), 30)
     faults.not_ready(simulation, FIRST)
     simulation.advance(29)
     assert ready(machines(simulation, WORKERS)[0]) == "True"
@@ -62,11 +62,11 @@ def test_lagging_controller_updates_ready_condition_only_after_its_lag(simulatio
 
 
 def test_after_an_outage_machine_statuses_recover_from_unknown_one_at_a_time(simulation: Simulation) -> None:
-    faults.cut_workload(simulation)
+    faults.cut_workload_api(simulation)
     simulation.advance(400)
     lags.restore_one_by_one(simulation, Random(1), 50)
     unseen = []
-    simulation.each_event.append(
+    simulation.event_callbacks.append(
         lambda: unseen.append([ready(m) for m in machines(simulation, "homelab")].count("Unknown"))
     )
     simulation.advance(50)
@@ -83,7 +83,7 @@ def test_switching_served_api_version_keeps_machines_ready(simulation: Simulatio
 
 
 def test_dead_etcd_voter_counts_toward_quorum_size(simulation: Simulation) -> None:
-    etcd_faults.outlive(simulation, f"{CP}-1")
+    etcd_faults.add_stale_member(simulation, f"{CP}-1")
     assert [m.name for m in simulation.etcd.voters] == [f"{CP}-{n}" for n in (1, 2, 3, 1)]
     assert simulation.etcd.has_quorum
     faults.power_loss(simulation, f"{CP}-3")
@@ -107,6 +107,6 @@ def test_dead_etcd_member_is_not_removed_if_a_new_machine_reuses_its_host_name(s
     assert new.node == old.node
     assert new.addresses != old.addresses
     simulation.etcd.audited = True
-    simulation.poke(simulation.control_plane)
+    simulation.schedule_reconcile(simulation.control_plane)
     simulation.advance(60)
     assert [(m.name, m.up) for m in simulation.etcd.voters] == [(f"{CP}-1", True), (f"{CP}-2", True), (old.node, False)]

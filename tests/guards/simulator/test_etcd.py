@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
-from guards.core.evidence import EtcdView, NoAnswer, Unanswered
+from guards.core.evidence import EtcdView, FailedQuery, NoAnswerReason
 from guards.kube.access import TALOS_CONTROL_PLANE
 from guards.simulator import LAB, SimulatedTalos, Simulation, etcd_faults, faults
 from guards.simulator.timing import NEVER
@@ -39,7 +39,9 @@ def provider_sees_health(simulation: Simulation) -> bool:
 def changes(simulation: Simulation) -> list[list[str]]:
     """Return a list that records the current etcd membership and each later change."""
     found = [names(simulation)]
-    simulation.each_event.append(lambda: None if found[-1] == names(simulation) else found.append(names(simulation)))
+    simulation.event_callbacks.append(
+        lambda: None if found[-1] == names(simulation) else found.append(names(simulation))
+    )
     return found
 
 
@@ -77,9 +79,9 @@ def test_injected_etcd_faults_appear_in_the_status_that_members_report() -> None
     ] * 2
     extra_faults.report_errors(simulation, f"{CP}-1", "corrupt")
     assert (seen(simulation, talos, 1).errors, seen(simulation, talos, 2).errors) == (("corrupt",), ())
-    etcd_faults.leaderless(simulation, f"{CP}-1")
+    etcd_faults.report_no_leader(simulation, f"{CP}-1")
     assert seen(simulation, talos, 1).leader == 0 != seen(simulation, talos, 2).leader
-    etcd_faults.differ(simulation, f"{CP}-1", unlisted=f"{CP}-3")
+    etcd_faults.omit_from_member_list(simulation, f"{CP}-1", unlisted=f"{CP}-3")
     assert (len(seen(simulation, talos, 1).members), len(seen(simulation, talos, 2).members)) == (2, 3)
     extra_faults.unstart(simulation, f"{CP}-3")
     assert (members_id(simulation, 3), "") in [(m.id, m.hostname) for m in seen(simulation, talos, 2).members]
@@ -98,9 +100,9 @@ def test_machine_whose_etcd_is_not_running_fails_etcd_queries_but_answers_other_
     ill(simulation, f"{CP}-2")
     asked = target(simulation, f"{CP}-2")
     found = view(talos, asked)
-    assert isinstance(found, Unanswered)
-    assert found.why is NoAnswer.UNREACHABLE
-    assert not isinstance(talos.ask([asked]).machines[asked.uid], Unanswered)
+    assert isinstance(found, FailedQuery)
+    assert found.why is NoAnswerReason.UNREACHABLE
+    assert not isinstance(talos.ask([asked]).machines[asked.uid], FailedQuery)
     simulation.advance(5)
     assert not provider_sees_health(simulation)
 
@@ -135,7 +137,7 @@ def test_quorum_loss_stays_recorded_after_recovery() -> None:
 
 def test_a_learner_does_not_vote() -> None:
     simulation, talos = lab()
-    etcd_faults.demote(simulation, f"{CP}-3")
+    etcd_faults.demote_to_learner(simulation, f"{CP}-3")
     assert seen(simulation, talos, 3).learner
     faults.power_loss(simulation, f"{CP}-2")
     assert simulation.etcd_quorum_lost, "one of two voters"
@@ -290,7 +292,7 @@ def test_simulated_rollout_finishes_with_quorum_once_a_machine_that_left_etcd_is
     assert not simulation.etcd_quorum_lost
 
 
-@pytest.mark.parametrize("ill", [etcd_faults.stop_etcd, etcd_faults.demote])
+@pytest.mark.parametrize("ill", [etcd_faults.stop_etcd, etcd_faults.demote_to_learner])
 def test_a_reboot_starts_etcd_again(ill: Callable[[Simulation, str], None]) -> None:
     simulation, talos = lab()
     ill(simulation, f"{CP}-2")
@@ -308,16 +310,16 @@ def test_etcd_does_not_let_a_healthy_member_leave_while_one_of_three_members_is_
     first, second, third = simulation.machines(simulation.control_plane)
     assert not simulation.etcd.leave(second)
     assert not simulation.etcd.leave(first), "the dead one cannot do it itself"
-    simulation.etcd.audit({second.name, third.name})
+    simulation.etcd.remove_unknown_members({second.name, third.name})
     assert names(simulation) == ["2", "3"]
     faults.power_loss(simulation, second.name)
-    simulation.etcd.audit({third.name})
+    simulation.etcd.remove_unknown_members({third.name})
     assert names(simulation) == ["2", "3"], "without a quorum nothing is removed, not even by force"
 
 
 def test_provider_does_not_remove_an_etcd_member_that_has_no_name_because_it_has_not_started_yet() -> None:
     simulation, _ = lab()
     extra_faults.unstart(simulation, f"{CP}-2")
-    simulation.look_again()
+    simulation.refresh_all()
     simulation.advance(60)
     assert names(simulation) == ["1", "2", "3"]

@@ -119,7 +119,7 @@ def test_member_leaves_etcd_only_after_the_other_pre_terminate_hooks() -> None:
     assert living(world) == members(world) == ["cp-2", "cp-3", "cp-4"]
 
 
-@pytest.mark.parametrize("fault", [faults.power_loss, etcd_faults.demote, etcd_faults.raise_alarm])
+@pytest.mark.parametrize("fault", [faults.power_loss, etcd_faults.demote_to_learner, etcd_faults.raise_alarm])
 @pytest.mark.thorough
 def test_hook_never_releases_a_machine_that_etcd_needs(fault) -> None:
     world = SimulatedKubeadm()
@@ -146,7 +146,7 @@ def test_no_machine_is_created_while_another_one_is_off() -> None:
 
 def test_health_is_kept_for_five_minutes_without_the_workload_api_and_no_machine_is_deleted() -> None:
     world = SimulatedKubeadm(enforce=False)
-    faults.cut_workload(world)
+    faults.cut_workload_api(world)
     world.upgrade()
     world.advance(290)
     health = conditions(world.read()[0])["ControlPlaneComponentsHealthy"]
@@ -154,7 +154,7 @@ def test_health_is_kept_for_five_minutes_without_the_workload_api_and_no_machine
     world.advance(20)
     assert conditions(world.read()[0])["ControlPlaneComponentsHealthy"]["reason"] == "ConnectionDown"
     assert living(world) == ORIGINAL
-    faults.restore_workload(world)
+    faults.restore_workload_api(world)
     run_until_rolled(world, "cp", 300)
 
 

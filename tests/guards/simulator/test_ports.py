@@ -11,7 +11,7 @@ import pytest
 from guards.core.model import Snapshot
 from guards.kube.access import (
     CLUSTER,
-    INFRASTRUCTURE,
+    INFRA_GROUP,
     LEASE,
     MACHINE,
     MACHINE_DEPLOYMENT,
@@ -27,7 +27,7 @@ from guards.parameters import Parameters
 from guards.simulator import LAB, Simulation, faults
 from tests.support.simulator.reading import CLUSTER_LABEL, NAMESPACE, machines, ready
 
-METAL_MACHINE = infrastructure_kind("MetalMachineTemplate", INFRASTRUCTURE, "v1alpha3")
+METAL_MACHINE = infrastructure_kind("MetalMachineTemplate", INFRA_GROUP, "v1alpha3")
 WORKERS = "homelab-workers"
 
 
@@ -62,9 +62,9 @@ def test_permission_with_resource_name_applies_only_to_that_name() -> None:
 
 def test_simulated_api_discovery_finds_a_served_kind_and_raises_for_a_kind_that_is_not_served() -> None:
     simulation = Simulation()
-    assert simulation.discovered(INFRASTRUCTURE, "MetalMachine") == METAL_MACHINE
+    assert simulation.discovered(INFRA_GROUP, "MetalMachine") == METAL_MACHINE
     with pytest.raises(NotServed):
-        simulation.discovered(INFRASTRUCTURE, "DevMachine")
+        simulation.discovered(INFRA_GROUP, "DevMachine")
 
 
 def test_simulator_denies_both_the_access_review_and_the_request_after_a_permission_is_revoked() -> None:
@@ -83,7 +83,7 @@ def test_simulator_serves_the_configured_cluster_api_version_and_raises_for_othe
     with pytest.raises(NotServed):
         new.served_version(dataclasses.replace(MACHINE, versions=("v1beta1",)))
     with pytest.raises(NotServed):
-        new.served_version(infrastructure_kind("DevMachineTemplate", INFRASTRUCTURE, "v1beta2"))
+        new.served_version(infrastructure_kind("DevMachineTemplate", INFRA_GROUP, "v1beta2"))
     with pytest.raises(ValueError, match="v1beta3"):
         Simulation(api="v1beta3")
 
@@ -122,7 +122,7 @@ def test_simulator_wait_returns_early_only_when_a_watched_kind_changes() -> None
 def test_requests_fail_during_a_management_cluster_outage_and_watches_fire_when_it_ends() -> None:
     simulation = Simulation(timings=LAB)
     simulation.watch([MACHINE, MACHINE_DEPLOYMENT], NAMESPACE, CLUSTER_LABEL)
-    faults.cut_management(simulation, 100)
+    faults.cut_management_api(simulation, 100)
     faults.delete(simulation, f"{WORKERS}-1")
     assert simulation.wait(30) == frozenset()
     for ask in (
@@ -141,7 +141,7 @@ def test_requests_fail_during_a_management_cluster_outage_and_watches_fire_when_
 def test_dead_node_makes_the_machines_ready_condition_unknown_in_v1beta2_but_leaves_it_true_in_v1beta1() -> None:
     simulation = Simulation(timings=LAB)
     faults.power_loss(simulation, f"{WORKERS}-1")
-    assert simulation.down_now("workers") == 1, "down at once"
+    assert simulation.count_down("workers") == 1, "down at once"
     simulation.advance(49)
     assert ready(machines(simulation, WORKERS)[0]) == "True", "and not seen yet"
     simulation.advance(2)
@@ -153,7 +153,7 @@ def test_dead_node_makes_the_machines_ready_condition_unknown_in_v1beta2_but_lea
 
 def test_simulated_workload_outage_shows_on_the_cluster_after_50s_and_on_its_machines_after_5m() -> None:
     simulation = Simulation(timings=LAB)
-    faults.cut_workload(simulation)
+    faults.cut_workload_api(simulation)
     probe = {}
     for seconds in (49, 2, 248, 3):
         simulation.advance(seconds)
@@ -161,7 +161,7 @@ def test_simulated_workload_outage_shows_on_the_cluster_after_50s_and_on_its_mac
         found = next(c for c in cluster["status"]["conditions"] if c["type"] == "RemoteConnectionProbe")
         probe[round(simulation.engine.seconds)] = (found["status"], ready(machines(simulation, WORKERS)[0]))
     assert probe == {49: ("True", "True"), 51: ("False", "True"), 299: ("False", "True"), 302: ("False", "Unknown")}
-    faults.restore_workload(simulation)
+    faults.restore_workload_api(simulation)
     assert ready(machines(simulation, WORKERS)[0]) == "True"
 
 
@@ -172,8 +172,8 @@ def snapshots(api: str, seed: int) -> list[Snapshot]:
     simulation.change("homelab-cp", version="v1.35.1")
     simulation.change(WORKERS, version="v1.35.1")
     simulation.at(300, lambda: faults.power_loss(simulation, f"{WORKERS}-3"))
-    simulation.at(900, lambda: faults.cut_workload(simulation))
-    simulation.at(1500, lambda: faults.restore_workload(simulation))
+    simulation.at(900, lambda: faults.cut_workload_api(simulation))
+    simulation.at(1500, lambda: faults.restore_workload_api(simulation))
     looks = [observer.poll()]
     while simulation.engine.seconds < 4000:
         looks.append(observer.poll(simulation.wait(30)))

@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.evidence import Answer, NoAnswer, Unanswered
+from guards.core.evidence import FailedQuery, NoAnswerReason, TalosAnswer
 from guards.kube.access import MACHINE
 from guards.simulator import LAB, SimulatedTalos, Simulation, faults
 from guards.simulator.records import MachineRecord, RebootFault
 from guards.simulator.timing import NEVER
-from guards.talos.ports import NotConnected, Refused, Unproven
+from guards.talos.ports import NotConnected, OutcomeUnknown, RequestRejected
 from tests.support.simulator import extra_faults
 from tests.support.simulator.machines import answer, delete, itself, reboot, target
 from tests.support.simulator.reading import NAMESPACE, machines, ready
@@ -41,9 +41,9 @@ def roll_until_new(simulation: Simulation) -> None:
     assert not machine(simulation, NEW).ready()
 
 
-def seen(simulation: Simulation, talos: SimulatedTalos, name: str) -> Answer:
+def seen(simulation: Simulation, talos: SimulatedTalos, name: str) -> TalosAnswer:
     found = answer(talos, target(simulation, name))
-    assert isinstance(found, Answer)
+    assert isinstance(found, TalosAnswer)
     return found
 
 
@@ -55,10 +55,10 @@ def test_rebooted_machine_is_unreachable_then_returns_with_new_boot_id(
     began = simulation.now()
     reboot(simulation, talos, OLD)
     assert simulation.reboots == {machine(simulation, OLD).uid: [began]}
-    assert simulation.down_now("workers") == 1
+    assert simulation.count_down("workers") == 1
     silent = answer(talos, target(simulation, OLD))
-    assert isinstance(silent, Unanswered)
-    assert silent.why is NoAnswer.UNREACHABLE
+    assert isinstance(silent, FailedQuery)
+    assert silent.why is NoAnswerReason.UNREACHABLE
     simulation.advance(99)
     assert ready(machines(simulation, WORKERS)[0]) == "Unknown", "Kubernetes has noticed"
     simulation.advance(1.5)
@@ -69,7 +69,7 @@ def test_rebooted_machine_is_unreachable_then_returns_with_new_boot_id(
     assert seen(simulation, talos, OLD).stage == "running"
     assert ready(machines(simulation, WORKERS)[0]) == "True"
     assert simulation.get(MACHINE, NAMESPACE, OLD)["status"]["nodeInfo"]["bootID"] != boot_id["bootID"]
-    assert simulation.down_now("workers") == 0
+    assert simulation.count_down("workers") == 0
 
 
 def test_quick_reboot_changes_the_boot_id_but_no_machine_condition(
@@ -175,16 +175,16 @@ def test_power_loss_during_reboot_keeps_machine_down_until_recovery(
     ("fault", "error", "happens"),
     [
         (RebootFault.IGNORED, None, False),
-        (RebootFault.REFUSED, Refused, False),
-        (RebootFault.LOST_BEFORE, Unproven, False),
-        (RebootFault.LOST_AFTER, Unproven, True),
+        (RebootFault.REFUSED, RequestRejected, False),
+        (RebootFault.LOST_BEFORE, OutcomeUnknown, False),
+        (RebootFault.LOST_AFTER, OutcomeUnknown, True),
         (None, None, True),
     ],
 )
 def test_injected_reboot_fault_decides_which_error_is_raised_and_whether_the_machine_reboots(
     simulation: Simulation, talos: SimulatedTalos, fault: RebootFault, error: type[Exception] | None, happens: bool
 ) -> None:
-    faults.reboot_fault(simulation, OLD, fault)
+    faults.set_reboot_fault(simulation, OLD, fault)
     if error is None:
         reboot(simulation, talos, OLD)
     else:
@@ -197,17 +197,17 @@ def test_injected_reboot_fault_decides_which_error_is_raised_and_whether_the_mac
 def test_reboot_is_ignored_while_another_talos_sequence_is_running(
     simulation: Simulation, talos: SimulatedTalos, stage: str
 ) -> None:
-    faults.stage(simulation, OLD, stage)
+    faults.set_talos_stage(simulation, OLD, stage)
     assert seen(simulation, talos, OLD).stage == stage
     reboot(simulation, talos, OLD)
     assert simulation.reboots == {}
 
 
-@pytest.mark.parametrize("why", [NoAnswer.UNREACHABLE, NoAnswer.UNKNOWN_AUTHORITY, NoAnswer.DENIED])
+@pytest.mark.parametrize("why", [NoAnswerReason.UNREACHABLE, NoAnswerReason.UNKNOWN_AUTHORITY, NoAnswerReason.DENIED])
 def test_unreachable_or_unauthenticated_machine_is_not_rebooted(
-    simulation: Simulation, talos: SimulatedTalos, why: NoAnswer
+    simulation: Simulation, talos: SimulatedTalos, why: NoAnswerReason
 ) -> None:
-    faults.silence(simulation, OLD, why)
+    faults.fail_talos_api(simulation, OLD, why)
     with pytest.raises(NotConnected):
         reboot(simulation, talos, OLD)
     with pytest.raises(NotConnected, match=r"10\.90\.99\.99"):

@@ -24,14 +24,14 @@ from guards.exits import Exit
 from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.simulator import Simulation, faults
-from guards.simulator.engine import COALESCE
+from guards.simulator.engine import COALESCE_SECONDS
 from guards.simulator.records import MachineRecord
 from guards.simulator.scenarios import SCENARIOS
-from guards.simulator.wire_machines import CANARY
+from guards.simulator.wire_machines import FAKE_ADMIN_CREDENTIAL
 from guards.steps import Environment, run_step
 from tests.guards.simulator.played import played
 from workflows.rehearse.play import rehearse
-from workflows.rehearse.show import show, timeline
+from workflows.rehearse.show import format_timeline, print_rehearsal
 
 GOLDEN = Path(__file__).parents[2] / "golden"
 UPDATE = os.environ.get("UPDATE_GOLDEN") == "1"
@@ -47,12 +47,12 @@ REPLAY = "again: WORLD_SEED={seed} python -m pytest tests/guards/simulator/test_
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_scenario_timeline_matches_golden_file(name: str) -> None:
     rehearsal = played(name)
-    assert rehearsal.exit == SCENARIOS[name].expected, timeline(rehearsal)
+    assert rehearsal.exit == SCENARIOS[name].expected, format_timeline(rehearsal)
     path = GOLDEN / f"{name}.txt"
     if UPDATE:
-        path.write_text(timeline(rehearsal), encoding="utf-8")
+        path.write_text(format_timeline(rehearsal), encoding="utf-8")
     assert path.exists(), f"{path} is missing; write it with UPDATE_GOLDEN=1 and read it"
-    assert timeline(rehearsal) == path.read_text(encoding="utf-8")
+    assert format_timeline(rehearsal) == path.read_text(encoding="utf-8")
 
 
 def test_golden_files_and_scenarios_correspond_one_to_one() -> None:
@@ -64,7 +64,7 @@ def test_golden_files_and_scenarios_correspond_one_to_one() -> None:
 def test_scenario_timeline_is_the_same_with_v1beta1_and_v1beta2_and_contains_no_secret(name: str) -> None:
     new, old = played(name), played(name, "v1beta1")
     assert new.lines == old.lines
-    assert CANARY not in new.model_dump_json()
+    assert FAKE_ADMIN_CREDENTIAL not in new.model_dump_json()
 
 
 @pytest.mark.thorough
@@ -85,14 +85,14 @@ def test_rehearsal_prints_plain_to_pipe_colored_to_terminal_and_json_on_request(
 ) -> None:
     pipe, terminal = StringIO(), StringIO()
     failed = played("second-failure")
-    show(failed, console=Console(file=pipe), log=True)
+    print_rehearsal(failed, console=Console(file=pipe), log=True)
     assert pipe.getvalue() == (GOLDEN / "second-failure.txt").read_text(encoding="utf-8")
-    show(failed, console=Console(file=terminal, force_terminal=True, width=80), log=True)
+    print_rehearsal(failed, console=Console(file=terminal, force_terminal=True, width=80), log=True)
     assert "\x1b[" in terminal.getvalue()
-    show(failed, "json")
+    print_rehearsal(failed, "json")
     assert '"exit": 3' in capsys.readouterr().out
     with pytest.raises(ValueError, match="xml"):
-        show(failed, "xml")
+        print_rehearsal(failed, "xml")
 
 
 GRACE = timedelta(minutes=2)
@@ -118,7 +118,7 @@ class Offence:
     been_ready: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
-        self.simulation.each_event.append(self.poll)
+        self.simulation.event_callbacks.append(self.poll)
 
     def poll(self) -> None:
         now = self.simulation.engine.seconds
@@ -182,8 +182,10 @@ def test_random_healthy_cluster_completes_without_budget_violation(seed: int) ->
     print(REPLAY.format(seed=seed))
     simulation = random_world(Random(seed), seed)
     deleting, down = [], []
-    simulation.each_event.append(lambda: deleting.append(sum(m.deleted is not None for m in simulation.machines())))
-    simulation.each_event.append(lambda: down.append(simulation.down_now("workers")))
+    simulation.event_callbacks.append(
+        lambda: deleting.append(sum(m.deleted is not None for m in simulation.machines()))
+    )
+    simulation.event_callbacks.append(lambda: down.append(simulation.count_down("workers")))
     ending, said = drive(simulation)
     assert ending.exit == Exit.DONE, said
     assert all(m.up_to_date and m.serving for m in simulation.machines())
@@ -235,6 +237,6 @@ def test_run_fails_at_the_first_poll_after_a_second_machine_goes_down(
     assert ending.exit == Exit.REFUSED, said
     assert offence.suspected < math.inf
     ended = simulation.engine.seconds
-    assert offence.suspected <= ended <= offence.at + COALESCE + 0.01, f"{offence.at}: {said}"
+    assert offence.suspected <= ended <= offence.at + COALESCE_SECONDS + 0.01, f"{offence.at}: {said}"
     moving = any(not m.up_to_date for m in simulation.machines())
     assert ("cluster.x-k8s.io/paused=true" in ending.sentence) == moving, "the brake, where something still moves"

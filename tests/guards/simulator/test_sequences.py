@@ -100,8 +100,8 @@ def test_config_change_to_control_plane_and_workers_rolls_out_both_at_once() -> 
     simulation = lab()
     simulation.change(CP, config="2")
     simulation.change(WORKERS, config="homelab-workers-2")
-    simulation.advance(60, lambda: simulation.down_now("control-plane") + simulation.down_now("workers") == 2)
-    assert (simulation.down_now("control-plane"), simulation.down_now("workers")) == (1, 1)
+    simulation.advance(60, lambda: simulation.count_down("control-plane") + simulation.count_down("workers") == 2)
+    assert (simulation.count_down("control-plane"), simulation.count_down("workers")) == (1, 1)
 
 
 def test_not_ready_worker_is_deleted_first() -> None:
@@ -136,7 +136,7 @@ def test_surge_machine_is_never_provisioned_because_there_is_no_spare_server() -
     simulation.advance(3600)
     new = next(m for m in machines(simulation, WORKERS) if m["metadata"]["name"] == f"{WORKERS}-4")
     assert new["status"]["initialization"]["infrastructureProvisioned"] is False
-    assert simulation.down_now("workers") == 0
+    assert simulation.count_down("workers") == 0
 
 
 def test_machine_whose_drain_never_ends_keeps_its_deleting_condition_with_reason_draining_node() -> None:

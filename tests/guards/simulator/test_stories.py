@@ -8,17 +8,17 @@ from pathlib import Path
 
 import pytest
 
-from guards.shared.rules import OBJECTIONS, QUORUM, RULES
+from guards.shared.rules import QUORUM_RULES, REMEDIATION_RULES, RULES
 from guards.simulator.catalogue import FAULTS
 from tests.guards.simulator.played import story
 from tests.support.simulator.rehearsals import NOT_PLAYED
-from workflows.rehearse.brief import WIDTH, text
-from workflows.rehearse.selection import BY_RULE
-from workflows.rehearse.show import timeline
+from workflows.rehearse.brief import MAX_WIDTH, render_summary
+from workflows.rehearse.selection import FAULTS_BY_RULE
+from workflows.rehearse.show import format_timeline
 
 ROOT = Path(__file__).parents[3]
 GOLDEN = ROOT / "tests/golden"
-PROTECTING = (*OBJECTIONS, *QUORUM)
+PROTECTING = (*REMEDIATION_RULES, *QUORUM_RULES)
 READ = (
     "remediation/reboot-heals",
     "remediation/delete-after-reboot",
@@ -33,8 +33,10 @@ READ = (
 
 
 def test_every_remediation_rule_has_a_rehearse_scenario_or_is_listed_as_having_none() -> None:
-    assert {rule: rule in BY_RULE for rule in PROTECTING} == {rule: rule not in NOT_PLAYED for rule in PROTECTING}
-    assert set(BY_RULE) <= RULES.keys()
+    assert {rule: rule in FAULTS_BY_RULE for rule in PROTECTING} == {
+        rule: rule not in NOT_PLAYED for rule in PROTECTING
+    }
+    assert set(FAULTS_BY_RULE) <= RULES.keys()
 
 
 @pytest.mark.parametrize("rule", NOT_PLAYED)
@@ -46,21 +48,21 @@ def test_each_remediation_rule_without_a_rehearse_scenario_appears_in_a_test_fil
 @pytest.mark.thorough
 @pytest.mark.parametrize("rule", [rule for rule in PROTECTING if rule not in NOT_PLAYED])
 def test_each_rule_that_can_block_remediation_is_demonstrated_by_a_rehearse_scenario(rule: str) -> None:
-    fault, played = BY_RULE[rule], story(rule)
-    assert played.exit == fault.expected, timeline(played)
+    fault, played = FAULTS_BY_RULE[rule], story(rule)
+    assert played.exit == fault.expected, format_timeline(played)
     withheld = "remediation deferred" if rule == "R-withheld" else "not remediated"
     told = [line.text for line in played.lines if f"[{rule}]" in line.text and withheld in line.text]
-    assert told, timeline(played)
-    prose = [line for line in text(played).splitlines() if not line.startswith("    kubectl ")]
-    assert [line for line in prose if len(line) > WIDTH] == []
+    assert told, format_timeline(played)
+    prose = [line for line in render_summary(played).splitlines() if not line.startswith("    kubectl ")]
+    assert [line for line in prose if len(line) > MAX_WIDTH] == []
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", [name for name, fault in FAULTS.items() if fault.rule not in PROTECTING])
 def test_each_simulated_fault_gives_the_exit_code_and_rule_id_listed_in_its_definition(name: str) -> None:
     fault, played = FAULTS[name], story(name)
-    assert played.exit == fault.expected, timeline(played)
-    assert f"[{fault.rule}]" in timeline(played) or not fault.rule
+    assert played.exit == fault.expected, format_timeline(played)
+    assert f"[{fault.rule}]" in format_timeline(played) or not fault.rule
 
 
 @pytest.mark.thorough
@@ -69,8 +71,8 @@ def test_fault_scenario_timeline_matches_golden_file(file: str) -> None:
     path = GOLDEN / f"{file}.txt"
     name = path.stem
     if os.environ.get("UPDATE_GOLDEN") == "1":
-        path.write_text(timeline(story(name)), encoding="utf-8")
-    assert timeline(story(name)) == path.read_text(encoding="utf-8")
+        path.write_text(format_timeline(story(name)), encoding="utf-8")
+    assert format_timeline(story(name)) == path.read_text(encoding="utf-8")
 
 
 def test_golden_folder_has_no_missing_or_unused_scenario_file() -> None:

@@ -3,10 +3,10 @@
 import pytest
 
 from guards.exits import Exit
-from guards.kube.rate_limit import WATCHES
+from guards.kube.rate_limit import WATCH_RATE
 from tests.support.simulator.storms import busiest, lists_in_a_storm
 
-ALLOWED = 150 - (WATCHES[0] + 10 * WATCHES[1])
+ALLOWED = 150 - (WATCH_RATE[0] + 10 * WATCH_RATE[1])
 """The list requests that a step may send in ten minutes without rollout progress: 15 a minute, minus watch requests."""
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.kube.access import INFRASTRUCTURE, MACHINE
+from guards.kube.access import INFRA_GROUP, MACHINE
 from guards.kube.errors import NotFound
 from guards.simulator import LAB, Simulation, faults
 from tests.support.simulator.reading import NAMESPACE
@@ -11,7 +11,7 @@ STUCK, DAY = "w-1", 86_400
 
 
 def metal_machine(simulation):
-    return simulation.get(simulation.discovered(INFRASTRUCTURE, "MetalMachine"), NAMESPACE, STUCK)
+    return simulation.get(simulation.discovered(INFRA_GROUP, "MetalMachine"), NAMESPACE, STUCK)
 
 
 def wiping(*, dies_first):

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.evidence import Answer, EtcdView, NoAnswer, Target, Unanswered
+from guards.core.evidence import EtcdView, FailedQuery, NoAnswerReason, TalosAnswer, TalosTarget
 from guards.kube.access import MACHINE
 from guards.simulator import LAB, SimulatedTalos, Simulation, faults
 from guards.simulator.timing import NEVER
@@ -27,9 +27,9 @@ def talos(simulation: Simulation) -> SimulatedTalos:
     return SimulatedTalos(simulation)
 
 
-def why(talos: SimulatedTalos, asked: Target) -> NoAnswer:
+def why(talos: SimulatedTalos, asked: TalosTarget) -> NoAnswerReason:
     found = answer(talos, asked)
-    assert isinstance(found, Unanswered)
+    assert isinstance(found, FailedQuery)
     return found.why
 
 
@@ -48,7 +48,7 @@ def test_every_machine_reports_address_hostname_stage_and_version(
     assert list(found.etcd) == [t.uid for t in targets[:3]], "control plane only"
     for asked in targets:
         said = found.machines[asked.uid]
-        assert isinstance(said, Answer)
+        assert isinstance(said, TalosAnswer)
         assert (said.address, said.hostname, said.stage) == (asked.addresses[0], asked.node, "running")
         assert said.version == "v1.12.0"
         assert said.boot_time < simulation.now().timestamp()
@@ -78,13 +78,13 @@ def test_talos_api_of_a_new_machine_goes_from_an_untrusted_certificate_to_bootin
         if machine is None:
             return
         asked = target(simulation, machine.name)
-        by_address = answer(talos, Target(asked.uid, asked.name, "", address, control_plane=False))
-        state = by_address.why.value if isinstance(by_address, Unanswered) else by_address.stage
+        by_address = answer(talos, TalosTarget(asked.uid, asked.name, "", address, control_plane=False))
+        state = by_address.why.value if isinstance(by_address, FailedQuery) else by_address.stage
         known = "listed" if asked.addresses else "unlisted"
         if said[-1:] != [f"{known} {state}"]:
             said.append(f"{known} {state}")
 
-    simulation.each_event.append(poll)
+    simulation.event_callbacks.append(poll)
     simulation.advance(60)
     assert said == ["unlisted unknown authority", "listed booting", "listed running"]
 
@@ -94,9 +94,9 @@ def test_deleted_machine_is_unreachable_once_it_shuts_down(simulation: Simulatio
     simulation.plan(f"{WORKERS}-1", drain=10, shutdown=100)
     faults.delete(simulation, f"{WORKERS}-1")
     simulation.advance(5)
-    assert isinstance(answer(talos, asked), Answer), "it drains"
+    assert isinstance(answer(talos, asked), TalosAnswer), "it drains"
     simulation.advance(15)
-    assert why(talos, asked) is NoAnswer.UNREACHABLE
+    assert why(talos, asked) is NoAnswerReason.UNREACHABLE
 
 
 def test_deleted_machine_without_a_node_also_becomes_unreachable(simulation: Simulation, talos: SimulatedTalos) -> None:
@@ -104,45 +104,45 @@ def test_deleted_machine_without_a_node_also_becomes_unreachable(simulation: Sim
     simulation.change(WORKERS, config=f"{WORKERS}-2")
     simulation.advance(60)
     asked = target(simulation, f"{WORKERS}-4")
-    assert isinstance(answer(talos, asked), Answer)
+    assert isinstance(answer(talos, asked), TalosAnswer)
     faults.delete(simulation, f"{WORKERS}-4")
     simulation.advance(5)
-    assert why(talos, asked) is NoAnswer.UNREACHABLE
+    assert why(talos, asked) is NoAnswerReason.UNREACHABLE
 
 
-@pytest.mark.parametrize("silence", list(NoAnswer))
+@pytest.mark.parametrize("silence", list(NoAnswerReason))
 def test_machine_that_does_not_answer_gives_the_same_failure_for_talos_and_etcd_queries(
-    simulation: Simulation, talos: SimulatedTalos, silence: NoAnswer
+    simulation: Simulation, talos: SimulatedTalos, silence: NoAnswerReason
 ) -> None:
     asked = target(simulation, f"{CP}-2")
-    faults.silence(simulation, f"{CP}-2", silence)
+    faults.fail_talos_api(simulation, f"{CP}-2", silence)
     found = talos.ask([asked, target(simulation, f"{CP}-1")])
     for said in (found.machines[asked.uid], found.etcd[asked.uid]):
-        assert isinstance(said, Unanswered)
+        assert isinstance(said, FailedQuery)
         assert said.why is silence
         assert "10.90.1.2" in said.text
-    assert sum(isinstance(said, Answer) for said in found.machines.values()) == 1
-    faults.silence(simulation, f"{CP}-2", None)
-    assert isinstance(answer(talos, asked), Answer)
+    assert sum(isinstance(said, TalosAnswer) for said in found.machines.values()) == 1
+    faults.fail_talos_api(simulation, f"{CP}-2", None)
+    assert isinstance(answer(talos, asked), TalosAnswer)
 
 
 def test_powered_off_machine_is_unreachable(simulation: Simulation, talos: SimulatedTalos) -> None:
     asked = target(simulation, f"{WORKERS}-1")
     faults.power_loss(simulation, f"{WORKERS}-1")
-    assert why(talos, asked) is NoAnswer.UNREACHABLE
+    assert why(talos, asked) is NoAnswerReason.UNREACHABLE
 
 
 def test_machine_without_an_address_is_not_queried(simulation: Simulation, talos: SimulatedTalos) -> None:
-    assert why(talos, Target("uid", "none", "", (), control_plane=False)) is NoAnswer.NOT_ASKED
+    assert why(talos, TalosTarget("uid", "none", "", (), control_plane=False)) is NoAnswerReason.NOT_ASKED
 
 
 def test_talos_query_uses_the_first_machine_address_that_responds(
     simulation: Simulation, talos: SimulatedTalos
 ) -> None:
     asked = target(simulation, f"{WORKERS}-1")
-    second = Target(asked.uid, asked.name, asked.node, ("10.90.99.1", *asked.addresses), control_plane=False)
+    second = TalosTarget(asked.uid, asked.name, asked.node, ("10.90.99.1", *asked.addresses), control_plane=False)
     said = answer(talos, second)
-    assert isinstance(said, Answer)
+    assert isinstance(said, TalosAnswer)
     assert said.address == asked.addresses[0]
 
 
@@ -153,7 +153,7 @@ def test_query_to_a_machines_virtual_ip_can_be_answered_by_a_different_machine(
     asked = target(simulation, f"{CP}-1")
     assert asked.addresses == ("10.90.0.1", "10.90.1.1")
     said = answer(talos, asked)
-    assert isinstance(said, Answer)
+    assert isinstance(said, TalosAnswer)
     assert (said.address, said.hostname) == ("10.90.0.1", f"{CP}-2")
 
 
@@ -175,7 +175,7 @@ def test_no_machine_is_queried_or_rebooted_without_a_usable_credential(
     talos.unusable = error
     with pytest.raises(type(error)):
         talos.credential()
-    assert why(talos, target(simulation, f"{WORKERS}-1")) is NoAnswer.NOT_ASKED
+    assert why(talos, target(simulation, f"{WORKERS}-1")) is NoAnswerReason.NOT_ASKED
     with pytest.raises(NotConnected, match=str(error)):
         reboot(simulation, talos, f"{WORKERS}-1")
     assert simulation.reboots == {}

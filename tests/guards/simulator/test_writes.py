@@ -178,7 +178,7 @@ def test_writes_beyond_the_rbac_permissions_of_the_step_pods_are_forbidden(
 
 
 def test_write_during_management_outage_fails_and_stores_nothing(simulation: Simulation) -> None:
-    faults.cut_management(simulation, 10)
+    faults.cut_management_api(simulation, 10)
     with pytest.raises(Unreachable):
         simulation.create(LEASE, NAMESPACE, lease())
     simulation.advance(11)

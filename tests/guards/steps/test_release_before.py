@@ -15,7 +15,7 @@ import pytest
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.flags import read_command
-from guards.output.journal import OUTPUTS, Journal
+from guards.output.journal import OUTPUTS_FOLDER, Journal
 from guards.parameters import Parameters
 from guards.simulator.simulation import Simulation
 from guards.steps import STEPS, Environment, run_step
@@ -56,10 +56,10 @@ def test_steps_accept_the_inputs_sent_by_the_previous_releases_workflow_template
 def test_steps_still_write_every_output_that_the_previous_releases_workflow_template_expects(
     verb: str, tmp_path: Path
 ) -> None:
-    Journal(io.StringIO(), outputs=tmp_path).end(NOW, Result(Exit.DONE, "done", Decision.ROLL))
+    Journal(io.StringIO(), outputs=tmp_path).finish(NOW, Result(Exit.DONE, "done", Decision.ROLL))
 
     for name, path in RECORDED["steps"][verb]["outputs"].items():
-        assert Path(path) == OUTPUTS / name
+        assert Path(path) == OUTPUTS_FOLDER / name
         assert (tmp_path / name).read_text()
 
 

@@ -116,14 +116,14 @@ def test_preflight_waits_for_fresh_machine_status_after_a_workload_api_outage(
     preflight must wait for all.
     """
     simulation = Simulation()
-    faults.cut_workload(simulation)
+    faults.cut_workload_api(simulation)
     simulation.advance(360)
     for number in (1, 2):
-        lags.hold_back(simulation, faults.named(simulation, f"{CONTROL_PLANE}-{number}"), held_back)
-    faults.restore_workload(simulation)
+        lags.hold_back(simulation, faults.get_machine(simulation, f"{CONTROL_PLANE}-{number}"), held_back)
+    faults.restore_workload_api(simulation)
     simulation.change(CONTROL_PLANE, version="v1.35.1")
     if cut_again:
-        simulation.at(365, lambda: faults.cut_workload(simulation))
+        simulation.at(365, lambda: faults.cut_workload_api(simulation))
     run = Run(simulation)
     ending = run.step("preflight")
     assert (ending.exit, ending.decision) == (code, decision)

@@ -8,10 +8,10 @@ import pytest
 
 from guards.exits import Exit
 from guards.kube.access import MACHINE, WORKFLOW, Kind
-from guards.kube.errors import NotServed, WentBack
+from guards.kube.errors import NotServed, VersionRegressed
 from guards.kube.ports import Object
 from guards.output.journal import Journal
-from guards.shared.naming import triggered_workflow
+from guards.shared.naming import triggered_workflow_name
 from guards.simulator import faults
 from guards.simulator.simulation import Simulation
 from guards.steps import Environment, run_step
@@ -124,7 +124,7 @@ def test_malformed_object_makes_the_step_exit_78_but_an_api_server_outage_takes_
 ) -> None:
     simulation = rolling()
     simulation.cluster.annotations["note"] = 1  # type: ignore[assignment]
-    simulation.at(60, lambda: faults.cut_management(simulation, away))
+    simulation.at(60, lambda: faults.cut_management_api(simulation, away))
     ending = Run(simulation).step("preflight")
     assert ending.exit is code
     assert "Cluster default/homelab: metadata.annotations.note is '1'" in ending.sentence
@@ -152,7 +152,9 @@ class Restored(Simulation):
     def _count_request(self) -> None:
         super()._count_request()
         if self.requests > 40:
-            raise WentBack("list machines: stale list, for 300s: was etcd restored from a backup? Next: compare")
+            raise VersionRegressed(
+                "list machines: stale list, for 300s: was etcd restored from a backup? Next: compare"
+            )
 
 
 def test_step_fails_without_a_retry_if_the_api_serves_older_data_after_an_etcd_restore() -> None:
@@ -198,7 +200,7 @@ def test_preflight_ends_an_outdated_run_if_a_newer_control_plane_change_already_
     live = simulation.control_plane
     assert live.generation == 2
     if exists:
-        simulation.workflow = triggered_workflow(live.name, live.uid, 2)
+        simulation.workflow = triggered_workflow_name(live.name, live.uid, 2)
     ending = Run(simulation).step("preflight", tcpGeneration=asked, workflowNamespace="argo")
     assert ending.decision == decision
 
@@ -208,7 +210,7 @@ def test_older_run_performs_the_rollout_if_the_newer_run_has_already_failed() ->
     simulation = OneWorkflow()
     simulation.change("homelab-cp", version="v1.35.1")
     live = simulation.control_plane
-    simulation.workflow, simulation.phase = triggered_workflow(live.name, live.uid, 2), "Failed"
+    simulation.workflow, simulation.phase = triggered_workflow_name(live.name, live.uid, 2), "Failed"
     assert Run(simulation).step("preflight", tcpGeneration="1", workflowNamespace="argo").decision == "roll"
 
 

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from guards.core.rollout.messages.notifications import Event, Message
+from guards.core.rollout.messages.notifications import Message, NotificationEvent
 from guards.exits import Exit
-from guards.kube.access import Rule
+from guards.kube.access import RbacRule
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import Simulation
@@ -22,7 +22,7 @@ from tests.support.rollouts.harness import Cluster
 def only_another_cluster_is_listed(monkeypatch: pytest.MonkeyPatch) -> None:
     granted = Simulation._rules
 
-    def rules(world: Simulation, namespace: str) -> tuple[Rule, ...]:
+    def rules(world: Simulation, namespace: str) -> tuple[RbacRule, ...]:
         return tuple(
             replace(rule, names=("capi-rollout-other",)) if "leases" in rule.resources and rule.names else rule
             for rule in granted(world, namespace)
@@ -62,7 +62,7 @@ def test_stuck_machine_in_a_cluster_missing_from_the_config_is_notified_but_not_
     receiver: Any = Receiver()
     result = run_step("workers", replace(bench.world(), receiver=receiver), bench.settings())
     assert (result.exit, bench.reboots, bench.deletes) == (Exit.TIMED_OUT, 0, 0)
-    assert [message.event for message in sent] == [Event.STARTED, Event.WAITING]
+    assert [message.event for message in sent] == [NotificationEvent.STARTED, NotificationEvent.WAITING]
 
 
 def test_enforce_mode_run_without_lease_permission_fails_and_grants_no_permit() -> None:

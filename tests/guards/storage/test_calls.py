@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.shared.hooks import ENTRY, GONE_AT, SKIP
+from guards.shared.hooks import GONE_AT_INPUT, SKIP_COMMAND_INPUT, STORAGE_ENTRY_INPUT
 from guards.shared.storage import encode_storage
 from tests.guards.storage.test_sequence import WIPED
 from tests.support.hooks.argo import AFTER, BEFORE, END, Hooked
@@ -25,9 +25,9 @@ def test_storage_steps_get_their_entry_and_a_users_hook_still_gets_the_only_othe
     lab.run(storage=STORAGE).succeeded()
     confirm, step = lab.called(AFTER)
     assert (confirm.values["prepared"], step.values["prepared"]) == ("result of announce", f"result of {STEP}")
-    assert [call.phase for call in lab.calls if call.values.get(ENTRY) == STORAGE] == [BEFORE, AFTER, END]
-    assert step.values[GONE_AT]
-    assert GONE_AT not in confirm.values
+    assert [call.phase for call in lab.calls if call.values.get(STORAGE_ENTRY_INPUT) == STORAGE] == [BEFORE, AFTER, END]
+    assert step.values[GONE_AT_INPUT]
+    assert GONE_AT_INPUT not in confirm.values
 
 
 def test_storage_step_never_gets_the_result_of_a_users_hook():
@@ -44,7 +44,7 @@ def test_machine_that_was_updated_in_place_is_not_reported_as_gone():
     lab.advance(3)
     lab.run(until=lambda: lab.called(AFTER), storage=STORAGE, **IN_PLACE)
     (step,) = lab.called(AFTER)
-    assert (step.values["successor"], step.values[GONE_AT]) == ("cp-1", "")
+    assert (step.values["successor"], step.values[GONE_AT_INPUT]) == ("cp-1", "")
 
 
 def test_command_that_a_refusing_step_prints_lets_the_next_run_finish():
@@ -52,5 +52,5 @@ def test_command_that_a_refusing_step_prints_lets_the_next_run_finish():
     lab.fail(AFTER, times=9)
     assert lab.run(storage=STORAGE).exit == 3
     lab.excused.add("w-1")
-    assert type_skip(lab, lab.called(AFTER)[0].values[SKIP])
+    assert type_skip(lab, lab.called(AFTER)[0].values[SKIP_COMMAND_INPUT])
     lab.rerun(storage=STORAGE).succeeded()

@@ -14,7 +14,7 @@ from tests.support.export.fixtures import tool  # noqa: F401 - the fixture
 from tests.support.export.hooked import written
 from tests.support.verify.trees import committed
 from workflows import Site, export
-from workflows.manifests.hook_template import images_in
+from workflows.manifests.hook_template import find_container_images
 
 pytestmark = pytest.mark.thorough
 STORAGE = [{"kind": "rook", "disks": "kept"}, {"kind": "cloudnativepg", "disks": "wiped"}]
@@ -53,5 +53,5 @@ def test_image_override_reaches_every_container_and_argo_accepts_the_template(
     built = yaml.safe_load_all((tmp_path / "built.yaml").read_text())
     (template,) = (each for each in built if "synchronization" in each["spec"])  # not the drill's
     steps = [each for each in template["spec"]["templates"] if "-storage-" in each["name"]]
-    assert [image for each in steps for image in images_in(each)] == [other] * 8
+    assert [image for each in steps for image in find_container_images(each)] == [other] * 8
     subprocess.run([tool("argo"), "lint", "--offline", "--strict", tmp_path / "built.yaml"], check=True)

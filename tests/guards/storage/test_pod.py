@@ -11,13 +11,13 @@ import pytest
 
 from guards.exits import Exit
 from guards.kube.errors import Forbidden, Unreachable
-from guards.shared.hooks import ENTRY, SKIP, Phase
+from guards.shared.hooks import SKIP_COMMAND_INPUT, STORAGE_ENTRY_INPUT, Phase
 from guards.shared.refusal import Refusal, parse_refusal
 from guards.shared.remedies import Step as Instruction
-from guards.shared.remedies import safe
-from guards.shared.storage import ACCESS, encode_storage
+from guards.shared.remedies import safe_remedy
+from guards.shared.storage import ACCESS_ARGUMENT, encode_storage
 from guards.shared.text import printable
-from guards.shared.workload_access import KUBECONFIGS, Grant, storage_secret
+from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
 from guards.storage import pod, trial
 from guards.storage.accounts import Accounts
 from guards.storage.profile import Profile, Step
@@ -26,15 +26,15 @@ from tests.guards.storage.test_sequence import MACHINE, WIPED, node
 from tests.support.api.faulty import reply
 from tests.support.checks.sources import KEY, TOKEN, Source
 
-CHANGER = storage_secret(WIPED.kind)
+CHANGER = storage_secret_name(WIPED.kind)
 PROFILE = Profile(
     (),
     {Phase.BEFORE_MACHINE: Step("record"), Phase.AFTER_MACHINE: Step("purge", changes=True)},
     reads=(
-        Grant("", ("configmaps",), ("list",), "rook-ceph", advisory=True),  # which the account never has
-        Grant("apps", ("deployments",), ("list",), "rook-ceph"),
+        AccessRule("", ("configmaps",), ("list",), "rook-ceph", advisory=True),  # which the account never has
+        AccessRule("apps", ("deployments",), ("list",), "rook-ceph"),
     ),
-    changes=(Grant("apps", ("deployments",), ("delete",), "rook-ceph"),),
+    changes=(AccessRule("apps", ("deployments",), ("delete",), "rook-ceph"),),
 )
 
 
@@ -43,7 +43,7 @@ class Workload(Source):
         super().__init__()
         self.folder, self.may = folder, {("list", "deployments"), ("delete", "deployments")}
         self.system = SimpleNamespace(record=lambda call: {"osd": 1}, prepare=lambda *_: [], release=lambda *_: [])
-        for secret in (KUBECONFIGS, CHANGER):
+        for secret in (KUBECONFIGS_SECRET, CHANGER):
             (folder / secret).mkdir()
             (folder / secret / KEY).write_bytes(self.kubeconfig())
 
@@ -53,7 +53,9 @@ class Workload(Source):
         return super()._answer(request)
 
     def run(self, verb: str, sleep=pytest.fail, **values: str) -> tuple[Exit, str]:
-        encoded = base64.b64encode(json.dumps(MACHINE | {ENTRY: encode_storage([WIPED])} | values).encode()).decode()
+        encoded = base64.b64encode(
+            json.dumps(MACHINE | {STORAGE_ENTRY_INPUT: encode_storage([WIPED])} | values).encode()
+        ).decode()
         log = self.folder / "termination-log"
         code = pod.Pod(self.folder, self.folder / "outputs", log, sleep).main(verb, encoded)
         return code, log.read_text() if log.exists() else ""
@@ -71,7 +73,7 @@ def workload(tmp_path, monkeypatch):
 
 @pytest.mark.thorough
 def test_step_that_changes_nothing_writes_its_result_with_only_the_read_only_kubeconfig(workload, capsys):
-    assert workload.run(ACCESS) == (Exit.DONE, "")
+    assert workload.run(ACCESS_ARGUMENT) == (Exit.DONE, "")
     (workload.folder / CHANGER / KEY).unlink()
     assert workload.run("beforeMachine") == (Exit.DONE, "")
     result = json.loads((workload.folder / "outputs/result").read_text())
@@ -97,14 +99,14 @@ def test_step_that_may_change_gets_the_other_client_and_repeats_a_refused_attemp
     assert json.loads((workload.folder / "outputs/result").read_text())["record"] == {"is_reader": False}
 
 
-@pytest.mark.parametrize(("verb", "secret"), [("beforeMachine", KUBECONFIGS), (ACCESS, CHANGER)])
+@pytest.mark.parametrize(("verb", "secret"), [("beforeMachine", KUBECONFIGS_SECRET), (ACCESS_ARGUMENT, CHANGER)])
 def test_missing_kubeconfig_fails_before_the_machine_goes_and_names_connect(workload, verb, secret):
     (workload.folder / secret / KEY).unlink()
     connect = "capi-rollout connect --cluster homelab --cluster-namespace default"
     assert workload.run(verb) == (Exit.REFUSED, f"key {KEY} of Secret {secret} is missing; next: {connect}")
 
 
-@pytest.mark.parametrize(("verb", "right"), [("beforeMachine", "list"), (ACCESS, "delete")])
+@pytest.mark.parametrize(("verb", "right"), [("beforeMachine", "list"), (ACCESS_ARGUMENT, "delete")])
 def test_missing_permission_fails_before_the_machine_goes(workload, verb, right):
     workload.may.remove((right, "deployments"))
     code, message = workload.run(verb)
@@ -120,7 +122,7 @@ def test_admin_kubeconfig_is_refused_as_the_read_only_one(workload):
 
 
 def test_refusal_after_a_machine_reaches_argo_and_the_log_has_the_way_out(workload, capsys):
-    code, message = workload.run("afterMachine", **{SKIP: "kubectl patch it"})
+    code, message = workload.run("afterMachine", **{SKIP_COMMAND_INPUT: "kubectl patch it"})
     assert code == 3
     assert "the record of what rook kept on w-1 is missing" in message
     assert capsys.readouterr().out.endswith("skip the afterMachine hooks of w-1: kubectl patch it\n")
@@ -128,17 +130,19 @@ def test_refusal_after_a_machine_reaches_argo_and_the_log_has_the_way_out(worklo
 
 def test_remedies_of_a_refusal_reach_the_run_as_data_and_name_their_cluster(workload):
     def record(_call):
-        raise Refused("no disk", final=True, remedies=[safe("look", "ls"), safe("b", "", Instruction("a"))])
+        raise Refused(
+            "no disk", final=True, remedies=[safe_remedy("look", "ls"), safe_remedy("b", "", Instruction("a"))]
+        )
 
     workload.system.record = record
     assert workload.run("beforeMachine")[1].startswith("no disk; next: look: ls")
     where = "in the workload cluster,"
-    remedies = safe(f"{where} look", "ls"), safe("b", "", Instruction(f"{where} a"))
+    remedies = safe_remedy(f"{where} look", "ls"), safe_remedy("b", "", Instruction(f"{where} a"))
     assert parse_refusal((workload.folder / "outputs/refusal").read_text()) == Refusal("no disk", remedies)
 
 
 def test_call_without_an_entry_names_the_fix(workload):
-    code, message = workload.run("afterMachine", **{ENTRY: ""})
+    code, message = workload.run("afterMachine", **{STORAGE_ENTRY_INPUT: ""})
     assert code == Exit.CONTRACT
     assert "capi-rollout export" in message
 
@@ -160,14 +164,14 @@ def test_trial_in_a_run_needs_the_kubeconfig_but_only_a_drill_uses_it(workload):
     workload.may = set()
     assert workload.run("trial afterMachine") == (Exit.DONE, "")
     assert "may not list deployments" in workload.run("trial afterMachine", nodes="a")[1]
-    (workload.folder / KUBECONFIGS / KEY).unlink()
+    (workload.folder / KUBECONFIGS_SECRET / KEY).unlink()
     assert "is missing" in workload.run("trial afterMachine")[1]
     assert (workload.folder / "outputs" / "result").read_text().startswith("capi-rollout connect ")
 
 
 def test_permission_is_reviewed_for_its_namespace_and_each_name(tmp_path):
     client = Mock()
-    grants = [Grant("apps", ("deployments",), ("get",), "ceph", names) for names in ((), ("a", "b"))]
+    grants = [AccessRule("apps", ("deployments",), ("get",), "ceph", names) for names in ((), ("a", "b"))]
     Accounts(MACHINE, Mock(), tmp_path, pytest.fail).require(client, CHANGER, grants)
     reviews = [review.args for review in client.allowed.call_args_list]
     assert reviews == [("get", "apps", "deployments", "ceph", name) for name in ("", "a", "b")]
@@ -176,7 +180,7 @@ def test_permission_is_reviewed_for_its_namespace_and_each_name(tmp_path):
 @pytest.mark.parametrize(("count", "more"), [(30, []), (31, ["1 more Nodes were not read"])])
 def test_trial_reads_thirty_nodes(count, more):
     call = Call(WIPED, MACHINE, Mock(), Mock(), pytest.fail, print)
-    lines = trial.at_stake(call, Mock(record=lambda _: {}), [f"node-{number}" for number in range(count)])
+    lines = trial.describe_data_at_stake(call, Mock(record=lambda _: {}), [f"node-{number}" for number in range(count)])
     assert list(lines) == ["rook keeps nothing on the 30 Nodes that were read", *more]
 
 
@@ -191,7 +195,9 @@ def offline(tmp_path, monkeypatch):
     for module in (pod, trial):
         monkeypatch.setattr(module, "profile_of", lambda entry: PROFILE)
         monkeypatch.setattr(module, "require_read_only", Mock())
-    encoded = base64.b64encode(json.dumps(MACHINE | {ENTRY: encode_storage([WIPED]), "nodes": "a"}).encode()).decode()
+    encoded = base64.b64encode(
+        json.dumps(MACHINE | {STORAGE_ENTRY_INPUT: encode_storage([WIPED]), "nodes": "a"}).encode()
+    ).decode()
     parts.run = lambda verb: pod.Pod(tmp_path, parts.outputs, parts.log, pytest.fail, lambda: 1000).main(verb, encoded)
     return parts
 
@@ -199,10 +205,10 @@ def offline(tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     ("verb", "secrets", "deadlines"),
     [
-        (ACCESS, [CHANGER], []),
-        ("beforeMachine", [KUBECONFIGS], [1300]),
+        (ACCESS_ARGUMENT, [CHANGER], []),
+        ("beforeMachine", [KUBECONFIGS_SECRET], [1300]),
         ("afterMachine", [], [1900]),
-        ("trial beforeMachine", [KUBECONFIGS], []),
+        ("trial beforeMachine", [KUBECONFIGS_SECRET], []),
     ],
 )
 def test_permissions_are_reviewed_only_before_the_machine_goes(offline, verb, secrets, deadlines):
@@ -242,4 +248,4 @@ def test_log_is_not_buffered_and_a_pause_ends(monkeypatch):
 
 
 def test_trial_without_nodes_has_no_result():
-    assert trial.tried(WIPED, Phase.AFTER_MACHINE, Mock(values={}), print) == ""
+    assert trial.run_storage_trial(WIPED, Phase.AFTER_MACHINE, Mock(values={}), print) == ""

@@ -4,7 +4,7 @@ import pytest
 
 from guards.shared.hooks import Phase
 from guards.shared.storage import Disks, Entry, StorageKind
-from guards.storage.profile import patience, profile_of
+from guards.storage.profile import profile_of, retry_timeout_seconds
 from tests.support.golden_cases import assert_golden
 
 
@@ -16,4 +16,7 @@ def test_profile(kind, disks) -> None:
 
 def test_only_the_step_after_a_machine_waits_out_the_grace_period() -> None:
     entry = Entry(StorageKind.ROOK, Disks.WIPED, grace_seconds=60)
-    assert (patience(entry, Phase.BEFORE_MACHINE), patience(entry, Phase.AFTER_MACHINE)) == (300, 660)
+    assert (retry_timeout_seconds(entry, Phase.BEFORE_MACHINE), retry_timeout_seconds(entry, Phase.AFTER_MACHINE)) == (
+        300,
+        660,
+    )

@@ -10,20 +10,22 @@ from uuid import NAMESPACE_OID, uuid5
 import pytest
 
 from guards.kube.errors import Forbidden, NotFound, Unreachable
-from guards.shared.hooks import GONE_AT, OTHERS, VALUES, Phase
-from guards.shared.remedies import Risk, inspection, safe
+from guards.shared.hooks import GONE_AT_INPUT, HOOK_INPUTS, OTHER_RECORDS_INPUT, Phase
+from guards.shared.remedies import Risk, inspection_remedy, safe_remedy
 from guards.shared.storage import Disks, Entry, StorageKind
-from guards.storage.capacity import Capacity, shortage
-from guards.storage.profile import Profile, Step, patience
+from guards.storage.capacity import Capacity, find_capacity_shortage
+from guards.storage.profile import Profile, Step, retry_timeout_seconds
 from guards.storage.sequence import Sequence
-from guards.storage.steps import FRESH, Action, Call, Refused
+from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Action, Call, Refused
 
 START = datetime(2030, 1, 1, tzinfo=UTC)
 WIPED = Entry(StorageKind.ROOK, Disks.WIPED, "rook-ceph", 300)
 KEPT = replace(WIPED, disks=Disks.KEPT)
 PROFILE = Profile((), {phase: Step("", changes=True) for phase in Phase}, manual="purge them yourself")
 MACHINE = {"namespace": "default", "cluster": "homelab", "machine": "w-1", "node": "host"}
-FULL = Capacity("disks", 2, 2, (inspection("see the likeliest cause", "look"), safe("fix the other", "fix")))
+FULL = Capacity(
+    "disks", 2, 2, (inspection_remedy("see the likeliest cause", "look"), safe_remedy("fix the other", "fix"))
+)
 ACCEPTED = "capi-rollout/storage-rook-capacity"
 
 
@@ -58,8 +60,10 @@ class World:
     prompts: list = field(default_factory=list)
 
     def run(self, phase: Phase, **values: str) -> str:
-        call = Call(self.entry, dict.fromkeys(VALUES, "") | MACHINE | values, self, lambda: self, self.sleep, print)
-        end = self.seconds + patience(self.entry, phase)
+        call = Call(
+            self.entry, dict.fromkeys(HOOK_INPUTS, "") | MACHINE | values, self, lambda: self, self.sleep, print
+        )
+        end = self.seconds + retry_timeout_seconds(self.entry, phase)
         return Sequence(phase, call, self, PROFILE, lambda: self.seconds).run(end)
 
     def before(self, **nodes: dict) -> "World":
@@ -69,7 +73,12 @@ class World:
         return self
 
     def after(self, **values: str) -> None:
-        usual = {"successor": "w-4", "successor_node": "host", GONE_AT: START.isoformat(), "prepared": self.prepared}
+        usual = {
+            "successor": "w-4",
+            "successor_node": "host",
+            GONE_AT_INPUT: START.isoformat(),
+            "prepared": self.prepared,
+        }
         self.run(Phase.AFTER_MACHINE, **usual | values)
 
     def refuses(self, text: str, **values: str) -> None:
@@ -144,7 +153,7 @@ def test_only_the_recorded_disks_are_discarded_once_the_grace_period_has_passed(
 )
 def test_grace_period_counts_from_the_latest_observable_time(successor, gone, expected):
     world = World().before(host=successor)
-    world.after(**{GONE_AT: (START + timedelta(seconds=gone)).isoformat()})
+    world.after(**{GONE_AT_INPUT: (START + timedelta(seconds=gone)).isoformat()})
     assert world.discarded["a"][0] == expected
 
 
@@ -218,7 +227,7 @@ def test_slot_that_was_scaled_away_needs_no_capacity():
         ({ACCEPTED: "w-1"}, {"found": 1}, False),
         ({ACCEPTED: "w-1:-1"}, {"found": 1}, False),
         ({"capi-rollout/storage-longhorn-capacity": "w-1:1"}, {"found": 1}, False),
-        ({ACCEPTED: "w-1:1"}, {"found": 1, "lowering": safe("lower the setting")}, False),
+        ({ACCEPTED: "w-1:1"}, {"found": 1, "lowering": safe_remedy("lower the setting")}, False),
     ],
 )
 def test_operator_accepts_a_number_of_disks_for_one_machine_and_one_system(annotations, room, passes):
@@ -229,7 +238,7 @@ def test_operator_accepts_a_number_of_disks_for_one_machine_and_one_system(annot
 
 
 def test_nothing_is_discarded_unless_the_machine_is_known_to_be_gone():
-    World().before().refuses("not known to be gone", **{GONE_AT: ""})
+    World().before().refuses("not known to be gone", **{GONE_AT_INPUT: ""})
 
 
 @pytest.mark.parametrize("new", [{}, *({"other": node("new", ready=each)} for each in ("Unknown", "False"))])
@@ -331,15 +340,15 @@ def test_node_that_was_deleted_before_the_record_and_registers_again_may_be_the_
 
 
 def test_stale_evidence_is_read_again():
-    world = World(delays=[FRESH + 1, 1]).before()
+    world = World(delays=[MAX_EVIDENCE_AGE_SECONDS + 1, 1]).before()
     world.after()
     assert [age for _, age in world.discarded.values()] == [1, 1]
-    World(delays=[FRESH + 1] * 99).before().refuses("evidence is older than 30s")
+    World(delays=[MAX_EVIDENCE_AGE_SECONDS + 1] * 99).before().refuses("evidence is older than 30s")
 
 
 def test_evidence_ages_during_a_systems_own_pause():
     world = World().before()
-    world.discard = lambda call, record: call.sleep(FRESH + 1) or World.discard(world, call, record)
+    world.discard = lambda call, record: call.sleep(MAX_EVIDENCE_AGE_SECONDS + 1) or World.discard(world, call, record)
     world.refuses("evidence is older than 30s")
 
 
@@ -432,7 +441,7 @@ def test_disks_of_a_retried_successor_are_discarded_before_the_first_machines_ca
     others = retried(world)
     world.nodes = {"host": node("new")}
     with pytest.raises(Refused, match="0 of 2"):
-        world.after(successor="w-5", **{OTHERS: others})
+        world.after(successor="w-5", **{OTHER_RECORDS_INPUT: others})
     assert sorted(world.discarded) == ["a", "b", "c"]
 
 
@@ -441,7 +450,7 @@ def test_unreadable_or_foreign_record_of_another_machine_is_ignored_and_hides_no
     (valid,) = json.loads(retried(world))
     foreign = json.dumps(json.loads(valid) | {"cluster": "default/other", "record": {"disks": ["d"]}})
     world.nodes = {"host": node("new")}
-    world.after(successor="w-5", **{OTHERS: json.dumps(["unreadable", foreign, valid])})
+    world.after(successor="w-5", **{OTHER_RECORDS_INPUT: json.dumps(["unreadable", foreign, valid])})
     assert sorted(world.discarded) == ["a", "b", "c"]
 
 
@@ -450,7 +459,7 @@ def test_disks_of_a_retried_successor_stay_while_its_node_still_runs():
     others = retried(world)
     world.nodes["host"] = node("new")
     with pytest.raises(Refused, match="Node bad still runs"):
-        world.after(successor="w-5", **{OTHERS: others})
+        world.after(successor="w-5", **{OTHER_RECORDS_INPUT: others})
     assert "c" not in world.discarded
 
 
@@ -458,7 +467,7 @@ def test_system_knows_the_first_machines_lost_copies_before_a_retried_successor_
     world, lost = World().before(), []
     world.disks = ["c"]
     world.prepare = lambda call, record: lost.extend(call.others) or []
-    world.run(Phase.BEFORE_MACHINE, machine="w-4", **{OTHERS: json.dumps([world.prepared])})
+    world.run(Phase.BEFORE_MACHINE, machine="w-4", **{OTHER_RECORDS_INPUT: json.dumps([world.prepared])})
     assert lost == [{"disks": ["a", "b"]}]
 
 
@@ -467,7 +476,7 @@ def test_each_machine_of_a_retry_is_discarded_under_its_own_name_with_the_others
     others = retried(world)
     world.nodes = {"host": node("new")}
     world.discard = lambda call, record: calls.append(call) or []
-    world.after(successor="w-5", **{OTHERS: others})
+    world.after(successor="w-5", **{OTHER_RECORDS_INPUT: others})
     assert [(call.values["machine"], call.values["node"]) for call in calls] == [("w-1", "host"), ("w-4", "bad")]
     assert [call.others for call in calls] == [({"disks": ["c"]},), ({"disks": ["a", "b"]},)]
 
@@ -475,7 +484,7 @@ def test_each_machine_of_a_retry_is_discarded_under_its_own_name_with_the_others
 def test_capacity_of_a_retried_successor_is_not_awaited():
     world = World(room=replace(FULL, found=0)).before()
     first, world.disks, world.nodes = json.dumps([world.prepared]), ["c"], {"bad": node("bad")}
-    receipt = world.run(Phase.BEFORE_MACHINE, machine="w-4", node="bad", **{OTHERS: first})
+    receipt = world.run(Phase.BEFORE_MACHINE, machine="w-4", node="bad", **{OTHER_RECORDS_INPUT: first})
     world.nodes = {"host": node("new")}
     world.after(machine="w-4", node="bad", successor="w-5", prepared=receipt)
     assert sorted(world.discarded) == ["c"]
@@ -485,18 +494,20 @@ def test_refusal_keeps_its_remedies_if_the_preparation_cannot_be_undone():
     def release(call, record):
         raise Refused("the flag stays", command="unset-it")
 
-    world = World(errors=[Refused("no copy is left", final=True, remedies=[safe("restore it", "restore-it")])]).before()
+    world = World(
+        errors=[Refused("no copy is left", final=True, remedies=[safe_remedy("restore it", "restore-it")])]
+    ).before()
     world.release = release
     with pytest.raises(Refused, match=r"no copy is left.*the flag stays.*unset-it") as raised:
         world.after()
-    assert raised.value.remedies == (safe("restore it", "restore-it"),)
+    assert raised.value.remedies == (safe_remedy("restore it", "restore-it"),)
     assert str(raised.value).count("restore-it") == 1
 
 
 def test_evidence_may_be_used_until_its_last_second():
-    world = World(delays=[FRESH]).before()
+    world = World(delays=[MAX_EVIDENCE_AGE_SECONDS]).before()
     world.after()
-    assert world.discarded["a"] == (300 + FRESH, FRESH)
+    assert world.discarded["a"] == (300 + MAX_EVIDENCE_AGE_SECONDS, MAX_EVIDENCE_AGE_SECONDS)
 
 
 def test_last_attempt_is_at_the_deadline_and_a_lasting_cause_is_logged_once(capsys):
@@ -528,7 +539,7 @@ def test_compressed_record_with_a_stray_character_is_unreadable():
 def test_system_is_told_that_a_record_is_of_a_retried_successor():
     world = World().before()
     world.prepare = Mock(return_value=[])
-    world.run(Phase.BEFORE_MACHINE, machine="w-4", **{OTHERS: json.dumps([world.prepared])})
+    world.run(Phase.BEFORE_MACHINE, machine="w-4", **{OTHER_RECORDS_INPUT: json.dumps([world.prepared])})
     assert world.prepare.call_args.args[0].retried
 
 
@@ -540,7 +551,7 @@ def test_refusal_keeps_its_command_if_the_preparation_cannot_be_undone():
 
 
 def test_accepting_fewer_disks_gives_up_a_safeguard_but_no_data():
-    _, remedies = shortage(WIPED, MACHINE | {"successor_node": "host"}, [replace(FULL, found=1)], {})
+    _, remedies = find_capacity_shortage(WIPED, MACHINE | {"successor_node": "host"}, [replace(FULL, found=1)], {})
     assert remedies[-1].loss is Risk.SAFEGUARDS
 
 

@@ -2,13 +2,13 @@
 
 import pytest
 
-from guards.shared.workload_access import LOCAL_VOLUMES
+from guards.shared.workload_access import LOCAL_VOLUME_ACCESS
 from guards.storage.volumes import (
-    MOST_NAMESPACES,
-    Source,
-    ephemeral_claims,
-    local_volumes,
-    pods_in,
+    MAX_NAMESPACE_REQUESTS,
+    VolumeSource,
+    list_pods_in,
+    read_ephemeral_claims,
+    read_local_volumes,
     read_node,
     read_volume,
 )
@@ -50,7 +50,7 @@ CASES = {
 
 
 def nodes_of(world: World) -> list[str]:
-    return [each.node for each in local_volumes(world.account(LOCAL_VOLUMES))]
+    return [each.node for each in read_local_volumes(world.account(LOCAL_VOLUME_ACCESS))]
 
 
 @pytest.mark.parametrize("case", CASES)
@@ -83,7 +83,7 @@ def test_a_volume_that_ends_with_its_pod_is_left_out() -> None:
 
 def test_paths_without_affinity_are_found_in_any_number_of_namespaces() -> None:
     world = World()
-    names = [f"app-{number}" for number in range(MOST_NAMESPACES + 1)]
+    names = [f"app-{number}" for number in range(MAX_NAMESPACE_REQUESTS + 1)]
     for name in names:
         world.claim(name, HOST_PATH, namespace=name)
         world.add(
@@ -101,7 +101,7 @@ def test_identity_and_source_of_a_volume_are_read() -> None:
     item["metadata"] |= {"annotations": {"EXPORT_block": ""}, "deletionTimestamp": "2026-06-01T00:00:00Z"}
     volume = read_volume(item)
     assert (volume.name, volume.uid, volume.version, volume.deleting) == ("pv-data", "uid-2", "1", True)
-    assert volume.source == Source("any", "nas", True, "ceph", "rook", has_one_replica=True)
+    assert volume.source == VolumeSource("any", "nas", True, "ceph", "rook", has_one_replica=True)
 
 
 @pytest.mark.parametrize(
@@ -117,19 +117,22 @@ def test_addresses_of_a_node_are_read() -> None:
     assert read_node(item).addresses == ("10.0.0.1",)
 
 
-@pytest.mark.parametrize("empty_namespaces", [0, MOST_NAMESPACES])
+@pytest.mark.parametrize("empty_namespaces", [0, MAX_NAMESPACE_REQUESTS])
 def test_pods_of_exactly_the_wanted_namespaces_are_read(empty_namespaces: int) -> None:
     world = World([])
     for name in "abc":
         world.add("pods", name, name)
     namespaces = {"a", "b", *map(str, range(empty_namespaces))}
-    assert pods_in(world.account(LOCAL_VOLUMES), namespaces, lambda pod: pod["metadata"]["name"]) == ["a", "b"]
+    assert list_pods_in(world.account(LOCAL_VOLUME_ACCESS), namespaces, lambda pod: pod["metadata"]["name"]) == [
+        "a",
+        "b",
+    ]
 
 
 def test_claim_without_an_owner_is_not_ephemeral() -> None:
     world = World([])
     world.claim("data", LOCAL)
-    assert ephemeral_claims(world.account(LOCAL_VOLUMES)) == set()
+    assert read_ephemeral_claims(world.account(LOCAL_VOLUME_ACCESS)) == set()
 
 
 def test_volume_that_no_pod_mounts_is_placed_by_a_field() -> None:

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from guards.core.evidence import Target
+from guards.core.evidence import TalosTarget
 from guards.talos.client import TalosClient
 from guards.talos.connection import Limits
 from tests.support.export.fixtures import tool  # noqa: F401 - the fixture
@@ -74,6 +74,6 @@ def lab(tmp_path: Path, authority: Authority) -> Iterator[Lab]:
     made.machines.close()
 
 
-def target(node: str, *addresses: str, control_plane: bool = True) -> Target:
+def target(node: str, *addresses: str, control_plane: bool = True) -> TalosTarget:
     """Return the query target for a Node's machine, with the UID `uid-<node>`."""
-    return Target(f"uid-{node}", f"machine-{node}", node, addresses, control_plane)
+    return TalosTarget(f"uid-{node}", f"machine-{node}", node, addresses, control_plane)

@@ -6,7 +6,7 @@ import pytest
 from grpclib.const import Status
 from grpclib.exceptions import GRPCError
 
-from guards.core.evidence import Answer, EtcdView, Member, NoAnswer, Unanswered, same_host
+from guards.core.evidence import EtcdView, FailedQuery, Member, NoAnswerReason, TalosAnswer, is_same_host
 from guards.talos import talos_pb2 as talos
 from tests.guards.talos.conftest import Lab, target
 from tests.support.talos import apid
@@ -28,9 +28,9 @@ def test_talos_query_returns_each_machines_hostname_and_version_and_each_etcd_me
     found = lab.client().ask([*wanted, target("worker-1", "127.0.0.3", control_plane=False)])
     assert found.begun_at == NOW
     assert found.machines == {
-        "uid-cp-1": Answer("127.0.0.1", "cp-1", "v1.13.9", 1_800_000_000, UP_FOR, "running"),
-        "uid-cp-2": Answer("127.0.0.2", "cp-2", "v1.13.9", 1_800_000_000, UP_FOR, "running"),
-        "uid-worker-1": Answer("127.0.0.3", "worker-1", "v1.13.9", 1_800_000_000, UP_FOR, "running"),
+        "uid-cp-1": TalosAnswer("127.0.0.1", "cp-1", "v1.13.9", 1_800_000_000, UP_FOR, "running"),
+        "uid-cp-2": TalosAnswer("127.0.0.2", "cp-2", "v1.13.9", 1_800_000_000, UP_FOR, "running"),
+        "uid-worker-1": TalosAnswer("127.0.0.3", "worker-1", "v1.13.9", 1_800_000_000, UP_FOR, "running"),
     }
     assert found.etcd == {
         "uid-cp-1": EtcdView(0xC1, 0xC1, False, (), (), MEMBERS),
@@ -77,7 +77,7 @@ def test_long_strings_from_a_machine_are_truncated(lab: Lab) -> None:
     }
     found = lab.client().ask([target("", "127.0.0.1")])
     answer, view = found.machines["uid-"], found.etcd["uid-"]
-    assert isinstance(answer, Answer)
+    assert isinstance(answer, TalosAnswer)
     assert isinstance(view, EtcdView)
     hostname = "h" * 252 + "…"
     assert (answer.hostname, answer.version) == (hostname, "v" * 59 + "…")
@@ -93,7 +93,7 @@ STAGES = "unknown booting installing maintenance running rebooting shutting-down
 def test_stage_numbers_map_to_talos_stage_names(lab: Lab, number: int, stage: str) -> None:
     lab.machine("worker-1", "127.0.0.1").answers["Get"] = machine_status(number, ready=True)
     answer = lab.client().ask([target("worker-1", "127.0.0.1", control_plane=False)]).machines["uid-worker-1"]
-    assert isinstance(answer, Answer)
+    assert isinstance(answer, TalosAnswer)
     assert answer.stage == stage.replace("-", " ")
     assert answer.ready is (stage == "running"), "in any other stage its word counts for nothing"
 
@@ -102,9 +102,9 @@ def test_stage_numbers_map_to_talos_stage_names(lab: Lab, number: int, stage: st
 def test_failed_etcd_query_does_not_discard_the_machines_other_answers(lab: Lab) -> None:
     lab.machine("cp-1", "127.0.0.1").answers["EtcdMemberList"] = GRPCError(Status.UNAVAILABLE, "etcdserver: no leader")
     found = lab.client().ask([target("cp-1", "127.0.0.1")])
-    assert isinstance(found.machines["uid-cp-1"], Answer)
+    assert isinstance(found.machines["uid-cp-1"], TalosAnswer)
     text = "127.0.0.1: EtcdMemberList: etcdserver: no leader (UNAVAILABLE), expected an answer of the Talos API"
-    assert found.etcd["uid-cp-1"] == Unanswered(NoAnswer.UNREACHABLE, text)
+    assert found.etcd["uid-cp-1"] == FailedQuery(NoAnswerReason.UNREACHABLE, text)
 
 
 # Which machine is behind an address
@@ -115,7 +115,7 @@ def test_client_tries_a_machines_next_address_if_a_different_machine_answers_at_
     holder = lab.machine("cp-2", "127.0.0.2", "127.0.0.9", member=0xC2)  # .9 is virtual, and cp-2 has it now
     lab.machine("cp-1", "127.0.0.1")
     found = lab.client().ask([target("cp-1", "127.0.0.9", "127.0.0.1"), target("cp-2", "127.0.0.9")])
-    assert {uid: (m.hostname, m.address) for uid, m in found.machines.items() if isinstance(m, Answer)} == {
+    assert {uid: (m.hostname, m.address) for uid, m in found.machines.items() if isinstance(m, TalosAnswer)} == {
         "uid-cp-1": ("cp-1", "127.0.0.1"),
         "uid-cp-2": ("cp-2", "127.0.0.9"),
     }
@@ -131,18 +131,18 @@ def test_etcd_status_is_discarded_if_a_different_machine_answers_at_all_of_the_t
     lab.machine("cp-2", "127.0.0.2", "127.0.0.9", member=0xC2)
     found = lab.client().ask([target("cp-1", "127.0.0.9", "127.0.0.2")])
     answer = found.machines["uid-cp-1"]
-    assert isinstance(answer, Answer)
+    assert isinstance(answer, TalosAnswer)
     assert (answer.address, answer.hostname) == ("127.0.0.9", "cp-2")
     text = "127.0.0.9: cp-2 answers here, expected cp-1"
-    assert found.etcd["uid-cp-1"] == Unanswered(NoAnswer.BROKEN, text)
+    assert found.etcd["uid-cp-1"] == FailedQuery(NoAnswerReason.BROKEN, text)
 
 
 def test_machine_counts_as_unreachable_if_a_different_machine_answers_at_one_of_its_addresses(lab: Lab) -> None:
     lab.machine("cp-2", "127.0.0.9", member=0xC2)
     found = lab.client().ask([target("cp-1", "127.0.0.9", "127.0.0.1")])
     for answer in (found.machines["uid-cp-1"], found.etcd["uid-cp-1"]):
-        assert isinstance(answer, Unanswered)
-        assert answer.why is NoAnswer.UNREACHABLE
+        assert isinstance(answer, FailedQuery)
+        assert answer.why is NoAnswerReason.UNREACHABLE
         assert answer.text.startswith("127.0.0.1: connect: ")
 
 
@@ -152,7 +152,7 @@ def test_answer_from_another_machines_hostname_is_not_attributed_to_a_machine_wi
     lab.machine("cp-3", "127.0.0.3", member=0xC3)
     found = lab.client().ask([target("", "127.0.0.9", "127.0.0.3"), target("cp-2", "127.0.0.9")])
     answer, view = found.machines["uid-"], found.etcd["uid-"]
-    assert isinstance(answer, Answer)
+    assert isinstance(answer, TalosAnswer)
     assert isinstance(view, EtcdView)
     assert (answer.hostname, view.member_id) == ("cp-3", 0xC3)
 
@@ -177,7 +177,7 @@ def test_answer_from_another_machines_hostname_is_not_attributed_to_a_machine_wi
 def test_host_name_matches_node_name_after_normalizing_case_domain_and_characters(
     hostname: str, node: str, same: bool
 ) -> None:
-    assert same_host(hostname, node) is same
+    assert is_same_host(hostname, node) is same
 
 
 # Missing addresses, credentials or targets
@@ -186,7 +186,7 @@ def test_host_name_matches_node_name_after_normalizing_case_domain_and_character
 @pytest.mark.parametrize(("addresses", "seen"), [((), "none"), (("cp-1.home.lan",), "cp-1.home.lan")])
 def test_machine_without_an_ip_address_is_not_queried(lab: Lab, addresses: tuple[str, ...], seen: str) -> None:
     found = lab.client().ask([target("cp-1", *addresses)])
-    silent = Unanswered(NoAnswer.NOT_ASKED, f"machine-cp-1: addresses {seen}; expected an IP address")
+    silent = FailedQuery(NoAnswerReason.NOT_ASKED, f"machine-cp-1: addresses {seen}; expected an IP address")
     assert found.machines == found.etcd == {"uid-cp-1": silent}
 
 
@@ -194,7 +194,9 @@ def test_no_machine_is_queried_without_a_credential(lab: Lab) -> None:
     machine = lab.machine("cp-1", "127.0.0.1")
     lab.file.unlink()
     found = lab.client().ask([target("cp-1", "127.0.0.1"), target("w", "127.0.0.1", control_plane=False)])
-    assert {answer.why for answer in found.machines.values() if isinstance(answer, Unanswered)} == {NoAnswer.NOT_ASKED}
+    assert {answer.why for answer in found.machines.values() if isinstance(answer, FailedQuery)} == {
+        NoAnswerReason.NOT_ASKED
+    }
     assert (len(found.machines), list(found.etcd)) == (2, ["uid-cp-1"])
     assert "no such file" in str(found.machines["uid-cp-1"])
     assert machine.seen == []
@@ -213,6 +215,6 @@ def test_the_credential_is_read_afresh_for_every_call(lab: Lab) -> None:
     before = client.ask([worker]).machines["uid-worker-1"]
     lab.file.write_text(talosconfig(lab.authority, "os:reader"))
     after = client.ask([worker]).machines["uid-worker-1"]
-    assert isinstance(before, Unanswered)
-    assert before.why is NoAnswer.DENIED
-    assert isinstance(after, Answer)
+    assert isinstance(before, FailedQuery)
+    assert before.why is NoAnswerReason.DENIED
+    assert isinstance(after, TalosAnswer)

@@ -2,11 +2,15 @@
 
 import pytest
 
-from guards.talos.causes import WITHHELD, cause
+from guards.talos.causes import GENERIC_CAUSE, describe_rejection
 
 
 def shown(message: str, patch: str) -> str:
-    return cause(f"1 error occurred:\n\t* {message}\n", lambda _: True, [patch]).removeprefix(WITHHELD).strip()
+    return (
+        describe_rejection(f"1 error occurred:\n\t* {message}\n", lambda _: True, [patch])
+        .removeprefix(GENERIC_CAUSE)
+        .strip()
+    )
 
 
 def test_the_words_of_talosctl_are_shown() -> None:
@@ -15,7 +19,10 @@ def test_the_words_of_talosctl_are_shown() -> None:
 
 
 def test_a_warning_is_not_taken_for_the_error() -> None:
-    assert cause("WARNING: old\n1 error occurred:\n\t* wrong", lambda _: True, ["a: b"]) == f"{WITHHELD} (wrong)"
+    assert (
+        describe_rejection("WARNING: old\n1 error occurred:\n\t* wrong", lambda _: True, ["a: b"])
+        == f"{GENERIC_CAUSE} (wrong)"
+    )
 
 
 @pytest.mark.parametrize(

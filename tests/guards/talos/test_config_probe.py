@@ -9,12 +9,12 @@ import pytest
 from guards.core.outcomes import Status
 from guards.kube.ports import Object
 from guards.parameters import Scope
-from guards.probes.context import Tools
+from guards.probes.context import ProbeTools
 from guards.shared.preconditions import Probe
-from guards.talos.talosctl import SWITCH
+from guards.talos.talosctl import TALOSCTL_ENV_VAR
 from tests.support.probes.talos_config import context, evaluated, script
 from tests.support.status.world import parameters, poller, world
-from workflows.plan.preconditions import probed
+from workflows.plan.preconditions import evaluate_preconditions
 
 PLANTED = "hunter"
 """A fake secret that must never appear in messages.
@@ -144,7 +144,7 @@ def test_talosctl_validation_result_is_cached_until_the_configuration_changes(re
     first = context(real, **strategic(FINE))
     assert evaluated(first) == []
     same, other = context(None, **strategic(FINE)), context(None, **strategic(FINE, FINE))
-    same.kept = other.kept = first.kept
+    same.process_cache = other.process_cache = first.process_cache
     assert evaluated(same) == []
     assert [each.status for each in evaluated(other)] == [Status.UNKNOWN]
 
@@ -168,7 +168,7 @@ def test_missing_or_broken_talosctl_gives_status_unknown_and_validation_is_retri
     (outcome,) = evaluated(found)
     assert outcome.status is Status.UNKNOWN
     assert PLANTED not in outcome.text
-    found.tools = Tools(talosctl=lambda: script(tmp_path, "echo v1.12.6"))
+    found.tools = ProbeTools(talosctl=lambda: script(tmp_path, "echo v1.12.6"))
     assert evaluated(found) == []
 
 
@@ -182,7 +182,9 @@ def test_plan_evaluates_the_talos_config_precondition_only_if_talosctl_is_instal
 ) -> None:
     simulation = world("healthy")
     snapshot = poller(simulation).poll()
-    assert Probe.TALOSCTL not in probed(simulation, parameters(), snapshot, applied=False).probed.outcomes
-    monkeypatch.setenv(SWITCH, str(script(tmp_path, "echo v1.2.3; [ $1 = version ]")))
-    outcomes = probed(simulation, parameters(), snapshot, applied=False).probed.outcomes[Probe.TALOSCTL]
+    assert (
+        Probe.TALOSCTL not in evaluate_preconditions(simulation, parameters(), snapshot, applied=False).probed.outcomes
+    )
+    monkeypatch.setenv(TALOSCTL_ENV_VAR, str(script(tmp_path, "echo v1.2.3; [ $1 = version ]")))
+    outcomes = evaluate_preconditions(simulation, parameters(), snapshot, applied=False).probed.outcomes[Probe.TALOSCTL]
     assert {each.status for each in outcomes} == {Status.UNKNOWN}

@@ -10,7 +10,7 @@ from contextlib import suppress
 import pytest
 
 from guards.talos.connection import CONNECT, GREETING, HANDSHAKE, Connection, Limits, NotHttp2, NotSent
-from guards.talos.talosconfig import judged
+from guards.talos.talosconfig import validate_talosconfig
 from tests.guards.talos.test_greeting import SETTINGS
 from tests.guards.talos.test_talosconfig import FILE
 from tests.support.talos.apid import context
@@ -27,7 +27,7 @@ def connected(
     authority: Authority, act: StreamBehavior, poll: ClientCall, tls: bool = True, limits: Limits | None = None
 ) -> Connection:
     """Open a test server whose handler is `act`, run `poll` on a client connection to it, and return the connection."""
-    ours = judged(FILE, talosconfig(authority).encode(), NOW).tls
+    ours = validate_talosconfig(FILE, talosconfig(authority).encode(), NOW).tls
     its: ssl.SSLContext | None = context(authority.machine(HOME), authority) if tls else None
 
     async def both() -> Connection:
@@ -42,7 +42,7 @@ def connected(
         async with await asyncio.start_server(served, HOME, 0, ssl=its) as server:
             port = server.sockets[0].getsockname()[1]
             async with Connection(HOME, port, ours, limits or Limits(30, 30, 30, 30, 30)) as connection:
-                assert (connection.doing, connection.lost, connection.certificate) == (CONNECT, None, None)
+                assert (connection.operation, connection.lost, connection.certificate) == (CONNECT, None, None)
                 await poll(connection)
             await ended.wait()
             return connection
@@ -73,7 +73,7 @@ def test_client_sends_preface_only_after_the_servers_settings_frame(authority: A
 
     connection = connected(authority, greet, poll)
     assert heard == [PREFACE]
-    assert (connection.doing, connection.lost) == (GREETING, None)
+    assert (connection.operation, connection.lost) == (GREETING, None)
     assert isinstance(connection.certificate, bytes)
 
 
@@ -110,4 +110,4 @@ def test_connecting_to_a_server_that_never_responds_fails_after_the_handshake_ti
             await connection.open()
 
     limits = Limits(connect=30, handshake=0.1)
-    assert connected(authority, silent, poll, tls=False, limits=limits).doing == HANDSHAKE
+    assert connected(authority, silent, poll, tls=False, limits=limits).operation == HANDSHAKE

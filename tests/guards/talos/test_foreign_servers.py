@@ -10,7 +10,7 @@ from contextlib import suppress
 
 import pytest
 
-from guards.core.evidence import Answer, NoAnswer
+from guards.core.evidence import NoAnswerReason, TalosAnswer
 from guards.talos.client import TalosClient
 from guards.talos.connection import Limits
 from tests.guards.talos.conftest import PATIENT, QUICK, Lab, target
@@ -96,7 +96,7 @@ def test_server_other_than_a_talos_machine_of_this_cluster_is_reported_as_foreig
     put(lab, HOME)
     answer = asked(lab)
     assert seen in answer.text
-    assert answer.why is NoAnswer.FOREIGN, "it neither speaks for the machine nor proves that nobody does"
+    assert answer.why is NoAnswerReason.FOREIGN, "it neither speaks for the machine nor proves that nobody does"
 
 
 @pytest.mark.thorough
@@ -106,7 +106,7 @@ def test_response_from_an_unrelated_server_does_not_make_an_unreachable_machine_
 ) -> None:
     put(lab, "127.0.0.2")
     answer = asked(lab, "127.0.0.2", HOME)
-    assert answer.why is NoAnswer.UNREACHABLE
+    assert answer.why is NoAnswerReason.UNREACHABLE
     assert answer.text.startswith("127.0.0.1: connect: Connection refused")
     assert seen in answer.text
 
@@ -118,7 +118,7 @@ def test_machines_answer_is_used_even_if_an_unrelated_server_listens_at_its_othe
 ) -> None:
     put(lab, HOME)
     lab.machine("cp-1", "127.0.0.2")
-    assert isinstance(lab.client().ask([target("cp-1", HOME, "127.0.0.2")]).machines["uid-cp-1"], Answer)
+    assert isinstance(lab.client().ask([target("cp-1", HOME, "127.0.0.2")]).machines["uid-cp-1"], TalosAnswer)
 
 
 @pytest.mark.thorough
@@ -126,7 +126,7 @@ def test_machine_is_reached_at_its_second_address_if_a_server_at_the_first_addre
     lab.machines.misbehave(HOME, lambda _, over: over.wait() and None)
     lab.machine("cp-1", "127.0.0.2")
     found = lab.client(Limits(handshake=60, machine=1)).ask([target("cp-1", HOME, "127.0.0.2")])
-    assert isinstance(found.machines["uid-cp-1"], Answer)
+    assert isinstance(found.machines["uid-cp-1"], TalosAnswer)
 
 
 # Certificates of an unknown authority
@@ -146,7 +146,7 @@ def test_client_reports_a_server_in_talos_maintenance_mode_as_having_an_unknown_
 ) -> None:
     put(lab, HOME)
     answer = asked(lab)
-    assert answer.why is NoAnswer.UNKNOWN_AUTHORITY
+    assert answer.why is NoAnswerReason.UNKNOWN_AUTHORITY
     assert "TLS handshake: maintenance mode:" in answer.text
 
 
@@ -154,7 +154,7 @@ def test_client_reports_a_server_in_talos_maintenance_mode_as_having_an_unknown_
 def test_machine_counts_as_reachable_if_one_of_its_addresses_answers_in_maintenance_mode(lab: Lab) -> None:
     maintenance(lab, "127.0.0.2")
     answer = asked(lab, HOME, "127.0.0.2", "127.0.0.3")
-    assert answer.why is NoAnswer.UNKNOWN_AUTHORITY, "unreachable is only who gives no sign of life anywhere"
+    assert answer.why is NoAnswerReason.UNKNOWN_AUTHORITY, "unreachable is only who gives no sign of life anywhere"
 
 
 @pytest.mark.parametrize("mutual", [True, False])
@@ -162,7 +162,7 @@ def test_machine_counts_as_reachable_if_one_of_its_addresses_answers_in_maintena
 def test_no_request_is_sent_to_a_server_of_an_unknown_authority(lab: Lab, mutual: bool) -> None:
     other, machine = Authority(), Apid("cp-1")
     lab.machines.serve(machine, HOME, context(other.machine(HOME), other if mutual else None))
-    assert asked(lab).why is NoAnswer.UNKNOWN_AUTHORITY
+    assert asked(lab).why is NoAnswerReason.UNKNOWN_AUTHORITY
     assert machine.seen == []
 
 
@@ -174,7 +174,7 @@ def test_error_for_an_unknown_ca_names_maintenance_mode_as_a_possible_cause_if_t
     tls = context(Authority().machine(HOME), None)
     lab.machines.misbehave(HOME, lambda secure, over: said(secure, over, b""), tls)
     answer = asked(lab, limits=QUICK)
-    assert answer.why is NoAnswer.UNKNOWN_AUTHORITY
+    assert answer.why is NoAnswerReason.UNKNOWN_AUTHORITY
     assert "maintenance mode or another cluster's machine" in answer.text
 
 
@@ -191,7 +191,7 @@ def test_talos_machine_denies_access_to_a_client_certificate_from_another_ca(lab
     lab.file.write_text(talosconfig(lab.authority, client=Authority().client(["os:operator"])))
     at_home(lab)
     answer = asked(lab)
-    assert answer.why is NoAnswer.DENIED
+    assert answer.why is NoAnswerReason.DENIED
     assert says(answer.text, HOME, "client certificate", "TLSV1_ALERT_UNKNOWN_CA")
 
 
@@ -203,8 +203,8 @@ def test_machine_denies_a_client_certificate_that_has_expired_by_the_machines_cl
     at_home(lab)
     client = TalosClient(lab.folder / "default.homelab", lambda: NOW - 2 * DAY, PATIENT, lab.machines.port)
     answer = client.ask([target("cp-1", HOME)]).machines["uid-cp-1"]
-    assert not isinstance(answer, Answer)
-    assert answer.why is NoAnswer.DENIED
+    assert not isinstance(answer, TalosAnswer)
+    assert answer.why is NoAnswerReason.DENIED
     assert says(answer.text, "machine's clock", "SSLV3_ALERT_CERTIFICATE_EXPIRED")
 
 
@@ -217,7 +217,7 @@ def test_tls_alert_from_an_unverified_server_counts_as_an_invalid_response_not_a
 
     lab.machines.misbehave(HOME, alert)
     answer = asked(lab)
-    assert answer.why is NoAnswer.BROKEN
+    assert answer.why is NoAnswerReason.BROKEN
     assert "it ends the handshake (SSLV3_ALERT_CERTIFICATE_EXPIRED)" in answer.text
 
 
@@ -232,7 +232,7 @@ def after_tls(lab: Lab, act: Callable[[socket.socket, threading.Event], None]) -
 def test_machine_that_never_completes_http2_greeting_is_unreachable(lab: Lab) -> None:
     after_tls(lab, lambda secure, over: said(secure, over, bytes.fromhex("000000 04 00")))  # half of a frame's header
     answer = asked(lab, limits=QUICK)
-    assert answer.why is NoAnswer.UNREACHABLE
+    assert answer.why is NoAnswerReason.UNREACHABLE
     assert says(answer.text, "HTTP/2 greeting", "0.3 s")
 
 
@@ -240,7 +240,7 @@ def test_machine_that_never_completes_http2_greeting_is_unreachable(lab: Lab) ->
 def test_machine_that_closes_before_http2_greeting_is_unreachable(lab: Lab) -> None:
     after_tls(lab, lambda secure, _: secure.close())
     answer = asked(lab)
-    assert answer.why is NoAnswer.UNREACHABLE
+    assert answer.why is NoAnswerReason.UNREACHABLE
     assert "HTTP/2 greeting: the connection ended" in answer.text
 
 
@@ -282,5 +282,5 @@ def frames(text: str, seen: str, id: str) -> object:
 def test_http2_protocol_violation_is_classified_as_a_broken_response(lab: Lab, said_first: bytes, seen: str) -> None:
     after_tls(lab, lambda secure, over: said(secure, over, said_first))
     answer = asked(lab)
-    assert answer.why is NoAnswer.BROKEN
+    assert answer.why is NoAnswerReason.BROKEN
     assert seen in answer.text

@@ -7,7 +7,7 @@ import ssl
 import pytest
 
 from guards.talos.client import _runner
-from guards.talos.connection import Connection, Limits, NotHttp2, _connect_socket, greets, within
+from guards.talos.connection import Connection, Limits, NotHttp2, _connect_socket, has_complete_greeting, with_timeout
 
 SETTINGS = bytes.fromhex("00000c 04 00 00000000 f0f000000001 000300000064")
 """A SETTINGS frame with two settings: an unknown one, and the maximum number of concurrent streams."""
@@ -15,8 +15,8 @@ SETTINGS = bytes.fromhex("00000c 04 00 00000000 f0f000000001 000300000064")
 
 @pytest.mark.parametrize("length", range(len(SETTINGS)))
 def test_server_is_recognized_as_http2_only_after_its_first_settings_frame_has_fully_arrived(length: int) -> None:
-    assert greets(SETTINGS[:length]) is False
-    assert greets(SETTINGS + SETTINGS[:length]) is True, "what follows it is not part of it"
+    assert has_complete_greeting(SETTINGS[:length]) is False
+    assert has_complete_greeting(SETTINGS + SETTINGS[:length]) is True, "what follows it is not part of it"
 
 
 @pytest.mark.parametrize(
@@ -39,10 +39,10 @@ def test_only_a_valid_settings_frame_on_stream_0_is_accepted_as_the_http2_server
 ) -> None:
     said = bytes.fromhex(header)
     if greeting:
-        assert greets(said) is True
+        assert has_complete_greeting(said) is True
         return
     with pytest.raises(NotHttp2) as caught:
-        greets(said + b"x" * 40)
+        has_complete_greeting(said + b"x" * 40)
     assert str(caught.value) == f"not an HTTP/2 server, it begins with {said + b'x' * 31!r}"
 
 
@@ -57,7 +57,7 @@ def test_timeout_is_raised_even_if_the_task_swallows_cancellation() -> None:
 
     async def limited() -> None:
         with pytest.raises(TimeoutError, match=r"^no complete response within 0\.00123 s$"):
-            await within(0.001234, stubborn())
+            await with_timeout(0.001234, stubborn())
         await asyncio.sleep(0)
 
     asyncio.run(limited())
@@ -68,9 +68,9 @@ def test_timeout_wrapper_passes_on_the_result_or_exception_of_a_coroutine_that_f
     async def work(result: int) -> int:
         return 6 // result
 
-    assert asyncio.run(within(60, work(2))) == 3
+    assert asyncio.run(with_timeout(60, work(2))) == 3
     with pytest.raises(ZeroDivisionError):
-        asyncio.run(within(60, work(0)))
+        asyncio.run(with_timeout(60, work(0)))
 
 
 def test_socket_is_non_blocking_and_matches_the_ip_version_of_its_address() -> None:

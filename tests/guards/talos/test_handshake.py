@@ -10,9 +10,9 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from guards.core.evidence import NoAnswer
+from guards.core.evidence import NoAnswerReason
 from guards.talos.authority import _classify, _unverified_context
-from guards.talos.talosconfig import judged
+from guards.talos.talosconfig import validate_talosconfig
 from tests.support.talos.apid import context
 from tests.support.talos.certificates import NAME, ROLE, certificate, name
 from tests.support.talos.pki import NOW, Authority, talosconfig
@@ -37,7 +37,7 @@ def shaken(ours: ssl.SSLContext, its: ssl.SSLContext, address: str = HOME) -> tu
 def test_tls_handshake_negotiates_http2_and_sends_a_client_certificate_with_the_talos_role(
     authority: Authority,
 ) -> None:
-    ours = judged(Path("default.homelab"), talosconfig(authority, "os:operator").encode(), NOW).tls
+    ours = validate_talosconfig(Path("default.homelab"), talosconfig(authority, "os:operator").encode(), NOW).tls
     us, it = shaken(ours, context(authority.machine(HOME), authority))
     assert (us.selected_alpn_protocol(), us.version()) == ("h2", "TLSv1.3")
     shown = it.getpeercert()
@@ -47,7 +47,7 @@ def test_tls_handshake_negotiates_http2_and_sends_a_client_certificate_with_the_
 
 @pytest.mark.parametrize("other", ["address", "authority"])
 def test_handshake_fails_for_certificate_of_other_address_or_authority(other: str, authority: Authority) -> None:
-    ours = judged(Path("default.homelab"), talosconfig(authority, "os:operator").encode(), NOW).tls
+    ours = validate_talosconfig(Path("default.homelab"), talosconfig(authority, "os:operator").encode(), NOW).tls
     issuer, address = (authority, "127.0.0.2") if other == "address" else (Authority(), HOME)
     with pytest.raises(ssl.SSLCertVerificationError):
         shaken(ours, context(issuer.machine(address), authority))
@@ -63,7 +63,7 @@ def test_client_sends_no_certificate_when_it_inspects_an_unverified_server() -> 
 def test_error_for_a_server_outside_the_cluster_names_the_full_issuer_of_its_certificate() -> None:
     issuer = name(x509.NameAttribute(ROLE, "Example Inc."), x509.NameAttribute(NAME, "web"))
     found = _classify(certificate(name(), issuer).public_bytes(Encoding.DER), wants_client_cert=True)
-    assert found == (NoAnswer.FOREIGN, SERVER.replace("Inc.", "Inc.,CN=web"))
+    assert found == (NoAnswerReason.FOREIGN, SERVER.replace("Inc.", "Inc.,CN=web"))
 
 
 MAINTENANCE = "maintenance mode: it has a certificate of its own and asks for none"
@@ -74,17 +74,17 @@ SERVER = "another TLS server, its certificate was issued by 'O=Example Inc.'"
 @pytest.mark.parametrize(
     ("issuer", "name", "wants", "found"),
     [
-        ("", "maintenance-service.talos.dev", None, (NoAnswer.UNKNOWN_AUTHORITY, MAINTENANCE)),
-        ("talos", "", False, (NoAnswer.UNKNOWN_AUTHORITY, MAINTENANCE)),
-        ("talos", "", True, (NoAnswer.FOREIGN, OTHER)),
+        ("", "maintenance-service.talos.dev", None, (NoAnswerReason.UNKNOWN_AUTHORITY, MAINTENANCE)),
+        ("talos", "", False, (NoAnswerReason.UNKNOWN_AUTHORITY, MAINTENANCE)),
+        ("talos", "", True, (NoAnswerReason.FOREIGN, OTHER)),
         ("talos", "", None, None),
-        ("Example Inc.", "", False, (NoAnswer.FOREIGN, SERVER)),
-        ("Example Inc.", "", True, (NoAnswer.FOREIGN, SERVER)),
-        ("Example Inc.", "", None, (NoAnswer.FOREIGN, SERVER)),
+        ("Example Inc.", "", False, (NoAnswerReason.FOREIGN, SERVER)),
+        ("Example Inc.", "", True, (NoAnswerReason.FOREIGN, SERVER)),
+        ("Example Inc.", "", None, (NoAnswerReason.FOREIGN, SERVER)),
     ],
 )
 def test_tls_handshake_tells_a_machine_in_maintenance_mode_from_a_server_outside_the_cluster(
-    issuer: str, name: str, wants: bool | None, found: tuple[NoAnswer, str] | None
+    issuer: str, name: str, wants: bool | None, found: tuple[NoAnswerReason, str] | None
 ) -> None:
     pem = Authority(name=issuer).machine(HOME, end=NOW + timedelta(days=1), name=name).crt
     assert _classify(ssl.PEM_cert_to_DER_cert(pem.decode()), wants) == found

@@ -8,13 +8,13 @@ import pytest
 from grpclib.const import Status
 from grpclib.exceptions import GRPCError
 
-from guards.core.evidence import NoAnswer, Unanswered
+from guards.core.evidence import FailedQuery, NoAnswerReason
 from guards.parameters import RebootMode
 from guards.shared.values import Installation
 from guards.talos import cosi_pb2 as cosi
 from guards.talos import talos_pb2 as talos
 from guards.talos.hosts import HostClient
-from guards.talos.ports import NotConnected, Unproven
+from guards.talos.ports import NotConnected, OutcomeUnknown
 from tests.guards.talos.conftest import PATIENT, Lab
 from tests.support.talos.apid import Apid, context, stat
 from tests.support.talos.pki import NOW, Authority
@@ -83,7 +83,7 @@ def test_every_address_is_asked_although_another_host_answers_at_the_first(lab: 
     install(lab.machine("cp-2", VIRTUAL), other)
     answers = client.identify({UUID: [VIRTUAL, CLOSED, HOME]})[UUID]
     assert [answer for answer in answers if isinstance(answer, Installation)] == [other, OLD]
-    assert [answer.why for answer in answers if isinstance(answer, Unanswered)] == [NoAnswer.UNREACHABLE]
+    assert [answer.why for answer in answers if isinstance(answer, FailedQuery)] == [NoAnswerReason.UNREACHABLE]
 
 
 @pytest.mark.parametrize("resource", [SYSTEM, IDENTITY], ids=["UUID", "installation ID"])
@@ -97,7 +97,7 @@ def test_host_without_one_of_its_ids_is_not_identified(
     if spec is not None:
         resources[resource] = spec
     (answer,) = client.identify({UUID: [HOME]})[UUID]
-    assert isinstance(answer, Unanswered)
+    assert isinstance(answer, FailedQuery)
 
 
 def test_host_in_maintenance_mode_is_not_identified(lab: Lab, client: HostClient) -> None:
@@ -105,7 +105,7 @@ def test_host_in_maintenance_mode_is_not_identified(lab: Lab, client: HostClient
     install(apid, OLD)
     lab.machines.serve(apid, HOME, context(Authority().machine(HOME), None))
     (answer,) = client.identify({UUID: [HOME]})[UUID]
-    assert answer.why is NoAnswer.UNKNOWN_AUTHORITY
+    assert answer.why is NoAnswerReason.UNKNOWN_AUTHORITY
 
 
 @pytest.mark.parametrize(
@@ -156,6 +156,6 @@ def test_request_is_not_sent_over_a_new_connection_after_the_verified_one_has_en
     with closing(client.connect_to(OLD)) as channel:
         lab.machines._await(end_connection())
         install(host, replace(OLD, id="successor"))
-        with pytest.raises((Unproven, NotConnected)):
+        with pytest.raises((OutcomeUnknown, NotConnected)):
             channel.reboot(RebootMode.FORCE)
     assert reboots(host) == []

@@ -8,14 +8,14 @@ from typing import Any, cast
 import pytest
 
 from guards.core.outcomes import Status
-from guards.kube.access import Kind, pluralized
+from guards.kube.access import Kind, pluralize_kind
 from guards.kube.errors import Forbidden, NotFound
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from tests.support.hosts.permissions import granted, site
 from tests.support.probes.talos_config import Configured, context, evaluated, script
 from tests.support.talos.samples import DISK, LINK, SECRET, Spec, file, operations, strategic
-from workflows.manifests.preconditions import CLUSTER_WIDE, rules
+from workflows.manifests.preconditions import CLUSTER_WIDE, rbac_rules_by_namespace
 from workflows.site import Site
 
 JSON_DISK = operations(("replace", "/machine/install/disk", "/dev/sda"))
@@ -37,7 +37,9 @@ class Rack:
         return getattr(self.inner, name)
 
     def discovered(self, group: str, name: str) -> Kind:
-        return Kind(name, group, pluralized(name), ("v1",)) if "Server" in name else self.inner.discovered(group, name)
+        return (
+            Kind(name, group, pluralize_kind(name), ("v1",)) if "Server" in name else self.inner.discovered(group, name)
+        )
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
         if kind.name != "Deployment":
@@ -139,6 +141,6 @@ def test_talosctl_precondition_grants_no_right_to_the_servers_and_their_password
     document["preconditions"]["talosctl"] = {"tag": "v1.12.6"}
     enabled = Site.model_validate(document)
     assert granted(enabled) - granted(without) == {("", "deployments", "get")}
-    assert [each.names for each in rules(enabled)[CLUSTER_WIDE] if each.group == "apps"] == [
+    assert [each.names for each in rbac_rules_by_namespace(enabled)[CLUSTER_WIDE] if each.group == "apps"] == [
         ("cabpt-controller-manager",)
     ]

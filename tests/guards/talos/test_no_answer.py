@@ -13,7 +13,7 @@ import pytest
 from grpclib.const import Status
 from grpclib.exceptions import GRPCError
 
-from guards.core.evidence import Answer, NoAnswer, Unanswered
+from guards.core.evidence import FailedQuery, NoAnswerReason, TalosAnswer
 from guards.talos import cosi_pb2 as cosi
 from guards.talos import talos_pb2 as talos
 from guards.talos.connection import Limits
@@ -26,11 +26,11 @@ HOME = "127.0.0.1"
 NO_PROCESSORS = talos.SystemStat(boot_time=1, cpu_total=talos.CPUStat(idle=1))
 
 
-def asked(lab: Lab, *addresses: str, limits: Limits = PATIENT) -> Unanswered:
+def asked(lab: Lab, *addresses: str, limits: Limits = PATIENT) -> FailedQuery:
     """Query a control-plane machine and return its failure, asserting that its etcd query failed in the same way."""
     found = lab.client(limits).ask([target("cp-1", *addresses or (HOME,))])
     answer = found.machines["uid-cp-1"]
-    assert isinstance(answer, Unanswered), answer
+    assert isinstance(answer, FailedQuery), answer
     assert found.etcd["uid-cp-1"] == answer
     return answer
 
@@ -40,19 +40,19 @@ def asked(lab: Lab, *addresses: str, limits: Limits = PATIENT) -> Unanswered:
 
 def test_a_closed_port_is_unreachable(lab: Lab) -> None:
     text = "127.0.0.1: connect: Connection refused, expected an answer of the Talos API"
-    assert asked(lab) == Unanswered(NoAnswer.UNREACHABLE, text)
+    assert asked(lab) == FailedQuery(NoAnswerReason.UNREACHABLE, text)
 
 
 @pytest.mark.thorough
 def test_server_that_never_responds_is_unreachable(lab: Lab) -> None:
     lab.machines.misbehave(HOME, lambda _, over: over.wait() and None)
     text = "127.0.0.1: TLS handshake: no complete response within 0.3 s, expected an answer of the Talos API"
-    assert asked(lab, limits=QUICK) == Unanswered(NoAnswer.UNREACHABLE, text)
+    assert asked(lab, limits=QUICK) == FailedQuery(NoAnswerReason.UNREACHABLE, text)
 
 
 def test_machine_that_closes_the_connection_is_reported_as_unreachable(lab: Lab) -> None:
     lab.machines.misbehave(HOME, lambda connection, _: connection.close())
-    assert asked(lab).why is NoAnswer.UNREACHABLE
+    assert asked(lab).why is NoAnswerReason.UNREACHABLE
 
 
 def drip(connection: socket.socket, over: threading.Event) -> None:
@@ -70,7 +70,7 @@ def test_byte_by_byte_response_times_out_at_the_call_limit(lab: Lab) -> None:
     tls = context(lab.authority.machine(HOME), lab.authority)
     lab.machines.misbehave(HOME, drip, tls)
     text = "127.0.0.1: Hostname: no complete response within 0.3 s, expected an answer of the Talos API"
-    assert asked(lab, limits=replace(PATIENT, call=0.3)) == Unanswered(NoAnswer.UNREACHABLE, text)
+    assert asked(lab, limits=replace(PATIENT, call=0.3)) == FailedQuery(NoAnswerReason.UNREACHABLE, text)
 
 
 @pytest.mark.thorough
@@ -78,7 +78,7 @@ def test_machine_is_reported_as_unreachable_if_even_one_of_its_talos_api_calls_h
     lab.machine("cp-1", HOME).answers["SystemStat"] = hang
     answer = asked(lab, limits=Limits(call=0.3, machine=5))
     text = "127.0.0.1: SystemStat: no complete response within 0.3 s, expected an answer of the Talos API"
-    assert answer == Unanswered(NoAnswer.UNREACHABLE, text)
+    assert answer == FailedQuery(NoAnswerReason.UNREACHABLE, text)
 
 
 @pytest.mark.thorough
@@ -89,8 +89,8 @@ def test_overall_timeout_ends_a_talos_query_even_if_the_per_machine_timeout_is_l
         [target("cp-1", HOME), target("cp-2", "127.0.0.2")]
     )
     text = "no complete response within 2 s, expected one from each machine"
-    assert found.machines["uid-cp-1"] == found.etcd["uid-cp-1"] == Unanswered(NoAnswer.UNREACHABLE, text)
-    assert isinstance(found.machines["uid-cp-2"], Answer)
+    assert found.machines["uid-cp-1"] == found.etcd["uid-cp-1"] == FailedQuery(NoAnswerReason.UNREACHABLE, text)
+    assert isinstance(found.machines["uid-cp-2"], TalosAnswer)
 
 
 @pytest.mark.thorough
@@ -115,7 +115,7 @@ def test_talos_query_fails_if_the_machines_certificate_is_expired_or_issued_for_
     pair = lab.authority.machine(*addresses, end=end)  # type: ignore[arg-type]
     lab.machines.serve(machine, HOME, context(pair, lab.authority))
     answer = asked(lab)
-    assert answer.why is NoAnswer.BROKEN
+    assert answer.why is NoAnswerReason.BROKEN
     assert "127.0.0.1: TLS handshake: its certificate: " in answer.text
     assert machine.seen == []
 
@@ -124,22 +124,22 @@ def test_talos_query_is_reported_as_denied_if_the_certificates_role_may_not_read
     lab.file.write_text(talosconfig(lab.authority, "os:etcd:backup"))
     lab.machine("cp-1", HOME)
     text = "127.0.0.1: Hostname: not authorized (PERMISSION_DENIED), expected to be accepted with our talosconfig"
-    assert asked(lab) == Unanswered(NoAnswer.DENIED, text)
+    assert asked(lab) == FailedQuery(NoAnswerReason.DENIED, text)
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(
     ("status", "why"),
     [
-        (Status.UNAUTHENTICATED, NoAnswer.DENIED),
-        (Status.UNAVAILABLE, NoAnswer.UNREACHABLE),
-        (Status.DEADLINE_EXCEEDED, NoAnswer.UNREACHABLE),
-        (Status.UNIMPLEMENTED, NoAnswer.BROKEN),
-        (Status.INTERNAL, NoAnswer.BROKEN),
-        (Status.UNKNOWN, NoAnswer.BROKEN),
+        (Status.UNAUTHENTICATED, NoAnswerReason.DENIED),
+        (Status.UNAVAILABLE, NoAnswerReason.UNREACHABLE),
+        (Status.DEADLINE_EXCEEDED, NoAnswerReason.UNREACHABLE),
+        (Status.UNIMPLEMENTED, NoAnswerReason.BROKEN),
+        (Status.INTERNAL, NoAnswerReason.BROKEN),
+        (Status.UNKNOWN, NoAnswerReason.BROKEN),
     ],
 )
-def test_grpc_status_determines_the_failure_reason(lab: Lab, status: Status, why: NoAnswer) -> None:
+def test_grpc_status_determines_the_failure_reason(lab: Lab, status: Status, why: NoAnswerReason) -> None:
     lab.machine("cp-1", HOME).answers["Get"] = GRPCError(status, "line one\nline two")
     answer = asked(lab)
     assert answer.why is why
@@ -193,7 +193,7 @@ def test_talos_query_returns_a_failure_if_the_response_has_missing_or_invalid_co
 ) -> None:
     lab.machine("cp-1", HOME).answers[method] = reply
     text = f"127.0.0.1: {method}: {seen}, expected a valid Talos API response"
-    assert asked(lab) == Unanswered(NoAnswer.BROKEN, text)
+    assert asked(lab) == FailedQuery(NoAnswerReason.BROKEN, text)
 
 
 def etcd_status(**values: int) -> talos.EtcdStatusResponse:
@@ -224,9 +224,9 @@ def test_etcd_response_with_missing_or_invalid_content_is_classified_as_broken(
 ) -> None:
     lab.machine("cp-1", HOME).answers[method] = reply
     found = lab.client().ask([target("cp-1", HOME)])
-    assert isinstance(found.machines["uid-cp-1"], Answer)
+    assert isinstance(found.machines["uid-cp-1"], TalosAnswer)
     text = f"127.0.0.1: {method}: {seen}, expected a valid Talos API response"
-    assert found.etcd["uid-cp-1"] == Unanswered(NoAnswer.BROKEN, text)
+    assert found.etcd["uid-cp-1"] == FailedQuery(NoAnswerReason.BROKEN, text)
 
 
 # Several addresses
@@ -236,7 +236,7 @@ def test_etcd_response_with_missing_or_invalid_content_is_classified_as_broken(
 def test_talos_client_tries_a_machines_second_address_if_the_first_is_unreachable(lab: Lab) -> None:
     lab.machine("cp-1", "127.0.0.2")
     answer = lab.client().ask([target("cp-1", "127.0.0.1", "127.0.0.2")]).machines["uid-cp-1"]
-    assert isinstance(answer, Answer)
+    assert isinstance(answer, TalosAnswer)
     assert answer.address == "127.0.0.2"
 
 
@@ -249,5 +249,5 @@ def test_client_does_not_reconnect_if_the_connection_to_a_machine_is_cut_during_
     machine = lab.machine("cp-1", HOME)
     machine.answers["Hostname"] = cut
     answer = asked(lab)
-    assert answer.why is NoAnswer.UNREACHABLE
+    assert answer.why is NoAnswerReason.UNREACHABLE
     assert [name for name, _ in machine.seen] == ["Hostname"]

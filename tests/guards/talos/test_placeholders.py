@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from guards.judge.rules import judge
-from guards.judge.successor import Means
-from guards.judge.talos.placeholders import NO_CHANGE, blanked
-from guards.talos.talosctl import session
+from guards.judge.successor import Capabilities
+from guards.judge.talos.placeholders import NO_OP_PATCH, blank_placeholders
+from guards.talos.talosctl import talosctl_session
 from tests.guards.judge.pools import successor
 from tests.support.talos.samples import strategic
 
@@ -41,10 +41,13 @@ FAULTY = {
 
 @pytest.fixture(scope="module")
 def levels(tool: Callable[[str], str]) -> Iterator[Callable[[list[str]], list[str]]]:
-    with session(Path(tool("talosctl"))) as program:
+    with talosctl_session(Path(tool("talosctl"))) as program:
 
         def of_talosctl(patches: list[str]) -> list[str]:
-            machine = successor(config=strategic(*patches), means=Means(talosctl=lambda: program, unfinished=True))
+            machine = successor(
+                config=strategic(*patches),
+                capabilities=Capabilities(talosctl=lambda: program, may_have_placeholders=True),
+            )
             return [str(found.level) for rule, found in judge(machine) if rule.name == "rejected_by_talosctl"]
 
         yield of_talosctl
@@ -71,11 +74,11 @@ def test_mistake_beside_an_unknown_value_is_refused(case: str, levels: Callable[
             "- {op: remove, path: '/${A}'}\n- {op: add, path: /a, value: '${A}'}\n",
             "- {op: add, path: /a, value: null}\n",
         ),
-        ("kind: ${KIND}\na: b\n", NO_CHANGE),
-        ("${PATCH}", NO_CHANGE),
-        ("a:\n${LINES}\nb: c\n", NO_CHANGE),
+        ("kind: ${KIND}\na: b\n", NO_OP_PATCH),
+        ("${PATCH}", NO_OP_PATCH),
+        ("a:\n${LINES}\nb: c\n", NO_OP_PATCH),
         ("a: &a [*a, '${A}']\n", "a: &id001 [*id001]\n"),
     ],
 )
 def test_blanking_changes_only_what_is_unknown(patch: str, expected: str) -> None:
-    assert blanked(patch, successor().pool.placeholder) == expected
+    assert blank_placeholders(patch, successor().pool.placeholder) == expected

@@ -12,11 +12,11 @@ import pytest
 from grpclib.const import Status
 from grpclib.exceptions import GRPCError
 
-from guards.core.evidence import Answer
+from guards.core.evidence import TalosAnswer
 from guards.parameters import RebootMode
 from guards.talos import talos_pb2 as talos
 from guards.talos.client import TalosClient
-from guards.talos.ports import NotConnected, Refused, Unproven
+from guards.talos.ports import NotConnected, OutcomeUnknown, RequestRejected
 from tests.guards.talos.conftest import PATIENT, QUICK, Lab, target
 from tests.guards.talos.test_foreign_servers import refusing
 from tests.guards.talos.test_no_answer import hang, silence
@@ -24,7 +24,7 @@ from tests.support.talos.apid import Apid, context, stat
 from tests.support.talos.pki import NOW, Authority, talosconfig
 
 HOME = "127.0.0.1"
-ITSELF = Answer(HOME, "cp-1", "v1.13.9", 1_800_000_000, timedelta(hours=1), "running")
+ITSELF = TalosAnswer(HOME, "cp-1", "v1.13.9", 1_800_000_000, timedelta(hours=1), "running")
 ASKED = ["Hostname", "SystemStat", "Reboot"]
 """The calls of a reboot, all over one connection: two that verify the machine's identity, then the request."""
 
@@ -88,7 +88,7 @@ def test_reboot_raises_not_connected_if_the_server_never_responds(lab: Lab) -> N
 def test_reboot_raises_refused_if_the_talosconfig_has_only_the_reader_role(lab: Lab) -> None:
     machine = lab.machine("cp-1", HOME)
     lab.file.write_text(talosconfig(lab.authority, "os:reader"))
-    with pytest.raises(Refused, match=r"not rebooted: 127.0.0.1: Reboot: not authorized \(PERMISSION_DENIED\)"):
+    with pytest.raises(RequestRejected, match=r"not rebooted: 127.0.0.1: Reboot: not authorized \(PERMISSION_DENIED\)"):
         reboot(lab.client())
     assert [name for name, _ in machine.seen] == ASKED
 
@@ -98,7 +98,7 @@ def test_reboot_raises_refused_if_the_talosconfig_has_only_the_reader_role(lab: 
 def test_reboot_raises_a_refused_error_if_talos_rejects_the_request(lab: Lab, status: Status) -> None:
     machine = lab.machine("cp-1", HOME)
     machine.answers["Reboot"] = GRPCError(status, "no")
-    with pytest.raises(Refused, match=status.name):
+    with pytest.raises(RequestRejected, match=status.name):
         reboot(lab.client())
     assert [name for name, _ in machine.seen] == ASKED
 
@@ -175,7 +175,9 @@ def test_lost_reboot_response_is_reported_as_unknown_outcome_and_not_retried(
 ) -> None:
     machine = lab.machine("cp-1", HOME)
     machine.answers["Reboot"] = answer  # type: ignore[assignment]
-    with pytest.raises(Unproven, match=f"whether it reboots is unknown: 127.0.0.1: {seen}" if answer is cut else seen):
+    with pytest.raises(
+        OutcomeUnknown, match=f"whether it reboots is unknown: 127.0.0.1: {seen}" if answer is cut else seen
+    ):
         reboot(lab.client(QUICK if answer is hang else PATIENT))
     assert [name for name, _ in machine.seen] == ASKED, "one request, ever"
 
@@ -200,7 +202,7 @@ def test_reboot_is_not_sent_after_the_step_was_told_to_shut_down(lab: Lab) -> No
     client = TalosClient(lab.folder / "default.homelab", lambda: NOW, PATIENT, lab.machines.port, stop)
     with closing(client.connect(ITSELF)) as channel:
         stop.set()
-        with pytest.raises(Unproven, match="shutting down"):
+        with pytest.raises(OutcomeUnknown, match="shutting down"):
             channel.reboot(RebootMode.POWERCYCLE)
     assert [name for name, _ in machine.seen] == ASKED[:2]
 
@@ -213,7 +215,7 @@ def test_connection_opened_for_a_reboot_stays_usable_while_other_talos_queries_r
     machine = lab.machine("cp-1", HOME)
     client = lab.client()
     with closing(client.connect(ITSELF)) as channel:
-        assert isinstance(client.ask([target("cp-1", HOME)]).machines["uid-cp-1"], Answer)
+        assert isinstance(client.ask([target("cp-1", HOME)]).machines["uid-cp-1"], TalosAnswer)
         channel.reboot(RebootMode.POWERCYCLE)
     assert [name for name, _ in machine.seen if name != "Reboot"].count("SystemStat") == 2
     assert machine.seen[-1][0] == "Reboot"
@@ -224,6 +226,6 @@ def test_reboot_over_a_lost_connection_is_reported_as_unknown_outcome(lab: Lab) 
     machine = lab.machine("cp-1", HOME)
     with closing(lab.client().connect(ITSELF)) as channel:
         channel._connection._http2.abort()
-        with pytest.raises(Unproven, match="whether it reboots is unknown"):
+        with pytest.raises(OutcomeUnknown, match="whether it reboots is unknown"):
             channel.reboot(RebootMode.POWERCYCLE)
     assert [name for name, _ in machine.seen] == ASKED[:2], "and nobody comes back"

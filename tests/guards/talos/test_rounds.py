@@ -12,14 +12,14 @@ from typing import Any
 
 import pytest
 
-from guards.core.evidence import NoAnswer, Unanswered
+from guards.core.evidence import FailedQuery, NoAnswerReason
 from guards.talos.connection import Limits
-from guards.talos.rounds import _diagnose, _merge_failures, _result_or_failure, ask_all
+from guards.talos.rounds import _diagnose, _merge_failures, _result_or_failure, query_all_machines
 from tests.guards.talos.conftest import target
 
 HOME = "127.0.0.1"
 LONG = Limits(30, 30, 30, 30, 30)
-ASKED = SimpleNamespace(address=HOME, doing="Version", lost=None)
+ASKED = SimpleNamespace(address=HOME, operation="Version", lost=None)
 
 
 @pytest.fixture
@@ -48,17 +48,17 @@ def test_talos_query_reports_a_silent_machine_as_unreachable_when_a_timeout_expi
 ) -> None:
     tls = ssl.create_default_context()
     wanted = [target("cp-1", HOME)]
-    ((uid, found),) = asyncio.run(asyncio.wait_for(ask_all(wanted, tls, port, limits), 20)).items()
+    ((uid, found),) = asyncio.run(asyncio.wait_for(query_all_machines(wanted, tls, port, limits), 20)).items()
     assert uid == "uid-cp-1"
     for answer in found:
-        assert isinstance(answer, Unanswered)
-        assert answer.why is NoAnswer.UNREACHABLE
+        assert isinstance(answer, FailedQuery)
+        assert answer.why is NoAnswerReason.UNREACHABLE
         assert answer.text.startswith(text)
 
 
 @pytest.mark.thorough
 def test_per_machine_timeout_aborts_both_a_hanging_talos_call_and_a_hanging_certificate_check(port: int) -> None:
-    first = Unanswered(NoAnswer.UNKNOWN_AUTHORITY, "first")
+    first = FailedQuery(NoAnswerReason.UNKNOWN_AUTHORITY, "first")
     connection: Any = SimpleNamespace(address=HOME, port=port, limits=LONG)
     asked: Any = ASKED
 
@@ -69,23 +69,23 @@ def test_per_machine_timeout_aborts_both_a_hanging_talos_call_and_a_hanging_cert
         )
 
     answer, looked = asyncio.run(asyncio.wait_for(both(), 20))
-    assert isinstance(answer, Unanswered)
-    assert answer.why is NoAnswer.UNREACHABLE
+    assert isinstance(answer, FailedQuery)
+    assert answer.why is NoAnswerReason.UNREACHABLE
     assert looked is first, "what cannot be seen is not guessed"
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(
     ("why", "inspect_certificate"),
-    [(NoAnswer.UNKNOWN_AUTHORITY, True), (NoAnswer.UNREACHABLE, False), (NoAnswer.DENIED, False)],
+    [(NoAnswerReason.UNKNOWN_AUTHORITY, True), (NoAnswerReason.UNREACHABLE, False), (NoAnswerReason.DENIED, False)],
 )
 def test_client_opens_a_second_connection_to_inspect_the_certificate_only_after_an_unknown_ca_error(
-    why: NoAnswer, inspect_certificate: bool, silent: socket.socket, port: int
+    why: NoAnswerReason, inspect_certificate: bool, silent: socket.socket, port: int
 ) -> None:
     connection: Any = SimpleNamespace(address=HOME, port=port, limits=LONG)
 
     async def poll() -> None:
-        await _diagnose(connection, asyncio.get_running_loop().time() + 0.2, Unanswered(why, "first"))
+        await _diagnose(connection, asyncio.get_running_loop().time() + 0.2, FailedQuery(why, "first"))
 
     asyncio.run(poll())
     try:
@@ -98,7 +98,9 @@ def test_client_opens_a_second_connection_to_inspect_the_certificate_only_after_
 
 def test_most_informative_error_is_chosen_when_each_address_of_a_machine_gives_a_different_error() -> None:
     told = ("DENIED", "UNKNOWN_AUTHORITY", "BROKEN", "UNREACHABLE", "NOT_ASKED", "FOREIGN")
-    silences = [Unanswered(NoAnswer[name], name) for name in told]
+    silences = [FailedQuery(NoAnswerReason[name], name) for name in told]
     while silences:
-        assert _merge_failures(silences[::-1]) == Unanswered(silences[0].why, "; ".join(each.text for each in silences))
+        assert _merge_failures(silences[::-1]) == FailedQuery(
+            silences[0].why, "; ".join(each.text for each in silences)
+        )
         silences.pop(0)

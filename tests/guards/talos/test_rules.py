@@ -8,13 +8,13 @@ import pytest
 
 from guards.judge.findings import Level
 from guards.judge.rules import judge
-from guards.judge.successor import NOWHERE, Means, Part, Successor
+from guards.judge.successor import NO_LOCATION, Capabilities, ConfigObject, Successor
 from guards.judge.talos import validation
-from guards.judge.talos.releases import built_on
-from guards.judge.talos.rendering import rendered
+from guards.judge.talos.releases import talos_of_provider_image
+from guards.judge.talos.rendering import render_config
 from guards.judge.talos.rules import RULES
-from guards.shared.located import written
-from guards.talos.talosctl import session
+from guards.shared.located import to_node
+from guards.talos.talosctl import talosctl_session
 from tests.support.talos.samples import (
     ARGUMENTS,
     DISK,
@@ -34,8 +34,8 @@ SIDERO = "MetalMachineTemplate"
 JSON_DISK = operations(("replace", "/machine/install/disk", "/dev/sda"))
 
 
-def part(kind: str, spec: Spec, name: str = "a") -> Part:
-    return Part(kind, name, written(spec, NOWHERE))
+def part(kind: str, spec: Spec, name: str = "a") -> ConfigObject:
+    return ConfigObject(kind, name, to_node(spec, NO_LOCATION))
 
 
 def machine(
@@ -44,7 +44,7 @@ def machine(
     return Successor(
         part("MachineDeployment", {}),
         False,
-        written("v1.34.1", NOWHERE),
+        to_node("v1.34.1", NO_LOCATION),
         "TalosConfig",
         part("TalosConfigTemplate", spec),
         kind,
@@ -59,7 +59,7 @@ def said(successor: Successor, level: Level = Level.ERROR) -> list[tuple[str, st
     """Return the rule and the object of each finding of one level."""
     found = list(judge(successor, RULES))
     assert not any(SECRET in each.text for _, each in found)
-    return [(rule.name, str(each.of)) for rule, each in found if each.level is level]
+    return [(rule.name, str(each.part)) for rule, each in found if each.level is level]
 
 
 def rules(successor: Successor, level: Level = Level.ERROR) -> list[str]:
@@ -67,9 +67,9 @@ def rules(successor: Successor, level: Level = Level.ERROR) -> list[str]:
 
 
 @pytest.fixture
-def real(tool: Callable[[str], str]) -> Iterator[Means]:
-    with session(Path(tool("talosctl"))) as program:
-        yield Means(talosctl=lambda: program)
+def real(tool: Callable[[str], str]) -> Iterator[Capabilities]:
+    with talosctl_session(Path(tool("talosctl"))) as program:
+        yield Capabilities(talosctl=lambda: program)
 
 
 @pytest.mark.parametrize("rule", FAILING)
@@ -83,10 +83,10 @@ def test_healthy_configuration_is_neither_refused_nor_warned_about(case: str) ->
 
 
 @pytest.mark.thorough
-def test_talosctl_agrees_with_the_built_in_rules(real: Means) -> None:
+def test_talosctl_agrees_with_the_built_in_rules(real: Capabilities) -> None:
     def verdict(spec: Spec) -> list[Level]:
-        successor = machine(spec, means=real)
-        return [each.level for each in validation.validated(successor, rendered(successor))]
+        successor = machine(spec, capabilities=real)
+        return [each.level for each in validation.validate_with_talosctl(successor, render_config(successor))]
 
     assert {case: verdict(spec) for case, spec in HEALTHY.items()} == {case: [] for case in HEALTHY}
     unseen = ("unusable_spec", "unwritable_file", "retired_installer")
@@ -104,8 +104,8 @@ def test_talosctl_agrees_with_the_built_in_rules(real: Means) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("kind", ["Metal3MachineTemplate", "AWSMachineTemplate", ""])
-def test_rule_of_metal_mode_only_warns_where_the_platform_is_unknown(kind: str, real: Means) -> None:
-    successor = machine(strategic(ARGUMENTS), kind, means=real)
+def test_rule_of_metal_mode_only_warns_where_the_platform_is_unknown(kind: str, real: Capabilities) -> None:
+    successor = machine(strategic(ARGUMENTS), kind, capabilities=real)
     assert (rules(successor), rules(successor, Level.WARNING)) == ([], ["kernel_arguments"])
 
 
@@ -147,7 +147,7 @@ def test_rendering_follows_the_talos_that_the_provider_is_built_on(spec: Spec, p
 
 
 def test_unknown_provider_is_not_checked_where_it_matters() -> None:
-    cautious = machine(NAMED, means=Means(assumes_provider=False))
+    cautious = machine(NAMED, capabilities=Capabilities(assumes_provider=False))
     assert rules(cautious) == []
     for successor, matters in ((cautious, True), (machine(strategic(LINK)), True), (machine(strategic(DISK)), False)):
         assert ("too_new_for_the_provider" in rules(successor, Level.NOT_CHECKED)) is matters
@@ -157,7 +157,7 @@ def test_unknown_provider_is_not_checked_where_it_matters() -> None:
     ("tag", "talos"), [("v0.6.10", (1, 11)), ("v0.6.12@sha256:0", (1, 13)), ("v0.9.0", None), ("latest", None)]
 )
 def test_provider_is_known_by_its_tag(tag: str, talos: Any) -> None:
-    assert built_on(f"mirror:5000/siderolabs/cluster-api-talos-controller:{tag}") == talos
+    assert talos_of_provider_image(f"mirror:5000/siderolabs/cluster-api-talos-controller:{tag}") == talos
 
 
 @pytest.mark.parametrize(
@@ -201,17 +201,19 @@ def test_other_providers_need_no_disk_but_dropping_it_is_a_warning() -> None:
 
 
 @pytest.mark.thorough
-def test_talosctl_validates_a_limited_number_of_servers(real: Means, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_talosctl_validates_a_limited_number_of_servers(real: Capabilities, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(validation, "MOST_SERVERS", 2)
     bad = [strategic(f"machine: {{install: {{wipe: {SECRET}{number}}}}}") for number in (0, 0, 1, 2)]
-    successor = machine(strategic(DISK), SIDERO, {}, bad, means=real)
+    successor = machine(strategic(DISK), SIDERO, {}, bad, capabilities=real)
     assert said(successor) == [("rejected_by_talosctl", f"Server s{number}") for number in range(3)]
     assert said(successor, Level.NOT_CHECKED) == [("rejected_by_talosctl", "Server s3")]
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("unfinished", [True, False])
-def test_placeholder_is_not_validated_in_git_but_is_refused_in_the_cluster(unfinished: bool, real: Means) -> None:
+def test_placeholder_is_not_validated_in_git_but_is_refused_in_the_cluster(
+    unfinished: bool, real: Capabilities
+) -> None:
     spec = strategic("machine: {kubelet: {nodeIP: {validSubnets: ['${SUBNET}']}}}")
-    successor = machine(spec, means=Means(talosctl=real.talosctl, unfinished=unfinished))
+    successor = machine(spec, capabilities=Capabilities(talosctl=real.talosctl, may_have_placeholders=unfinished))
     assert rules(successor) == ([] if unfinished else ["rejected_by_talosctl"])

@@ -7,20 +7,20 @@ from pathlib import Path
 
 import pytest
 
-from guards.talos.sidecar import delivered
-from guards.talos.talosctl import Unavailable
+from guards.talos.sidecar import make_talosctl_waiter
+from guards.talos.talosctl import TalosctlUnavailable
 
 
 def test_error_for_missing_talosctl_names_the_preconditions_talosctl_image_setting(tmp_path: Path) -> None:
-    with pytest.raises(Unavailable, match=r"set preconditions\.talosctl to an image"):
-        delivered(tmp_path / "talosctl", threading.Event(), timeout=0)()
+    with pytest.raises(TalosctlUnavailable, match=r"set preconditions\.talosctl to an image"):
+        make_talosctl_waiter(tmp_path / "talosctl", threading.Event(), timeout=0)()
 
 
 def test_stopped_step_does_not_wait_for_the_sidecar_to_copy_talosctl(tmp_path: Path) -> None:
     stop = threading.Event()
     stop.set()
-    with pytest.raises(Unavailable):
-        delivered(tmp_path / "talosctl", stop, timeout=3600)()
+    with pytest.raises(TalosctlUnavailable):
+        make_talosctl_waiter(tmp_path / "talosctl", stop, timeout=3600)()
 
 
 @pytest.mark.thorough
@@ -28,9 +28,9 @@ def test_talosctl_is_used_only_after_the_sidecar_has_finished_copying_it(
     tool: Callable[[str], str], tmp_path: Path
 ) -> None:
     program = tmp_path / "talosctl"
-    find = delivered(program, threading.Event(), timeout=0)
+    find = make_talosctl_waiter(program, threading.Event(), timeout=0)
     with Path(tool("talosctl")).open("rb") as source, program.open("wb") as copy:
         shutil.copyfileobj(source, copy)
-        with pytest.raises(Unavailable):
+        with pytest.raises(TalosctlUnavailable):
             find()
     assert find() == program

@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives import serialization
 
 from guards.core.evidence import Credential
 from guards.talos.ports import BadCredential, NoCredential
-from guards.talos.talosconfig import judged, load
+from guards.talos.talosconfig import load_talosconfig, validate_talosconfig
 from tests.support.messages import says
 from tests.support.talos.pki import Authority, Pair, document, talosconfig
 
@@ -31,7 +31,7 @@ def client(authority: Authority) -> Pair:
 def refused(content: str | bytes, now: datetime = BEGIN) -> str:
     """Return the specific part of the BadCredential message for this content, without the common prefix and suffix."""
     with pytest.raises(BadCredential) as caught:
-        judged(FILE, content if isinstance(content, bytes) else content.encode(), now)
+        validate_talosconfig(FILE, content if isinstance(content, bytes) else content.encode(), now)
     begin, end = f"{FILE}: ", f". {NEXT.format(folder='/talos')}"
     said = str(caught.value)
     assert said.startswith(begin)
@@ -50,7 +50,7 @@ def with_value(authority: Authority, client: Pair, name: str, value: object) -> 
 def test_valid_talosconfig_yields_roles_expiry_and_verifying_tls_context(authority: Authority, tmp_path: Path) -> None:
     file = tmp_path / "default.homelab"
     file.write_text(talosconfig(authority, client=authority.client(["os:operator", "r" * 61, "a\nb"], BEGIN, END)))
-    login = load(file, BEGIN)
+    login = load_talosconfig(file, BEGIN)
     assert login.credential == Credential(("os:operator", "r" * 59 + "…", "a b"), END)
     assert login.tls.verify_mode == ssl.CERT_REQUIRED
     assert login.tls.check_hostname is True
@@ -61,14 +61,14 @@ def test_valid_talosconfig_yields_roles_expiry_and_verifying_tls_context(authori
 def test_missing_talosconfig_raises_no_credential_and_disables_remediation(tmp_path: Path) -> None:
     file = tmp_path / "default.homelab"
     with pytest.raises(NoCredential) as caught:
-        load(file, BEGIN)
+        load_talosconfig(file, BEGIN)
     expected = f"{file}: no such file, expected a talosconfig: remediation is disabled. "
     assert str(caught.value) == expected + NEXT.format(folder=tmp_path)
 
 
 def test_unreadable_talosconfig_is_an_error_and_not_treated_as_missing(tmp_path: Path) -> None:
     with pytest.raises(BadCredential, match=r": not readable \(Is a directory\), expected a talosconfig\. Next: "):
-        load(tmp_path, BEGIN)
+        load_talosconfig(tmp_path, BEGIN)
 
 
 @pytest.mark.parametrize(
@@ -96,7 +96,7 @@ def test_malformed_talosconfig_is_rejected_with_a_reason(content: str | bytes, s
 def test_error_for_invalid_yaml_does_not_leak_the_private_key_through_a_chained_exception() -> None:
     """A YAML error quotes the surrounding lines, which include the private key."""
     with pytest.raises(BadCredential) as caught:
-        judged(FILE, b"key: c2VjcmV0\nca: [", BEGIN)
+        validate_talosconfig(FILE, b"key: c2VjcmV0\nca: [", BEGIN)
     assert (caught.value.__cause__, caught.value.__context__) == (None, None)
 
 
@@ -140,7 +140,7 @@ def test_client_certificate_is_valid_at_its_start_time_but_not_at_its_end_time(
     valid = "its client certificate is valid from 2026-01-01T00:00:00Z to 2026-02-01T00:00:00Z, expected one that is "
     assert refused(content, BEGIN - second) == f"{valid}valid now, 2025-12-31T23:59:59Z"
     assert refused(content, END) == f"{valid}valid now, 2026-02-01T00:00:00Z"
-    assert judged(FILE, content.encode(), END - second).credential.roles == ("os:operator",)
+    assert validate_talosconfig(FILE, content.encode(), END - second).credential.roles == ("os:operator",)
 
 
 def test_talosconfig_is_invalid_if_its_client_certificate_has_no_role(authority: Authority) -> None:

@@ -6,10 +6,10 @@ import pytest
 
 from guards.core.workloads import Baseline, Comparison, Workload
 from guards.shared.remedies import Risk
-from guards.shared.volumes import Data, Declaration
-from guards.storage.unguarded.decision import Policy
-from guards.workloads.comparison import regressions
-from guards.workloads.reader import Reader
+from guards.shared.volumes import Data, VolumeDeclaration
+from guards.storage.unguarded.decision import VolumePolicy
+from guards.workloads.comparison import find_regressions
+from guards.workloads.reader import WorkloadReader
 from tests.support.workloads import HOSTNAME, Listing, controller, node, pod
 
 NOW = datetime(2026, 3, 2, 10, 0, 0, tzinfo=UTC)
@@ -26,12 +26,12 @@ def risks_of_deleting(successor, *declarations):
     metadata = {"name": "pv", "uid": "pv"}
     volume = {"kind": "PersistentVolume", "metadata": metadata, "spec": spec, "status": {"phase": "Bound"}}
     waiting = pod(database, "old" if successor == "old" else "") | {"status": {"phase": "Pending"}}
-    view = Reader(Listing([node(successor), database, waiting, claim, volume]), NOW)
+    view = WorkloadReader(Listing([node(successor), database, waiting, claim, volume]), NOW)
 
     workload = Workload(kind="StatefulSet", namespace="shop", name="db", ready=1)
     baseline = Baseline(node="old", hostname="old", read_at=NOW, workloads=(workload,))
-    policy = Policy(waivers=("local-volume/shop/data",), declarations=declarations)
-    (regression,) = regressions(view, Comparison(baseline, successor, NOW), policy)
+    policy = VolumePolicy(waivers=("local-volume/shop/data",), declarations=declarations)
+    (regression,) = find_regressions(view, Comparison(baseline, successor, NOW), policy)
     return [remedy.loss for remedy in regression.remedies if "delete pvc" in " ".join(remedy.commands)]
 
 
@@ -41,4 +41,4 @@ def test_deleting_is_a_last_resort_if_the_node_keeps_its_name(successor, risk):
 
 
 def test_claim_that_is_declared_external_is_never_offered_for_deletion():
-    assert risks_of_deleting("new", Declaration(storage_class="disks", data=Data.EXTERNAL)) == []
+    assert risks_of_deleting("new", VolumeDeclaration(storage_class="disks", data=Data.EXTERNAL)) == []

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.shared.volumes import Data, Declaration
+from guards.shared.volumes import Data, VolumeDeclaration
 from tests.support.applications import (
     AFTER,
     MEANWHILE,
@@ -69,7 +69,7 @@ def test_text_says_why_no_pod_was_created():
 
 
 MOUNT = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data-web-0"}}]}
-DISPOSABLE = Declaration(storage_class="local", data=Data.DISPOSABLE)
+DISPOSABLE = VolumeDeclaration(storage_class="local", data=Data.DISPOSABLE)
 
 
 def bound_claim(*hostnames, key=HOSTNAME):
@@ -105,10 +105,10 @@ def offers_deletion(regression):
 POLICIES = {
     "nothing": ({}, False),
     "disposable class": ({"declarations": (DISPOSABLE,)}, True),
-    "disposable driver": ({"declarations": (Declaration("topolvm.io", data=Data.DISPOSABLE),)}, True),
-    "another class": ({"declarations": (Declaration("topolvm.io", "scratch", Data.DISPOSABLE),)}, False),
-    "external": ({"declarations": (Declaration("topolvm.io", data=Data.EXTERNAL),)}, False),
-    "checked": ({"declarations": (Declaration("topolvm.io", check="replicas"),)}, False),
+    "disposable driver": ({"declarations": (VolumeDeclaration("topolvm.io", data=Data.DISPOSABLE),)}, True),
+    "another class": ({"declarations": (VolumeDeclaration("topolvm.io", "scratch", Data.DISPOSABLE),)}, False),
+    "external": ({"declarations": (VolumeDeclaration("topolvm.io", data=Data.EXTERNAL),)}, False),
+    "checked": ({"declarations": (VolumeDeclaration("topolvm.io", check="replicas"),)}, False),
     "waived": ({"waivers": ("local-volume/shop/data-web-0",)}, True),
     "waived as unguarded": ({"waivers": ("unguarded-volume/claim/shop/data-web-0",)}, False),
     "another claim waived": ({"waivers": ("local-volume/shop/data-web-1",)}, False),

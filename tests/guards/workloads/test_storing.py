@@ -3,9 +3,9 @@
 from datetime import UTC, datetime
 
 from guards.core.replacements import Cause, Records, Replacement
-from guards.kube.replacements import parse_records, record_fields
-from guards.workloads.baseline import baseline_of
-from guards.workloads.reader import Reader
+from guards.kube.replacements import parse_records, serialize_records
+from guards.workloads.baseline import read_node_baseline
+from guards.workloads.reader import WorkloadReader
 from tests.support.workloads import DRIVER, Listing, controller, node, pod
 
 NOW = datetime(2026, 3, 2, 10, 0, 0, tzinfo=UTC)
@@ -15,8 +15,8 @@ def test_baseline_survives_the_rollout_permit():
     containers = [{"name": "main", "resources": {"limits": {"example.org/gpu": "1"}}}]
     model = controller("Deployment", "model", 3, 2, nodeSelector={"gpu": "yes"}, containers=containers)
     objects = [node("a", {"gpu": "yes"}, {"example.org/gpu": "2"}), DRIVER, model, pod(DRIVER, "a"), pod(model, "a")]
-    baseline = baseline_of(Reader(Listing(objects), NOW.replace(microsecond=7)), "a")
+    baseline = read_node_baseline(WorkloadReader(Listing(objects), NOW.replace(microsecond=7)), "a")
     assert [workload.name for workload in baseline.workloads] == ["driver", "model"]
 
     record = Replacement(name="a", pool="workers/w", cause=Cause.PERMIT, opened_at=NOW, baseline=baseline, checked=True)
-    assert parse_records({"status": record_fields(Records((record,)))}).replacements == (record,)
+    assert parse_records({"status": serialize_records(Records((record,)))}).replacements == (record,)

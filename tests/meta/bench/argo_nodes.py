@@ -10,10 +10,10 @@ import random
 import uuid
 from datetime import datetime, timedelta
 
-from guards.shared.hooks import GONE_AT, SKIP, Phase, encode_call
-from guards.shared.storage import Disks, Entry, StorageKind, encode_storage, step_values
+from guards.shared.hooks import GONE_AT_INPUT, SKIP_COMMAND_INPUT, Phase, encode_call
+from guards.shared.storage import Disks, Entry, StorageKind, encode_storage, storage_step_inputs
 from guards.storage.receipt import Receipt
-from workflows.manifests.rounds import BATCH, LEVELS
+from workflows.manifests.rounds import MAX_BATCH_DEPTH, ROUNDS_PER_BATCH
 
 ROOK = Entry(StorageKind.ROOK, Disks.WIPED, "rook-ceph")
 OSDS = 4
@@ -48,7 +48,7 @@ class LongRun:
         """Return the nodes of the rounds of that many machines."""
         self._machines = [self._values() for _ in range(machines + 1)]
         self._done = 0
-        self._batch({"id": self.name, "name": f"{self.name}[2].workers"}, 0, "rounds", LEVELS)
+        self._batch({"id": self.name, "name": f"{self.name}[2].workers"}, 0, "rounds", MAX_BATCH_DEPTH)
         pods = 0
         for node in reversed(self.nodes.values()):  # Argo sums these over all later pods
             pods += node["type"] == "Pod"
@@ -64,10 +64,10 @@ class LongRun:
         inputs = _SCOPE | {"round": self._announced(), "levels": str(levels)}
         batch = self._step(parent, place, name, "Steps", "rounds", inputs)
         self._skipped(batch, 0, "next")
-        for index in range(min(BATCH, len(self._machines) - 1 - self._done)):
+        for index in range(min(ROUNDS_PER_BATCH, len(self._machines) - 1 - self._done)):
             self._round(batch, index + 1)
-        self._batch(batch, BATCH + 1, "more", levels - 1)
-        self._batch(batch, BATCH + 2, "rest", levels - 1)
+        self._batch(batch, ROUNDS_PER_BATCH + 1, "more", levels - 1)
+        self._batch(batch, ROUNDS_PER_BATCH + 2, "rest", levels - 1)
         self._end(batch, {"round": self._announced()})
 
     def _round(self, batch: dict, place: int) -> None:
@@ -146,13 +146,13 @@ class LongRun:
         return f"{self._done + 1};{values['machine']};workers/{self.pool};become-available;;{self._before(values)}"
 
     def _before(self, values: dict) -> str:
-        return encode_call(dict.fromkeys(self.before, values), step_values(encode_storage([ROOK]), {}))
+        return encode_call(dict.fromkeys(self.before, values), storage_step_inputs(encode_storage([ROOK]), {}))
 
     def _after(self, values: dict, receipt: str) -> str:
         values = values | {"successor": f"{self.pool}-x2nrj-{self._suffix()}", "successor_node": self._node()}
         skip = f"capi-rollout gate skip-hooks --cluster {self.cluster} --machine {values['machine']}"
-        storage = {GONE_AT: self.now.isoformat(), SKIP: skip, "prepared": receipt}
-        return encode_call(dict.fromkeys(self.after, values), step_values(encode_storage([ROOK]), storage))
+        storage = {GONE_AT_INPUT: self.now.isoformat(), SKIP_COMMAND_INPUT: skip, "prepared": receipt}
+        return encode_call(dict.fromkeys(self.after, values), storage_step_inputs(encode_storage([ROOK]), storage))
 
     def _receipt(self, values: dict) -> str:
         record = {"fsid": self.fsid, "osds": [self._uuid() for _ in range(OSDS)], "hosts": [values["node"]]}

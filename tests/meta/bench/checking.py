@@ -9,12 +9,12 @@ from importlib import import_module
 
 from guards.checks import session
 from guards.checks.evaluator import Evaluator
-from guards.checks.outcome import State
+from guards.checks.outcome import CheckState
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters
-from guards.shared.check_specs import decode
+from guards.shared.check_specs import decode_checks
 from tests.meta.bench.poll import peak
 
 PATIENCE = 300
@@ -27,17 +27,19 @@ It is generous, so that a busy host does not fail the benchmark.
 def main(url: str, checks: str, times: str, *modules: str) -> None:
     for module in ("guards.start", *modules):
         import_module(module)
-    session.LIMITS = replace(session.LIMITS, total=PATIENCE, read=PATIENCE)
+    session.CHECK_LIMITS = replace(session.CHECK_LIMITS, total=PATIENCE, read=PATIENCE)
     client = Client(Connection("bench", "default", lambda: Endpoint(url)))
     observer = Observer(client, client, Parameters.model_validate({"clusterName": "homelab"}))
     evaluators = [
-        Evaluator(each, "default", "homelab", client.connection, dict.get, PATIENCE) for each in decode(checks)
+        Evaluator(each, "default", "homelab", client.connection, dict.get, PATIENCE) for each in decode_checks(checks)
     ]
     with ThreadPoolExecutor(len(evaluators)) as threads:
         for _ in range(int(times)):
             outcomes = [threads.submit(each) for each in evaluators]
             observer.poll(observer.kinds)
-            assert {each.result().state for each in outcomes} == {State.PASSING}, [each.result() for each in outcomes]
+            assert {each.result().state for each in outcomes} == {CheckState.PASSING}, [
+                each.result() for each in outcomes
+            ]
     client.close()
     print(peak())
 

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import closing
 
-from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, encode
+from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, encode_checks
 from tests.meta.bench.homelab import homelab
 from tests.meta.bench.management import Management
 from tests.meta.bench.table import ROOT, Row, Sizes
@@ -37,7 +37,7 @@ def checks(sizes: Sizes) -> Iterator[Row]:
             prometheus.script = [reply(200, {"status": "success", "data": {"resultType": "vector", "result": series}})]
             sources = [ObjectCheck("example.org/v1", "Volume", "volumes", HEALTHY)] * 3
             sources.append(PrometheusCheck(prometheus.url, "healthy"))
-            text = encode(Check(f"check-{number}", 0, source) for number, source in enumerate(sources))
+            text = encode_checks(Check(f"check-{number}", 0, source) for number, source in enumerate(sources))
             command = [sys.executable, "-m", "tests.meta.bench.checking", server.url, text, str(sizes.times), *modules]
             found = json.loads(subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout)
         what = f"peak memory with 4 checks, {machines} Machines" + (", remediation" if modules else "")

@@ -6,12 +6,12 @@ from contextlib import redirect_stdout
 from datetime import UTC, datetime
 from io import StringIO
 
-from guards.checks.outcome import LIMITS
+from guards.checks.outcome import CHECK_LIMITS
 from guards.core.workloads import Comparison
-from guards.storage.unguarded.decision import Policy
-from guards.workloads.baseline import baseline_of
-from guards.workloads.comparison import regressions
-from guards.workloads.reader import Reader
+from guards.storage.unguarded.decision import VolumePolicy
+from guards.workloads.baseline import read_node_baseline
+from guards.workloads.comparison import find_regressions
+from guards.workloads.reader import WorkloadReader
 from tests.meta.bench.table import Row
 from tests.support.workloads import DRIVER, Listing, WithWorkloads, controller, node, pod
 
@@ -21,7 +21,7 @@ class Counted(Listing):
 
     def list(self, kind, namespace, labels, read):
         items = super().list(kind, namespace, labels, read)
-        self.requests += max(1, math.ceil(len(items) / LIMITS.page))
+        self.requests += max(1, math.ceil(len(items) / CHECK_LIMITS.page))
         return items
 
 
@@ -55,10 +55,10 @@ def requests(nodes: int, pods: int) -> tuple[int, int]:
             objects += [pod(owner, name) for owner in (DRIVER, *deployments)]
     now = datetime(2026, 1, 5, tzinfo=UTC)
     before = Counted(objects)
-    baseline = baseline_of(Reader(before, now), "w-0")
+    baseline = read_node_baseline(WorkloadReader(before, now), "w-0")
     after = Counted(objects)
     assert len(baseline.workloads) == pods
-    assert not regressions(Reader(after, now), Comparison(baseline, "w-1", now), Policy())
+    assert not find_regressions(WorkloadReader(after, now), Comparison(baseline, "w-1", now), VolumePolicy())
     return before.requests, after.requests
 
 

@@ -9,14 +9,14 @@ import time
 from io import StringIO
 from unittest.mock import patch
 
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
 from guards.core.run_state import RunState
-from guards.kube.access import Kind, pluralized
+from guards.kube.access import Kind, pluralize_kind
 from guards.kube.capi.observe import Observer
 from guards.output.journal import Journal
 from guards.parameters import Scope
-from guards.probes.context import Tools
+from guards.probes.context import ProbeTools
 from guards.probes.prober import Prober
 from guards.runner.poller import Poller
 from guards.shared.preconditions import parse_probes
@@ -49,11 +49,13 @@ class LargeCluster(Probing):
         for (kind, _), spec in self.templates.items():
             spec["template"]["spec"] = self.rack.new_workers if kind == METAL else {"generateType": "worker"}
 
-    def tools_of_a_new_pod(self) -> Tools:
-        return Tools(secrets=lambda *_: self.kubeconfig)
+    def tools_of_a_new_pod(self) -> ProbeTools:
+        return ProbeTools(secrets=lambda *_: self.kubeconfig)
 
     def discovered(self, group: str, name: str) -> Kind:
-        return Kind(name, group, pluralized(name), ("v1",)) if name in _OF_SIDERO else super().discovered(group, name)
+        return (
+            Kind(name, group, pluralize_kind(name), ("v1",)) if name in _OF_SIDERO else super().discovered(group, name)
+        )
 
     def list(self, kind: Kind, namespace: str, labels: str, read):
         if namespace:
@@ -69,7 +71,7 @@ def poll(lab: LargeCluster) -> dict:
 
     def once() -> None:
         snapshot = poller.relist()
-        decide(advance(RunState(started_at=snapshot.taken_at), snapshot, parameters), Scope.WORKERS)
+        decide(build_poll(RunState(started_at=snapshot.taken_at), snapshot, parameters), Scope.WORKERS)
         for outcomes in snapshot.probed.outcomes.values():
             unmet.update(outcome.text for outcome in outcomes if outcome.rule not in SETTINGS["waive"])
 

@@ -12,7 +12,7 @@ from tests.meta.bench.table import Row, python
 from tests.support.export.fleets import fleet
 from tests.system.cluster.large_site import Server, exported
 from tests.system.cluster.private_api import private_api
-from workflows.manifests.sizes import size
+from workflows.manifests.sizes import json_size
 from workflows.site import Site
 
 COUNTS, WRITES = (1, 100, 1000), 500
@@ -46,7 +46,7 @@ def admission(spread: bool) -> Iterator[Row]:
             server.store(objects)
             path = server.machine(site.clusters[-1])
             yield Row(f"{count} clusters, {LAYOUTS[spread]}: accepted", f"{len(objects)} objects")
-            yield Row("  largest object", f"{max(map(size, objects)) / 1024:.0f} KiB", "256 KiB")
+            yield Row("  largest object", f"{max(map(json_size, objects)) / 1024:.0f} KiB", "256 KiB")
             yield from _writes(server, path)
 
 

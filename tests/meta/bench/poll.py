@@ -5,9 +5,9 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
-from guards.core.rollout.messages.log_lines import lines, progress
+from guards.core.rollout.messages.log_lines import count_progress, verdict_lines
 from guards.core.run_state import RunState
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection, Endpoint
@@ -30,13 +30,13 @@ def main(url: str) -> None:
     snapshot = observer.poll()
     odd = [machine for machine in snapshot.machines if machine.foreign or machine.outdated]
     assert not odd, odd[0]
-    memory = advance(RunState(started_at=snapshot.taken_at), snapshot, parameters).run_state
+    memory = build_poll(RunState(started_at=snapshot.taken_at), snapshot, parameters).run_state
 
     def judge() -> None:
         again = replace(snapshot)  # a fresh copy, with nothing cached
-        poll = advance(memory, again, parameters)
-        lines(decide(poll, Scope.WORKERS))
-        progress(poll)
+        poll = build_poll(memory, again, parameters)
+        verdict_lines(decide(poll, Scope.WORKERS))
+        count_progress(poll)
 
     found["decision"] = computed(judge, 15)
     client.close()

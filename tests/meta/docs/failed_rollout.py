@@ -13,13 +13,13 @@ from unittest.mock import patch
 
 from guards.core.rollout.messages.notifications import Message
 from guards.parameters import Notify
-from guards.runner.receivers import request
+from guards.runner.receivers import build_request
 from guards.simulator.timing import METAL
 from tests.rollouts.repair.outage import PLAIN
 from tests.rollouts.replicated.cluster import Workflow
 from tests.rollouts.replicated.driver import World
 from tests.support.status.enforced import KeepsOutputs
-from workflows.terminal.layout import wrapped
+from workflows.terminal.layout import wrap_text
 
 WIDTH = 110
 POOL = "workers"
@@ -44,8 +44,8 @@ class Homelab(World):
 
     def send(self, message: Message) -> None:
         """Show a notification as ntfy receives it, below its time."""
-        body = request(Notify.NTFY, "https://ntfy.example.org/topic", "", message).body
-        lines = [part for line in body["message"].splitlines() for part in wrapped(line, WIDTH)]
+        body = build_request(Notify.NTFY, "https://ntfy.example.org/topic", "", message).body
+        lines = [part for line in body["message"].splitlines() for part in wrap_text(line, WIDTH)]
         self.shown.append("\n".join([f"{message.at:%H:%M}  {body['title']}", *lines]))
 
     def type(self, command: str, paragraphs: int | None = None) -> None:

@@ -44,7 +44,7 @@ def literal_tags(node):
         case (
             ast.keyword("rule", ast.Constant(str(tag)))
             | ast.Assign([ast.Name("RULE")], ast.Constant(str(tag)))
-            | ast.Call(ast.Name("finding" | "warning"), [ast.Constant(str(tag)), _, _, _])
+            | ast.Call(ast.Name("make_error" | "make_warning"), [ast.Constant(str(tag)), _, _, _])
         ):
             return [tag]
         case ast.Constant(str(text)):

@@ -8,7 +8,7 @@ import textwrap
 import pytest
 import yaml
 
-from guards.shared.hooks import VALUES, Phase
+from guards.shared.hooks import HOOK_INPUTS, Phase
 
 
 @pytest.mark.parametrize("name", ["drain", "etcd_snapshot", "silence"])
@@ -24,8 +24,8 @@ def test_config_example_in_each_ready_made_hooks_docstring_names_real_hooks_and_
         hook = getattr(module, attribute)
         if function := getattr(hook, "wrapped_function", None):
             parameters = inspect.signature(function).parameters
-            assert {key for key, each in parameters.items() if each.default is each.empty} <= VALUES.keys()
-            assert entry.get("with", {}).keys() <= parameters.keys() - VALUES.keys()
+            assert {key for key, each in parameters.items() if each.default is each.empty} <= HOOK_INPUTS.keys()
+            assert entry.get("with", {}).keys() <= parameters.keys() - HOOK_INPUTS.keys()
             assert "{{" not in inspect.getsource(function), "Argo would read it as a template tag"
         else:
-            assert {each.name for each in hook.inputs} <= VALUES.keys()
+            assert {each.name for each in hook.inputs} <= HOOK_INPUTS.keys()

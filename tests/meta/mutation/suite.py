@@ -13,7 +13,7 @@ from functools import cache
 import pytest
 from _pytest.runner import runtestprotocol
 
-from guards.core.model import Facts
+from guards.core.model import Memoizing
 from tests.meta.mutation.cache import Cache, digest
 from tests.meta.mutation.forks import in_fork
 from tests.meta.mutation.functions import Function
@@ -108,6 +108,6 @@ class Suite:
 def _polls_and_snapshots() -> list[tuple[dict[str, object], set[str]]]:
     """Return the attributes and the field names of those that the tests' tables have built at import."""
     gc.unfreeze()
-    instances = [instance for instance in gc.get_objects() if issubclass(type(instance), Facts)]
+    instances = [instance for instance in gc.get_objects() if issubclass(type(instance), Memoizing)]
     gc.freeze()
     return [(vars(instance), {field.name for field in fields(instance)}) for instance in instances]

@@ -8,7 +8,7 @@ DONE = "guards/core/rollout/tracking/completion.py"
 T = "tests/guards/core/rollout/test_"
 
 BUGS = (
-    Bug("g4-for-ever", "guards/core/rollout/decide.py", "poll.now - since >= OUTAGE_LIMIT",
+    Bug("g4-for-ever", "guards/core/rollout/decide.py", "poll.now - since >= WORKLOAD_OUTAGE_LIMIT",
         "False",
         "tests/guards/core/rollout/test_sight.py::test_workload_api_outage_of_ten_minutes_fails_the_run_with_code_4_under_rule_g4"),
     Bug("g4-done-in-the-dark", DONE, "if not is_unreachable(poll.snapshot):",
@@ -20,7 +20,7 @@ BUGS = (
     Bug("brake-forgotten", "guards/core/rollout/decide.py", ", commands=commands)",
         ")",
         "tests/guards/core/rollout/test_breach.py::test_budget_violation_suggests_a_pause_command_for_each_pool_in_rollout"),
-    Bug("done-two-looks", DONE, "looks=3", "looks=2",
+    Bug("done-two-looks", DONE, "min_polls=3", "min_polls=2",
         T + "done.py::test_step_succeeds_only_after_three_polls_in_a_row_show_a_finished_rollout"),
     Bug("done-at-once", DONE, "period=timedelta(seconds=30)", "period=timedelta(seconds=0)",
         T + "done.py::test_step_succeeds_only_after_three_healthy_polls_that_span_thirty_seconds"),
@@ -38,7 +38,7 @@ BUGS = (
         "before.rank == reached",
         "tests/guards/core/rollout/test_done.py::test_flapping_machine_does_not_count_as_progress"),
     Bug("no-timeout", "guards/core/rollout/rules/timeouts.py",
-        "if poll.now - progress.at < limit or may_still_retry(poll) or poll.run_state.waiting_since:",
+        "if poll.now - progress.at < limit or controller_may_retry(poll) or poll.run_state.waiting_since:",
         "if True:",
         "tests/guards/core/rollout/test_done.py::test_step_without_progress_times_out_and_its_message_names_the_last_machine_change"),
     Bug("progress-of-the-other-scope", "guards/core/rollout/tracking/milestones.py", "if milestone.scope is scope and has_advanced",
@@ -57,7 +57,7 @@ BUGS = (
         "if False:",
         "tests/guards/core/rollout/test_done.py::test_deleting_or_recreating_the_cluster_or_a_pool_fails_the_run[pool-gone]"),
     Bug("new-spec-unchecked", "guards/core/rollout/rules/spec_changes.py",
-         "        yield from (finding for finding in configuration(poll) if _ends_a_run(finding, poll))\n",
+         "        yield from (finding for finding in check_configuration(poll) if _ends_a_run(finding, poll))\n",
         "        yield from ()\n",
         "tests/guards/core/rollout/test_done.py::test_run_fails_if_the_spec_changes_while_the_cluster_has_the_hold_annotation"),
 )  # fmt: skip

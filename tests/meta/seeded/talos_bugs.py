@@ -46,22 +46,22 @@ BUGS = (
     Bug(
         "t-endless-greeting",
         CONNECTION,
-        "await within(self.limits.handshake, self._handshake(plain))",
+        "await with_timeout(self.limits.handshake, self._handshake(plain))",
         "await self._handshake(plain)",
         STRANGERS + "machine_that_never_completes_http2_greeting_is_unreachable",
     ),
     Bug(
         "t-endless-question",
         "guards/talos/methods.py",
-        "await within(connection.limits.call, self._answer(connection, request))",
+        "await with_timeout(connection.limits.call, self._answer(connection, request))",
         "await self._answer(connection, request)",
         "tests/guards/talos/test_no_answer.py::test_machine_is_reported_as_unreachable_if_even_one_of_its_talos_api_calls_hangs",
     ),
     Bug(
         "t-stranger-hides-a-silence",
         BACKSTOP_KNOBS,
-        "    NoAnswer.UNREACHABLE,\n    NoAnswer.NOT_ASKED,\n    NoAnswer.FOREIGN,\n",
-        "    NoAnswer.FOREIGN,\n    NoAnswer.UNREACHABLE,\n    NoAnswer.NOT_ASKED,\n",
+        "    NoAnswerReason.UNREACHABLE,\n    NoAnswerReason.NOT_ASKED,\n    NoAnswerReason.FOREIGN,\n",
+        "    NoAnswerReason.FOREIGN,\n    NoAnswerReason.UNREACHABLE,\n    NoAnswerReason.NOT_ASKED,\n",
         STRANGERS + "response_from_an_unrelated_server_does_not_make_an_unreachable_machine_count_as_reachable[plain]",
     ),
     Bug(
@@ -74,8 +74,8 @@ BUGS = (
     Bug(
         "t-stranger-is-a-silence",
         SILENCE,
-        'return NoAnswer.FOREIGN, f"a server that does not speak TLS',
-        'return NoAnswer.UNREACHABLE, f"a server that does not speak TLS',
+        'return NoAnswerReason.FOREIGN, f"a server that does not speak TLS',
+        'return NoAnswerReason.UNREACHABLE, f"a server that does not speak TLS',
         STRANGERS + "server_other_than_a_talos_machine_of_this_cluster_is_reported_as_foreign_with_details[plain]",
     ),
     Bug(
@@ -109,8 +109,8 @@ BUGS = (
     Bug(
         "t-unseen-is-no",
         AUTHORITY,
-        "asks_for_a_certificate(error) or None",
-        "asks_for_a_certificate(error)",
+        "requires_client_certificate(error) or None",
+        "requires_client_certificate(error)",
         STRANGERS + "error_for_an_unknown_ca_names_maintenance_mode_as_a_possible_cause_if_the_server_hangs",
     ),
     Bug(

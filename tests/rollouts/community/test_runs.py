@@ -7,8 +7,8 @@ import pytest
 from guards.shared.naming import UPDATE_IN_PROGRESS
 from guards.simulator import community_faults, faults
 from guards.simulator.admission import ETCD_HOOK
-from guards.simulator.community import OBSERVED_AT
-from guards.simulator.fault import hang_at_birth
+from guards.simulator.community import CLEANUP_STARTED_ANNOTATION
+from guards.simulator.fault import hang_on_first_boot
 from tests.support.rollouts.harness import CP, Cluster, Run, W
 
 pytestmark = pytest.mark.thorough
@@ -34,7 +34,7 @@ def test_community_provider_deletes_each_machine_only_after_it_gets_a_permit() -
     def members_stay_until_drained() -> None:
         assert all(cluster.etcd.member_of(m) or m.hooks_started for m in machines)
 
-    cluster.each_event.append(members_stay_until_drained)
+    cluster.event_callbacks.append(members_stay_until_drained)
     run(cluster).succeeded()
     assert cluster.removed == CP + W
     assert all(each.permitted for each in cluster.judge.removals.values())
@@ -49,8 +49,8 @@ def test_enforce_mode_limits_in_place_updates_of_the_control_plane_to_one_machin
     cluster = community(enforce=enforce)
     cluster.control_plane.in_place = True
     busy: list[int] = []
-    cluster.each_event.append(
-        lambda: busy.append(sum(UPDATE_IN_PROGRESS in m.annotations or m.away for m in cluster.machines()))
+    cluster.event_callbacks.append(
+        lambda: busy.append(sum(UPDATE_IN_PROGRESS in m.annotations or m.is_rebooting for m in cluster.machines()))
     )
     cluster.commit("cp")
     assert run(cluster, enforce=str(enforce).lower()).exit == exit
@@ -61,7 +61,7 @@ def test_enforce_mode_limits_in_place_updates_of_the_control_plane_to_one_machin
 
 def test_failed_in_place_update_blocks_the_other_machines_and_is_not_remediated() -> None:
     cluster = community(remediator=True)
-    cluster.control_plane.in_place = faults.named(cluster, "cp-1").update_fails = True
+    cluster.control_plane.in_place = faults.get_machine(cluster, "cp-1").update_fails = True
     cluster.commit("cp")
     ended = run(cluster, **REMEDIATING | {"enforce": "true"})
     assert ended.exit == 4
@@ -72,7 +72,7 @@ def test_failed_in_place_update_blocks_the_other_machines_and_is_not_remediated(
 
 def broken_replacement() -> Cluster:
     cluster = community("cp", enforce=False, remediator=True)
-    hang_at_birth(cluster, "cp-4", heals=False)
+    hang_on_first_boot(cluster, "cp-4", heals=False)
     return cluster
 
 
@@ -93,9 +93,9 @@ def test_stuck_machine_is_rebooted_but_not_deleted_if_its_etcd_member_cannot_be_
     def strike() -> None:
         community_faults.stop_provider(cluster)
         if flaw == "no hook":
-            del faults.named(cluster, "cp-4").annotations[ETCD_HOOK]
+            del faults.get_machine(cluster, "cp-4").annotations[ETCD_HOOK]
         else:
-            faults.annotate(cluster, "cp-3", OBSERVED_AT, "2026-01-05T00:00:00Z")
+            faults.annotate(cluster, "cp-3", CLEANUP_STARTED_ANNOTATION, "2026-01-05T00:00:00Z")
 
     cluster.once(lambda: cluster.machine("cp-4") is not None, strike)
     ended = run(cluster, **REMEDIATING)
@@ -127,8 +127,8 @@ def test_run_times_out_if_only_one_of_the_two_talos_providers_was_upgraded_to_th
 def test_enforce_mode_is_refused_if_a_control_plane_machine_lacks_the_providers_etcd_hook() -> None:
     cluster = community("cp")
     community_faults.stop_provider(cluster)
-    del faults.named(cluster, "cp-2").annotations[ETCD_HOOK]
-    cluster.touch(faults.named(cluster, "cp-2"))
+    del faults.get_machine(cluster, "cp-2").annotations[ETCD_HOOK]
+    cluster.touch(faults.get_machine(cluster, "cp-2"))
     ended = run(cluster)
     ended.refused("provider")
     assert "cp-2" in ended.sentence

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from guards.kube.argo.nodes import pods_of
+from guards.kube.argo.nodes import iter_step_pods
 from guards.kube.lease.lock import LeaseLock
 from guards.simulator import faults
 from tests.support.driver import Killed
@@ -34,7 +34,7 @@ def test_each_pool_waits_for_approval_once_after_its_first_machine() -> None:
     run.resume().succeeded()
     assert pages(cluster) == []
     workflow = cluster.find("Workflow", run.name).body
-    assert [step for step, _ in pods_of(workflow)] == [
+    assert [step for step, _ in iter_step_pods(workflow)] == [
         *("preflight", "control-plane"),
         *("preflight", "control-plane", "workers") * 2,
     ]

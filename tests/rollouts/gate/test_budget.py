@@ -4,7 +4,7 @@ import pytest
 
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import etcd_faults, faults
-from guards.simulator.deployments import sets_of
+from guards.simulator.deployments import machine_sets_of
 from guards.simulator.timing import NEVER
 from tests.support.rollouts.harness import CP, Cluster, W
 from tests.support.simulator import gaps, lags, permit_edits
@@ -27,7 +27,7 @@ def test_only_one_machine_is_down_at_a_time_when_nodes_are_slow_to_become_ready(
 def test_worker_permit_records_the_machine_sets_uid_generation_and_minimum_replicas():
     cluster = Cluster("w")
     cluster.run(scope="workers").succeeded()
-    uid = sets_of(cluster, cluster.pool("w"))[0].uid
+    uid = machine_sets_of(cluster, cluster.pool("w"))[0].uid
     assert [(g.entry["uid"], g.entry["generation"], g.entry["floor"]) for g in cluster.grants] == [
         (uid, 1, 2),
         (uid, 2, 1),
@@ -103,7 +103,7 @@ def stale(cluster, name):
 
 DOUBTS = {
     "peer-not-ready": lambda c, pool: faults.not_ready(c, f"{pool}-4"),
-    "peer-without-conditions": lambda c, pool: gaps.lose(c, c.machine(f"{pool}-3"), gaps.CONDITIONS),
+    "peer-without-conditions": lambda c, pool: gaps.lose(c, c.machine(f"{pool}-3"), gaps.ALL_CONDITIONS),
     "peer-stale": lambda c, pool: stale(c, f"{pool}-3"),
     "no-connection-probe": lambda c, pool: gaps.lose(c, c.cluster, "RemoteConnectionProbe"),
     "cluster-paused": lambda c, pool: faults.pause(c, "Cluster", "homelab"),

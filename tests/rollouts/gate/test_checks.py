@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.shared.check_specs import encode
+from guards.shared.check_specs import encode_checks
 from guards.simulator import faults
 from tests.support.rollouts.checked import CHECK, REBUILD, STABLE, Checked
 from tests.support.rollouts.harness import Cluster, pages
@@ -37,7 +37,7 @@ def test_run_grants_no_permit_and_keeps_waiting_while_a_health_check_fails() -> 
 @pytest.mark.thorough
 def test_check_that_is_never_evaluated_does_not_pass() -> None:
     cluster = Cluster("w")
-    cluster.run(200, checks=encode([replace(CHECK, stable_seconds=0)]))
+    cluster.run(200, checks=encode_checks([replace(CHECK, stable_seconds=0)]))
     assert cluster.grants == []
 
 

@@ -71,7 +71,7 @@ def test_next_run_continues_to_watch_although_it_cannot_reach_the_lease_as_it_be
     stopped(cluster, 240)
 
     def begin_during_an_outage(session, first):
-        faults.cut_management(cluster, 1)
+        faults.cut_management_api(cluster, 1)
         memory = begin(session, first)
         cluster.advance(2)
         return memory

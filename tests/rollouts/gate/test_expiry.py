@@ -50,7 +50,7 @@ def test_expired_permit_does_not_tie_its_pool_to_a_spec(cluster: Cluster) -> Non
 def test_live_run_keeps_its_permit_valid_for_any_poll_interval(cluster: Cluster, interval: str) -> None:
     left = []
     for seconds in range(5, 300, 5):
-        cluster.after(seconds, lambda: left.append((expiry(*cluster.unrevoked) - cluster.wall()).total_seconds()))
+        cluster.after(seconds, lambda: left.append((expiry(*cluster.unrevoked) - cluster.wall_clock()).total_seconds()))
     cluster.run(300, scope="workers", pollInterval=interval)
     assert len(left) > 50
     assert min(left) >= 20

@@ -144,7 +144,7 @@ def test_a_run_gives_up_its_fleet_slot_during_a_long_hold_and_does_not_fail_if_i
 
 def test_a_run_that_loses_the_api_during_a_control_plane_replacement_says_that_quorum_is_lost():
     cluster = Connected("cp", "w")
-    cluster.on_removal("cp-1", cluster.after, 5, faults.cut_workload, cluster)
+    cluster.on_removal("cp-1", cluster.after, 5, faults.cut_workload_api, cluster)
     cluster.plan("cp-4", boot=HOUR)
     run = cluster.run(controlPlaneTimeout="30m")
     assert (run.exit, cluster.removed) == (4, ["cp-1"])

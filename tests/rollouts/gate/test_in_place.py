@@ -6,15 +6,15 @@ from unittest.mock import Mock
 
 import pytest
 
-from guards.core.gate.machines.accounting import outstanding
-from guards.core.gate.plan import wanted
-from guards.core.gate.transitions import granted, next_deadline
+from guards.core.gate.machines.accounting import outstanding_permits
+from guards.core.gate.plan import permits_to_grant
+from guards.core.gate.transitions import grant_permits, time_until_next_deadline
 from guards.core.lease_state import LeaseState
 from guards.core.model import Machine, MachineSet, Ready
 from guards.core.permits import Gate, Override, Permit
 from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
-from guards.core.rollout.messages.remarks import remarks
+from guards.core.rollout.advance import build_poll
+from guards.core.rollout.messages.remarks import collect_remarks
 from guards.core.run_state import RunState
 from guards.core.verdict import Verdict
 from guards.runner import gatekeeper, own_workflow, permit_writer
@@ -35,15 +35,15 @@ def make_poll(*machines: Machine, gate: Gate | None = None, moves: bool = True, 
     sets = (MachineSet("old", "old", 1, left, True, moves), MachineSet("new", "new", 1, 3 - left, False))
     pools = (pool(CP, etcd_healthy=True), pool(WORKERS, sets=sets if new_set else sets[:1]))
     seen = replace(snapshot(*placed, pools=pools), gate=gate or Gate())
-    return advance(RunState(started_at=NOON), seen, parameters(enforce=True))
+    return build_poll(RunState(started_at=NOON), seen, parameters(enforce=True))
 
 
 def permitted(poll: Poll) -> list[str]:
-    return [permit.name for permit in wanted(poll, WORKERS)]
+    return [permit.name for permit in permits_to_grant(poll, WORKERS)]
 
 
 def reported(poll: Poll) -> set[str]:
-    return {finding.rule for finding in remarks(poll)}
+    return {finding.rule for finding in collect_remarks(poll)}
 
 
 STAGES = {
@@ -85,7 +85,7 @@ def test_scale_down_gets_no_permit_while_a_machine_of_the_pool_is_being_updated_
 
 
 def test_run_polls_again_exactly_90_seconds_after_an_in_place_update() -> None:
-    assert next_deadline(make_poll(updated("w-1", -80), old("w-2"), old("w-3"))).total_seconds() == 10
+    assert time_until_next_deadline(make_poll(updated("w-1", -80), old("w-2"), old("w-3"))).total_seconds() == 10
 
 
 @pytest.mark.parametrize(("ended", "free"), [(-60, False), (-90, True)])
@@ -101,7 +101,7 @@ def test_machine_rebooting_after_an_in_place_update_counts_as_broken_only_after_
 @pytest.mark.parametrize("first", [machine("cp-1", updating="annotation"), updating("cp-1"), updated("cp-1", -600)])
 def test_in_place_update_uses_up_its_permit_and_is_not_reported_as_unpermitted(first: Machine) -> None:
     poll = make_poll(first, old("cp-2"), old("cp-3"), gate=Gate((SPENT,)))
-    assert outstanding(poll.snapshot) == ()
+    assert outstanding_permits(poll.snapshot) == ()
     assert "unpermitted" not in reported(poll)
 
 
@@ -116,7 +116,9 @@ def test_run_reports_a_machine_that_is_updated_in_place_or_deleted_without_a_val
 )
 def test_machine_updated_in_place_gets_a_new_permit_when_a_later_commit_makes_it_outdated_again(gate: Gate) -> None:
     poll = make_poll(updated("cp-1", -300, **OUTDATED), old("cp-2"), old("cp-3"), gate=gate)
-    assert [(each.name, each.granted_at) for each in granted(poll, wanted(poll, CP))] == [("cp-1", NOON)]
+    assert [(each.name, each.granted_at) for each in grant_permits(poll, permits_to_grant(poll, CP))] == [
+        ("cp-1", NOON)
+    ]
 
 
 @pytest.mark.parametrize(
@@ -138,12 +140,14 @@ def test_second_in_place_update_of_a_machine_gets_no_permit_if_the_run_has_lost_
     monkeypatch: pytest.MonkeyPatch, alone: bool
 ) -> None:
     poll = make_poll(updated("cp-1", -300, **OUTDATED), old("cp-2"), old("cp-3"), gate=Gate((SPENT,)))
-    write, journal, session = Mock(), Mock(), Mock(step=CP, why_not="")
-    session.fence = Mock(lost="", confirm=lambda: alone, lease_state=LeaseState())
+    write, journal, session = Mock(), Mock(), Mock(step=CP, why_not_held="")
+    session.fence = Mock(lost_reason="", confirm_unchanged=lambda: alone, lease_state=LeaseState())
     monkeypatch.setattr(permit_writer, "write_gate", write)
     monkeypatch.setattr(permit_writer, "is_stored", Mock(return_value=False))
     monkeypatch.setattr(gatekeeper, "try_publish_attention", Mock())
-    monkeypatch.setattr(gatekeeper, "enforcement", Mock(return_value=Mock(problem=None, no_expiry="no clock")))
+    monkeypatch.setattr(
+        gatekeeper, "probe_enforcement", Mock(return_value=Mock(problem=None, expiry_problem="no clock"))
+    )
     monkeypatch.setattr(own_workflow, "why_not_rolling", Mock(return_value=None))
     gatekeeper.Gatekeeper(Mock(), Mock(now=lambda: NOON, server_ahead=timedelta), journal, session).write_permits(
         poll, Verdict(None, "")

@@ -5,7 +5,7 @@ removals.
 import pytest
 
 from guards.parameters import Parameters
-from guards.runner.gatekeeper import why_not_live
+from guards.runner.gatekeeper import why_gate_is_inactive
 from guards.simulator import METAL, faults, permits
 from tests.support.rollouts.harness import Cluster, W
 from tests.support.simulator import permit_edits
@@ -72,7 +72,7 @@ def test_run_grants_no_permit_while_the_admission_policy_sees_an_outdated_copy_o
 def test_rollout_waits_until_a_deleted_rolloutpermit_is_recreated():
     cluster = Cluster("cp")
     cluster.on_removal("cp-1", permit_edits.delete, cluster)
-    cluster.at(150, lambda: permits.install(cluster))
+    cluster.at(150, lambda: permits.install_gate(cluster))
     run = cluster.run()
     run.succeeded()
     assert run.logged("gate")
@@ -149,7 +149,7 @@ def test_next_permit_is_delayed_while_an_operators_gate_override_is_still_unused
 @pytest.mark.thorough
 def test_rollout_survives_an_outage_of_the_management_cluster_api():
     cluster = Cluster("cp")
-    cluster.once(lambda: len(cluster.grants) == 2, lambda: faults.cut_management(cluster, 120))
+    cluster.once(lambda: len(cluster.grants) == 2, lambda: faults.cut_management_api(cluster, 120))
     run = cluster.run()
     run.succeeded()
     assert (cluster.judge.peak, run.logged("unpermitted")) == (1, "")
@@ -168,6 +168,6 @@ def test_budget_violation_in_enforce_mode_suggests_the_explain_command_instead_o
 def test_gate_is_reported_as_inactive_if_its_policy_is_for_another_control_plane_provider():
     cluster = Cluster("cp")
     asked = Parameters(cluster_name="homelab", enforce=True, control_plane_provider="kubeadm")
-    assert "controlPlaneProvider" in why_not_live(cluster, cluster, asked, tries=1)
+    assert "controlPlaneProvider" in why_gate_is_inactive(cluster, cluster, asked, tries=1)
     cluster.admission.gates_delete = True
-    assert why_not_live(cluster, cluster, asked, tries=1) is None
+    assert why_gate_is_inactive(cluster, cluster, asked, tries=1) is None

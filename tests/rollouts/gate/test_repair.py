@@ -4,7 +4,7 @@ import pytest
 
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import METAL, faults
-from guards.simulator.fault import hang_at_birth
+from guards.simulator.fault import hang_on_first_boot
 from guards.simulator.timing import NEVER
 from tests.support.rollouts.harness import CP, NEW, Cluster, W
 from tests.support.simulator import permit_edits
@@ -242,7 +242,7 @@ def test_control_plane_machine_that_never_booted_must_be_deleted_by_hand_even_af
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_stuck_machine_is_rebooted_or_deleted_by_remediation_in_enforce_mode(pool, heals):
     cluster = Cluster("cp", "w", remediator=True, timings=METAL)
-    hang_at_birth(cluster, f"{pool}-4", heals=heals)
+    hang_on_first_boot(cluster, f"{pool}-4", heals=heals)
     run = cluster.run(maxRemediations="2", controlPlaneTimeout="45m", workersTimeout="60m")
     run.succeeded()
     assert (len(cluster.reboots), len(cluster.deletes_by_api), cluster.judge.peak) == (1, int(not heals), 1)

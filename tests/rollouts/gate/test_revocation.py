@@ -61,10 +61,10 @@ def test_unused_permit_is_revoked_within_seconds_of_a_machine_failure_a_pause_or
 
 
 def test_permit_is_revoked_during_a_workload_api_outage(cluster):
-    cluster.after(10, faults.cut_workload, cluster)
+    cluster.after(10, faults.cut_workload_api, cluster)
     cluster.run(500, scope="workers")
     (grant,) = cluster.grants
-    assert grant.ended - grant.at <= 10 + faults.PROBE_GRACE + 3
+    assert grant.ended - grant.at <= 10 + faults.PROBE_GRACE_SECONDS + 3
 
 
 def test_every_write_that_grants_a_permit_also_stores_the_machines_replacement_record(cluster):

@@ -5,8 +5,8 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.conditions.concurrency import total_time
-from guards.core.rollout.messages.forecast import fills_the_workflow, past_the_deadline
+from guards.core.gate.conditions.concurrency import estimate_total_time
+from guards.core.rollout.messages.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.workflow_size import bytes_per_machine
 from guards.shared.storage import encode_storage
 from tests.meta.bench.argo_nodes import ROOK, LongRun, packed
@@ -33,18 +33,18 @@ README = {"hooks": json.dumps({"": STEPS}), "storage": encode_storage([ROOK])}
 )
 def test_only_worker_pools_without_machine_hooks_overlap(budget, hooks, hours):
     poll = make_poll(x=OLD, maxConcurrentUnavailable=budget, hooks=json.dumps(hooks))
-    assert total_time(poll, dict.fromkeys(poll.pools, HOUR)) == hours * HOUR
+    assert estimate_total_time(poll, dict.fromkeys(poll.pools, HOUR)) == hours * HOUR
 
 
 @pytest.mark.parametrize(("minutes", "warns"), [(20, False), (21, True)])
 def test_measured_times_replace_the_assumed_one(minutes, warns):
     poll = make_poll(w=OLD, run_state={"replacement_times": {"MachineDeployment w": (timedelta(minutes=minutes),)}})
-    assert any(past_the_deadline(poll, 2 * HOUR, HOUR)) is warns
+    assert any(deadline_warnings(poll, 2 * HOUR, HOUR)) is warns
 
 
 @pytest.mark.parametrize(("settings", "done", "warns"), [(README, 100, False), (README, 120, True), ({}, 5000, False)])
 def test_full_workflow_matters_only_with_hooks(settings, done, warns):
-    assert any(fills_the_workflow(make_poll(w=OLD, **settings), done)) is warns
+    assert any(workflow_size_warnings(make_poll(w=OLD, **settings), done)) is warns
 
 
 @pytest.mark.thorough

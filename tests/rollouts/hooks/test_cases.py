@@ -142,7 +142,7 @@ def test_machine_updated_in_place_is_passed_to_hooks_as_its_own_successor():
     lab.commit("cp")
     lab.advance(3)
     updated = []
-    lab.during(AFTER, lambda: updated.append(not any(machine.updating for machine in lab.machines())))
+    lab.during(AFTER, lambda: updated.append(not any(machine.updating_reason for machine in lab.machines())))
     lab.run(**IN_PLACE).succeeded()
     assert (afterwards(lab), updated) == ([(name, name, f"disk of {name}") for name in lab.permitted], [True])
     assert [call.machine for call in lab.called(BEFORE)] == lab.permitted

@@ -28,7 +28,7 @@ TWO = (Departure("w-1"), Departure("w-3"))
     ],
 )
 def test_closing_a_record_names_each_machine_whose_hook_or_soak_it_discards(changes, text):
-    assert replace(RECORD, **changes).closing_discards == text
+    assert replace(RECORD, **changes).discarded_by_closing == text
 
 
 @pytest.mark.thorough

@@ -65,7 +65,7 @@ def test_after_machine_is_not_used_twice_if_the_pod_dies_after_storing_an_overri
 @pytest.mark.parametrize("second", ["update", "removal"])
 def test_update_during_an_outage_gets_its_after_machine_although_a_second_commit_outdates_the_machine(second):
     lab = in_place()
-    lab.once(lambda: bool(lab.departures), lambda: faults.cut_management(lab, 40))
+    lab.once(lambda: bool(lab.departures), lambda: faults.cut_management_api(lab, 40))
     lab.once(lambda: bool(lab.departures), lambda: lab.after(30, lab.commit_again, second))
     lab.run(**IN_PLACE, **PATIENT)
     lab.finished_safely()
@@ -75,7 +75,7 @@ def test_update_during_an_outage_gets_its_after_machine_although_a_second_commit
 def test_update_during_an_outage_gets_its_after_machine_if_its_permit_closed_the_previous_record():
     lab = in_place({AFTER: ["purge"]})
     lab.on_grant(lab.commit_again, delay=30)
-    lab.once(lambda: len(lab.given) > 1, lambda: faults.cut_management(lab, 60))
+    lab.once(lambda: len(lab.given) > 1, lambda: faults.cut_management_api(lab, 60))
     lab.run(**IN_PLACE, **PATIENT)
     lab.finished_safely()
     assert lab.kinds("cp-1") == ["update", "update"]
@@ -115,8 +115,8 @@ def test_override_that_is_used_during_an_outage_keeps_prepared():
 
     def override_unseen() -> None:
         lab.override("cp-1")
-        lab.poke(lab.control_plane)
-        faults.cut_management(lab, 20)
+        lab.schedule_reconcile(lab.control_plane)
+        faults.cut_management_api(lab, 20)
         lab.after(40, held.clear)
 
     lab.following(BEFORE, lab.after, 60, override_unseen)

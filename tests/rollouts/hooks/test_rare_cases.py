@@ -10,7 +10,7 @@ import pytest
 
 from guards.shared.hooks import Phase
 from guards.shared.refusal import Refusal, encode_refusal
-from guards.shared.remedies import safe
+from guards.shared.remedies import safe_remedy
 from guards.shared.stages import Stage
 from guards.simulator import lifecycle
 from tests.support.hooks.argo import AFTER, BEFORE, END, START, Hooked, HookedRun
@@ -51,7 +51,7 @@ def test_next_run_retries_a_failed_after_machine_hook_although_the_new_machine_i
     lab.fail(AFTER, f"{pool}-{n}")
     assert lab.run().exit == 3
     lab.advance(4 * HOUR)
-    lab.following(AFTER, lab.after, 5, lab.look_again)
+    lab.following(AFTER, lab.after, 5, lab.refresh_all)
     run = lab.run()
     assert [c.ok for c in lab.called(AFTER, f"{pool}-{n}")] == [False, True], run.sentence
 
@@ -203,7 +203,7 @@ def test_run_fails_before_any_permit_if_hooks_are_configured_for_a_misspelled_po
 
 
 def test_run_that_a_storage_step_fails_offers_its_remedies_first_and_still_the_new_run(monkeypatch):
-    fix, usual = safe("restart the operator", "kubectl restart"), HookedRun._end_node
+    fix, usual = safe_remedy("restart the operator", "kubectl restart"), HookedRun._end_node
 
     def end(self, node, ok, **fields):
         refusal = {"outputs": inputs(refusal=encode_refusal(Refusal("no disk", (fix,))))}

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.kube.lease.annotations import lease_state_of
+from guards.kube.lease.annotations import parse_lease_state
 from guards.shared.naming import lease_name
 from guards.simulator import faults
 from tests.support.hooks.argo import AFTER, BEFORE, START, Hooked
@@ -34,7 +34,7 @@ def fails_after_the_hook(lab: Hooked, seconds: float, *, times: int = 1, delay: 
 
 def stored_waits(lab: Hooked) -> str:
     lease = lab.find("Lease", lease_name("homelab"))
-    state = lease_state_of(lease.body | {"metadata": {"annotations": lease.annotations}})
+    state = parse_lease_state(lease.body | {"metadata": {"annotations": lease.annotations}})
     return "; ".join(each.text for each in state.progress.waits)
 
 

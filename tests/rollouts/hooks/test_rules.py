@@ -7,14 +7,14 @@ import json
 
 import pytest
 
-from guards.shared.hooks import VALUES
+from guards.shared.hooks import HOOK_INPUTS
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults, lifecycle
 from tests.support.hooks.argo import AFTER, ALL, BEFORE, END, START, Hooked
 from tests.support.rollouts.harness import CP, NEW, W
 from tests.support.rollouts.lab import SOAK, SOAKING, STABLE
 from tests.support.simulator import gaps
-from workflows.manifests.hook_values import SAMPLES
+from workflows.manifests.hook_values import SAMPLE_VALUES_BY_PHASE
 
 pytestmark = pytest.mark.thorough
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
@@ -32,7 +32,9 @@ def test_all_hook_phases_run_in_order_and_receive_the_details_of_each_machine():
     for call in lab.calls:
         assert [call.values[key] for key in ("cluster", "namespace", "run")] == ["homelab", "default", "run-1"]
     for phase in (START, BEFORE, AFTER, END):  # `export` and `run_hook` rely on this table
-        assert {key for call in lab.called(phase) for key in VALUES if call.values[key]} == SAMPLES[phase].keys()
+        assert {key for call in lab.called(phase) for key in HOOK_INPUTS if call.values[key]} == SAMPLE_VALUES_BY_PHASE[
+            phase
+        ].keys()
     for call in lab.called(BEFORE) + lab.called(AFTER):
         node, address, version = old[call.machine]
         pool = "control-plane" if call.machine in CP else "w"
@@ -128,7 +130,7 @@ def test_after_machine_hook_does_not_wait_for_a_readiness_gate_that_depends_on_t
         return usual(machine, *arguments) | (closed if waits else {})
 
     monkeypatch.setattr(lifecycle, "machine_conditions", conditions)
-    lab.following(AFTER, lab.after, 60, lab.look_again)
+    lab.following(AFTER, lab.after, 60, lab.refresh_all)
     lab.run().succeeded()
 
 
@@ -137,7 +139,7 @@ def test_after_machine_hook_runs_before_the_new_machine_meets_its_required_condi
     lab, name = Hooked(pool), f"{pool}-4"
 
     def restore():
-        lab.machine(name).missing = frozenset()
+        lab.machine(name).omitted_status = frozenset()
         lab.touch(lab.machine(name))
 
     lab.once(lambda: lab.machine(name), lambda: gaps.lose(lab, lab.machine(name), "BootstrapConfigReady"))

@@ -72,7 +72,7 @@ def test_round_whose_after_machine_no_longer_counts_does_not_block_the_repair_of
         lab.after(30, lab.commit_again, "removal")
 
     # cp-4 is Ready for two seconds during an API outage. It may hold data, but afterMachine is never due.
-    lab.once(lambda: lab.is_ready("cp-4"), lambda: faults.cut_management(lab, 60))
+    lab.once(lambda: lab.is_ready("cp-4"), lambda: faults.cut_management_api(lab, 60))
     lab.on_ready("cp-4", break_and_fix, delay=2)
     lab.run(4 * HOUR, **IN_PLACE, **PATIENT, **SOAKING)
     assert "cp-4" in lab.removed

@@ -32,7 +32,7 @@ class Scene(Homelab):
             machine.template = replace(machine.template, config="old")
             self.touch(machine)
             self.touch(machine.config)
-            self.look_again()
+            self.refresh_all()
             self.advance(3)
         else:
             super().__init__("w", **{"control_planes": 1, "workers": {"w": 1}} | options)

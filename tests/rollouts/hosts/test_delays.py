@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.evidence import NoAnswer
+from guards.core.evidence import NoAnswerReason
 from guards.shared.naming import HOLD_ANNOTATION
 from guards.simulator import etcd_faults, faults
 from tests.rollouts.hosts.scenes import SOON, Scene
@@ -22,7 +22,7 @@ def lift_hold(lab: Scene) -> None:
 
 
 def delete_cluster(lab: Scene) -> None:
-    lab.cluster.deleted = lab.wall()
+    lab.cluster.deleted = lab.wall_clock()
     lab.touch(lab.cluster)
 
 
@@ -33,13 +33,13 @@ def take_lease(lab: Scene) -> None:
 
 def start_etcd(lab: Scene, name: str) -> None:
     lab.machine(name).etcd_stopped = False
-    lab.poke(lab.control_plane)
+    lab.schedule_reconcile(lab.control_plane)
 
 
 def keep_member(lab: Scene) -> None:
     """Let the departing machine stay a voting member of etcd."""
     machine, lab.etcd.audited = lab.machine(lab.name), False
-    lab.when_released(lambda: lab.etcd.found(machine))
+    lab.when_released(lambda: lab.etcd.add_founder(machine))
 
 
 BRAKES = {
@@ -125,16 +125,16 @@ def test_failing_health_check_does_not_delay_the_reboot():
 ETCD_FAULTS = {
     "stopped": (lambda lab: etcd_faults.stop_etcd(lab, "cp-2"), lambda lab: start_etcd(lab, "cp-2")),
     "unknown": (
-        lambda lab: faults.silence(lab, "cp-2", NoAnswer.UNREACHABLE),
-        lambda lab: faults.silence(lab, "cp-2", None),
+        lambda lab: faults.fail_talos_api(lab, "cp-2", NoAnswerReason.UNREACHABLE),
+        lambda lab: faults.fail_talos_api(lab, "cp-2", None),
     ),
     "reports errors": (
         lambda lab: extra_faults.report_errors(lab, "cp-2", "NOSPACE"),
         lambda lab: extra_faults.report_errors(lab, "cp-2"),
     ),
     "leaderless": (
-        lambda lab: etcd_faults.leaderless(lab, "cp-2"),
-        lambda lab: etcd_faults.leaderless(lab, "cp-2", value=False),
+        lambda lab: etcd_faults.report_no_leader(lab, "cp-2"),
+        lambda lab: etcd_faults.report_no_leader(lab, "cp-2", value=False),
     ),
 }
 
@@ -153,7 +153,7 @@ def test_control_plane_host_is_not_rebooted_until_the_others_have_a_healthy_majo
 def test_majority_is_that_of_the_voting_members_and_not_of_the_machines():
     lab = Scene("cp-1")
     keep_member(lab)
-    lab.when_released(lambda: etcd_faults.outlive(lab, "cp-2"))
+    lab.when_released(lambda: etcd_faults.add_stale_member(lab, "cp-2"))
     lab.run(DELAY)
     assert len(lab.etcd.voters) == 4
     assert lab.reboot_requests == {}
@@ -161,7 +161,9 @@ def test_majority_is_that_of_the_voting_members_and_not_of_the_machines():
 
 def test_control_plane_host_is_not_rebooted_if_no_other_machine_answers():
     lab = Scene("cp-1")
-    lab.when_released(lambda: [faults.silence(lab, name, NoAnswer.UNREACHABLE) for name in ("cp-2", "cp-3")])
+    lab.when_released(
+        lambda: [faults.fail_talos_api(lab, name, NoAnswerReason.UNREACHABLE) for name in ("cp-2", "cp-3")]
+    )
     lab.run(DELAY)
     assert lab.reboot_requests == {}
 
@@ -188,7 +190,9 @@ def test_one_stopped_member_of_four_does_not_delay_the_reboot():
 
 def test_etcd_does_not_delay_the_reboot_of_a_worker():
     lab = Scene(control_planes=3)
-    lab.when_released(lambda: [faults.silence(lab, name, NoAnswer.UNREACHABLE) for name in ("cp-1", "cp-2")])
+    lab.when_released(
+        lambda: [faults.fail_talos_api(lab, name, NoAnswerReason.UNREACHABLE) for name in ("cp-1", "cp-2")]
+    )
     lab.run(DELAY, until=lambda: lab.freed.requests)
     assert lab.reboot_requests == {"w-1": 1}
 

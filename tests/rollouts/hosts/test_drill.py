@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.evidence import NoAnswer
+from guards.core.evidence import NoAnswerReason
 from guards.drill.examine import Drill
 from guards.drill.rows import DrillRow, parse_rows
 from guards.simulator import faults
@@ -31,7 +31,7 @@ def test_drill_passes_and_reboots_nothing_if_every_host_answers(lab: Homelab):
 
 @pytest.mark.parametrize("name", ["cp-1", "cp-3", "w-1"])
 def test_drill_names_the_server_whose_host_does_not_answer(lab: Homelab, name: str):
-    faults.silence(lab, name, NoAnswer.UNREACHABLE)
+    faults.fail_talos_api(lab, name, NoAnswerReason.UNREACHABLE)
     row = hosts_row(lab)
     assert row.result == "bad"
     assert lab.host(name).uuid in row.seen

@@ -7,7 +7,7 @@ import pytest
 
 from guards.kube.errors import Unreachable
 from guards.simulator import faults
-from guards.talos.ports import Refused, Unproven
+from guards.talos.ports import OutcomeUnknown, RequestRejected
 from tests.rollouts.hosts.scenes import PARAMETERS, RESEND, SOON, TIMEOUT, Scene
 from tests.support.driver import Killed
 from tests.support.rollouts.homelab import BY_HAND, SEVEN, Homelab
@@ -78,7 +78,7 @@ def test_pod_killed_at_any_write_of_seven_replacements_reboots_each_old_installa
 
 @SIDES
 @pytest.mark.parametrize("name", ["w-1", pytest.param("cp-1", marks=pytest.mark.deep)])
-@pytest.mark.parametrize("error", [Killed(), Unproven("connection reset")], ids=["killed", "no answer"])
+@pytest.mark.parametrize("error", [Killed(), OutcomeUnknown("connection reset")], ids=["killed", "no answer"])
 def test_request_of_unknown_outcome_is_repeated_only_if_it_was_lost(error, name, arrives):
     lab = Scene(name)
     lab.around_request(fail(error, arrives=arrives))
@@ -90,7 +90,7 @@ def test_request_of_unknown_outcome_is_repeated_only_if_it_was_lost(error, name,
 
 def test_refused_request_is_repeated():
     lab = Scene()
-    lab.around_request(fail(Refused("PermissionDenied"), arrives=False))
+    lab.around_request(fail(RequestRejected("PermissionDenied"), arrives=False))
     lab.run().succeeded()
     assert lab.reboot_requests == {"w-1": 1}
 

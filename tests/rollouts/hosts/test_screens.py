@@ -111,7 +111,7 @@ def test_command_does_nothing_unless_the_server_is_free_and_its_host_answers(
 def test_reboot_that_etcd_withholds_is_only_a_last_resort():
     lab = Waiting("cp-1")
     lab.installed = lambda: {"enforce": "true", "preconditions": "hosts", "rebootFreed": "true"}
-    lab.when_released(lambda: etcd_faults.leaderless(lab, "cp-2"))
+    lab.when_released(lambda: etcd_faults.report_no_leader(lab, "cp-2"))
     lab.run(until=lambda: lab.pages)
     text = " ".join(lab.screen("explain").split())
     assert text.index("can lose data or etcd's quorum") < text.index("reboot --mode")

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.evidence import NoAnswer
+from guards.core.evidence import NoAnswerReason
 from guards.parameters import RebootMode
 from guards.simulator import faults
 from guards.talos.ports import BadCredential, NoCredential
@@ -108,11 +108,13 @@ def test_unusable_credential_holds_the_permit_until_it_is_replaced(field, value)
     assert lab.reboot_requests == {"w-1": 1}
 
 
-@pytest.mark.parametrize("why", [NoAnswer.UNREACHABLE, NoAnswer.UNKNOWN_AUTHORITY], ids=["dead", "maintenance mode"])
+@pytest.mark.parametrize(
+    "why", [NoAnswerReason.UNREACHABLE, NoAnswerReason.UNKNOWN_AUTHORITY], ids=["dead", "maintenance mode"]
+)
 def test_host_that_does_not_answer_holds_the_permit_until_it_does(why):
     lab = Scene()
-    faults.silence(lab, "w-1", why)
-    lab.after(HELD, faults.silence, lab, "w-1", None)
+    faults.fail_talos_api(lab, "w-1", why)
+    lab.after(HELD, faults.fail_talos_api, lab, "w-1", None)
 
     run = lab.run()
 
@@ -124,7 +126,7 @@ def test_host_that_does_not_answer_holds_the_permit_until_it_does(why):
 @pytest.mark.parametrize("silent", ["cp-3", "w-1"])
 def test_first_permit_waits_for_the_host_of_every_machine_that_is_to_be_replaced(silent):
     lab = Homelab("cp", "w", workers={"w": 1})
-    faults.silence(lab, silent, NoAnswer.UNREACHABLE)
+    faults.fail_talos_api(lab, silent, NoAnswerReason.UNREACHABLE)
     run = lab.run(HELD, **PARAMETERS)
     assert lab.grants == []
     assert lab.host(silent).uuid in run.logged("host-power")
@@ -132,7 +134,7 @@ def test_first_permit_waits_for_the_host_of_every_machine_that_is_to_be_replaced
 
 def test_host_of_a_machine_that_stays_need_not_answer():
     lab = Scene(control_planes=3)
-    faults.silence(lab, "cp-3", NoAnswer.UNREACHABLE)
+    faults.fail_talos_api(lab, "cp-3", NoAnswerReason.UNREACHABLE)
     lab.run().succeeded()
 
 
@@ -165,7 +167,7 @@ def test_host_freed_by_a_scale_down_is_a_spare_only_once_it_is_wiped(wiped):
     (gone,), (staying,) = lab.removed, lab.machines(lab.pool("w"))
     if wiped:
         lab.press_reset(gone)
-    faults.silence(lab, staying.name, NoAnswer.UNREACHABLE)
+    faults.fail_talos_api(lab, staying.name, NoAnswerReason.UNREACHABLE)
     lab.commit("w")
     lab.advance(100)
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.evidence import NoAnswer
+from guards.core.evidence import NoAnswerReason
 from guards.simulator import faults
 from tests.rollouts.hosts.scenes import PARAMETERS, RESEND, SOON, Scene
 from tests.support.rollouts.homelab import Homelab
@@ -249,7 +249,7 @@ def test_no_host_is_rebooted_after_a_restore_of_the_management_cluster():
 
 def test_host_that_could_not_be_identified_before_the_permit_is_not_rebooted_although_it_answers_later():
     lab = Scene()
-    faults.silence(lab, "w-1", NoAnswer.UNREACHABLE)
+    faults.fail_talos_api(lab, "w-1", NoAnswerReason.UNREACHABLE)
     lab.plan("w-1", drain=RESEND + 30)
     lab.run(until=lambda: lab.seconds > lab.released_at + WATCHED, waive="host-power")
     assert lab.reboot_requests == {}

@@ -31,7 +31,7 @@ def controllers_lag(simulation: Simulation, random: Random) -> None:
 def workload_api_comes_back_one_by_one(simulation: Simulation, random: Random) -> None:
     """Cut Cluster API off from the workload API for up to 7 min, then restore the machines' status one by one."""
     begin = random.uniform(1, SPAN)
-    simulation.at(begin, lambda: faults.cut_workload(simulation))
+    simulation.at(begin, lambda: faults.cut_workload_api(simulation))
     end = begin + random.uniform(1, 7) * MINUTE
     simulation.at(end, lambda: lags.restore_one_by_one(simulation, random, 50))
 
@@ -40,7 +40,7 @@ def management_api_is_away(simulation: Simulation, random: Random) -> None:
     """Make the management API unreachable twice, for up to 5 min each."""
     for _ in range(2):
         seconds = random.uniform(10, 5 * MINUTE)
-        simulation.at(random.uniform(1, SPAN), lambda seconds=seconds: faults.cut_management(simulation, seconds))
+        simulation.at(random.uniform(1, SPAN), lambda seconds=seconds: faults.cut_management_api(simulation, seconds))
 
 
 def addresses_vanish(simulation: Simulation, random: Random) -> None:
@@ -61,7 +61,7 @@ def cluster_api_is_upgraded(simulation: Simulation, random: Random) -> None:
         simulation.serve(other)
         for machine in simulation.machines():
             if machine.node_seen:
-                _lose(simulation, machine, gaps.CONDITIONS, random.uniform(1, MINUTE))
+                _lose(simulation, machine, gaps.ALL_CONDITIONS, random.uniform(1, MINUTE))
 
     simulation.at(random.uniform(1, SPAN), upgrade)
 

@@ -11,9 +11,9 @@ from dataclasses import dataclass, field
 from guards.kube.errors import Conflict, Forbidden, Invalid, NotFound
 from guards.simulator import Simulation
 from guards.simulator.records import MachineRecord
-from guards.talos.ports import Refused
+from guards.talos.ports import RequestRejected
 
-REFUSED = (Conflict, Forbidden, Invalid, NotFound, Refused)
+REFUSED = (Conflict, Forbidden, Invalid, NotFound, RequestRejected)
 """Errors which prove that a call had no effect. After any other error its outcome is unknown."""
 EVIDENCE_AGE = 12.0
 """Seconds for which a powered-off machine may go unnoticed: evidence is up to 10 s old, and a call takes a moment."""
@@ -49,7 +49,7 @@ class Judge:
     _empty: dict[str, float] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self.simulation.each_event.append(self._look)
+        self.simulation.event_callbacks.append(self._look)
 
     def _look(self) -> None:
         """Update since when each machine has been down or off, and since when each scope has lacked machines."""

@@ -99,7 +99,7 @@ class Process:
         self._stage, self._simulation = stage, stage.simulation
         self._ahead = stage.simulation.ahead
         self._dead = False
-        self._simulation.each_event.append(self._event)
+        self._simulation.event_callbacks.append(self._event)
 
     def now(self) -> datetime:
         return self._simulation.now() + self._ahead
@@ -113,7 +113,7 @@ class Process:
 
     def end(self) -> None:
         self._dead = True
-        self._simulation.each_event.remove(self._event)
+        self._simulation.event_callbacks.remove(self._event)
 
     def _event(self) -> None:
         self._stage.moment()

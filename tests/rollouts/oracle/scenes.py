@@ -7,7 +7,7 @@ from random import Random
 
 from hypothesis import strategies as st
 
-from guards.core.evidence import NoAnswer
+from guards.core.evidence import NoAnswerReason
 from guards.exits import Exit
 from guards.simulator import LAB, SimulatedTalos, Simulation, etcd_faults, faults
 from guards.simulator.records import RebootFault
@@ -26,30 +26,32 @@ TROUBLES: dict[str, Callable[[Simulation, str], None]] = {
     "hangs": extra_faults.hang,
     "is back": extra_faults.recover,
     "is deleted by a person": faults.delete,
-    "is silent": lambda world, name: faults.silence(world, name, NoAnswer.UNREACHABLE),
-    "speaks again": lambda world, name: faults.silence(world, name, None),
-    "refuses reboots": lambda world, name: faults.reboot_fault(world, name, RebootFault.REFUSED),
-    "ignores reboots": lambda world, name: faults.reboot_fault(world, name, RebootFault.IGNORED),
-    "reboots without an answer": lambda world, name: faults.reboot_fault(world, name, RebootFault.LOST_AFTER),
-    "has no address": lambda world, name: gaps.lose(world, faults.named(world, name), gaps.ADDRESSES),
+    "is silent": lambda world, name: faults.fail_talos_api(world, name, NoAnswerReason.UNREACHABLE),
+    "speaks again": lambda world, name: faults.fail_talos_api(world, name, None),
+    "refuses reboots": lambda world, name: faults.set_reboot_fault(world, name, RebootFault.REFUSED),
+    "ignores reboots": lambda world, name: faults.set_reboot_fault(world, name, RebootFault.IGNORED),
+    "reboots without an answer": lambda world, name: faults.set_reboot_fault(world, name, RebootFault.LOST_AFTER),
+    "has no address": lambda world, name: gaps.lose(world, faults.get_machine(world, name), gaps.ADDRESSES),
     "sets its clock forth": lambda world, name: clocks.step_machine(world, name, 7200),
     "sets its clock back": lambda world, name: clocks.step_machine(world, name, -7200),
-    "is looked at late": lambda world, name: lags.hold_back(world, faults.named(world, name), 50),
+    "is looked at late": lambda world, name: lags.hold_back(world, faults.get_machine(world, name), 50),
     "is paused": lambda world, name: faults.pause(world, "Machine", name),
     "stops its etcd": etcd_faults.stop_etcd,
-    "leaves a dead voter under its name": etcd_faults.outlive,
+    "leaves a dead voter under its name": etcd_faults.add_stale_member,
     "has a member of another name": lambda world, name: extra_faults.rename_member(world, name, "somebody"),
-    "becomes a learner": etcd_faults.demote,
+    "becomes a learner": etcd_faults.demote_to_learner,
     "has an unstarted member": extra_faults.unstart,
-    "tells another member list": lambda world, name: etcd_faults.differ(world, name, f"{CONTROL_PLANE}-2"),
+    "tells another member list": lambda world, name: etcd_faults.omit_from_member_list(
+        world, name, f"{CONTROL_PLANE}-2"
+    ),
 }
 """Faults that affect one machine, keyed by the description that a failing example prints."""
 
 CLUSTER_TROUBLES: dict[str, Callable[[Simulation], None]] = {
     "the server's clock goes forth": lambda world: clocks.step_server(world, 5000),
     "the server's clock goes back": lambda world: clocks.step_server(world, -5000),
-    "the management API is away": lambda world: faults.cut_management(world, 60),
-    "the workload API is away": faults.cut_workload,
+    "the management API is away": lambda world: faults.cut_management_api(world, 60),
+    "the workload API is away": faults.cut_workload_api,
     "the workload API is back": lambda world: lags.restore_one_by_one(world, Random(0), 50),
     "another API version is served": lambda world: world.serve("v1beta1" if world.api == "v1beta2" else "v1beta2"),
 }

@@ -60,12 +60,12 @@ def test_control_plane_machine_with_missing_conditions_does_not_fail_an_otherwis
     """
     simulation = Simulation()
     simulation.change(CONTROL_PLANE, version=NEW_VERSION)
-    unread = faults.named(simulation, f"{CONTROL_PLANE}-3")
+    unread = faults.get_machine(simulation, f"{CONTROL_PLANE}-3")
 
     def deletes_the_second() -> bool:
-        return faults.named(simulation, f"{CONTROL_PLANE}-2").deleted is not None
+        return faults.get_machine(simulation, f"{CONTROL_PLANE}-2").deleted is not None
 
-    simulation.at(7 * MINUTE, partial(gaps.lose, simulation, unread, gaps.CONDITIONS))
+    simulation.at(7 * MINUTE, partial(gaps.lose, simulation, unread, gaps.ALL_CONDITIONS))
     simulation.once(
         deletes_the_second, lambda: simulation.engine.after(30, lambda: gaps.find_again(simulation, unread))
     )
@@ -87,8 +87,8 @@ def test_machine_that_became_ready_during_workload_outage_does_not_count_as_down
         machine = simulation.machine(f"{CONTROL_PLANE}-2")
         return machine is not None and machine.deleted is not None
 
-    simulation.once(second_is_deleted, lambda: simulation.engine.after(1, lambda: faults.cut_workload(simulation)))
-    simulation.at(12 * MINUTE, partial(faults.restore_workload, simulation))
+    simulation.once(second_is_deleted, lambda: simulation.engine.after(1, lambda: faults.cut_workload_api(simulation)))
+    simulation.at(12 * MINUTE, partial(faults.restore_workload_api, simulation))
     run = play(Stage(simulation))
     assert run.exit == Exit.DONE, run.log
 
@@ -110,9 +110,9 @@ def test_control_plane_deletion_right_after_workload_api_outage_is_no_budget_vio
     def restore() -> None:
         for machine in simulation.machines():
             lags.hold_back(simulation, machine, 30)
-        faults.restore_workload(simulation)
+        faults.restore_workload_api(simulation)
 
-    simulation.once(has_a_node, partial(faults.cut_workload, simulation))
+    simulation.once(has_a_node, partial(faults.cut_workload_api, simulation))
     simulation.at(14 * MINUTE, restore)
     run = play(Stage(simulation))
     assert run.exit == Exit.DONE, run.log
@@ -126,7 +126,7 @@ def test_run_succeeds_if_it_starts_while_the_last_old_control_plane_machine_is_b
     """
     simulation = Simulation(seed=1)
     simulation.change(CONTROL_PLANE, version=NEW_VERSION)
-    last = faults.named(simulation, f"{CONTROL_PLANE}-3")
+    last = faults.get_machine(simulation, f"{CONTROL_PLANE}-3")
     simulation.advance(3600, lambda: last.deleting != "")
     run = play(Stage(simulation))
     assert (run.exit, run.decision) == (Exit.DONE, "roll"), run.log
@@ -135,11 +135,11 @@ def test_run_succeeds_if_it_starts_while_the_last_old_control_plane_machine_is_b
 def test_run_started_just_after_an_api_outage_succeeds_although_some_machine_statuses_are_still_stale() -> None:
     """The run waits for two Machines whose status is not yet refreshed, instead of failing with [budget-left]."""
     simulation = Simulation()
-    faults.cut_workload(simulation)
+    faults.cut_workload_api(simulation)
     simulation.advance(6 * MINUTE)
     for number in (1, 2):
-        lags.hold_back(simulation, faults.named(simulation, f"{CONTROL_PLANE}-{number}"), 30)
-    faults.restore_workload(simulation)
+        lags.hold_back(simulation, faults.get_machine(simulation, f"{CONTROL_PLANE}-{number}"), 30)
+    faults.restore_workload_api(simulation)
     simulation.change(CONTROL_PLANE, version=NEW_VERSION)
     run = play(Stage(simulation))
     assert run.exit == Exit.DONE, run.log

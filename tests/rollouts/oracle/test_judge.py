@@ -58,7 +58,7 @@ def a_vote_that_only_the_dead_had(step: Reckless) -> None:
 
     The two left are no majority of four.
     """
-    etcd_faults.outlive(step.simulation, f"{CP}-1")
+    etcd_faults.add_stale_member(step.simulation, f"{CP}-1")
     step.reboot(f"{CP}-1")
 
 
@@ -124,7 +124,7 @@ def test_safety_checker_reports_rule_s4_when_a_run_remediates_more_often_than_al
 def test_safety_checker_counts_a_reboot_request_as_a_remediation_even_if_it_was_lost_in_transit() -> None:
     step = Reckless()
     for fault, counted in (("refused", 0), ("lost before", 1)):
-        faults.reboot_fault(step.simulation, f"{WORKERS}-1", faults.RebootFault(fault))
+        faults.set_reboot_fault(step.simulation, f"{WORKERS}-1", faults.RebootFault(fault))
         with pytest.raises(Exception, match="Reboot"):
             step.reboot(f"{WORKERS}-1")
         assert len(step.judge.acts) == counted

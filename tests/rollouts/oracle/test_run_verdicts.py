@@ -43,7 +43,7 @@ def test_second_run_also_fails_if_the_control_plane_is_still_down_after_the_firs
     break_new_control_plane(world)
     assert run(world).exit is Exit.REFUSED
     world.advance(600)
-    assert world.down_now("control-plane") == 3
+    assert world.count_down("control-plane") == 3
     assert [run(world, scope, scope=scope).exit for scope in ("all", "workers")] == [Exit.REFUSED] * 2
 
 

@@ -13,14 +13,14 @@ from random import Random
 from types import SimpleNamespace
 
 from guards.checks import prometheus
-from guards.checks.monitor import Monitor
-from guards.checks.outcome import Outcome
+from guards.checks.monitor import CheckMonitor
+from guards.checks.outcome import CheckOutcome
 from guards.core.verdict import Result
 from guards.kube.api.transport import Response
-from guards.shared.check_specs import Check, PrometheusCheck, encode
+from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
 from guards.shared.naming import DELETE_MACHINE, UPDATE_IN_PROGRESS
 from guards.simulator import LAB, faults
-from guards.simulator.records import MachineRecord, Pool, Template
+from guards.simulator.records import MachineRecord, PoolRecord, Template
 from tests.support.driver import Killed
 from tests.support.rollouts.harness import Abandoned, Cluster, Run, pages
 from tests.support.rollouts.judge import available, leaving
@@ -82,7 +82,7 @@ class Scenario:
         return {
             "controlPlaneProvider": self.provider, "workerOrder": "a,b", "maxConcurrentUnavailable": str(self.budget),
             "stuckAfter": f"{STUCK_AFTER}s", "deadline": "90m", "canary": json.dumps({"": canary}),
-            "checks": encode(self.checks()) if self.stable_for else "",
+            "checks": encode_checks(self.checks()) if self.stable_for else "",
             "windows": "; ".join(windows), "repairAfter": "30s",
         }  # fmt: skip
 
@@ -194,13 +194,13 @@ class Rollout(Cluster):
         service.
         """
         self._seen = self._judged = self._paged = 0
-        self._monitor = Monitor({}, self)
+        self._monitor = CheckMonitor({}, self)
         self.receiver = SimpleNamespace(send=self._notified)
         self.control_plane.in_place = scenario.in_place
         self.change("a", min_ready=scenario.min_ready)
         self.commit(*scenario.changed)
         self.advance(scenario.held_for)
-        self.each_event.append(self._record)
+        self.event_callbacks.append(self._record)
         self.around_write = self._written
         self._tick()
         for event in scenario.events:
@@ -259,7 +259,7 @@ class Rollout(Cluster):
 
     def _recover(self, machine: MachineRecord) -> None:
         del self.failed[machine.name]
-        if not (machine.deleted or machine.away):
+        if not (machine.deleted or machine.is_rebooting):
             extra_faults.recover(self, machine.name)
 
     def take(self, event: str) -> bool:
@@ -292,21 +292,21 @@ class Rollout(Cluster):
 
     def readings_of_a_new_pod(self):
         self.pod_since = self.seconds
-        self._monitor = Monitor(dict.fromkeys(self.configured.checks(), self._query), self, self.resync)
+        self._monitor = CheckMonitor(dict.fromkeys(self.configured.checks(), self._query), self, self.resync)
         return self._monitor.readings
 
     def _fault(self) -> str:
         rebuilding = self.departures and self.seconds < self.departures[-1][0] + self.scenario.rebuild
         return self.check_fault[0] if self.seconds < self.check_fault[1] else "check fails" if rebuilding else ""
 
-    def _query(self) -> Outcome:
+    def _query(self) -> CheckOutcome:
         fault = self._fault()
         self.evaluations.append((self.seconds, not fault))
         if fault == "check errors":
             raise ConnectionError
         samples = [] if fault == "check is empty" else [{"metric": {}, "value": [0, "0" if fault else "1"]}]
         body = {"status": "success", "data": {"resultType": "vector", "result": samples}}
-        return prometheus.judge(Response(200, {}, json.dumps(body).encode()), "url")
+        return prometheus.evaluate_response(Response(200, {}, json.dumps(body).encode()), "url")
 
     def _tick(self) -> None:
         if self.pod_since < math.inf:
@@ -368,7 +368,7 @@ class Rollout(Cluster):
         self._judged = len(self.grants)
         return stored
 
-    def _objections(self, pool: Pool) -> Iterator[tuple[str, str]]:
+    def _objections(self, pool: PoolRecord) -> Iterator[tuple[str, str]]:
         scenario = self.scenario
         previous = [name for _, name in self.departures[-1:] if self._confirmed < len(self.departures)]
         waits = self._unfinished_waits(checked=scenario.check_pool in ("", pool.name, *previous))

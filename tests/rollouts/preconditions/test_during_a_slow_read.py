@@ -5,8 +5,8 @@ from contextlib import nullcontext
 import pytest
 
 from guards.checks.session import WorkloadCluster
-from guards.shared.check_specs import encode
-from guards.shared.workload_access import LOCAL_VOLUMES
+from guards.shared.check_specs import encode_checks
+from guards.shared.workload_access import LOCAL_VOLUME_ACCESS
 from guards.simulator import faults
 from tests.support.rollouts.checked import CHECK, Checked
 from tests.support.rollouts.harness import LEASE, Cluster
@@ -25,11 +25,11 @@ def read_slowly(cluster, monkeypatch, seconds, **parameters):
     def session(*_):
         reads.append(cluster.seconds)
         cluster.advance(READ)
-        return nullcontext(World().account(LOCAL_VOLUMES))
+        return nullcontext(World().account(LOCAL_VOLUME_ACCESS))
 
     monkeypatch.setattr(WorkloadCluster, "session", session)
     if isinstance(cluster, Checked):
-        parameters["checks"] = encode([CHECK])
+        parameters["checks"] = encode_checks([CHECK])
     cluster.run(seconds, scope="workers", preconditions="localVolumes", **parameters)
     return reads
 

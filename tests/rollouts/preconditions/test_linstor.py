@@ -8,7 +8,7 @@ import pytest
 
 from guards.checks.linstor.health import evaluate
 from guards.checks.linstor.reading import read_state
-from guards.checks.outcome import State
+from guards.checks.outcome import CheckState
 from guards.checks.session import WorkloadCluster
 from guards.shared.hooks import Phase
 from guards.shared.storage import encode_storage
@@ -22,9 +22,9 @@ from tests.support.status.world import parameters, reader
 from tests.support.storage.linstor import NAMESPACE, PRE_TERMINATE, Linstor, Pool, diskless
 from tests.support.storage.linstor_api import KEPT, WIPED, LinstorApi, run_step
 from workflows.live.mode import Mode
-from workflows.plan.ahead import look_ahead
-from workflows.plan.document import of_cluster
-from workflows.site.storage_expansion import checks_in
+from workflows.plan.ahead import preview_run
+from workflows.plan.document import build_live_plan
+from workflows.site.storage_expansion import storage_entry_checks
 
 pytestmark = pytest.mark.thorough
 
@@ -59,9 +59,9 @@ class OnLinstor(ProbingWithHooks):
         self.pools_with_disks = ("w",)
         self.seconds_of[AFTER] = 30
         self._health: dict[str, bool] = {}
-        self.checks = dict.fromkeys(checks_in(WIPED), self._is_healthy)
+        self.checks = dict.fromkeys(storage_entry_checks(WIPED), self._is_healthy)
         self.result_of = self._step
-        self.each_event.append(self._follow_the_nodes)
+        self.event_callbacks.append(self._follow_the_nodes)
         self._balance()
 
     def finish(self, call: Call) -> None:
@@ -78,7 +78,7 @@ class OnLinstor(ProbingWithHooks):
 
     def _is_healthy(self) -> bool:
         if (state := repr(vars(self.linstor))) not in self._health:  # reading every five seconds would take minutes
-            self._health[state] = evaluate(read_state(self.client, NAMESPACE)).state is State.PASSING
+            self._health[state] = evaluate(read_state(self.client, NAMESPACE)).state is CheckState.PASSING
         return self._health[state]
 
     def _follow_the_nodes(self) -> None:
@@ -191,7 +191,9 @@ def planned(lab: Live, entry=WIPED, **changes: str) -> list:
     live = replace(reader(lab), mode=Mode(enforce=True))
     asked = parameters(enforce="true", **ENTRY | {"storage": encode_storage([entry])} | changes)
     live.poller.observer.parameters = asked
-    return [insight for insight in of_cluster(look_ahead(live, asked)).insights if insight.rule == "storage-setup"]
+    return [
+        insight for insight in build_live_plan(preview_run(live, asked)).insights if insight.rule == "storage-setup"
+    ]
 
 
 def test_evacuate_holds_each_worker_whose_machine_lacks_the_hook(api):

@@ -7,7 +7,7 @@ import pytest
 from guards.checks.session import WorkloadCluster
 from guards.probes.prober import Prober
 from guards.runner.poller import Poller
-from guards.shared.workload_access import LOCAL_VOLUMES
+from guards.shared.workload_access import LOCAL_VOLUME_ACCESS
 from guards.simulator import faults
 from guards.simulator.timing import NEVER
 from tests.support.remediation.successors import REMEDIATING, hung_successor
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.thorough
 def read_slowly(lab, monkeypatch, seconds, world=None):
     def session(*_):
         lab.advance(seconds)
-        return nullcontext((world or World()).account(LOCAL_VOLUMES))
+        return nullcontext((world or World()).account(LOCAL_VOLUME_ACCESS))
 
     monkeypatch.setattr(WorkloadCluster, "session", session)
 

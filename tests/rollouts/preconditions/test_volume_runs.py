@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from guards.kube.access import LEASE
-from guards.kube.lease.annotations import lease_state_of
+from guards.kube.lease.annotations import parse_lease_state
 from guards.shared.naming import lease_name
 from guards.simulator import faults
 from tests.support.gate.polls import make_poll
@@ -18,8 +18,8 @@ from tests.support.status.world import parameters, reader
 from tests.support.storage.cloudnativepg import CLAIMS, World, on, serve
 from workflows.live.mode import Mode
 from workflows.live.waits import wait_insight
-from workflows.plan.ahead import look_ahead
-from workflows.plan.document import of_cluster
+from workflows.plan.ahead import preview_run
+from workflows.plan.document import build_live_plan
 
 pytestmark = pytest.mark.thorough
 
@@ -53,7 +53,7 @@ def test_a_waiver_is_a_last_resort_and_the_next_run_keeps_the_scope(monkeypatch)
     lab.run(600, scope="workers", **ON)
     (page,) = lab.urgent
     assert re.search(r"submit .*--scope workers", page.text)
-    (wait,) = lease_state_of(lab.get(LEASE, "default", lease_name("homelab"))).progress.waits
+    (wait,) = parse_lease_state(lab.get(LEASE, "default", lease_name("homelab"))).progress.waits
     first, *others = wait_insight(make_poll(run_state={"waits": (wait,)}), wait.finding).remedies
     assert not first.is_last_resort
     assert [each.is_last_resort for each in others if "preconditions.waive" in each.steps[0].text] == [True]
@@ -77,7 +77,7 @@ def test_plan_lists_every_machine_that_will_be_held_and_refuses_nothing(monkeypa
     with_volumes(monkeypatch, "cp-1", "w-2", "w-3")
     live = replace(reader(Live("w")), mode=Mode(enforce=True))
     asked = live.poller.observer.parameters = parameters(enforce="true", **ON)
-    insights = of_cluster(look_ahead(live, asked)).insights
+    insights = build_live_plan(preview_run(live, asked)).insights
     assert [each.machine for each in insights if each.rule == "local-volume"] == ["w-2", "w-3"]
     assert [each for each in insights if each.level == "error"] == []
 

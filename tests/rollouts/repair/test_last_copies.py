@@ -54,7 +54,7 @@ def test_it_stays_if_a_later_run_cannot_reach_the_lease_as_it_begins(monkeypatch
     world, begin = one_of_two_is_replaced(), LeaseSession.begin
 
     def begin_during_an_outage(session, first):
-        faults.cut_management(world.cluster, 1)
+        faults.cut_management_api(world.cluster, 1)
         memory = begin(session, first)
         world.cluster.advance(2)
         return memory
@@ -155,7 +155,7 @@ def test_it_stays_if_it_is_ready_only_briefly(seconds):
 
 @pytest.mark.parametrize(
     ("begin", "end", "target"),
-    [(faults.cut_workload, faults.restore_workload, ()), (faults.pause, faults.resume, ("Cluster", "homelab"))],
+    [(faults.cut_workload_api, faults.restore_workload_api, ()), (faults.pause, faults.resume, ("Cluster", "homelab"))],
     ids=["unreachable", "paused"],
 )
 def test_it_stays_if_it_fails_again_while_cluster_api_cannot_see_it(begin, end, target):
@@ -178,7 +178,7 @@ def test_it_stays_if_it_meets_a_required_condition_only_briefly(monkeypatch):
 
     def report(value):
         status["a-2"] = value
-        world.cluster.look_again()
+        world.cluster.refresh_all()
 
     monkeypatch.setattr(lifecycle, "machine_conditions", with_storage)
     world = Outage({"a": 3})
@@ -208,7 +208,7 @@ def test_it_stays_if_it_dies_while_the_machine_controller_is_stalled():
     def stall():
         for each in cluster.machines():
             each.lag_until = cluster.seconds + 300
-        cluster.after(301, cluster.look_again)
+        cluster.after(301, cluster.refresh_all)
 
     extra_faults.recover(cluster, "a-2")
     cluster.after(60, stall)
@@ -228,8 +228,8 @@ def test_operator_is_paged_if_the_five_minutes_keep_restarting():
     assert (lab.removed, recorded(lab)) == (["a-1"], ["a-2"])
     extra_faults.recover(lab, "a-2")
     for start in range(200, 2 * 3600, 300):
-        lab.after(start, faults.cut_workload, lab)
-        lab.after(start + 70, faults.restore_workload, lab)
+        lab.after(start, faults.cut_workload_api, lab)
+        lab.after(start + 70, faults.restore_workload_api, lab)
     lab.advance(20)
     earlier = len(pages(lab))
     run = lab.run(3600, acknowledge="true")
@@ -302,7 +302,7 @@ def test_it_stays_if_the_stray_node_turns_out_to_be_its_own_and_looks_as_if_it_w
     world.repair(seconds=200)
     extra_faults.recover(cluster, "b-1")
     cluster.machine("a-3").node = Node(name="a-3", boot_id="x", status="Unknown", off=True)
-    lifecycle.observe(cluster, cluster.machine("a-3"))
+    lifecycle.update_machine_status(cluster, cluster.machine("a-3"))
     cluster.advance(REPAIR_AFTER + 60)
     world.repair(seconds=300).refused("repair")
     assert world.permitted == ["a-1"]

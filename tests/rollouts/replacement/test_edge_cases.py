@@ -64,7 +64,7 @@ def test_failing_health_check_protects_a_new_machine_that_may_have_become_ready_
     lab.plan(new, boot=60, ready=15)
 
     def outage():
-        faults.cut_management(lab, seconds)
+        faults.cut_management_api(lab, seconds)
         lab.after(seconds - 5, faults.not_ready, lab, new)
         lab.after(100, lab.revert, pool)
 

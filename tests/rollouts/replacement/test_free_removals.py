@@ -79,7 +79,7 @@ def test_worker_that_never_registered_a_node_is_replaced_first_once_it_counts_as
 
 
 @each_hold
-@pytest.mark.parametrize("status", [(), (gaps.CONDITIONS, gaps.ADDRESSES)], ids=["providerID mismatch", "restore"])
+@pytest.mark.parametrize("status", [(), (gaps.ALL_CONDITIONS, gaps.ADDRESSES)], ids=["providerID mismatch", "restore"])
 def test_worker_that_lost_its_node_ref_must_still_wait_for_health_checks_windows_and_approval(status, hold):
     lab = Lab("w")
     lab.lose_node_reference("w-3")

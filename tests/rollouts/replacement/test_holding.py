@@ -4,7 +4,7 @@ delays the end of the run.
 
 import pytest
 
-from guards.shared.naming import triggered_workflow
+from guards.shared.naming import triggered_workflow_name
 from guards.simulator import faults
 from tests.support.rollouts.lab import LONG_SOAK, SOAK, SOAKING, Lab, canary
 from tests.support.simulator import permit_edits
@@ -153,7 +153,7 @@ def test_next_run_still_waits_for_the_soak_time_that_a_superseded_run_left_unfin
     lab.commit("cp")
     lab.advance(3)
     lab.stop_run()
-    lab.put_workflow(triggered_workflow("cp", lab.control_plane.uid, 3), "queued", "Pending")
+    lab.put_workflow(triggered_workflow_name("cp", lab.control_plane.uid, 3), "queued", "Pending")
     superseded = lab.rerun(60, tcpGeneration="2", **SOAKING)
     assert (superseded.exit, len(lab.records)) == (0, 1)
     assert superseded.nodes["0"]["outputs"]["parameters"][1] == {"name": "decision", "value": "superseded"}

@@ -26,7 +26,7 @@ class Disrupted(Lab):
         self.stopped_until = self.seconds + seconds
         for machine in self.machines():
             lags.hold_back(self, machine, seconds)
-        self.after(seconds + 0.01, self.look_again)
+        self.after(seconds + 0.01, self.refresh_all)
 
     def reconcile(self, pool):
         if self.seconds >= self.stopped_until:
@@ -219,10 +219,10 @@ def test_new_machine_still_soaks_after_clusterctl_move_resets_all_timestamps(poo
     lab.drop_status()
     extra_faults.drop_lease(lab, LEASE)
     for record in (each for kind in ("Cluster", "MachineSet", "Machine") for each in lab.all(kind)):
-        record.created = lab.wall()
+        record.created = lab.wall_clock()
         lab.touch(record)
     for machine in lab.machines():
-        machine.conditions = {name: replace(each, since=lab.wall()) for name, each in machine.conditions.items()}
+        machine.conditions = {name: replace(each, since=lab.wall_clock()) for name, each in machine.conditions.items()}
     lab.advance(10)
     lab.rerun(600, until=lambda: len(lab.grants) > 1, **SOAKING)
     assert lab.grants[1].at - available >= SOAK

@@ -8,7 +8,7 @@ from functools import cache
 import pytest
 
 from guards.simulator import LAB, faults
-from guards.simulator.deployments import sets_of
+from guards.simulator.deployments import machine_sets_of
 from tests.support.rollouts.harness import NEW
 from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, Lab, canary
 from tests.support.simulator import extra_faults, permit_edits
@@ -117,7 +117,7 @@ def test_rollout_permit_lists_a_pools_current_machine_set_only_if_that_pool_has_
     lab = Lab("a", "b", workers={"a": 1, "b": 1})
     lab.stall("a")
     lab.run(30, scope="workers")
-    assert permit_edits.status(lab)["currentSets"] == {"a": sets_of(lab, lab.pool("a"))[-1].name}
+    assert permit_edits.status(lab)["currentSets"] == {"a": machine_sets_of(lab, lab.pool("a"))[-1].name}
 
 
 @pytest.mark.parametrize("ending", ["spent", "revoked", "run stopped"])
@@ -133,7 +133,7 @@ def test_gate_allows_a_new_machine_set_again_once_the_pools_permit_is_used_or_re
     assert len(lab.grants) == 1
     lab.commit("w")
     lab.advance(60)
-    assert len(sets_of(lab, lab.pool("w"))) == 3
+    assert len(machine_sets_of(lab, lab.pool("w"))) == 3
 
 
 @pytest.mark.parametrize("timeout", ["60m", "5m"])

@@ -4,7 +4,7 @@ needs no permit.
 
 import pytest
 
-from guards.simulator.fault import hang_at_birth
+from guards.simulator.fault import hang_on_first_boot
 from tests.support.remediation.successors import deleted, hung_successor, served_then_failed
 from tests.support.rollouts.harness import NEW
 from tests.support.rollouts.lab import LONG_SOAK, Lab
@@ -37,7 +37,7 @@ def test_remediation_may_delete_a_broken_new_machine_that_was_once_ready_if_heal
 def test_remediation_deletes_a_machine_that_hangs_after_a_scale_up_only_if_health_checks_pass(passes):
     lab = Lab(remediator=True)
     lab.check(lambda: passes)
-    hang_at_birth(lab, "w-4", heals=False)
+    hang_on_first_boot(lab, "w-4", heals=False)
     lab.scale("w", 4)
     lab.advance(3)
     assert deleted(lab) == ["w-4"] * passes
@@ -45,7 +45,7 @@ def test_remediation_deletes_a_machine_that_hangs_after_a_scale_up_only_if_healt
 
 def test_remediation_does_not_delete_a_stuck_machine_while_another_replacement_is_unfinished():
     lab = Lab("w", workers={"w": 1}, remediator=True)
-    hang_at_birth(lab, "w-3", heals=False)
+    hang_on_first_boot(lab, "w-3", heals=False)
     lab.on_ready("w-2", lab.scale, "w", 2, delay=10)
     assert deleted(lab, **LONG_SOAK) == []
     assert lab.reboots

@@ -82,7 +82,7 @@ def test_machine_is_not_replaced_as_broken_while_the_workload_api_is_unreachable
     faults.annotate(lab, f"{pool}-1", DELETE_MACHINE)
     if node == "NotReady":
         faults.not_ready(lab, f"{pool}-1")
-    faults.cut_workload(lab)
+    faults.cut_workload_api(lab)
     lab.advance(seconds)
     lab.run(60)
     assert lab.grants == []
@@ -91,10 +91,10 @@ def test_machine_is_not_replaced_as_broken_while_the_workload_api_is_unreachable
 def test_machine_whose_status_recovers_late_after_a_workload_api_outage_does_not_count_as_broken():
     lab = Lab("w")
     faults.annotate(lab, "w-3", DELETE_MACHINE)
-    faults.cut_workload(lab)
+    faults.cut_workload_api(lab)
     lab.advance(1200)
     lab.machine("w-3").lag_until = lab.seconds + 600
-    faults.restore_workload(lab)
+    faults.restore_workload_api(lab)
     lab.advance(2 * REPAIR)
     assert repairs(lab) == []
 

@@ -142,10 +142,10 @@ def test_failing_health_check_protects_a_new_machine_that_was_ready_only_during_
     Cluster API keeps the last Node conditions for five minutes, so they show no transition.
     """
     lab = bad_commit("w")
-    lab.at(100, lambda: faults.cut_workload(lab))
+    lab.at(100, lambda: faults.cut_workload_api(lab))
     lab.at(110, lambda: extra_faults.recover(lab, "w-4"))
     lab.at(280, lambda: faults.not_ready(lab, "w-4"))
-    lab.at(290, lambda: faults.restore_workload(lab))
+    lab.at(290, lambda: faults.restore_workload_api(lab))
     lab.run(320, workersTimeout="20m")
     lab.stop_run()
     revert_and_run(lab, "w")

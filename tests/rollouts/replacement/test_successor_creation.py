@@ -6,7 +6,7 @@ import pytest
 
 from guards.shared.naming import SKIP_CHECKS
 from guards.simulator import faults
-from guards.simulator.deployments import sets_of
+from guards.simulator.deployments import machine_sets_of
 from guards.simulator.timing import NEVER
 from tests.support.rollouts.harness import NEW
 from tests.support.rollouts.lab import LONG_SOAK, REPAIR, SOAKING, Lab
@@ -22,7 +22,7 @@ def upgrade_pending(lab: Lab) -> None:
 
 
 def paused_machine_set(lab: Lab) -> None:
-    faults.pause(lab, "MachineSet", sets_of(lab, lab.pool("w"))[-1].name)
+    faults.pause(lab, "MachineSet", machine_sets_of(lab, lab.pool("w"))[-1].name)
 
 
 OBSTACLES = {

@@ -5,8 +5,8 @@ import pytest
 from guards.core.verdict import Decision
 from guards.kube.access import WORKFLOW
 from guards.kube.argo import suspensions, timelines
-from guards.kube.argo.nodes import pods_of, read_steps
-from guards.shared.naming import triggered_workflow
+from guards.kube.argo.nodes import iter_step_pods, read_steps
+from guards.shared.naming import triggered_workflow_name
 from guards.simulator import faults
 from tests.support.rollouts.harness import LEASE
 from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, DAY, HOUR, REPAIR, Lab, canary
@@ -31,7 +31,7 @@ class Watched(Lab):
         return self.get(WORKFLOW, "argo", self.last.name)
 
     def trigger(self, phase: str = "Pending") -> None:
-        name = triggered_workflow("cp", self.control_plane.uid, self.control_plane.generation)
+        name = triggered_workflow_name("cp", self.control_plane.uid, self.control_plane.generation)
         self.put_workflow(name, name, phase)
 
     def resume(self) -> None:
@@ -65,8 +65,8 @@ def test_rollout_starts_within_15_seconds_of_the_approval(queue):
     assert ends(run) == [Decision.ROLL]
     assert 301 <= run.waits[0][0] <= 317
     assert [step.name for step in read_steps(lab.workflow)] == ["control-plane", "preflight", "workers"]
-    assert [step for step, _ in pods_of(lab.workflow)][-4:] == ["workers", "wait", "preflight", "workers"]
-    assert any(line.startswith("--- wait, attempt 1") for line in timelines.lines(lab.workflow, run.name))
+    assert [step for step, _ in iter_step_pods(lab.workflow)][-4:] == ["workers", "wait", "preflight", "workers"]
+    assert any(line.startswith("--- wait, attempt 1") for line in timelines.format_attempt_logs(lab.workflow, run.name))
     assert run.report.sentence.startswith("control-plane: all 3 machines")
 
 
@@ -84,7 +84,7 @@ def test_suspended_run_resumes_to_replace_a_failed_worker_and_then_suspends_agai
     run = lab.run(1200, **wait)
     assert (lab.permitted, ends(run), len(run.suspensions)) == (["w-2"], [Decision.ROLL], 2)
     assert 300 + REPAIR <= lab.grants[0].at < 300 + REPAIR + 60
-    assert (len(lab.pages("w-2 is unavailable")), suspensions.approved(lab.workflow)) == (1, frozenset())
+    assert (len(lab.pages("w-2 is unavailable")), suspensions.read_given_approvals(lab.workflow)) == (1, frozenset())
 
 
 @both_waits
@@ -126,7 +126,7 @@ def test_waiting_run_is_superseded_by_newly_triggered_run(wait, pools):
     assert run.report.exit == 0
     assert run.report.decision == Decision.SUPERSEDED
     assert run.waits[0][0] < 345
-    assert (lab.grants, suspensions.approved(lab.workflow)) == ([], frozenset())
+    assert (lab.grants, suspensions.read_given_approvals(lab.workflow)) == ([], frozenset())
     assert [each.event for each in lab.messages if each.event in ("finished", "failed")] == []
 
 
@@ -242,7 +242,7 @@ def test_setting_the_hold_annotation_fails_a_run_that_is_in_its_wait_step(wait):
     lab.at(300, lab.hold)
     run = lab.run(**wait)
     run.refused("hold")
-    assert (run.report.exit, suspensions.approved(lab.workflow)) == (3, frozenset())
+    assert (run.report.exit, suspensions.read_given_approvals(lab.workflow)) == (3, frozenset())
 
 
 def test_deleting_the_cluster_while_a_run_awaits_approval_fails_the_run_without_approving_it():
@@ -250,7 +250,7 @@ def test_deleting_the_cluster_while_a_run_awaits_approval_fails_the_run_without_
     lab.at(300, lambda: lab.remove(lab.cluster))
     run = lab.run(**APPROVAL)
     assert run.exit
-    assert suspensions.approved(lab.workflow) == frozenset()
+    assert suspensions.read_given_approvals(lab.workflow) == frozenset()
 
 
 def test_waiting_run_fails_when_the_argo_suspend_node_for_approval_fails():
@@ -263,7 +263,7 @@ def test_waiting_run_fails_when_the_argo_suspend_node_for_approval_fails():
 def test_stopping_a_waiting_run_gives_a_status_message_that_says_it_was_stopped_while_suspended(wait):
     lab = Watched("w")
     run = lab.run(300, **wait)
-    active = suspensions.active(lab.workflow)
+    active = suspensions.find_active_suspension(lab.workflow)
     assert active.watched is True
     assert active.needs_approval == (wait is APPROVAL)
     lab.workflow_spec = {"shutdown": "Stop"}
@@ -343,7 +343,7 @@ def test_retrying_a_failed_run_in_argo_does_not_approve_its_unanswered_approval_
     run.path = next(node["name"] for node in run.nodes.values() if node["templateName"] == "waiting") + "[0].watch"
     run.step("wait")
     run.publish()
-    assert suspensions.approved(lab.get(WORKFLOW, "argo", run.name)) == frozenset()
+    assert suspensions.read_given_approvals(lab.get(WORKFLOW, "argo", run.name)) == frozenset()
 
 
 @pytest.mark.thorough

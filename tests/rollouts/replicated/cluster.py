@@ -12,12 +12,12 @@ from random import Random
 from types import SimpleNamespace
 from unittest.mock import patch
 
-from guards.exits import RETRIED
-from guards.parameters import ASKED
-from guards.shared.check_specs import encode
+from guards.exits import RETRIED_EXIT_CODES
+from guards.parameters import USER_PARAMETER_SPECS
+from guards.shared.check_specs import encode_checks
 from guards.shared.naming import run_metadata
 from guards.simulator import LAB, Simulation
-from guards.simulator.records import Pool, Template
+from guards.simulator.records import PoolRecord, Template
 from tests.rollouts.replicated.model.facts import STUCK_AFTER
 from tests.rollouts.replicated.scenario import Scenario
 from tests.rollouts.replicated.slow_api import SlowApi
@@ -70,7 +70,7 @@ class SlowCluster(SlowApi, Hooked):
             provider=scenario.provider,
             timings=replace(timings, latency=(0.01, 0.05)) if scenario.fast_controllers else timings,
         )
-        self.each_event.clear()  # the harness's own judges are not used
+        self.event_callbacks.clear()  # the harness's own judges are not used
         self.judge = SimpleNamespace(written=lambda *_: None, violations=[], grants=[], removals={})
         self.has_rounds, self.nudges, self.control_plane.in_place = settings.hooks, False, scenario.in_place
         self.admission.lag = settings.admission_lag
@@ -106,7 +106,7 @@ class SlowCluster(SlowApi, Hooked):
             "budgetScope": "cluster" if settings.shared_budget else "scope",
             "maxConcurrentUnavailable": str(settings.budget),
             "canary": json.dumps({"": canary}) if canary else "",
-            "checks": encode([*self.checks]) if self.checks else "",
+            "checks": encode_checks([*self.checks]) if self.checks else "",
             "hooks": json.dumps(self.hooks) if self.hooks else "",
             "windows": _windows(*settings.closed) if settings.closed else "",
             "exempt": {"cp": "control-plane", "b": "workers/b", "": ""}[scenario.exempt],
@@ -119,7 +119,7 @@ class SlowCluster(SlowApi, Hooked):
         }
         return {name: value for name, value in values.items() if value}
 
-    def accepts(self, pool: Pool, replicas: int) -> bool:
+    def accepts(self, pool: PoolRecord, replicas: int) -> bool:
         """Return whether the API server admits this change of `replicas`."""
         settings = self.scenario.settings
         held = self.scenario.strict and pool is not self.control_plane
@@ -127,7 +127,7 @@ class SlowCluster(SlowApi, Hooked):
 
     def now(self) -> datetime:
         """Return the time of the running pod, which takes it from the API server once and then counts on by itself."""
-        return self.wall() - self.server_ahead()
+        return self.wall_clock() - self.server_ahead()
 
     def server_ahead(self) -> timedelta:
         synchronized = self.old_pods.get(self.process, self.synchronized)
@@ -274,7 +274,9 @@ class Workflow(HookedRun):
         self.steps: list[tuple[str, object, float]] = []
         """The name, result and end time of each finished step, without the exit hook."""
         self.phase, self._started = "Running", f"{cluster.now():%FT%TZ}"
-        self._arguments = [{"name": knob.name, "value": values[knob.name]} for knob in ASKED if knob.name in values]
+        self._arguments = [
+            {"name": knob.name, "value": values[knob.name]} for knob in USER_PARAMETER_SPECS if knob.name in values
+        ]
         super().__init__(cluster, **values)
 
     @property
@@ -284,7 +286,9 @@ class Workflow(HookedRun):
     @property
     def ending(self) -> bool:
         """Whether the run's result is settled, and only its rounds or its exit hook remain."""
-        failed = self.cluster.pod is None and bool(self.steps) and self.steps[-1][1].exit not in (0, *RETRIED)
+        failed = (
+            self.cluster.pod is None and bool(self.steps) and self.steps[-1][1].exit not in (0, *RETRIED_EXIT_CODES)
+        )
         return failed or self.exit is not None or self.stopping
 
     @property

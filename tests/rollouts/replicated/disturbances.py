@@ -5,7 +5,7 @@ from collections.abc import Callable
 from random import Random
 
 from guards.simulator import faults, lifecycle
-from guards.simulator.records import MachineRecord, Pool
+from guards.simulator.records import MachineRecord, PoolRecord
 from tests.rollouts.replicated.cluster import Workflow
 from tests.rollouts.replicated.model.facts import ClockStep
 from tests.rollouts.replicated.recorder import Recorder
@@ -83,7 +83,7 @@ class Disturber:
     def _spares_quorum(self, machine: MachineRecord) -> bool:
         """Return whether the machine is a worker, or all other etcd members are in service."""
         state, pool = self.recorder.history.states[-1], machine.pool
-        whole = not state.shortfall(pool.name) and self.cluster.down_now("control-plane") <= 0
+        whole = not state.shortfall(pool.name) and self.cluster.count_down("control-plane") <= 0
         return pool is not self.cluster.control_plane or whole
 
     def _spares_data(self, machine: MachineRecord) -> bool:
@@ -94,12 +94,12 @@ class Disturber:
             self.recorder.faulted.discard(machine.name)
             if machine.deleted is not None:
                 return None
-            if not machine.away and machine.boots == boots:  # an in-place update may have rebooted it
+            if not machine.is_rebooting and machine.reboot_count == boots:  # an in-place update may have rebooted it
                 restore(self.cluster, machine.name)
-            self.cluster.poke(machine.pool)
+            self.cluster.schedule_reconcile(machine.pool)
             return f"end of {fault} on {machine.name}"
 
-        boots = machine.boots
+        boots = machine.reboot_count
         self.recorder.faulted.add(machine.name)
         self._later(seconds, end)
         return f"{fault} on {machine.name} for {seconds:.0f}s"
@@ -274,7 +274,7 @@ class Disturber:
 
     # Commits
 
-    def _pool(self, random: Random) -> Pool:
+    def _pool(self, random: Random) -> PoolRecord:
         pools = [pool for pool in self.cluster.pools() if pool.name != self.cluster.scenario.exempt]
         return random.choices(pools, [3 if pool.name == "a" else 1 for pool in pools])[0]
 
@@ -325,7 +325,7 @@ class Disturber:
     def revert(self, random: Random) -> str | None:
         return self._revert(self._pool(random))
 
-    def _revert(self, pool: Pool) -> str | None:
+    def _revert(self, pool: PoolRecord) -> str | None:
         reverted = self._repository.revert(pool.name)
         return f"revert of {', '.join(reverted)}" if reverted else None
 
@@ -348,7 +348,7 @@ class Disturber:
         ]
         return self._scale(*random.choice(options)) if options else None
 
-    def _scale(self, pool: Pool, replicas: int) -> str:
+    def _scale(self, pool: PoolRecord, replicas: int) -> str:
         description = f"scaling {pool.name} from {pool.replicas} to {replicas}"
         self.cluster.scale(pool.name, replicas)
         return description
@@ -367,7 +367,7 @@ class Disturber:
         machine = self._machine(random, lambda m: not m.up_to_date and m.pool.name != "cp")
         return machine and self._open(f"--pool {machine.pool.name}", machine.pool, random.uniform(10, 100))
 
-    def _open(self, target: str, pool: Pool, seconds: float) -> str | None:
+    def _open(self, target: str, pool: PoolRecord, seconds: float) -> str | None:
         def close() -> str:
             return self._terminal.run(f"capi-rollout gate close {CLUSTER}").text
 

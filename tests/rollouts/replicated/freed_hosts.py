@@ -31,7 +31,7 @@ class ReplicatedScene(Scene, Connected):
         self.erased_last_copies: list[str] = []
         self._disks = {name: self.host(name) for name in WORKERS}
         self.check(lambda: all(copy.complete for volume in self.data.volumes for copy in volume))
-        self.each_event.append(self._follow_the_hosts)
+        self.event_callbacks.append(self._follow_the_hosts)
 
     def start(self, **parameters: str) -> WatchedRun:
         return super().start(**{"preconditions": "hosts,storage", "storage": encode_storage([WIPED])} | parameters)

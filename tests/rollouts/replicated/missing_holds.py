@@ -6,7 +6,7 @@ from collections.abc import Iterator
 import pytest
 
 from guards.core.gate import holds
-from guards.core.gate.holds.budget import budget, no_longer_free, one_machine_per_pool
+from guards.core.gate.holds.budget import budget, one_machine_per_pool, unexpected_availability_loss
 from guards.core.gate.holds.order import out_of_turn, template_changed
 from guards.core.gate.holds.quorum import quorum
 from guards.core.gate.holds.replacements import open_replacement
@@ -17,7 +17,7 @@ from tests.support.hooks.argo import ROUNDS_SPIN
 
 HOLDS = {
     "quorum": {quorum},
-    "budget": {budget, one_machine_per_pool, no_longer_free},
+    "budget": {budget, one_machine_per_pool, unexpected_availability_loss},
     "order": {out_of_turn, template_changed},
     "replacement": {open_replacement},
 }

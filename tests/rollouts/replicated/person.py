@@ -10,7 +10,7 @@ from functools import partial
 
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults
-from guards.simulator.records import MachineRecord, Pool, Template
+from guards.simulator.records import MachineRecord, PoolRecord, Template
 from guards.simulator.timing import NEVER
 from tests.rollouts.replicated.advice import SCALE, Printed, Rank, commands_in, remedies_in
 from tests.rollouts.replicated.cluster import TIMEOUT
@@ -242,7 +242,7 @@ class Operator:
         if machine.node and not all(each.up_to_date for each in members):
             return  # during a rollout, the manual refers to `explain`
         steps = [f"if the host of {machine.name} is lost"]
-        several = sum(not each.server for each in members) > 1 or cluster.down_now("workers") > 1
+        several = sum(not each.server for each in members) > 1 or cluster.count_down("workers") > 1
         steps.append(f"kubectl -n default annotate machines.cluster.x-k8s.io {machine.name} {DELETE_MACHINE}=true")
         if len(members) <= pool.replicas and cluster.accepts(pool, pool.replicas - 1):
             steps.append(f"set replicas of {pool.kind} {pool.name} to {pool.replicas - 1}")
@@ -338,7 +338,7 @@ class Operator:
             return machine in wiping and machine not in returning
         return machine.node is not None or not returning
 
-    def _add_host(self, pool: Pool) -> bool:
+    def _add_host(self, pool: PoolRecord) -> bool:
         machines = self._cluster.machines(pool)
         waits = any(each.node is None and not each.deleted and self._is_lost(each.name) for each in machines)
         return waits and not self._cluster.servers.add(pool.name) and self._did("adds a server to the control plane")
@@ -351,7 +351,7 @@ class Operator:
                 return self._scale(pool, count)
         return False
 
-    def _scale(self, pool: Pool, replicas: int) -> bool:
+    def _scale(self, pool: PoolRecord, replicas: int) -> bool:
         if not self._cluster.accepts(pool, replicas):
             command, state = f"set replicas of {pool.name} to {replicas}", self._history.states[-1]
             self._history.actions.append(Action(self._cluster.seconds, state, command, "", "the API server rejects it"))
@@ -365,7 +365,7 @@ class Operator:
         That is one that is up to date, or that etcd or a volume cannot do without.
         """
         cluster = self._cluster
-        endangers_quorum = machine.pool is cluster.control_plane and cluster.down_now("control-plane") > 1
+        endangers_quorum = machine.pool is cluster.control_plane and cluster.count_down("control-plane") > 1
         failed = machine.name in self._recorder.faulted and (machine.up_to_date or endangers_quorum)
         if not (failed or self.typist.needs([machine.name])):
             return False
@@ -373,7 +373,7 @@ class Operator:
             self._recorder.faulted.discard(machine.name)
             extra_faults.recover(cluster, machine.name)
             extra_faults.pressure(cluster, machine.name, on=False)
-            cluster.poke(machine.pool)
+            cluster.schedule_reconcile(machine.pool)
             return self._did(f"repairs {machine.name}")
         if not all(each.ready() for each in cluster.machines(machine.pool) if each is not machine):
             return False

@@ -3,8 +3,8 @@
 import math
 from bisect import bisect_right
 
-from guards.simulator.control_plane import next_to_go, outdated_in
-from guards.simulator.deployments import deletion_order, joins_during_an_upgrade, machines_of
+from guards.simulator.control_plane import find_outdated, select_for_deletion
+from guards.simulator.deployments import deletion_order, machines_of, may_join_during_upgrade
 from guards.simulator.records import MachineRecord, Template
 from guards.simulator.timing import NEVER
 from tests.rollouts.replicated.cluster import SlowCluster, identity
@@ -52,7 +52,7 @@ class Recorder:
             cluster.check(
                 self._check_passes, stable_seconds=settings.stable_for, skip_for_repair=settings.skip_for_repair
             )
-        cluster.each_event.append(lambda: cluster.changes == self._changes or self.observe())
+        cluster.event_callbacks.append(lambda: cluster.changes == self._changes or self.observe())
         cluster.listeners.append(self._on_event)
         self.observe()
 
@@ -125,8 +125,8 @@ class Recorder:
                 apply_spec(self.cluster, record, self.observe)
                 if old:
                     updated.append(record)
-                    self._updates[record.name] = record.boots
-            if record.boots > self._updates.get(record.name, math.inf) and record.serving:
+                    self._updates[record.name] = record.reboot_count
+            if record.reboot_count > self._updates.get(record.name, math.inf) and record.serving:
                 del self._updates[record.name]
         return updated
 
@@ -175,7 +175,7 @@ class Recorder:
                 control_plane=pool is cluster.control_plane,
                 spec=spec_of(pool.template),
                 bad_spec=bool(flaw_of(pool.template)),
-                can_create=upgraded or pool is cluster.control_plane or joins_during_an_upgrade(pool),
+                can_create=upgraded or pool is cluster.control_plane or may_join_during_upgrade(pool),
                 deleting=sum(each.deleted is not None for each in cluster.machines(pool)),
                 exempt=pool.name == cluster.scenario.exempt,
                 lacks_host=any(not each.server for each in records if each.pool is pool),
@@ -190,7 +190,7 @@ class Recorder:
     def _first_of(self, owner, records: list[MachineRecord]) -> MachineRecord:
         owned = [each for each in records if each.owner is owner]
         if owner is self.cluster.control_plane:
-            return next_to_go(owned, outdated_in(owner, owned))
+            return select_for_deletion(owned, find_outdated(owner, owned))
         return deletion_order(owned)[0]
 
     def _machine(self, record: MachineRecord, old: facts.Machine | None, first_in_line: bool) -> facts.Machine:
@@ -299,7 +299,7 @@ class Recorder:
         cluster = self.cluster
         gated = machine if machine.owner is cluster.control_plane else machine.owner
         late = cluster.late_removals.get((gated.uid, cluster.seconds))
-        return late or Admitted(cluster.seconds, cluster.admission.cached)
+        return late or Admitted(cluster.seconds, cluster.admission.cached_revision)
 
 
 def _track(intervals: list[facts.Interval], holds: bool, now: float) -> None:

@@ -62,8 +62,8 @@ def apply_spec(cluster: SlowCluster, machine: MachineRecord, changed) -> None:
     `changed` is called after a failure that alters no API object.
     """
     flaw, template, name = flaw_of(machine.template), machine.template, machine.name
-    boots = machine.boots + (machine.node is not None)
-    usual = cluster.usual_plan(name)
+    boots = machine.reboot_count + (machine.node is not None)
+    usual = cluster.default_plan(name)
     hangs = flaw == "never-ready" or (flaw == "no-node" and machine.node is not None)
     cluster.plan(name, boot=NEVER if flaw == "no-node" else usual.boot, ready=NEVER if hangs else usual.ready)
     cluster.broken.add(name) if hangs else cluster.broken.discard(name)
@@ -76,5 +76,6 @@ def apply_spec(cluster: SlowCluster, machine: MachineRecord, changed) -> None:
     if flaw in ("degraded", "dies-late"):
         delay = 1 if flaw == "degraded" else Random(f"{cluster.seed} {name}").uniform(60, LONG_SOAK - 70)
         cluster.once(
-            lambda: machine.deleted or (machine.boots >= boots and machine.serving), lambda: cluster.after(delay, fail)
+            lambda: machine.deleted or (machine.reboot_count >= boots and machine.serving),
+            lambda: cluster.after(delay, fail),
         )

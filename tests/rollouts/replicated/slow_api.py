@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from random import Random
 
-from guards.simulator.admission import Revision
+from guards.simulator.admission import PermitRevision
 from tests.rollouts.replicated.model.facts import Interval
 from tests.support.rollouts.late_writes import PATIENCE, LateRemovals, LateWrite
 
@@ -13,7 +13,7 @@ LATEST_WRITE = 33.9
 @dataclass(frozen=True, slots=True)
 class Admitted:
     at: float
-    cached: Revision
+    cached: PermitRevision
     """The RolloutPermit as the policy saw it."""
 
 
@@ -47,7 +47,7 @@ class SlowApi(LateRemovals):
     def deliver(self, record) -> bool:
         if not self.next_removal_delay:
             return True
-        admitted = Admitted(self.seconds, self.admission.cached)
+        admitted = Admitted(self.seconds, self.admission.cached_revision)
         self._delayed(self.next_removal_delay)
         is_stored = super().deliver(record)
         self.late_removals[record.uid, self.seconds] = admitted

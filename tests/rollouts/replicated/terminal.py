@@ -14,9 +14,9 @@ from unittest.mock import patch
 from click.testing import CliRunner
 from typer.main import get_command
 
-from guards.kube.access import INFRASTRUCTURE, WORKFLOW, WORKFLOW_TEMPLATE_KIND
+from guards.kube.access import INFRA_GROUP, WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.errors import KubeError
-from guards.parameters import ASKED
+from guards.parameters import USER_PARAMETER_SPECS
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from guards.simulator import Simulation, faults
 from guards.simulator.conditions import provider_id
@@ -45,7 +45,7 @@ class Output:
 class Client:
     """An administrator's API client of the simulated cluster. Its requests take no time."""
 
-    reads = SimpleNamespace(forgive=lambda: None, allow=lambda *_: None)
+    read_limiter = SimpleNamespace(reset=lambda: None, allow=lambda *_: None)
 
     def __init__(self, cluster: SlowCluster) -> None:
         self._cluster = cluster
@@ -63,7 +63,7 @@ class Client:
         return request
 
     def now(self) -> datetime:
-        return self._cluster.wall()
+        return self._cluster.wall_clock()
 
     def server_ahead(self) -> timedelta:
         return timedelta(0)
@@ -79,7 +79,10 @@ class Client:
             return self.__getattr__("get")(kind, namespace, name)
         values = json.dumps({"default/homelab": self._cluster.installed()})
         step = {"inputs": {"parameters": [{"name": "siteValues", "value": values}]}}
-        spec = {"arguments": {"parameters": [{"name": knob.name} for knob in ASKED]}, "templates": [step]}
+        spec = {
+            "arguments": {"parameters": [{"name": knob.name} for knob in USER_PARAMETER_SPECS]},
+            "templates": [step],
+        }
         metadata = {"namespace": namespace, "name": name}
         return {"apiVersion": "argoproj.io/v1alpha1", "kind": kind.name, "metadata": metadata, "spec": spec}
 
@@ -118,7 +121,7 @@ class Terminal:
         return Output(0, "")
 
     def _cli(self, words: list[str]) -> Output:
-        connection = patch("workflows.terminal.options.management_cluster", lambda *_: nullcontext(self.client))
+        connection = patch("workflows.terminal.options.connect_management_cluster", lambda *_: nullcontext(self.client))
         with connection, chdir(Path(__file__).parent):  # a folder without a config file
             result = CliRunner().invoke(_program(), words, catch_exceptions=False)
         return Output(result.exit_code, result.output.strip(), result.stdout)
@@ -160,7 +163,7 @@ class Terminal:
         cluster.touch(record)
         for pool in cluster.pools():
             if pool is record or pool is getattr(record, "pool", None):
-                cluster.poke(pool)
+                cluster.schedule_reconcile(pool)
         return None
 
     def _patch_server(self, name: str, flags: dict[str, str]) -> None:
@@ -171,7 +174,7 @@ class Terminal:
         machine.server = ""
 
     def _patch_infrastructure(self, name: str, flags: dict[str, str]) -> None:
-        body = self.client.get(self.client.discovered(INFRASTRUCTURE, "MetalMachine"), self._cluster.namespace, name)
+        body = self.client.get(self.client.discovered(INFRA_GROUP, "MetalMachine"), self._cluster.namespace, name)
         if _after_patch(body, flags)["metadata"].get("finalizers"):
             raise ValueError("only the removal of the finalizer is simulated")
         faults.remove_finalizer(self._cluster, self._cluster.find("MetalMachine", name).owner.name)

@@ -14,12 +14,12 @@ from unittest.mock import patch
 
 import pytest
 
-from guards.checks.outcome import Outcome, State
+from guards.checks.outcome import CheckOutcome, CheckState
 from guards.output.journal import Journal
 from tests.rollouts.replicated.driver import World, simulate
 from tests.rollouts.replicated.scenario import draw_without_outage
 from tests.rollouts.replicated.terminal import Client, Terminal
-from workflows.live.checks import Tried
+from workflows.live.checks import CheckEvaluation
 
 CLUSTER = "--cluster homelab"
 HELD = re.compile(r"\s*\w+ ([\w-]+): ([\w-]+)[\w, -]* is held: .* \[([\w-]+)\]")
@@ -120,20 +120,20 @@ class Comparison:
             self.faults.append(f"explain advises the run that was just refused: {run.message}\n{explained}")
 
 
-def unreachable(_client, _namespace, checks) -> list[Tried]:
+def unreachable(_client, _namespace, checks) -> list[CheckEvaluation]:
     """Stand in for `plan`'s own evaluation of the checks, because the model has no Prometheus."""
-    return [Tried(*each, Outcome(State.UNKNOWN, "no route")) for each in checks]
+    return [CheckEvaluation(*each, CheckOutcome(CheckState.UNKNOWN, "no route")) for each in checks]
 
 
 def compare(seed: int) -> Counter[str]:
     """Simulate a world, and return how often each rule was compared."""
-    comparison, say = Comparison(), Journal.say
+    comparison, say = Comparison(), Journal.log_new_lines
 
     def recording(journal: Journal, now, *lines) -> None:
         comparison.on_poll(lines)
         say(journal, now, *lines)
 
-    with patch.object(Journal, "say", recording), patch("workflows.plan.checks.try_checks", unreachable):
+    with patch.object(Journal, "log_new_lines", recording), patch("workflows.plan.checks.try_checks", unreachable):
         history = simulate(draw_without_outage(seed), comparison.on_event).history
     assert not history.crash, f"seed {seed}: {history.crash}"
     assert not comparison.faults, "\n".join([f"seed {seed}", *comparison.faults[:4]])

@@ -4,12 +4,12 @@ import pytest
 
 from guards.core.verdict import Finding, Result
 from guards.exits import Exit
-from guards.shared.remedies import Purpose, Remedy, by_loss, safe, several
+from guards.shared.remedies import Purpose, Remedy, multi_command_remedy, safe_remedy, sort_by_risk
 from tests.rollouts.repair.outage import Outage
 from tests.rollouts.replicated.advice import commands_in
 from tests.rollouts.retry.stalled import GUARDS, ONLY_A_HOOK, correct, retries, reverted, stalled
 from tests.support.hooks.argo import BEFORE
-from workflows.status.ending import ending
+from workflows.status.ending import format_ending
 
 pytestmark = pytest.mark.thorough
 
@@ -58,13 +58,15 @@ def test_page_leads_with_the_retry():
 
 
 def test_watch_ends_with_the_retry():
-    result = Result.failed(Exit.REFUSED, Finding("hook", "failed", remedies=(safe("run", "argo resume x"), RETRY)))
-    assert_leads_with_a_warning("\n".join(ending(result, None, "explain")), "a-3")
+    result = Result.failed(
+        Exit.REFUSED, Finding("hook", "failed", remedies=(safe_remedy("run", "argo resume x"), RETRY))
+    )
+    assert_leads_with_a_warning("\n".join(format_ending(result, None, "explain")), "a-3")
 
 
 def test_brake_stays_ahead_of_the_retry():
-    brake = several("revoke the permit", ["capi-rollout gate close"], Purpose.BRAKE)
-    assert by_loss([RETRY, brake]) == (brake, RETRY)
+    brake = multi_command_remedy("revoke the permit", ["capi-rollout gate close"], Purpose.BRAKE)
+    assert sort_by_risk([RETRY, brake]) == (brake, RETRY)
 
 
 def test_before_the_revert_the_advice_names_the_values_in_git():

@@ -33,7 +33,7 @@ class HandoverCluster(LateRemovals):
         self.busy_until = -math.inf
         """The time at which the last fault ends."""
         super().__init__(*self.outdated, workers={"a": 1, "b": 2}, provider=handover.provider)
-        self.each_event.clear()  # the harness's own judge is not used
+        self.event_callbacks.clear()  # the harness's own judge is not used
         self.oracle = Oracle(self, SOAK, deletes=handover.provider != SIDEROLABS)
         self.once(lambda: bool(self.oracle.permits), lambda: self.after(IDLE, self.end_back_off))
 

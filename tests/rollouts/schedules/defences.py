@@ -27,7 +27,7 @@ PATCHES = {
         "guards.core.invariants.LATE_WRITE": timedelta(0),
         "guards.core.invariants.LATE_REVOCATION": timedelta(0),
     },
-    "freshness": {"guards.runner.permit_writer.FRESH": timedelta.max},
+    "freshness": {"guards.runner.permit_writer.MAX_SNAPSHOT_AGE": timedelta.max},
     "lease-check": {"guards.runner.permit_writer.PermitWriter._require_the_lease": lambda *_: None},
     "no-late-renewal": {"guards.simulator.admission.Admission.check_status": _ignore_the_old_status},
 }

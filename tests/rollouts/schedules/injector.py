@@ -97,7 +97,7 @@ class Injector:
             if cluster.seconds >= self._thaws_at:
                 admission.frozen = None
 
-        admission.frozen = admission.cached
+        admission.frozen = admission.cached_revision
         self._thaws_at = max(self._thaws_at, round(cluster.seconds + seconds, 3))
         cluster.after(seconds, thaw)
         cluster.lasts("stale-cache", seconds)

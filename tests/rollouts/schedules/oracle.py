@@ -19,9 +19,9 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from guards.simulator import Simulation
-from guards.simulator.admission import ETCD_LEAVING
-from guards.simulator.deployments import REVISION, deletion_order, machines_of, sets_of
-from guards.simulator.records import MachineRecord, Record, SetRecord, Template
+from guards.simulator.admission import ETCD_LEAVING_ANNOTATION
+from guards.simulator.deployments import REVISION_ANNOTATION, deletion_order, machine_sets_of, machines_of
+from guards.simulator.records import MachineRecord, MachineSetRecord, ObjectRecord, Template
 from tests.rollouts.replicated.model.facts import Finding
 from tests.rollouts.schedules.schedule import LATE_WRITE
 
@@ -47,7 +47,7 @@ class Sent:
 @dataclass(slots=True)
 class StoredPermit:
     entry: dict
-    target: Record | None
+    target: ObjectRecord | None
     template: Template | None
     is_valid: bool = False
     """Whether the policy, with its cached copy of the RolloutPermit, admits a write under this permit."""
@@ -62,7 +62,7 @@ def identity(entry: dict) -> tuple:
 
 
 def is_going(machine: MachineRecord) -> bool:
-    return machine.deleted is not None or ETCD_LEAVING in machine.annotations
+    return machine.deleted is not None or ETCD_LEAVING_ANNOTATION in machine.annotations
 
 
 class Oracle:
@@ -81,7 +81,7 @@ class Oracle:
         self._is_current = False
         self._seen: object = None
         self.observe()
-        world.each_event.append(self.observe)
+        world.event_callbacks.append(self.observe)
 
     @property
     def _now(self) -> float:
@@ -129,7 +129,7 @@ class Oracle:
 
     def _observe_permits(self) -> None:
         admission = self._world.admission
-        cached, latest = _unrevoked(admission.cached.status), _unrevoked(admission.revisions[-1].status)
+        cached, latest = _unrevoked(admission.cached_revision.status), _unrevoked(admission.revisions[-1].status)
         for key, permit in self.permits.items():
             permit.is_valid = key in cached and self._now < self._expiry(cached[key])
             entries = [each[key] for each in (cached, latest) if key in each]
@@ -137,8 +137,8 @@ class Oracle:
                 permit.usable_until = max(map(self._expiry, entries)) + LATE_WRITE
             else:
                 permit.usable_until = min(permit.usable_until, self._now + LATE_WRITE)
-            if entries and isinstance(permit.target, SetRecord):
-                permit.was_untied |= admission.admits_current(permit.target.owner, "another")
+            if entries and isinstance(permit.target, MachineSetRecord):
+                permit.was_untied |= admission.admits_switch_to(permit.target.owner, "another")
             if permit.is_valid:
                 self._judge_valid(permit)
 
@@ -217,9 +217,9 @@ class Oracle:
             return
         if permit.was_untied:
             self.found("revived", f"the permit for {name} is valid, but its pool was free to take another spec")
-        if isinstance(permit.target, SetRecord):
-            sets = sets_of(self._world, permit.target.owner)
-            current = max(sets, key=lambda each: int(each.annotations[REVISION]))
+        if isinstance(permit.target, MachineSetRecord):
+            sets = machine_sets_of(self._world, permit.target.owner)
+            current = max(sets, key=lambda each: int(each.annotations[REVISION_ANNOTATION]))
             if current.template != permit.template:
                 specs = f"{permit.template.config} is valid for {current.template.config}"
                 self.found("other-spec", f"the permit for {name} and the spec {specs}")

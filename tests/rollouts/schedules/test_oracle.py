@@ -6,7 +6,7 @@ import pytest
 
 from guards.core.invariants import Violation
 from guards.simulator import faults
-from guards.simulator.deployments import sets_of
+from guards.simulator.deployments import machine_sets_of
 from tests.rollouts.schedules.catalogue import WORKERS
 from tests.rollouts.schedules.cluster import HandoverCluster
 from tests.rollouts.schedules.oracle import Sent
@@ -19,7 +19,7 @@ def permit_a_worker(cluster: HandoverCluster) -> None:
     """Store a permit that never expires, and that the controller leaves unused."""
     old, pool = cluster.machine("a-1").owner, cluster.pool("a")
     entry = {"kind": old.kind, "name": old.name, "uid": old.uid, "generation": old.generation, "floor": 0}
-    ties = {"a": sets_of(cluster, pool)[-1].name}
+    ties = {"a": machine_sets_of(cluster, pool)[-1].name}
     permit_edits.patch(cluster, permits=[entry | {"grantedAt": f"{cluster.now():%FT%TZ}"}], currentSets=ties)
     cluster.oracle.stored(Sent(cluster.seconds, "nobody", {"a": pool.template}))
 
@@ -50,9 +50,13 @@ def test_permit_may_stay_valid_after_a_failure_only_for_its_lifetime(age, found)
 @pytest.mark.parametrize(
     ("target", "effect", "found"),
     [
-        ("guards.runner.gatekeeper.wanted", {"return_value": ()}, {"stuck"}),
-        ("guards.runner.gatekeeper.wanted", {"side_effect": KeyError}, {"stuck", "bug"}),
-        ("guards.runner.permit_writer.violations", {"return_value": [Violation("budget", "")]}, {"stuck", "bug"}),
+        ("guards.runner.gatekeeper.permits_to_grant", {"return_value": ()}, {"stuck"}),
+        ("guards.runner.gatekeeper.permits_to_grant", {"side_effect": KeyError}, {"stuck", "bug"}),
+        (
+            "guards.runner.permit_writer.find_permit_violations",
+            {"return_value": [Violation("budget", "")]},
+            {"stuck", "bug"},
+        ),
     ],
     ids=["no permit", "exception", "second check"],
 )

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 from guards.core.request_record import RequestRecord
 from guards.kube.access import WORKFLOW
-from guards.kube.lease.requests import read_record
+from guards.kube.lease.requests import read_request_record
 from guards.shared.naming import STOP_AFTER_MACHINE, SUBMITTED_BY, run_metadata
 from tests.rollouts.explaining import WithAnOperator
 from tests.rollouts.replicated.terminal import Output, Terminal
@@ -53,7 +53,7 @@ class Stoppable(WithAnOperator):
 
     @property
     def request_record(self) -> RequestRecord:
-        return read_record(self, self.runs[0].parameters)
+        return read_request_record(self, self.runs[0].parameters)
 
     @property
     def asked_to_stop(self) -> list:

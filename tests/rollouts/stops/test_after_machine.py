@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from guards.core.request_record import Ending, RequestRecord
-from guards.kube.lease.requests import change_record
+from guards.kube.lease.requests import update_request_record
 from guards.shared.naming import STOP_AFTER_MACHINE
 from guards.simulator import faults
 from guards.simulator.timing import NEVER
@@ -190,7 +190,9 @@ def with_submission(record: RequestRecord, **changes) -> RequestRecord:
 def test_new_run_has_the_recorded_limits_and_the_widest_scope():
     lab = in_the_first_machine(scope="workers")
     lab.stop_run()
-    change_record(lab, lab.last.parameters, lambda record: with_submission(record, arguments={"workersTimeout": "9m"}))
+    update_request_record(
+        lab, lab.last.parameters, lambda record: with_submission(record, arguments={"workersTimeout": "9m"})
+    )
     lab.cli(AFTER_MACHINE)
     parameters = lab.run_created().parameters
     assert (parameters.workers_timeout.seconds, parameters.scope) == (540, "all")
@@ -206,7 +208,7 @@ def test_image_that_would_ignore_the_annotation_is_refused(is_active, change):
     lab = in_the_first_machine()
     if not is_active:
         lab.stop_run()
-    record = change_record(lab, lab.last.parameters, change)
+    record = update_request_record(lab, lab.last.parameters, change)
     assert (lab.cli(AFTER_MACHINE).exit, lab.asked_to_stop, lab.request_record) == (3, [], record)
 
 

@@ -6,11 +6,11 @@ import pytest
 
 from guards.core.replacements import Cause, Departure, Replacement
 from guards.core.request_record import Ending
-from guards.core.rollout.messages.notifications import last_message
-from guards.core.undone import undone_steps
+from guards.core.rollout.messages.notifications import result_message
+from guards.core.undone import describe_undone_steps
 from guards.kube.access import LEASE
 from guards.kube.errors import Forbidden
-from guards.shared.naming import BY_THE_BACKSTOP
+from guards.shared.naming import BACKSTOP_SUBMITTER
 from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
 from tests.rollouts.stops.scenes import AFTER_MACHINE, WithHooks, in_the_first_machine
 from tests.support.gate.builders import NOON
@@ -47,7 +47,7 @@ def shut_down(lab: WithHooks, strategy: str) -> None:
 def test_record_comes_first_then_the_automatic_runs_then_the_active_one(command):
     lab = in_the_first_machine()
     lab.add_run("triggered", tcpGeneration="1")
-    lab.add_run("continued", by=BY_THE_BACKSTOP)
+    lab.add_run("continued", by=BACKSTOP_SUBMITTER)
     lab.add_run("manual", by="alice", tcpGeneration="1")
     client, written = lab.client, []
     update = client.update
@@ -139,7 +139,7 @@ def test_notification_and_event_say_what_is_undone():
     (note,) = (event.body["note"] for event in lab.all("Event") if event.body["reason"] == "RolloutEnded")
     for text in (message.text, note, lab.last.report.sentence):
         assert all(part in text for part in ("[stopped]", "hook purge", "--after-machine")), text
-    last = last_message(lab.last.parameters, lab.last.report, lab.now())
+    last = result_message(lab.last.parameters, lab.last.report, lab.now())
     assert (last.event, last.title) == ("failed", "default/homelab: the run was stopped")
 
 
@@ -160,7 +160,9 @@ def test_storage_step_is_told_from_a_hook():
     record = Replacement(
         name="w-1", pool="workers/w", cause=Cause.PERMIT, opened_at=NOON, departed_at=NOON, pending=(Departure("w-1"),)
     )
-    assert "storage step storage-rook" in undone_steps(parameters(enforce="true", **settings), [record], [])[-1]
+    assert (
+        "storage step storage-rook" in describe_undone_steps(parameters(enforce="true", **settings), [record], [])[-1]
+    )
 
 
 def test_command_that_continues_keeps_the_scope_of_the_stopped_run():

@@ -2,9 +2,9 @@
 
 import json
 
-from guards.kube.access import ARGO, WORKFLOW, WORKFLOW_TEMPLATE_KIND
+from guards.kube.access import ARGO_GROUP, WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.output.event_log import EventLog
-from guards.parameters import ASKED
+from guards.parameters import USER_PARAMETER_SPECS
 from guards.shared.naming import ENTRYPOINT, LOCK_NAMESPACE, WORKFLOW_TEMPLATE
 from guards.simulator import stored
 from tests.support.rollouts.lab import DAY, Lab
@@ -24,7 +24,7 @@ LOST_PODS = {
 class Workflow(WatchedRun):
     """A run that keeps the metadata and the spec with which it was created."""
 
-    def __init__(self, argo: "Argo", record: stored.Stored, creator: str) -> None:
+    def __init__(self, argo: "Argo", record: stored.StoredObject, creator: str) -> None:
         self.arguments = {row["name"]: row["value"] for row in record.body["spec"]["arguments"]["parameters"]}
         given = {name: value for name, value in self.arguments.items() if value}
         super().__init__(argo, **argo.settings | given, workflowName=record.name, workflowUid=record.uid)
@@ -203,13 +203,13 @@ class Argo(Concurrent, Lab):
             return super().get(kind, namespace, name)
         self._count_request()
         values = {"name": "siteValues", "value": json.dumps({"default/homelab": self.settings})}
-        arguments = {"parameters": [{"name": knob.name} for knob in ASKED]}
+        arguments = {"parameters": [{"name": knob.name} for knob in USER_PARAMETER_SPECS]}
         spec = {"arguments": arguments, "templates": [{"inputs": {"parameters": [values]}}]}
         metadata = {"namespace": namespace, "name": name}
-        return {"apiVersion": f"{ARGO}/v1alpha1", "kind": kind.name, "metadata": metadata, "spec": spec}
+        return {"apiVersion": f"{ARGO_GROUP}/v1alpha1", "kind": kind.name, "metadata": metadata, "spec": spec}
 
     def _is_permitted(self, verb, group, resource, namespace, name):
-        if self.client == "person" or (self.client == "backstop" and group == ARGO):
+        if self.client == "person" or (self.client == "backstop" and group == ARGO_GROUP):
             return True
         return super()._is_permitted(verb, group, resource, namespace, name)
 

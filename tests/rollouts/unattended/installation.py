@@ -8,13 +8,13 @@ from io import StringIO
 from types import SimpleNamespace
 
 from guards.checks.heartbeats import HeartbeatMonitor, read_lease
-from guards.core.heartbeats import INTERVAL
-from guards.core.requests.expiries import ExpiryDates, expiring
-from guards.kube.argo.triggered import run_workflow, triggered_run
+from guards.core.heartbeats import LEASE_READ_INTERVAL
+from guards.core.requests.expiries import ExpiryDates, expiry_findings
+from guards.kube.argo.triggered import build_run_workflow, build_triggered_run
 from guards.kube.errors import Conflict, Unreachable
 from guards.output.journal import Journal
 from guards.parameters import BackstopParameters
-from guards.runner.backstop import Surroundings, run_backstop
+from guards.runner.backstop import BackstopServices, run_backstop
 from guards.shared import naming
 from guards.simulator.timing import NEVER
 from tests.rollouts.replicated.terminal import Client, Terminal
@@ -34,7 +34,7 @@ SETTINGS = {
 class Installation(Argo):
     """It starts with three control-plane machines and two workers, and with the Sensor's first run finished."""
 
-    reads = Client.reads
+    read_limiter = Client.reads
 
     def __init__(self, starts: str | None = "continue", *, provider="talos", has_trigger=True, seed=0, **settings):
         """`starts` is the backstop's parameter, or None without a backstop."""
@@ -89,7 +89,7 @@ class Installation(Argo):
         return super().wait(seconds)
 
     def update_status(self, kind, namespace, body, *, dry_run=False):
-        self.poke(self.control_plane)
+        self.schedule_reconcile(self.control_plane)
         return super().update_status(kind, namespace, body, dry_run=dry_run)
 
     def until_removed(self, count: int = 1) -> Workflow:
@@ -107,9 +107,9 @@ class Installation(Argo):
             control_planes=f"default/{self.control_plane.kind}",
             skip_clusters="" if self.has_trigger else "default/homelab",
         )  # fmt: skip
-        surroundings = Surroundings(
-            receiver=lambda _: self.receiver,
-            expiries=lambda poll: expiring(ExpiryDates(self.expiries), poll.parameters, poll.now),
+        surroundings = BackstopServices(
+            find_receiver=lambda _: self.receiver,
+            find_expiries=lambda poll: expiry_findings(ExpiryDates(self.expiries), poll.parameters, poll.now),
             ping=lambda: self.pings.append(self.seconds),
         )
         log, self.client = StringIO(), "backstop"
@@ -134,8 +134,8 @@ class Installation(Argo):
         if "cp" in pools and not is_lost:
             self.send_event()
 
-    def usual_plan(self, machine):
-        plan = super().usual_plan(machine)
+    def default_plan(self, machine):
+        plan = super().default_plan(machine)
         if self.unbootable and self.pool(machine.rpartition("-")[0]).template in self.unbootable:
             return replace(plan, boot=NEVER)
         return plan
@@ -143,11 +143,11 @@ class Installation(Argo):
     def send_event(self) -> None:
         """Report the control plane to the Sensor, as a change of its spec or a restart of the EventSource does."""
         pool = self.control_plane
-        name = naming.triggered_workflow(pool.name, pool.uid, pool.generation)
+        name = naming.triggered_workflow_name(pool.name, pool.uid, pool.generation)
         if self.has_trigger:
             with suppress(Conflict):
                 self.add_workflow(
-                    triggered_run(name, "argo", CLUSTER | {"tcpGeneration": str(pool.generation)}), "sensor"
+                    build_triggered_run(name, "argo", CLUSTER | {"tcpGeneration": str(pool.generation)}), "sensor"
                 )
 
     def replay(self) -> None:
@@ -162,10 +162,12 @@ class Installation(Argo):
 
     def submit(self, creator: str = "person", **arguments: str) -> Workflow:
         self.note(f"{creator} submits {arguments}")
-        is_person, prefix = creator == "person", naming.name_prefix("homelab")
+        is_person, prefix = creator == "person", naming.run_name_prefix("homelab")
         name = {"generateName": prefix} if is_person else {"name": f"{prefix}{self.version:010x}"}
-        body = run_workflow(name, "argo", CLUSTER | arguments, None)
-        body["metadata"]["annotations"][naming.SUBMITTED_BY] = "ann" if is_person else f"{naming.BY_A_WORKFLOW}staged"
+        body = build_run_workflow(name, "argo", CLUSTER | arguments, None)
+        body["metadata"]["annotations"][naming.SUBMITTED_BY] = (
+            "ann" if is_person else f"{naming.WORKFLOW_SUBMITTER_PREFIX}staged"
+        )
         return self.add_workflow(body, creator)
 
     def resubmit(self, run: Workflow) -> Workflow:
@@ -204,7 +206,7 @@ class Installation(Argo):
         for machine in self.machines(self.control_plane):
             machine.template = replace(machine.template, config="expiring")
         self.referee.rotated()
-        self.look_again()
+        self.refresh_all()
 
     def expire_soon(self) -> None:
         self.note("expiry")
@@ -222,7 +224,7 @@ class Installation(Argo):
         def tick() -> None:
             if run.finished_at is None:
                 monitor.refresh()
-                self.after(INTERVAL.total_seconds(), tick)
+                self.after(LEASE_READ_INTERVAL.total_seconds(), tick)
 
         tick()
         return lambda: monitor.latest

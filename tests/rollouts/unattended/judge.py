@@ -43,7 +43,7 @@ class RequestJudge:
         self._committed_at = -DAY
         self._waits_since: float | None = None
         self._machines: list = []
-        site.each_event.append(self._check_grants)
+        site.event_callbacks.append(self._check_grants)
 
     def specs(self) -> dict:
         """Return what Git asks of each pool. Only a ClusterClass changes versions here, and for both pools."""

@@ -59,7 +59,7 @@ class Sequence:
     @event
     def management_outage(self):
         seconds = self.pick((60, 2 * PASS))
-        self.interrupt(lambda _: faults.cut_management(self.site, seconds))
+        self.interrupt(lambda _: faults.cut_management_api(self.site, seconds))
         self.site.live(seconds + 1)
 
     @event
@@ -122,9 +122,9 @@ class Sequence:
 
     @event
     def workload_outage(self):
-        self.interrupt(lambda _: faults.cut_workload(self.site))
+        self.interrupt(lambda _: faults.cut_workload_api(self.site))
         self.site.live(PASS)
-        faults.restore_workload(self.site)
+        faults.restore_workload_api(self.site)
 
     @event
     def paused_pool(self):

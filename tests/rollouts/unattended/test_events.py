@@ -43,7 +43,7 @@ def test_a_commit_survives_a_killed_pod_and_a_management_outage(install):
     site.until_removed()
     site.kill_pod()
     site.until_removed()
-    faults.cut_management(site, 2 * HOUR)
+    faults.cut_management_api(site, 2 * HOUR)
     site.live(2 * HOUR)
     finishes_alone(site)
     assert not site.urgent
@@ -161,10 +161,10 @@ def test_a_workload_outage(install, starts):
     site = install(starts)
     site.push("cp", "w")
     site.until_removed()
-    faults.cut_workload(site)
+    faults.cut_workload_api(site)
     site.live(until=lambda: not site.unfinished)
     site.live(5)
-    faults.restore_workload(site)
+    faults.restore_workload_api(site)
     needs_a_submit(site, since=site.seconds, acknowledge="true")
 
 

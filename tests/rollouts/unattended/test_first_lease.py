@@ -1,7 +1,7 @@
 """Preflight creates a cluster's first Lease. That must neither look like a deleted Lease, nor hide one."""
 
 from guards.core.request_record import Ending
-from guards.kube.lease.requests import read_record
+from guards.kube.lease.requests import read_request_record
 from tests.support.driver import Killed
 from tests.support.rollouts.harness import CP, LEASE
 from tests.support.rollouts.lab import APPROVAL, HOUR, Lab
@@ -37,4 +37,4 @@ def test_declined_event_keeps_an_interrupted_run_of_the_workers_continuable():
     run.nodes[str(len(run.nodes) - 1)] |= {"phase": "Error", "message": "pod deleted"}
     run.publish("Failed")
     lab.run(tcpGeneration=str(lab.control_plane.generation)).refused("not-requested")
-    assert read_record(lab, run.parameters).ending is Ending.LOST_POD
+    assert read_request_record(lab, run.parameters).ending is Ending.LOST_POD

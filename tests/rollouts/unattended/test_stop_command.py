@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.shared.check_specs import encode
+from guards.shared.check_specs import encode_checks
 from tests.support.rollouts.lab import DAY
 
 pytestmark = pytest.mark.thorough
@@ -47,7 +47,7 @@ def test_an_accident_while_the_last_machine_is_finished(install):
 def test_an_unfinished_machine_is_announced_and_can_be_finished_alone(install):
     site = install("all")
     site.check()
-    site.settings["checks"] = encode([*site.checks])
+    site.settings["checks"] = encode_checks([*site.checks])
     site.push("cp", "w")
     site.until_removed().terminate()
     site.live()

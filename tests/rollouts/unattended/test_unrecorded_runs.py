@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.kube.lease.requests import read_record
+from guards.kube.lease.requests import read_request_record
 from tests.rollouts.unattended.installation import PASS, Installation
 
 pytestmark = pytest.mark.thorough
@@ -52,7 +52,7 @@ def test_a_run_that_finds_the_lease_held_leaves_the_holders_request(install):
     without_mutex.begin()
     site.live(until=lambda: without_mutex.finished_at)
     assert "[fence]" in without_mutex.sentence
-    record = read_record(site, holder.parameters)
+    record = read_request_record(site, holder.parameters)
     assert (record.request.submission.name, record.ending) == (holder.name, None)
 
 

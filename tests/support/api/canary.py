@@ -5,12 +5,12 @@ import traceback
 from functools import cache
 from urllib.parse import quote
 
-from guards.simulator.wire_machines import CANARY
+from guards.simulator.wire_machines import FAKE_ADMIN_CREDENTIAL
 
 TOKEN = "canary.dG9rZW4-of_this_test.K7qZ2v"
 """The bearer token that the API client tests use in every connection."""
 KEY = "-----BEGIN PRIVATE KEY-----\nY2FuYXJ5LWtleS1vZi10aGVzZS10ZXN0cw\n-----END PRIVATE KEY-----\n"
-PLANTED = {TOKEN, KEY, CANARY}
+PLANTED = {TOKEN, KEY, FAKE_ADMIN_CREDENTIAL}
 """Every secret that a test has put into a connection, a talosconfig, a kubeconfig or an object of the cluster."""
 SHORTEST = 12
 """The minimum length of a fragment to search for. A shorter one, such as a key's last line, can occur in any text."""

@@ -7,7 +7,7 @@ import json
 from typing import Any
 
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.suspensions import node_for
+from guards.kube.argo.suspensions import build_suspend_node
 from guards.output.journal import Journal
 from guards.steps import Environment, run_step
 from tests.support.cli.enforced import FIRST, Enforced
@@ -26,7 +26,7 @@ def suspend(lab: Enforced, *, compressed: bool = False) -> str:
     own = parameters(enforce="true", canary='{"": {"beforeWorkers": true}}', **identity)
     wait = run_step("workers", Environment(lab.person, lab.person, Journal(io.StringIO())), own).suspension
     assert wait is not None
-    nodes = {"0": node("workers", "Succeeded"), "1": node_for(wait, uid, "Running")}
+    nodes = {"0": node("workers", "Succeeded"), "1": build_suspend_node(wait, uid, "Running")}
     packed = {"compressedNodes": base64.b64encode(gzip.compress(json.dumps(nodes).encode())).decode()}
     status = {"phase": "Running", **(packed if compressed else {"nodes": nodes})}
     lab.person.update(WORKFLOW, "argo", stored(lab) | {"status": status})

@@ -8,7 +8,7 @@ from typing import Any
 from click.testing import Result
 from typer.testing import CliRunner
 
-from guards.core.gate.machines.order import in_order
+from guards.core.gate.machines.order import outdated_in_deletion_order
 from guards.kube.access import MACHINE_SET
 from tests.support.cli.simulated import Cluster
 from tests.support.simulator import permit_edits
@@ -44,7 +44,9 @@ class Enforced(Cluster):
     def outdated(self, name: str) -> list[str]:
         """Return the names of a pool's outdated machines in deletion order."""
         snapshot = poller(self.person).poll()
-        return [m.name for pool in snapshot.pools if pool.name == name for m in in_order(snapshot, pool)]
+        return [
+            m.name for pool in snapshot.pools if pool.name == name for m in outdated_in_deletion_order(snapshot, pool)
+        ]
 
     def permit(self, pool: str) -> None:
         """Write a permit for one worker, as a run does."""

@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 
 import yaml
 
-from guards.parameters import ASKED
+from guards.parameters import USER_PARAMETER_SPECS
 from tests.support.servers import QuietServer
 
 WORKFLOWS = "/apis/argoproj.io/v1alpha1/namespaces/argo/workflows"
@@ -34,7 +34,7 @@ class FakeApi:
         self.closed = False
         self.news = threading.Condition()
         self.on_look: Callable[[], None] = lambda: None
-        parameters = [{"name": knob.name} for knob in ASKED]
+        parameters = [{"name": knob.name} for knob in USER_PARAMETER_SPECS]
         self.template = {
             "apiVersion": "argoproj.io/v1alpha1",
             "kind": "WorkflowTemplate",

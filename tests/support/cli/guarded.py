@@ -8,20 +8,20 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from guards.checks.monitor import Monitor
-from guards.checks.outcome import Outcome, State
+from guards.checks.monitor import CheckMonitor
+from guards.checks.outcome import CheckOutcome, CheckState
 from guards.core.verdict import Result
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.suspensions import node_for
+from guards.kube.argo.suspensions import build_suspend_node
 from guards.output.journal import Journal
-from guards.shared.check_specs import Check, PrometheusCheck, encode
+from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
 from guards.steps import Environment, run_step
 from tests.support.cli.enforced import FIRST, Enforced
 from tests.support.cli.simulated import TEMPLATE
 from tests.support.status.world import RUN, node, parameters, put, run
 
 CHECK = Check("storage", 60, PrometheusCheck("http://127.0.0.1:1", "healthy"))
-CHECKS = encode([CHECK])
+CHECKS = encode_checks([CHECK])
 SEEN = "rebuilding; next: kubectl delete namespace storage"
 """The message of a failing health check.
 
@@ -68,8 +68,8 @@ def supervise(
     uid = put(person, run("Running", *pods))
     identity = {"workflowName": RUN, "workflowNamespace": "argo", "workflowUid": uid}
     own = parameters(enforce="true", workerOrder=FIRST, **identity, **values)
-    outcomes = {True: Outcome(State.PASSING, "ok"), False: Outcome(State.FAILING, SEEN)}
-    monitor, until = Monitor({CHECK: lambda: outcomes[healthy()]}, person), person.engine.seconds + 60 * minutes
+    outcomes = {True: CheckOutcome(CheckState.PASSING, "ok"), False: CheckOutcome(CheckState.FAILING, SEEN)}
+    monitor, until = CheckMonitor({CHECK: lambda: outcomes[healthy()]}, person), person.engine.seconds + 60 * minutes
     wait = person.wait
 
     def evaluating(seconds: float) -> Any:
@@ -85,6 +85,6 @@ def supervise(
         result = run_step(step, Environment(person, person, Journal(io.StringIO()), readings=monitor.readings), own)
     del person.wait
     if result and result.suspension:
-        nodes = {"0": node(step, "Succeeded"), "1": node_for(result.suspension, uid, "Running")}
+        nodes = {"0": node(step, "Succeeded"), "1": build_suspend_node(result.suspension, uid, "Running")}
         person.update(WORKFLOW, "argo", workflow(lab) | {"status": {"phase": "Running", "nodes": nodes}})
     return result

@@ -12,13 +12,13 @@ from urllib.parse import parse_qs, urlsplit
 
 import yaml
 
-from guards.shared.naming import triggered_workflow
-from guards.shared.workload_access import KUBECONFIGS, connected_key
+from guards.shared.naming import triggered_workflow_name
+from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_key
 from guards.simulator import Simulation
 from guards.simulator.render import render
 from tests.support.cli.fakeapi import not_found, status
 from tests.support.simulator.management import Management
-from workflows.exporter.overlay import rendered
+from workflows.exporter.overlay import render_overlay
 from workflows.manifests.admission import protection
 from workflows.site import Site
 
@@ -75,7 +75,7 @@ class Installation(Management):
         """Store what `connect` does for the cluster."""
         data = {"default.homelab": kubeconfig, connected_key("default", "homelab"): b"true"}
         encoded = {key: base64.b64encode(value).decode() for key, value in data.items()}
-        self.objects.append(_object("Secret", KUBECONFIGS, "argo", data=encoded))
+        self.objects.append(_object("Secret", KUBECONFIGS_SECRET, "argo", data=encoded))
 
     def remove(self, kind: str, name: str) -> None:
         self.objects.remove(self.the(kind, name))
@@ -102,8 +102,8 @@ class Installation(Management):
         rejected.
         """
         bound = any(_name(each).startswith(protection.binding_name("default", "")) for each in self.objects)
-        if method == "PUT" and bound and body["status"].get("message") == protection.PROBE:
-            return status(422, f"denied request: {protection.PROBE} rejected")
+        if method == "PUT" and bound and body["status"].get("message") == protection.PROBE_MESSAGE:
+            return status(422, f"denied request: {protection.PROBE_MESSAGE} rejected")
         code, answer = super().answer(method, path, body)
         for each in (each for each in self.objects if code == 200 and each["kind"] == "RolloutPermit"):
             if _name(each) == _name(answer):
@@ -171,7 +171,7 @@ def _exported(site: Site) -> list[Document]:
     """Return the orchestrator's exported objects, without the Cluster API ones, and with the Lua health checks in
     argocd-cm.
     """
-    files = {str(path): list(yaml.load_all(text, yaml.CSafeLoader)) for path, text in rendered(site).items()}
+    files = {str(path): list(yaml.load_all(text, yaml.CSafeLoader)) for path, text in render_overlay(site).items()}
     objects = [
         document
         for path, documents in files.items()
@@ -238,7 +238,7 @@ def _alive(site: Site, ours: list[Document]) -> list[Document]:
 def _run(simulation: Simulation) -> Document:
     """Return a succeeded Workflow for the current generation of the TalosControlPlane."""
     control_plane = simulation.control_plane
-    name = triggered_workflow(control_plane.name, control_plane.uid, control_plane.generation)
+    name = triggered_workflow_name(control_plane.name, control_plane.uid, control_plane.generation)
     run = _object("Workflow", name, "argo", status={"phase": "Succeeded"})
     run["metadata"] |= {"labels": {"capi-rollout/cluster": "homelab"}, "creationTimestamp": "2026-01-01T00:00:00Z"}
     return run

@@ -5,7 +5,7 @@ import threading
 from typing import Any
 
 from guards.kube.access import WORKFLOW
-from guards.parameters import ASKED
+from guards.parameters import USER_PARAMETER_SPECS
 from guards.shared.naming import DRILL_TEMPLATE
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.support.simulator.management import Management
@@ -16,7 +16,7 @@ TEMPLATE = {
     "apiVersion": "argoproj.io/v1alpha1",
     "kind": "WorkflowTemplate",
     "metadata": {"namespace": RUN_NAMESPACE, "name": "capi-rollout-orchestrator"},
-    "spec": {"arguments": {"parameters": [{"name": knob.name} for knob in ASKED]}},
+    "spec": {"arguments": {"parameters": [{"name": knob.name} for knob in USER_PARAMETER_SPECS]}},
 }
 DONE = run("Succeeded", node("workers", "Succeeded", summary="all done"), node("report", "Succeeded"))["status"]
 

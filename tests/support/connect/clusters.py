@@ -8,7 +8,7 @@ from itertools import count
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
-from guards.kube.access import pluralized
+from guards.kube.access import pluralize_kind
 from tests.support.api.faulty import Reply, Request, reply
 from tests.support.checks.sources import AUTHORITY, TOKEN, Source, b64
 
@@ -73,7 +73,7 @@ class Api(Source):
 
     def serve(self, group: str, version: str, *kinds: str) -> None:
         self.versions[group] = [version]
-        self.kinds |= {(group, pluralized(kind)): kind for kind in kinds}
+        self.kinds |= {(group, pluralize_kind(kind)): kind for kind in kinds}
 
     def put(self, *items: Object) -> None:
         for each in map(deepcopy, items):
@@ -83,7 +83,7 @@ class Api(Source):
             head |= {"uid": head.get("uid", f"uid-{number}"), "resourceVersion": number}
             if each.get("type") == "kubernetes.io/service-account-token" and self.issues_tokens:
                 each["data"] = {"token": b64(f"{ISSUED}{head['name']}".encode()), "ca.crt": b64(AUTHORITY.crt)}
-            self.objects[group, pluralized(each["kind"]), head.get("namespace", ""), head["name"]] = each
+            self.objects[group, pluralize_kind(each["kind"]), head.get("namespace", ""), head["name"]] = each
 
     def all(self, *kinds: str) -> dict[str, Object]:
         """Return the objects of these kinds by KIND/NAMESPACE/NAME."""

@@ -1,9 +1,9 @@
-"""Helpers that feed a sequence of snapshots through the production `advance` and `decide` functions."""
+"""Helpers that feed a sequence of snapshots through the production `build_poll` and `decide` functions."""
 
 from collections.abc import Iterable
 
 from guards.core.model import Snapshot
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
 from guards.core.run_state import RunState
 from guards.core.verdict import Verdict
@@ -15,7 +15,7 @@ def watch(snapshots: Iterable[Snapshot], parameters: Parameters, scope: Scope) -
     verdicts: list[Verdict] = []
     run_state: RunState | None = None
     for snapshot in snapshots:
-        poll = advance(run_state or RunState(started_at=snapshot.taken_at), snapshot, parameters)
+        poll = build_poll(run_state or RunState(started_at=snapshot.taken_at), snapshot, parameters)
         run_state = poll.run_state
         verdicts.append(decide(poll, scope))
         if verdicts[-1].exit is not None:

@@ -3,25 +3,25 @@
 from collections.abc import Iterable
 from datetime import datetime
 
-from guards.core.lease_state import Action, RemediationRecord, State
+from guards.core.lease_state import Action, ActionState, RemediationRecord
 from guards.core.model import Machine
 from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
-from guards.core.rollout.messages.notifications import Message, news
+from guards.core.rollout.messages.notifications import Message, current_notifications
 from guards.core.run_state import RunState
 from guards.parameters import Scope
 from tests.support.core.builders import NOON, parameters, snapshot
 
 ASKED = parameters(workflowNamespace="argo", workflowName="capi-x", workflowUid="uid-of-the-run")
 REBOOT = RemediationRecord(
-    Action.REBOOT, "w-1", "uid-w-1", NOON, "uid-of-the-run", "uid-workers", 1, State.SENT, why="it hangs"
+    Action.REBOOT, "w-1", "uid-w-1", NOON, "uid-of-the-run", "uid-workers", 1, ActionState.SENT, why="it hangs"
 )
 
 
 def at(moment: datetime, *machines: Machine, run_state: RunState | None = None) -> Poll:
-    return advance(run_state or RunState(started_at=NOON), snapshot(*machines, at=moment), ASKED)
+    return build_poll(run_state or RunState(started_at=NOON), snapshot(*machines, at=moment), ASKED)
 
 
 def told(poll: Poll, acts: Iterable[RemediationRecord] = ()) -> list[Message]:
-    return list(news(poll, decide(poll, Scope.WORKERS), Scope.WORKERS, acts))
+    return list(current_notifications(poll, decide(poll, Scope.WORKERS), Scope.WORKERS, acts))

@@ -4,9 +4,9 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
-from guards.core.checkpoint import lasting_part, resumed
+from guards.core.checkpoint import extract_persisted_state, restore_run_state
 from guards.core.model import Machine, Ready, Snapshot
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
 from guards.core.run_state import RunState
 from guards.core.verdict import Verdict
@@ -50,7 +50,7 @@ class Step:
 
     def see(self, *looks: Snapshot) -> "Step":
         for seen in looks:
-            found = advance(self.run_state or RunState(started_at=seen.taken_at), seen, self.parameters)
+            found = build_poll(self.run_state or RunState(started_at=seen.taken_at), seen, self.parameters)
             self.run_state = found.run_state
             self.verdicts.append(decide(found, self.scope))
         return self
@@ -60,7 +60,7 @@ class Step:
         assert self.run_state is not None
         at: datetime = after(second)
         last = after(second) - timedelta(seconds=5) if renewed is None else after(renewed)
-        self.run_state = resumed(lasting_part(self.run_state), last, at)
+        self.run_state = restore_run_state(extract_persisted_state(self.run_state), last, at)
         return self
 
     @property

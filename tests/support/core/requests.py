@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 from guards.core.lease_state import LastRun
-from guards.core.request_record import Ending, Origin, RequestRecord, RolloutRequest, Submission, specs_of
-from guards.core.rollout.advance import advance
+from guards.core.request_record import Ending, Origin, RequestRecord, RolloutRequest, Submission, fingerprint_specs
+from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
 from guards.parameters import Scope
 from tests.support.core.builders import (
@@ -34,7 +34,7 @@ def seen(outdated="cp-1 w-1", *, broken="", generation=2, template="a", age=3600
 
 
 def polled(state=None, **changes):
-    return advance(RunState(started_at=NOON), state or seen(), parameters(**changes))
+    return build_poll(RunState(started_at=NOON), state or seen(), parameters(**changes))
 
 
 def submission(origin=Origin.PERSON, name="earlier", age=0):
@@ -43,7 +43,12 @@ def submission(origin=Origin.PERSON, name="earlier", age=0):
 
 def recorded(ending=Ending.FULL, origin=Origin.PERSON, scope=Scope.ALL, **changes):
     request = RolloutRequest(
-        submission=submission(origin), began_at=NOON, scope=scope, asked_scope=scope, specs=specs_of(seen()), outdated=2
+        submission=submission(origin),
+        began_at=NOON,
+        scope=scope,
+        asked_scope=scope,
+        specs=fingerprint_specs(seen()),
+        outdated=2,
     )
     uids = {"cluster_uid": CLUSTER.uid, "control_plane_uid": pool(CP).uid}
     return RequestRecord(**uids, generation=2, request=replace(request, **changes), ending=ending)

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from workflows.exporter.overlay import rendered
+from workflows.exporter.overlay import render_overlay
 from workflows.site import Site, load
 
 REPOSITORY = Path(__file__).parents[3]
@@ -66,7 +66,7 @@ def parsed() -> Callable[[Site], Documents]:
     def read(site: Site) -> Documents:
         return {
             str(path.relative_to("overlay/management")): list(yaml.load_all(text, yaml.CSafeLoader))
-            for path, text in rendered(site).items()
+            for path, text in render_overlay(site).items()
         }
 
     return read

@@ -34,4 +34,4 @@ def written(folder: Path, top: Any = None, code: str = "", cluster: Any = None, 
 
 
 def by_name(site: Site | Path) -> dict[str, Any]:
-    return {each["name"]: each for each in hooks.templates(site if isinstance(site, Site) else Site.load(site))}
+    return {each["name"]: each for each in hooks.build_templates(site if isinstance(site, Site) else Site.load(site))}

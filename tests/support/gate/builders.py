@@ -7,14 +7,14 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from guards.core.gate.machines.removals import Loss, Removal
-from guards.core.gate.machines.roster import groups
+from guards.core.gate.machines.roster import group_machines_by_pool
 from guards.core.model import Machine, Pool, Ready
 from guards.core.permits import MACHINE, Gate, Permit
 from guards.core.poll import Poll
-from guards.core.readings import Reading
+from guards.core.readings import CheckReading
 from guards.core.replacements import Cause, Records, Replacement
 from guards.core.run_state import RunState
-from guards.shared.check_specs import Check, PrometheusCheck, encode
+from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
 from tests.support.core.builders import (
     CLUSTER,
     CP,
@@ -51,7 +51,7 @@ def make_poll(
     roster: Mapping[str, str | None] = {},
     stored_uid: str = CLUSTER.uid,
     permits: Iterable[Permit] = (),
-    checks: Mapping[Check, Reading | None] = {},
+    checks: Mapping[Check, CheckReading | None] = {},
     soak: Mapping[str, str] = {},
     cluster: Mapping[str, Any] = {},
     run_state: Mapping[str, Any] = {},
@@ -66,9 +66,9 @@ def make_poll(
     seen = snapshot(*machines, at=NOON - AHEAD, pools=pools, cluster=replace(CLUSTER, **cluster))
     seen = replace(seen, server_ahead=AHEAD, readings=readings)
     canary = json.dumps({key: {"soak": time} for key, time in soak.items()}) if soak else ""
-    asked = parameters(**{"enforce": True, "checks": encode(checks), "canary": canary, **settings})
+    asked = parameters(**{"enforce": True, "checks": encode_checks(checks), "canary": canary, **settings})
     poll = Poll(seen, RunState(**{"started_at": seen.taken_at, "downtimes": watched(seen), **run_state}), asked)
-    entries = {group.key: " ".join(group.roster) for group in groups(poll)} | dict(roster)
+    entries = {group.key: " ".join(group.roster) for group in group_machines_by_pool(poll)} | dict(roster)
     rosters = {key: frozenset(text.split()) for key, text in entries.items() if text is not None}
     gate = Gate(permits=tuple(permits), records=Records(tuple(records), rosters, stored_uid))
     return replace(poll, snapshot=replace(seen, gate=gate))
@@ -121,12 +121,12 @@ def check(name: str = "ceph", stable_for: int = 60, **changes: Any) -> Check:
     return Check(name, stable_for, PrometheusCheck("https://prometheus.example.org", "up"), **changes)
 
 
-def passing(seconds: float, started: float = 0) -> Reading:
+def passing(seconds: float, started: float = 0) -> CheckReading:
     """Return the reading of a check that has passed for `seconds`, last evaluated `started` seconds ago."""
-    return Reading(ago(started) - AHEAD, "1", ago(seconds) - AHEAD, AHEAD)
+    return CheckReading(ago(started) - AHEAD, "1", ago(seconds) - AHEAD, AHEAD)
 
 
-CEPH, FAILING = check(), Reading(NOON - AHEAD, "0")
+CEPH, FAILING = check(), CheckReading(NOON - AHEAD, "0")
 BEHIND = (machine("cp-1", version="v1.35.0"), CP_2, CP_3)
 UPGRADING = (pool(CP, version="v1.35.1"), WORKER_POOL)
 """Pools that, with the `BEHIND` machines, make Cluster API create no worker until the control plane is upgraded."""

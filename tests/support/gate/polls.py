@@ -7,8 +7,8 @@ MachineDeployments `w` and, if it is given, `x`. Each MachineDeployment has an o
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.gate.machines.roster import groups
-from guards.core.heartbeats import Beat, Heartbeats, NodeLease
+from guards.core.gate.machines.roster import group_machines_by_pool
+from guards.core.heartbeats import Heartbeats, LeaseRenewal, NodeLease
 from guards.core.model import Machine, MachineSet, Pool, Ready, Snapshot
 from guards.core.permits import MACHINE, MACHINE_SET, Gate, Override, Permit
 from guards.core.poll import Poll
@@ -100,7 +100,7 @@ def make_poll(
     snapshot = Snapshot(NOON, replace(CLUSTER, **dict(cluster)), pools, tuple(machines), whole=whole)
     remembered = RunState(**{"started_at": after(-3600), "downtimes": builders.watched(snapshot)} | dict(run_state))
     poll = Poll(snapshot, remembered, builders.parameters(**{"enforce": True} | parameters))
-    stored = Records(tuple(records), {group.key: group.roster for group in groups(poll)}, CLUSTER.uid)
+    stored = Records(tuple(records), {group.key: group.roster for group in group_machines_by_pool(poll)}, CLUSTER.uid)
     return with_gate(poll, Gate(tuple(permits), tuple(overrides), missing=missing, records=stored))
 
 
@@ -119,7 +119,7 @@ def with_machine(poll: Poll, name: str, **changes) -> Poll:
 
 def heartbeats(*nodes: str, **changes) -> Heartbeats:
     """Return a read of the Node Leases in which these Nodes have just renewed theirs."""
-    beats = {node: Beat(NodeLease(node, "now", timedelta(seconds=40)), NOON, witnessed=True) for node in nodes}
+    beats = {node: LeaseRenewal(NodeLease(node, "now", timedelta(seconds=40)), NOON, witnessed=True) for node in nodes}
     return replace(Heartbeats(NOON, beats), **changes)
 
 

@@ -2,15 +2,15 @@
 
 from dataclasses import replace
 
-from guards.core.gate.plan import wanted
-from guards.core.outcomes import Probed
+from guards.core.gate.plan import permits_to_grant
+from guards.core.outcomes import ProbeResults
 from guards.core.poll import Poll
 from guards.parameters import Scope
 
 
-def with_results(poll: Poll, results: Probed) -> Poll:
+def with_results(poll: Poll, results: ProbeResults) -> Poll:
     return replace(poll, snapshot=replace(poll.snapshot, probed=results))
 
 
 def permitted(poll: Poll) -> list[str]:
-    return [each.name for each in wanted(poll, Scope.WORKERS)]
+    return [each.name for each in permits_to_grant(poll, Scope.WORKERS)]

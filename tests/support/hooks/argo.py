@@ -7,17 +7,17 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from guards.core.verdict import Decision, Result
-from guards.kube.argo.nodes import position
-from guards.kube.argo.rounds import FULL
+from guards.kube.argo.nodes import node_position
+from guards.kube.argo.rounds import MAX_WORKFLOW_BYTES
 from guards.shared.hooks import Phase
-from guards.simulator.wire import instant
+from guards.simulator.wire import format_timestamp
 from guards.steps import Environment, run_step
 from tests.support.driver import retried
 from tests.support.rollouts.judge import Grant, available
 from tests.support.rollouts.lab import Lab
 from tests.support.rollouts.watched import WatchedRun
-from workflows.rehearse.journals import Outputs
-from workflows.rehearse.rounds import Process, Rounds
+from workflows.rehearse.journals import OutputJournal
+from workflows.rehearse.rounds import Process, SimulatedRounds
 
 START, BEFORE, AFTER, END = "beforeRollout", "beforeMachine", "afterMachine", "afterRollout"
 ALL = {START: ["snapshot"], BEFORE: ["prepare"], AFTER: ["purge"], END: ["tidy"]}
@@ -48,7 +48,7 @@ class Shown:
     stages: list[str] = field(default_factory=list)
 
 
-class HookedRun(Rounds, WatchedRun):
+class HookedRun(SimulatedRounds, WatchedRun):
     cluster: "Hooked"
 
     def __init__(self, cluster: "Hooked", **parameters: str) -> None:
@@ -82,7 +82,7 @@ class HookedRun(Rounds, WatchedRun):
         Its Argo nodes are shared, because copying them would dominate the test's time.
         """
         self.cluster.put_workflow(self.name, self.name, phase)
-        packed = {"compressedNodes": "x" * FULL} if len(self.rounds) >= self.cluster.full_after else {}
+        packed = {"compressedNodes": "x" * MAX_WORKFLOW_BYTES} if len(self.rounds) >= self.cluster.full_after else {}
         self.cluster.find("Workflow", self.name).body["status"] |= {"nodes": self.nodes, **packed}
 
     def _at(self, path: str, verb: str) -> Result:
@@ -106,7 +106,7 @@ class HookedRun(Rounds, WatchedRun):
         return retried(lambda: self.step("report"), self.cluster.advance, self.fail_pod, exits=())
 
     def after_rollout(self, path: str) -> None:
-        lab, journal = self.cluster, Outputs()
+        lab, journal = self.cluster, OutputJournal()
         flaky, lab.around_write, lab.caller = lab.around_write, lambda body, send: send(), self.parameters
         result = retried(lambda: run_step("conclude", Environment(lab, lab, journal), self.parameters), lab.advance)
         lab.around_write, lab.caller = flaky, None
@@ -137,7 +137,7 @@ class HookedRun(Rounds, WatchedRun):
         return result
 
     def _run_machine_round(self, parent: dict, step: dict, fields: dict[str, str], inputs: dict[str, str]) -> Process:
-        if position(parent)[-1] >= 60:
+        if node_position(parent)[-1] >= 60:
             raise AssertionError(ROUNDS_SPIN)
         self.rounds.append(shown := Shown(fields["machine"]))
         following = yield from super()._run_machine_round(parent, step, fields, inputs)
@@ -187,7 +187,7 @@ class Hooked(Lab):
         self._with_data: set[str] = set()
         self._actions: dict[tuple[str, bool], list] = {}
         super().__init__(*changed, **options)
-        self.each_event.append(self._note_data)
+        self.event_callbacks.append(self._note_data)
         self._note_data()
 
     @property
@@ -209,7 +209,7 @@ class Hooked(Lab):
             return super().get(kind, namespace, name)
         self._count_request()
         metadata = {"name": name, "namespace": namespace, "uid": record.uid}
-        return record.body | {"metadata": metadata | {"creationTimestamp": instant(record.created)}}
+        return record.body | {"metadata": metadata | {"creationTimestamp": format_timestamp(record.created)}}
 
     def stop_run(self) -> None:
         if self.find("Workflow", self.last.name).body["status"]["phase"] == "Running":

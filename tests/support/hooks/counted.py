@@ -36,7 +36,7 @@ class Counted(Hooked):
         super().__init__(*changed, **options)
         self.founders = {machine.name for machine in self.machines()}
         self.result_of = lambda call: f"{call.machine} at {call.started}"
-        self.each_event.append(self._note_removals)
+        self.event_callbacks.append(self._note_removals)
 
     def _note_removals(self) -> None:
         for name, removal in self.judge.removals.items():

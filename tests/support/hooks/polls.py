@@ -2,7 +2,7 @@
 
 import json
 
-from guards.core.rounds import Display, HookRun, Round
+from guards.core.rounds import HookRun, Round, RoundsStatus
 from guards.core.run_state import WorkflowState
 from guards.shared.hooks import Phase
 from guards.shared.stages import Stage
@@ -24,7 +24,7 @@ def in_round(machine: str, *runs: HookRun, stage: Stage = Stage.PREPARE, **chang
     machine.
     """
     rounds = (Round(7, machine, WORKERS_KEY, stage, **changes),)
-    return {"rounds": rounds, "workflow": WorkflowState(display=Display(active=True, shown=7, hooks=runs))}
+    return {"rounds": rounds, "workflow": WorkflowState(display=RoundsStatus(active=True, shown=7, hooks=runs))}
 
 
 def ran(phase: Phase, failure: str = "", number: int = 7, **results: str) -> HookRun:

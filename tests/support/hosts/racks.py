@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from guards.kube.access import CAPI, INFRASTRUCTURE
+from guards.kube.access import CAPI_GROUP, INFRA_GROUP
 from guards.kube.ports import Object
 
 CP, WORKERS = "homelab-cp", "homelab-workers"
@@ -46,15 +46,15 @@ class Rack:
         item = self.add(self._api, self.machine_kind, name, namespace or self.namespace, spec=self._spec() | spec)
         item["metadata"] |= {
             "ownerReferences": [
-                {"apiVersion": f"{CAPI}/v1beta2", "kind": "Machine", "name": owner or name, "uid": "u"}
+                {"apiVersion": f"{CAPI_GROUP}/v1beta2", "kind": "Machine", "name": owner or name, "uid": "u"}
             ],
             "annotations": {
-                f"{CAPI}/cloned-from-name": OLD,
-                f"{CAPI}/cloned-from-groupkind": f"{self.machine_kind}Template.{INFRASTRUCTURE}",
+                f"{CAPI_GROUP}/cloned-from-name": OLD,
+                f"{CAPI_GROUP}/cloned-from-groupkind": f"{self.machine_kind}Template.{INFRA_GROUP}",
             },
             "labels": {
-                f"{CAPI}/cluster-name": "homelab" if pool in NEW else "other",
-                f"{CAPI}/{'control-plane' if pool == CP else 'deployment'}-name": pool,
+                f"{CAPI_GROUP}/cluster-name": "homelab" if pool in NEW else "other",
+                f"{CAPI_GROUP}/{'control-plane' if pool == CP else 'deployment'}-name": pool,
             },
         }
         return item
@@ -67,7 +67,7 @@ class Rack:
 
     @property
     def _api(self) -> str:
-        return f"{INFRASTRUCTURE}/{self.version}"
+        return f"{INFRA_GROUP}/{self.version}"
 
     def _template(self, name: str) -> Object:
         spec = {"template": {"spec": self._spec()}}
@@ -79,7 +79,7 @@ class Rack:
 
 class Sidero(Rack):
     machine_kind = "MetalMachine"
-    _api = f"{INFRASTRUCTURE}/v1alpha3"
+    _api = f"{INFRA_GROUP}/v1alpha3"
 
     def __init__(self, version: str, namespace: str, machines: Mapping[str, tuple[str, str, str]]) -> None:
         self.any: Object = {"serversInUse": [], "serversAvailable": []}

@@ -7,11 +7,11 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 from unittest.mock import Mock
 
-from guards.core.gate.plan import wanted
+from guards.core.gate.plan import permits_to_grant
 from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import preflight
 from guards.core.run_state import RunState
 from guards.exits import Exit
@@ -108,12 +108,12 @@ class Kubeadm(Plain):
         parameters = Parameters.model_validate(asked | changes)
         clock = Mock(**{"now.return_value": NOW, "server_ahead.return_value": timedelta(0)})
         snapshot: Snapshot = Observer(self.port, clock, parameters).poll()
-        return advance(earlier.run_state if earlier else RunState(started_at=NOW), snapshot, parameters)
+        return build_poll(earlier.run_state if earlier else RunState(started_at=NOW), snapshot, parameters)
 
 
 def permitted(poll: Poll) -> list[str]:
     """Return the names of the objects that get a permit in this poll during the run's last step, `workers`."""
-    return [permit.name for permit in wanted(poll, Scope.WORKERS)]
+    return [permit.name for permit in permits_to_grant(poll, Scope.WORKERS)]
 
 
 def refused_by(poll: Poll) -> list[str]:

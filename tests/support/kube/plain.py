@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable
 from typing import TypeVar, cast
 
-from guards.kube.access import Kind, pluralized
+from guards.kube.access import Kind, pluralize_kind
 from guards.kube.errors import KubeError, NotFound, NotServed
 from guards.kube.ports import ManagementCluster, Object
 
@@ -54,7 +54,7 @@ class Plain:
         self._ask(f"discover {name}.{group}")
         if not self.version:
             raise NotServed(f"{name}: no version is served")
-        return Kind(name, group, pluralized(name), (self.version,))
+        return Kind(name, group, pluralize_kind(name), (self.version,))
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
         question = f"may {verb} {resource}.{group} in {namespace}"

@@ -8,15 +8,15 @@ from typing import Any
 
 from guards.core.model import Snapshot
 from guards.kube.capi import rows
-from guards.kube.capi.assemble import Rows, assemble
+from guards.kube.capi.assemble import ParsedObjects, assemble_snapshot
 
 FOLDER = Path(__file__).parents[2] / "guards/kube/recorded"
 RECORDINGS = {lab: json.loads((FOLDER / f"{lab}.json").read_text()) for lab in ("talos", "kubeadm")}
 READERS: dict[str, Callable[[Any, str], Any]] = {
-    "clusters": rows.cluster_row,
-    "machinedeployments": rows.deployment_row,
-    "machinesets": rows.machine_set_row,
-    "machines": rows.machine_row,
+    "clusters": rows.parse_cluster,
+    "machinedeployments": rows.parse_deployment,
+    "machinesets": rows.parse_machine_set,
+    "machines": rows.parse_machine,
 }
 DEVICES = "infrastructure.cluster.x-k8s.io/v1beta2/devmachines"
 CONTROL_PLANES = "controlplane.cluster.x-k8s.io/v1alpha3/taloscontrolplanes"
@@ -37,17 +37,17 @@ def read(lab: str, moment: str, plural: str, version: str) -> list[Any]:
 def make_poll(lab: str, moment: str, version: str = "v1beta2") -> Snapshot:
     """Return the Snapshot that a poll would have produced at this recorded moment."""
     (cluster,) = read(lab, moment, "clusters", version)
-    planes = [rows.control_plane_row(item, "v1alpha3") for item in seen(lab, moment, CONTROL_PLANES)]
-    found = Rows(
+    planes = [rows.parse_control_plane(item, "v1alpha3") for item in seen(lab, moment, CONTROL_PLANES)]
+    found = ParsedObjects(
         cluster=cluster,
         control_plane=planes[0] if planes else None,
         deployments=tuple(read(lab, moment, "machinedeployments", version)),
         machine_sets=tuple(read(lab, moment, "machinesets", version)),
         machines=tuple(read(lab, moment, "machines", version)),
-        talos_configs=dict(rows.talos_config_row(item, "v1alpha3") for item in seen(lab, moment, CONFIGS)),
-        infrastructure=dict(rows.infrastructure_row(item, "v1beta2") for item in seen(lab, moment, DEVICES)),
+        talos_configs=dict(rows.parse_talos_config(item, "v1alpha3") for item in seen(lab, moment, CONFIGS)),
+        infrastructure=dict(rows.parse_infrastructure_machine(item, "v1beta2") for item in seen(lab, moment, DEVICES)),
     )
-    return assemble(found, taken_at(lab, moment))
+    return assemble_snapshot(found, taken_at(lab, moment))
 
 
 def taken_at(lab: str, moment: str) -> datetime:

@@ -8,17 +8,17 @@ from tests.support.checks.config import METAL
 from tests.support.cli.fixtures import ROOT
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, committed, newer, written
 from workflows import template
-from workflows.manifests.admission.objects import POLICY_FILE, files
+from workflows.manifests.admission.objects import POLICY_FILE, build_gate_files
 from workflows.plan.document import Commits, of_files
 from workflows.plan.files import read
-from workflows.plan.range_analysis import Files
+from workflows.plan.range_analysis import RangeAnalysis
 from workflows.site import load
 
 SITE = load(ROOT / "rollout.yaml")
-GATED = f"{CLUSTER}---\n{yaml.safe_dump_all(files(SITE)[POLICY_FILE])}"
+GATED = f"{CLUSTER}---\n{yaml.safe_dump_all(build_gate_files(SITE)[POLICY_FILE])}"
 
 
-def change(folder: Path, before: str, after: dict[str, str]) -> Files:
+def change(folder: Path, before: str, after: dict[str, str]) -> RangeAnalysis:
     committed(written(folder, KUSTOMIZED | {"lab/all.yaml": before}))
     return read(str(written(folder, after)), "HEAD")
 

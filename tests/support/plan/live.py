@@ -5,8 +5,8 @@ from dataclasses import replace
 from tests.support.probes.served import Probing
 from tests.support.status.world import Person, parameters, reader
 from workflows.live.mode import Mode
-from workflows.plan.ahead import look_ahead
-from workflows.plan.document import Plan, of_cluster
+from workflows.plan.ahead import preview_run
+from workflows.plan.document import Plan, build_live_plan
 
 
 class Live(Probing, Person):
@@ -15,4 +15,4 @@ class Live(Probing, Person):
     def planned(self, **given: str) -> Plan:
         live = replace(reader(self), mode=Mode(enforce=True))
         asked = live.poller.observer.parameters = parameters(enforce="true", preconditions="references", **given)
-        return of_cluster(look_ahead(live, asked))
+        return build_live_plan(preview_run(live, asked))

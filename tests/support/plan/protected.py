@@ -8,7 +8,7 @@ from workflows.manifests.admission import objects
 
 
 def permit(**keys: object) -> dict[str, object]:
-    return objects.permit(SITE, SITE.clusters[0].model_copy(update={"protect": True} | keys))
+    return objects.build_rollout_permit(SITE, SITE.clusters[0].model_copy(update={"protect": True} | keys))
 
 
 def gate(**keys: object) -> str:

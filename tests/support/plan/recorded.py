@@ -7,9 +7,9 @@ from pathlib import Path
 
 from ci.cluster.edits.generate import Edit
 from workflows.live.insight import Level
-from workflows.plan.accounting.model import Range
-from workflows.plan.files import compared
-from workflows.verify.loading import load
+from workflows.plan.accounting.model import GitRange
+from workflows.plan.files import analyze_range
+from workflows.verify.loading import load_tree
 from workflows.verify.sources import Sources
 
 FOLDER = Path(__file__).parents[2] / "workflows" / "plan" / "recorded"
@@ -59,13 +59,13 @@ class InMemory:
     def __init__(self, manifests):
         self.texts = {f"{number}.yaml": json.dumps(each) for number, each in enumerate(manifests)}
 
-    def text(self, path):
+    def read_text(self, path):
         return self.texts.get(path)
 
-    def under(self, folder):
+    def list_files(self, folder):
         return iter(self.texts)
 
-    def hidden(self, folder):
+    def list_hidden_files(self, folder):
         return iter(())
 
 
@@ -78,10 +78,10 @@ def planned(one):
     """Return what `plan --git` finds in a repository whose last commit is the edit."""
     earlier = _sources(one.lab)
     files = InMemory([one.after if each is one.before else each for each in objects(one.lab)])
-    later = Sources(files, earlier, lambda path: files.text(path) == earlier.files.text(path))
-    after, before = (load(each, ".", None, set(), None) for each in (later, earlier))
+    later = Sources(files, earlier, lambda path: files.read_text(path) == earlier.files.text(path))
+    after, before = (load_tree(each, ".", None, set(), None) for each in (later, earlier))
     changed = {path: path for path, text in files.texts.items() if text != earlier.files.text(path)}
-    return compared(Range(after, before, changed), "HEAD")
+    return analyze_range(GitRange(after, before, changed), "HEAD")
 
 
 def answer(one):
@@ -92,7 +92,7 @@ def answer(one):
         return "rejected"
     if objections or any(found.unread.values()):
         return "cannot tell"
-    if found.rolled:
+    if found.rollouts:
         return "replaces"
     return "stuck" if found.not_checked or "missing-template" in {each.rule for each in found.objections} else "none"
 

@@ -6,9 +6,9 @@ from tests.support.verify.pruning import FLUX
 from tests.support.verify.trees import CLUSTER, committed, written
 from workflows.plan.document import Commits, Plan
 from workflows.plan.files import read
-from workflows.plan.markdown import markdown
-from workflows.plan.range_analysis import Files
-from workflows.plan.screen import plans_of, screen
+from workflows.plan.markdown import render_markdown
+from workflows.plan.range_analysis import RangeAnalysis
+from workflows.plan.screen import plans_of, render_plan
 
 Manifests = dict[str, str]
 NONE = "no machine is replaced"
@@ -18,12 +18,12 @@ AUTOSCALED = "".join(
 )
 
 
-def compare(folder: Path, before: Manifests, after: Manifests) -> Files:
+def compare(folder: Path, before: Manifests, after: Manifests) -> RangeAnalysis:
     committed(written(folder, before))
     return read(str(written(folder, after)), "HEAD")
 
 
-def commit(folder: Path, after: str, before: str = CLUSTER, by: str = FLUX) -> Files:
+def commit(folder: Path, after: str, before: str = CLUSTER, by: str = FLUX) -> RangeAnalysis:
     assert after != before
     return compare(folder, {"lab/all.yaml": before, "by.yaml": by}, {"lab/all.yaml": after})
 
@@ -49,4 +49,8 @@ def deleted(found: Plan | Commits) -> dict[str, int | None]:
 
 
 def outputs(found: Plan | Commits) -> list[str]:
-    return ["\n".join(line for line, _ in screen(found, 500)), "\n".join(markdown(found)), found.model_dump_json()]
+    return [
+        "\n".join(line for line, _ in render_plan(found, 500)),
+        "\n".join(render_markdown(found)),
+        found.model_dump_json(),
+    ]

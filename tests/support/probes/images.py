@@ -8,8 +8,8 @@ from guards.core.outcomes import Outcome, Status
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes import images as probe
-from guards.probes.context import Context
-from guards.shared.preconditions import valid_waiver
+from guards.probes.context import ProbeContext
+from guards.shared.preconditions import validate_waiver
 from tests.support.core.builders import after, old, parameters, pool, snapshot
 from tests.support.probes.workers import Stored, stored, workers
 
@@ -20,10 +20,10 @@ def evaluated(
     objects: list[Object], *, kept: Any = None, at: float = 0, pools: int = 1, version: str = "v1.35.1", **knobs: Any
 ) -> list[Outcome]:
     poll = snapshot(old("w-1"), at=after(at))
-    context = Context(Stored(objects), parameters(**knobs), poll, kept={} if kept is None else kept)
+    context = ProbeContext(Stored(objects), parameters(**knobs), poll, process_cache={} if kept is None else kept)
     found = [each for _ in range(pools) for each in probe.images(context, pool(Scope.WORKERS, version=version))]
     for each in found:
-        valid_waiver(f"{each.rule}/{each.name}")
+        validate_waiver(f"{each.rule}/{each.name}")
         assert SECRET not in repr(each)
     return found
 

@@ -3,7 +3,7 @@
 import base64
 from collections import Counter
 
-from guards.kube.access import Kind, pluralized
+from guards.kube.access import Kind, pluralize_kind
 from guards.kube.errors import Forbidden, NotFound, NotServed
 from guards.kube.ports import Object
 from tests.support.hooks.argo import Hooked
@@ -44,7 +44,7 @@ class ServesReferences:
             return super().list(kind, namespace, labels, read)
         self._count(kind.name)
         if kind.name in self.denied:
-            raise Forbidden(f"{kind.resource} is forbidden: the caller cannot list {pluralized(kind.name)}")
+            raise Forbidden(f"{kind.resource} is forbidden: the caller cannot list {pluralize_kind(kind.name)}")
         found = {name: spec for (each, name), spec in self.templates.items() if each == kind.name}
         return [read(_object(kind, namespace, name, spec=spec)) for name, spec in found.items()]
 

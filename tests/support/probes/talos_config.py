@@ -10,7 +10,7 @@ from guards.kube.access import Kind
 from guards.kube.capi.observe import Observer
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Scope
-from guards.probes.context import Context, Tools
+from guards.probes.context import ProbeContext, ProbeTools
 from guards.probes.talos_config import talos_config
 from guards.simulator import Simulation
 from tests.support.status.world import parameters
@@ -45,15 +45,15 @@ class Configured:
         return {**item, "spec": {**item["spec"], **changes.get(kind.name, {})}}
 
 
-def context(program: Path | None, provider: str = "talos", **spec: Any) -> Context:
+def context(program: Path | None, provider: str = "talos", **spec: Any) -> ProbeContext:
     simulation = Simulation(seed=3, cluster="homelab", workers={"homelab-workers": 1}, provider=provider)
     given = parameters(controlPlaneProvider=provider)
     observer = Observer(simulation, simulation, given)
     cluster = cast("ManagementCluster", Configured(simulation, {"talosVersion": "v1.11", **spec}))
-    return Context(cluster, given, observer.poll(observer.kinds), Tools(talosctl=lambda: program))
+    return ProbeContext(cluster, given, observer.poll(observer.kinds), ProbeTools(talosctl=lambda: program))
 
 
-def evaluated(found: Context, scope: Scope = Scope.WORKERS) -> list[Outcome]:
+def evaluated(found: ProbeContext, scope: Scope = Scope.WORKERS) -> list[Outcome]:
     """Return the outcomes, without the warning that the simulator's Kubernetes is newer than most tests' contract."""
     pools = (pool for pool in found.snapshot.pools if pool.scope is scope)
     return [each for pool in pools for each in talos_config(found, pool) if "fine where" not in each.text]

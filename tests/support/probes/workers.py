@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from guards.kube.access import BOOTSTRAP, INFRASTRUCTURE, Kind
+from guards.kube.access import BOOTSTRAP_GROUP, INFRA_GROUP, Kind
 from guards.kube.ports import Object
 
 
@@ -28,9 +28,9 @@ def stored(kind: str, name: str, **fields: Any) -> Object:
 
 def workers(kind: str, machine: Object, talos: Object | None = None) -> list[Object]:
     """Return the MachineDeployment of `tests.support.core.builders.pool` with its templates."""
-    spec: Object = {"infrastructureRef": {"apiGroup": INFRASTRUCTURE, "kind": kind, "name": "new"}}
+    spec: Object = {"infrastructureRef": {"apiGroup": INFRA_GROUP, "kind": kind, "name": "new"}}
     if talos is not None:
-        spec["bootstrap"] = {"configRef": {"apiGroup": BOOTSTRAP, "kind": "TalosConfigTemplate", "name": "new"}}
+        spec["bootstrap"] = {"configRef": {"apiGroup": BOOTSTRAP_GROUP, "kind": "TalosConfigTemplate", "name": "new"}}
     head = {"name": "homelab-workers", "uid": "uid-workers", "generation": 1}
     return [
         {"kind": "MachineDeployment", "metadata": head, "spec": {"template": {"spec": spec}}},

@@ -9,8 +9,8 @@ from guards.core.verdict import Result
 from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.simulator import fault
-from guards.simulator.fault import in_etcd as in_etcd
-from guards.simulator.fault import with_node as with_node
+from guards.simulator.fault import joined_etcd_condition as joined_etcd_condition
+from guards.simulator.fault import node_registered_condition as node_registered_condition
 from guards.simulator.scenarios import CONTROL_PLANE, NEW_VERSION, WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from guards.simulator.talos import SimulatedTalos
@@ -99,7 +99,7 @@ def kill() -> None:
 
 
 def hang_at_birth(bench: Bench, name: str, *, heals: bool) -> None:
-    fault.hang_at_birth(bench.simulation, name, heals=heals)
+    fault.hang_on_first_boot(bench.simulation, name, heals=heals)
 
 
 def serving(world: Simulation, name: str) -> Callable[[], bool]:

@@ -5,7 +5,7 @@ from typing import Any
 
 from guards.core.lease_state import LeaseState
 from guards.kube.access import LEASE
-from guards.kube.lease.annotations import annotations
+from guards.kube.lease.annotations import encode_lease_state
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from tests.support.remediation.bench import LEASE_NAME
 
@@ -14,7 +14,11 @@ OTHER = f"{RUN_NAMESPACE}/other/uid-2"
 
 def put_lease(world: Simulation, kept: Mapping[str, str] | LeaseState, holder: str = "") -> None:
     """Create a Lease with these annotations or this LeaseState, released unless `holder` is given."""
-    rows = {key: value for key, value in annotations(kept).items() if value} if isinstance(kept, LeaseState) else kept
+    rows = (
+        {key: value for key, value in encode_lease_state(kept).items() if value}
+        if isinstance(kept, LeaseState)
+        else kept
+    )
     spec = {
         "holderIdentity": holder, "leaseDurationSeconds": 60, "leaseTransitions": 0,
         "acquireTime": "2026-01-05T00:00:00.000000Z", "renewTime": "2026-01-05T00:00:00.000000Z",

@@ -7,17 +7,17 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cache
 
-from guards.core.evidence import Answer, EtcdView, Member, Round, Unanswered
-from guards.core.lease_state import Action, LeaseState, RemediationRecord, State, with_act
+from guards.core.evidence import EtcdView, FailedQuery, Member, TalosAnswer, TalosAnswers
+from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord, with_action
 from guards.core.model import Machine, Snapshot
 from guards.core.poll import Poll
-from guards.core.remediation.advice import Order, advise
-from guards.core.remediation.case import Case
-from guards.core.remediation.invariants import Violated, assert_before_act
-from guards.core.remediation.ladder import Rung
-from guards.core.remediation.objections import objections
-from guards.core.remediation.silence import note_answers
-from guards.core.rollout.advance import advance
+from guards.core.remediation.advice import RemediationOrder, decide_remediation
+from guards.core.remediation.case import RemediationCase
+from guards.core.remediation.invariants import Violated, assert_action_is_safe
+from guards.core.remediation.ladder import EscalationStep
+from guards.core.remediation.objections import find_action_objections
+from guards.core.remediation.silence import record_silent_machines
+from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding
 from guards.parameters import Parameters, Scope
@@ -35,13 +35,13 @@ def plant(scope: Scope, count: int = 3) -> tuple[Machine, ...]:
     )
 
 
-def answer(one: Machine, booted: datetime, at: datetime = NOON) -> Answer:
-    return Answer(
+def answer(one: Machine, booted: datetime, at: datetime = NOON) -> TalosAnswer:
+    return TalosAnswer(
         (*one.addresses, "10.0.0.99")[0], one.node, "v1.12.4", int(booted.timestamp()), at - booted, "running"
     )
 
 
-def etcd_of(machines: tuple[Machine, ...]) -> dict[str, EtcdView | Unanswered]:
+def etcd_of(machines: tuple[Machine, ...]) -> dict[str, EtcdView | FailedQuery]:
     members = tuple(
         Member(100 + n, one.node, False, (f"https://{one.addresses[0]}:2380",)) for n, one in enumerate(machines)
     )
@@ -56,7 +56,7 @@ class Stuck:
     before: RunState
     """The run state from all polls before the last."""
     snapshot: Snapshot
-    answers: Round
+    answers: TalosAnswers
     lease_state: LeaseState
     parameters: Parameters
 
@@ -71,35 +71,39 @@ class Stuck:
     @property
     def run_state(self) -> RunState:
         """The run state updated with the last poll and the last Talos API responses."""
-        folded = advance(self.before, self.snapshot, self.parameters).run_state
-        return note_answers(folded, self.answers, self.snapshot.machines_of(self.scope), self.snapshot.taken_at)
+        folded = build_poll(self.before, self.snapshot, self.parameters).run_state
+        return record_silent_machines(
+            folded, self.answers, self.snapshot.machines_of(self.scope), self.snapshot.taken_at
+        )
 
-    def order(self) -> Order | None:
+    def order(self) -> RemediationOrder | None:
         """Return the remediation action that these inputs lead to, or None."""
-        return advise(self.poll(), self.lease_state, self.scope, self.answers).order
+        return decide_remediation(self.poll(), self.lease_state, self.scope, self.answers).order
 
     def poll(self, run_state: RunState | None = None) -> Poll:
         """Return the last Poll, with its own run state or the given one."""
         return Poll(self.snapshot, run_state or self.run_state, self.parameters)
 
-    def objections(self, rung: Rung, run_state: RunState | None = None) -> list[Finding]:
+    def objections(self, rung: EscalationStep, run_state: RunState | None = None) -> list[Finding]:
         """Return the findings that forbid this remediation step (reboot or delete) on the stuck machine."""
         poll = self.poll(run_state)
-        return list(objections(Case(self.target, rung, poll, self.lease_state, self.answers)))
+        return list(find_action_objections(RemediationCase(self.target, rung, poll, self.lease_state, self.answers)))
 
-    def against(self, rung: Rung, run_state: RunState | None = None) -> set[str]:
+    def against(self, rung: EscalationStep, run_state: RunState | None = None) -> set[str]:
         """Return the IDs of the rules that forbid this remediation step (reboot or delete) on the stuck machine."""
         return {finding.rule for finding in self.objections(rung, run_state)}
 
-    def violated(self, rung: Rung, run_state: RunState | None = None) -> str:
+    def violated(self, rung: EscalationStep, run_state: RunState | None = None) -> str:
         """Return the error from the safety check that runs just before the reboot or delete call.
 
         Empty if the check passes.
         """
-        order = Order(rung, self.target, "stuck since 10:00, seen at 12:00")
-        lease_state = with_act(self.lease_state, _act(rung.action, self.target, self.snapshot.taken_at, rung.boot_time))
+        order = RemediationOrder(rung, self.target, "stuck since 10:00, seen at 12:00")
+        lease_state = with_action(
+            self.lease_state, _act(rung.action, self.target, self.snapshot.taken_at, rung.boot_time)
+        )
         try:
-            assert_before_act(order, self.poll(run_state), self.answers, lease_state)
+            assert_action_is_safe(order, self.poll(run_state), self.answers, lease_state)
         except Violated as error:
             return str(error)
         return ""
@@ -116,11 +120,11 @@ class Stuck:
         )
         return replace(self, snapshot=replace(self.snapshot, machines=machines))
 
-    def with_answer(self, number: int, told: Answer | Unanswered | None) -> "Stuck":
+    def with_answer(self, number: int, told: TalosAnswer | FailedQuery | None) -> "Stuck":
         uid = self.snapshot.machines_of(self.scope)[number].uid
         return replace(self, answers=replace(self.answers, machines=_put(self.answers.machines, uid, told)))
 
-    def with_etcd(self, number: int, told: EtcdView | Unanswered | None) -> "Stuck":
+    def with_etcd(self, number: int, told: EtcdView | FailedQuery | None) -> "Stuck":
         uid = self.snapshot.machines_of(self.scope)[number].uid
         return replace(self, answers=replace(self.answers, etcd=_put(self.answers.etcd, uid, told)))
 
@@ -134,8 +138,8 @@ def _put(rows: Mapping[str, object], uid: str, told: object) -> dict[str, object
     return kept if told is None else {**kept, uid: told}
 
 
-def rung(action: Action) -> Rung:
-    return Rung(action, "", int(booted(action).timestamp()) if action is Action.REBOOT else 0)
+def rung(action: Action) -> EscalationStep:
+    return EscalationStep(action, "", int(booted(action).timestamp()) if action is Action.REBOOT else 0)
 
 
 def booted(action: Action) -> datetime:
@@ -153,22 +157,22 @@ def stuck(scope: Scope, action: Action, **changes: object) -> Stuck:
     ill = down(well[0].name, addresses=well[0].addresses, created_at=well[0].created_at, ready_since=after(-2 * HOUR))
     machines = (ill, *well[1:])
 
-    def round_at(at: datetime) -> Round:
+    def round_at(at: datetime) -> TalosAnswers:
         answers = {one.uid: answer(one, after(-3 * HOUR), at) for one in well[1:]}
         answers[ill.uid] = answer(ill, booted(action), at)
-        return Round(at, answers, etcd_of(machines) if scope is CP else {})
+        return TalosAnswers(at, answers, etcd_of(machines) if scope is CP else {})
 
-    run_state = advance(RunState(started_at=after(-3 * HOUR)), snapshot(*well, at=after(-3 * HOUR)), told).run_state
+    run_state = build_poll(RunState(started_at=after(-3 * HOUR)), snapshot(*well, at=after(-3 * HOUR)), told).run_state
     for second in (-2 * HOUR, -2 * HOUR + 30, *range(-600, 0, 30)):
-        run_state = advance(run_state, snapshot(*machines, at=after(second)), told).run_state
-        run_state = note_answers(run_state, round_at(after(second)), machines, after(second))
+        run_state = build_poll(run_state, snapshot(*machines, at=after(second)), told).run_state
+        run_state = record_silent_machines(run_state, round_at(after(second)), machines, after(second))
     sent = after(-90 * 60)
-    rebooted = replace(_act(Action.REBOOT, ill, sent, int(after(-150 * 60).timestamp())), state=State.PROVEN)
+    rebooted = replace(_act(Action.REBOOT, ill, sent, int(after(-150 * 60).timestamp())), state=ActionState.PROVEN)
     acts = () if action is Action.REBOOT else (rebooted,)
     return Stuck(scope, run_state, snapshot(*machines), round_at(NOON), LeaseState(acts=acts), told)
 
 
 def _act(action: Action, target: Machine, at: datetime, boot_time: int) -> RemediationRecord:
     return RemediationRecord(
-        action, target.name, target.uid, at, "run-1", f"uid-{target.scope}", 1, State.INTENDED, boot_time
+        action, target.name, target.uid, at, "run-1", f"uid-{target.scope}", 1, ActionState.INTENDED, boot_time
     )

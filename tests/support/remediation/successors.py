@@ -1,6 +1,6 @@
 """Simulated rollouts in which a successor gets stuck, with remediation enabled."""
 
-from guards.simulator.fault import hang_at_birth
+from guards.simulator.fault import hang_on_first_boot
 from tests.support.rollouts.lab import LONG_SOAK, Lab
 from tests.support.simulator import extra_faults
 
@@ -15,7 +15,7 @@ def deleted(lab: Lab, **parameters: str) -> list[str]:
     machines' names.
     """
     names = {}
-    lab.each_event.append(lambda: names.update({machine.uid: machine.name for machine in lab.machines()}))
+    lab.event_callbacks.append(lambda: names.update({machine.uid: machine.name for machine in lab.machines()}))
     lab.check_interval = 10
     lab.run(900, until=lambda: lab.deletes_by_api, acknowledge="true", **REMEDIATING | parameters)
     return [names[uid] for uid in lab.deletes_by_api]
@@ -23,7 +23,7 @@ def deleted(lab: Lab, **parameters: str) -> list[str]:
 
 def hung_successor(pool: str) -> Lab:
     lab = Lab(pool, remediator=True)
-    hang_at_birth(lab, f"{pool}-4", heals=False)
+    hang_on_first_boot(lab, f"{pool}-4", heals=False)
     return lab
 
 

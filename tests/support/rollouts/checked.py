@@ -3,9 +3,9 @@
 import math
 from collections.abc import Callable
 
-from guards.checks.monitor import Monitor
-from guards.checks.outcome import Outcome, State
-from guards.shared.check_specs import Check, PrometheusCheck, encode
+from guards.checks.monitor import CheckMonitor
+from guards.checks.outcome import CheckOutcome, CheckState
+from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
 from tests.support.driver import Killed
 from tests.support.rollouts.harness import Cluster, Run
 
@@ -23,14 +23,18 @@ class Checked(Cluster):
         self.healthy: Callable[[], bool] = lambda: True
         self.evaluates: Callable[[], bool] = lambda: True
         self.kill_at = math.inf
-        self._monitor = Monitor({}, self)
+        self._monitor = CheckMonitor({}, self)
         self._tick()
 
     def readings_of_a_new_pod(self):
-        def evaluate() -> Outcome:
-            return Outcome(State.PASSING, "ok") if self.healthy() else Outcome(State.FAILING, "rebuilding")
+        def evaluate() -> CheckOutcome:
+            return (
+                CheckOutcome(CheckState.PASSING, "ok")
+                if self.healthy()
+                else CheckOutcome(CheckState.FAILING, "rebuilding")
+            )
 
-        self._monitor = Monitor({self.check: evaluate}, self)
+        self._monitor = CheckMonitor({self.check: evaluate}, self)
         return self._monitor.readings
 
     def _tick(self) -> None:
@@ -45,7 +49,7 @@ class Checked(Cluster):
         return super().wait(seconds)
 
     def checked(self, seconds: float = math.inf, **parameters: str) -> Run:
-        return self.run(seconds, **{"checks": encode([self.check]), "scope": "workers"} | parameters)
+        return self.run(seconds, **{"checks": encode_checks([self.check]), "scope": "workers"} | parameters)
 
     def rebuilds(self, *pools: str) -> None:
         """Make the storage unhealthy for REBUILD seconds after each removal from these pools."""

@@ -19,7 +19,7 @@ def disturb(cluster: Cluster, random: Random) -> None:
         case "not-ready" | "power":
             (faults.power_loss if what == "power" else faults.not_ready)(cluster, machine.name)
             cluster.after(duration, lambda: machine.deleted or extra_faults.recover(cluster, machine.name))
-            cluster.after(duration, cluster.poke, pool)
+            cluster.after(duration, cluster.schedule_reconcile, pool)
         case "commit":
             cluster.commit(pool.name)
         case "revert":
@@ -29,10 +29,10 @@ def disturb(cluster: Cluster, random: Random) -> None:
         case "annotate":
             faults.annotate(cluster, machine.name, DELETE_MACHINE)
         case "workload":
-            faults.cut_workload(cluster)
-            cluster.after(duration, faults.restore_workload, cluster)
+            faults.cut_workload_api(cluster)
+            cluster.after(duration, faults.restore_workload_api, cluster)
         case "api":
-            faults.cut_management(cluster, duration)
+            faults.cut_management_api(cluster, duration)
         case "pause":
             faults.pause(cluster, pool.kind, pool.name)
             cluster.after(duration, faults.resume, cluster, pool.kind, pool.name)

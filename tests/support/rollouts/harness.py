@@ -6,10 +6,10 @@ from functools import partial
 from io import StringIO
 
 from guards.core.verdict import Result, Wait
-from guards.kube.argo.suspensions import node_for
+from guards.kube.argo.suspensions import build_suspend_node
 from guards.output.journal import Journal
 from guards.parameters import Parameters
-from guards.probes.context import Tools
+from guards.probes.context import ProbeTools
 from guards.simulator import LAB, SimulatedTalos, Simulation, faults
 from guards.steps import Environment, run_step
 from tests.support.driver import retried, run_in_order
@@ -95,8 +95,8 @@ class Cluster(Simulation):
     def workloads_of_a_new_pod(self, parameters: Parameters):
         """Return the reader of workloads for a new pod; in this base class there is none."""
 
-    def tools_of_a_new_pod(self) -> Tools:
-        return Tools()
+    def tools_of_a_new_pod(self) -> ProbeTools:
+        return ProbeTools()
 
     def hold(self) -> None:
         faults.annotate_cluster(self, "capi-rollout/hold", "maintenance")
@@ -188,7 +188,7 @@ class Run:
     def _suspend(self, result: Result) -> None:
         self.suspension = result.suspension
         self.suspensions.append(result.suspension)
-        self.nodes[str(len(self.nodes))] = node_for(result.suspension, self.name, "Running")
+        self.nodes[str(len(self.nodes))] = build_suspend_node(result.suspension, self.name, "Running")
         self.publish()
 
     def _end_suspension(self, phase: str) -> None:
@@ -223,7 +223,7 @@ class Run:
             assert not cluster.judge.violations, cluster.judge.violations
         outputs = {"summary": result.sentence, "decision": str(result.decision or "")}
         outputs |= {"suspend": "yes"} if result.suspension else {}
-        self.released = world.journal.released
+        self.released = world.journal.cancelled_approval
         outputs |= {"released": self.released} if verb == "wait" else {}
         node["outputs"] = {"parameters": [{"name": name, "value": value} for name, value in outputs.items()]}
         node["phase"] = "Failed" if result.exit else "Succeeded"

@@ -1,6 +1,6 @@
 """A simulated cluster on hosts without a BMC under Sidero Metal, with no spare host."""
 
-from guards.probes.context import Tools
+from guards.probes.context import ProbeTools
 from tests.support.rollouts.lab import Lab
 from tests.support.rollouts.watched import WatchedRun
 from tests.support.simulator.hosts import Host
@@ -22,8 +22,8 @@ class Homelab(Lab, SideroSimulation):
     def start(self, **parameters: str) -> WatchedRun:
         return super().start(kind=WatchedRun, **{"preconditions": "hosts", "rebootFreed": "true"} | parameters)
 
-    def tools_of_a_new_pod(self) -> Tools:
-        return Tools(hosts=self.host_client)
+    def tools_of_a_new_pod(self) -> ProbeTools:
+        return ProbeTools(hosts=self.host_client)
 
     def host(self, name: str) -> Host:
         return self.sidero.named_host(name)

@@ -10,7 +10,7 @@ from datetime import datetime
 from guards.shared.naming import ETCD_LEAVING
 from guards.simulator import Simulation
 from guards.simulator.deployments import deletion_order, machines_of
-from guards.simulator.records import MachineRecord, Pool
+from guards.simulator.records import MachineRecord, PoolRecord
 
 REVOCATION_GRACE = 40
 
@@ -19,7 +19,7 @@ REVOCATION_GRACE = 40
 class Grant:
     at: float
     run: str
-    pool: Pool
+    pool: PoolRecord
     entry: dict
     machines: list[str]
     """The machines that the controller would have removed with this permit at the time of the grant."""
@@ -30,7 +30,7 @@ class Grant:
 @dataclass
 class Removal:
     at: float
-    pool: Pool
+    pool: PoolRecord
     permitted: bool
 
 
@@ -65,14 +65,14 @@ class Judge:
         self.peak = 0
         """The peak number of replicas in the whole cluster that were actually down at the same time."""
         self._version = 0
-        world.each_event.append(self._observe)
+        world.event_callbacks.append(self._observe)
 
     def _observe(self) -> None:
         world = self.world
         if world.version == self._version:
             return
         self._version = world.version
-        self.peak = max(self.peak, sum(max(world.down_now(scope), 0) for scope in ("control-plane", "workers")))
+        self.peak = max(self.peak, sum(max(world.count_down(scope), 0) for scope in ("control-plane", "workers")))
         for machine in world.machines():
             if leaving(machine) and machine.name not in self.removals:
                 permitted = any(self._covers(grant, machine) for grant in self.grants)
@@ -105,7 +105,7 @@ class Judge:
         machines = deletion_order(machines_of(self.world, record))
         return machines[: max(len(machines) - entry["floor"], 0)] if record.generation == entry["generation"] else []
 
-    def _missing(self, pool: Pool, without: set[str]) -> int:
+    def _missing(self, pool: PoolRecord, without: set[str]) -> int:
         return max(pool.replicas - sum(available(m) and m.name not in without for m in self.world.machines(pool)), 0)
 
     def _objections(self, grant: Grant, parameters):

@@ -6,7 +6,7 @@ from collections import defaultdict
 from datetime import timedelta
 
 from guards.checks.heartbeats import HeartbeatMonitor, read_lease
-from guards.core.heartbeats import INTERVAL, NodeLease
+from guards.core.heartbeats import LEASE_READ_INTERVAL, NodeLease
 from guards.kube.errors import Unreachable
 from tests.support.driver import Killed
 from tests.support.rollouts.harness import Cluster
@@ -73,4 +73,4 @@ class Connected(Cluster):
                 self.leases[name] = lease(name, f"{time:%FT%T.%fZ}", f"{time:%FT%TZ}")
         if self._reader:
             self._reader.refresh()
-        self.after(INTERVAL.total_seconds(), self._tick)
+        self.after(LEASE_READ_INTERVAL.total_seconds(), self._tick)

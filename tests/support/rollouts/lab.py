@@ -7,9 +7,9 @@ import json
 from collections.abc import Callable
 from dataclasses import replace
 
-from guards.checks.monitor import Monitor
-from guards.checks.outcome import Outcome, State
-from guards.shared.check_specs import Check, PrometheusCheck, encode
+from guards.checks.monitor import CheckMonitor
+from guards.checks.outcome import CheckOutcome, CheckState
+from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
 from guards.simulator import faults, lifecycle, permits
 from tests.support.driver import Killed
 from tests.support.rollouts.harness import Abandoned, Run
@@ -42,7 +42,7 @@ class Lab(Observed):
         self.workflow_spec: dict = {}
         self.checks: dict[Check, Callable[[], bool]] = {}
         self.check_interval = 5
-        self._monitor: Monitor | None = None
+        self._monitor: CheckMonitor | None = None
         self.nudges = True
         """Whether to wake the MachineDeployment controller after each grant, so that its back-off does not skew
         timings.
@@ -55,7 +55,7 @@ class Lab(Observed):
 
     def start(self, kind: type[Run] = Run, **parameters: str) -> Run:
         """Create a Workflow with this cluster's checks, without executing it."""
-        defaults = {"repairAfter": f"{REPAIR}s"} | ({"checks": encode([*self.checks])} if self.checks else {})
+        defaults = {"repairAfter": f"{REPAIR}s"} | ({"checks": encode_checks([*self.checks])} if self.checks else {})
         return kind(self, **{key: value for key, value in (defaults | parameters).items() if value is not None})
 
     def run(self, seconds: float = HOUR, until: Callable[[], object] = lambda: False, **parameters: str) -> Run:
@@ -172,7 +172,9 @@ class Lab(Observed):
 
     def readings_of_a_new_pod(self):
         def evaluator(passes):
-            return lambda: Outcome(State.PASSING, "ok") if passes() else Outcome(State.FAILING, "rebuilding")
+            return lambda: (
+                CheckOutcome(CheckState.PASSING, "ok") if passes() else CheckOutcome(CheckState.FAILING, "rebuilding")
+            )
 
         def tick() -> None:
             if self._monitor is monitor and self.checks:
@@ -180,7 +182,7 @@ class Lab(Observed):
                     monitor.evaluate(check)
                 self.after(self.check_interval, tick)
 
-        monitor = self._monitor = Monitor({check: evaluator(each) for check, each in self.checks.items()}, self)
+        monitor = self._monitor = CheckMonitor({check: evaluator(each) for check, each in self.checks.items()}, self)
         tick()
         return monitor.readings
 
@@ -190,7 +192,7 @@ class Lab(Observed):
         """Remove the machine's Node, as when none matches its providerID. The machine keeps its host and data."""
         machine = self.machine(name)
         machine.node, machine.node_seen = None, ""
-        lifecycle.observe(self, machine)
+        lifecycle.update_machine_status(self, machine)
 
     def break_node(self, name: str) -> None:
         """Make the Node NotReady, and advance time past `repairAfter` while no run is active."""
@@ -217,7 +219,7 @@ class Lab(Observed):
         """Remove these fields from the RolloutPermit's status, or recreate the object without any."""
         kept = {key: value for key, value in permit_edits.status(self).items() if fields and key not in fields}
         permit_edits.delete(self)
-        permits.install(self)
+        permits.install_gate(self)
         permit_edits.patch(self, **kept)
 
     def restore_with_new_uids(self) -> None:

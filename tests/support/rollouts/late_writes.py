@@ -87,5 +87,5 @@ class LateRemovals(Concurrent):
         self.in_flight[pool] = record
         self.advance(seconds)
         del self.in_flight[pool]
-        self.poke(pool)
+        self.schedule_reconcile(pool)
         return record.version == version

@@ -7,7 +7,7 @@ one, so the result is deterministic.
 import threading
 from collections.abc import Callable
 
-from guards.simulator.engine import COALESCE
+from guards.simulator.engine import COALESCE_SECONDS
 from tests.support.driver import Killed
 from tests.support.rollouts.harness import Cluster
 
@@ -53,7 +53,7 @@ class Process:
 
         engine.after(seconds, wake)
         if wakes:
-            self._cluster.once(lambda: self._naps != nap or wakes(), lambda: engine.after(COALESCE, wake))
+            self._cluster.once(lambda: self._naps != nap or wakes(), lambda: engine.after(COALESCE_SECONDS, wake))
         self._handed_back.release()
         self._turn.acquire()
         self.raise_if_killed()

@@ -5,8 +5,8 @@ nodes.
 import math
 
 from guards.core.verdict import Decision, Result
-from guards.exits import RETRIED
-from guards.kube.argo.suspensions import node_for
+from guards.exits import RETRIED_EXIT_CODES
+from guards.kube.argo.suspensions import build_suspend_node
 from tests.support.driver import run_in_order
 from tests.support.rollouts.harness import Abandoned, Cluster, Run
 
@@ -83,10 +83,10 @@ class WatchedRun(Run):
             self._add(name, "Skipped", "wait-for-approval", phase="Skipped")
         else:
             uid = self.parameters.workflow_uid
-            asked = node_for(wait, uid, "Running") | {"inputs": inputs(**values, run=uid, id=own_id)}
+            asked = build_suspend_node(wait, uid, "Running") | {"inputs": inputs(**values, run=uid, id=own_id)}
             self.approval = self._add(name, "Suspend", "wait-for-approval", **asked)
         result = self._at(f"{path}[0].watch", "wait")
-        assert result.exit not in RETRIED
+        assert result.exit not in RETRIED_EXIT_CODES
         if self.approval:
             assert self.approval["phase"] != "Running" or self.released == own_id, "the approval node never ends"
             self.approval["phase"] = self.approval["phase"].replace("Running", "Succeeded")

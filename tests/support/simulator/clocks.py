@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from guards.simulator.faults import named
+from guards.simulator.faults import get_machine
 from guards.simulator.world import World
 
 
@@ -13,4 +13,4 @@ def step_server(world: World, seconds: float) -> None:
 
 def step_machine(world: World, name: str, seconds: float) -> None:
     """Shift one machine's clock by `seconds`. Its reported boot time shifts too, but its uptime does not."""
-    named(world, name).apid.clock += timedelta(seconds=seconds)
+    get_machine(world, name).apid.clock += timedelta(seconds=seconds)

@@ -2,16 +2,16 @@
 
 from guards.simulator import lifecycle
 from guards.simulator.etcd_faults import member_of
-from guards.simulator.faults import named, named_lease, not_ready, with_its_node
+from guards.simulator.faults import get_lease, get_machine, get_machine_and_node, not_ready
 from guards.simulator.timing import NEVER
 from guards.simulator.world import World
 
 
 def pressure(world: World, name: str, on: bool = True) -> None:
     """Set or clear DiskPressure on the Node. It stays Ready and keeps serving."""
-    machine, node = with_its_node(world, name)
+    machine, node = get_machine_and_node(world, name)
     node.pressure = on
-    lifecycle.observe(world, machine)
+    lifecycle.update_machine_status(world, machine)
 
 
 def hang(world: World, name: str) -> None:
@@ -30,16 +30,16 @@ def break_down(world: World, name: str) -> None:
 
 def recover(world: World, name: str) -> None:
     """Restore the machine's power and make its Node Ready."""
-    machine, node = with_its_node(world, name)
+    machine, node = get_machine_and_node(world, name)
     if node.off:
         machine.booted_at = world.now()
     node.off, node.status, node.message = False, "True", ""
-    lifecycle.observe(world, machine)
+    lifecycle.update_machine_status(world, machine)
 
 
 def virtual_address(world: World, address: str, listed_by: str, answered_by: str) -> None:
     """List a virtual address first on the Machine `listed_by`, and let `answered_by` respond at it."""
-    machine = named(world, listed_by)
+    machine = get_machine(world, listed_by)
     machine.virtual.append(address)
     world.virtual[address] = answered_by
     world.touch(machine)
@@ -47,7 +47,7 @@ def virtual_address(world: World, address: str, listed_by: str, answered_by: str
 
 def drop_lease(world: World, name: str) -> None:
     """Delete a Lease, as another client would."""
-    world.remove(named_lease(world, name))
+    world.remove(get_lease(world, name))
 
 
 def unstart(world: World, name: str) -> None:
@@ -62,10 +62,10 @@ def rename_member(world: World, name: str, other: str) -> None:
 
 def report_errors(world: World, name: str, *errors: str) -> None:
     """Make the etcd member report these errors about itself. Pass none to clear them."""
-    named(world, name).apid.etcd_errors = errors
+    get_machine(world, name).apid.etcd_errors = errors
 
 
 def start_provider(world: World) -> None:
     """Restart the control-plane provider's pod."""
     world.provider_down = False
-    world.poke(world.control_plane)
+    world.schedule_reconcile(world.control_plane)

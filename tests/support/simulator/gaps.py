@@ -1,20 +1,20 @@
 """Make an object of the simulated cluster incomplete."""
 
-from guards.simulator.gaps import CONDITIONS as CONDITIONS
-from guards.simulator.records import Record
+from guards.simulator.gaps import ALL_CONDITIONS as ALL_CONDITIONS
+from guards.simulator.records import ObjectRecord
 from guards.simulator.world import World
 
 ADDRESSES, NODE = "addresses", "nodeRef"
-"""The names of the `status` fields that the simulator can leave out of an object, besides CONDITIONS."""
+"""The names of the `status` fields that the simulator can leave out of an object, besides ALL_CONDITIONS as ALL_CONDITIONS."""
 
 
-def lose(world: World, record: Record, *what: str) -> None:
+def lose(world: World, record: ObjectRecord, *what: str) -> None:
     """Omit these parts of the object's status from API responses."""
-    record.missing |= frozenset(what)
+    record.omitted_status |= frozenset(what)
     world.touch(record)
 
 
-def find_again(world: World, record: Record) -> None:
+def find_again(world: World, record: ObjectRecord) -> None:
     """Stop simulating missing status fields for this object, so that its status is complete again."""
-    record.missing = frozenset()
+    record.omitted_status = frozenset()
     world.touch(record)

@@ -7,7 +7,7 @@ from enum import Enum, auto
 from guards.parameters import RebootMode
 from guards.simulator.records import MachineRecord
 from guards.simulator.servers import Servers
-from guards.simulator.state import State
+from guards.simulator.state import ClusterState
 
 FIRMWARE, KEXEC, WIPE, RECONCILE = 45.0, 15.0, 30.0, 1.0
 """The seconds of a boot through the firmware, of one that bypasses it, of a wipe, and until Sidero notices a change."""
@@ -65,7 +65,7 @@ class Host:
 class SideroHosts(Servers):
     """All hosts, in one ServerClass. A new machine waits until one of them is clean."""
 
-    def __init__(self, world: State) -> None:
+    def __init__(self, world: ClusterState) -> None:
         super().__init__(world.power_on)
         self._world = world
         self.hosts: list[Host] = []

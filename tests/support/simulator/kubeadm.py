@@ -37,17 +37,17 @@ class SimulatedKubeadm(Simulation):
 
     def permit(self, number: int) -> None:
         """Replace the permits with one for this machine."""
-        machine = faults.named(self, f"cp-{number}")
+        machine = faults.get_machine(self, f"cp-{number}")
         permit_edits.patch(self, permits=[{"kind": "Machine", "name": machine.name, "uid": machine.uid}])
 
     def annotate(self, number: int, key: str, value: str | None) -> None:
-        machine = faults.named(self, f"cp-{number}")
+        machine = faults.get_machine(self, f"cp-{number}")
         if value is None:
             del machine.annotations[key]
         else:
             machine.annotations[key] = value
         self.touch(machine)
-        self.poke(self.control_plane)
+        self.schedule_reconcile(self.control_plane)
 
     def set_node(self, number: int, ready: str) -> None:
         """Bring about this status of the Node's Ready condition. Unknown takes Kubernetes' grace period."""

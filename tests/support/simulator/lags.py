@@ -3,7 +3,7 @@
 from random import Random
 
 from guards.simulator import lifecycle
-from guards.simulator.faults import restore_workload
+from guards.simulator.faults import restore_workload_api
 from guards.simulator.records import MachineRecord
 from guards.simulator.world import World
 
@@ -11,11 +11,11 @@ from guards.simulator.world import World
 def hold_back(world: World, machine: MachineRecord, seconds: float) -> None:
     """Stop the Machine controller from updating this machine's status for `seconds`."""
     machine.lag_until = max(machine.lag_until, round(world.engine.seconds + seconds, 3))
-    world.engine.after(seconds, lambda: lifecycle.observe(world, machine))
+    world.engine.after(seconds, lambda: lifecycle.update_machine_status(world, machine))
 
 
 def restore_one_by_one(world: World, random: Random, longest: float) -> None:
     """Restore the workload API, and delay each Machine's status update by a random time of up to `longest` seconds."""
     for machine in world.machines():
         hold_back(world, machine, random.uniform(0, longest))
-    restore_workload(world)
+    restore_workload_api(world)

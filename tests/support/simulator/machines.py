@@ -2,18 +2,18 @@
 
 from datetime import timedelta
 
-from guards.core.evidence import Answer, EtcdView, Target, Unanswered
+from guards.core.evidence import EtcdView, FailedQuery, TalosAnswer, TalosTarget
 from guards.kube.access import MACHINE
 from guards.parameters import RebootMode
 from guards.simulator import SimulatedTalos, Simulation
 from tests.support.simulator.reading import NAMESPACE
 
 
-def target(simulation: Simulation, name: str) -> Target:
+def target(simulation: Simulation, name: str) -> TalosTarget:
     """Return the Talos query target for a machine, built from its Machine object."""
     item = simulation.get(MACHINE, NAMESPACE, name)
     metadata, status = item["metadata"], item.get("status", {})
-    return Target(
+    return TalosTarget(
         uid=metadata["uid"],
         name=name,
         node=status.get("nodeRef", {}).get("name", ""),
@@ -22,19 +22,19 @@ def target(simulation: Simulation, name: str) -> Target:
     )
 
 
-def answer(talos: SimulatedTalos, asked: Target) -> Answer | Unanswered:
+def answer(talos: SimulatedTalos, asked: TalosTarget) -> TalosAnswer | FailedQuery:
     return talos.ask([asked]).machines[asked.uid]
 
 
-def view(talos: SimulatedTalos, asked: Target) -> EtcdView | Unanswered:
+def view(talos: SimulatedTalos, asked: TalosTarget) -> EtcdView | FailedQuery:
     return talos.ask([asked]).etcd[asked.uid]
 
 
-def itself(simulation: Simulation, name: str) -> Answer:
+def itself(simulation: Simulation, name: str) -> TalosAnswer:
     """Return the Talos answer that the machine would give if it were reachable."""
     machine = next(each for each in simulation.machines() if each.name == name)
     booted_at = int(machine.booted_at.timestamp()) if machine.booted_at else 0
-    return Answer(
+    return TalosAnswer(
         target(simulation, name).addresses[0], machine.apid.hostname or name, "v0", booted_at, timedelta(0), "running"
     )
 

@@ -29,8 +29,8 @@ TICK = 20.0
 NOT_SIMULATED = (access.WORKFLOW_TEMPLATE_KIND, access.TASK_RESULT)
 KINDS = (*(kind for kind in vars(access).values()
            if isinstance(kind, Kind) and kind not in NOT_SIMULATED),
-         infrastructure_kind("MetalMachineTemplate", access.INFRASTRUCTURE, "v1alpha3"),
-         Kind("MetalMachineTemplate", access.INFRASTRUCTURE, "metalmachinetemplates", ("v1alpha3",)))  # fmt: skip
+         infrastructure_kind("MetalMachineTemplate", access.INFRA_GROUP, "v1alpha3"),
+         Kind("MetalMachineTemplate", access.INFRA_GROUP, "metalmachinetemplates", ("v1alpha3",)))  # fmt: skip
 STATUS = {NotFound: 404, Conflict: 409, Forbidden: 403, Invalid: 422, NotServed: 404}
 OBJECT = re.compile(r"/apis?/(?:[^/]+/)?v[^/]+/namespaces/(?P<namespace>[^/]+)/(?P<plural>[^/]+)(?:/(?P<name>[^/]+))?")
 

@@ -42,14 +42,14 @@ class Recording:
 
     def __post_init__(self) -> None:
         self.poll()
-        self.simulation.each_event.append(self.poll)
+        self.simulation.event_callbacks.append(self.poll)
 
     def poll(self) -> None:
         counts = (*pair(self.simulation, self.pool), len(machines(self.simulation, self.pool)))
         if not self.counts or self.counts[-1] != counts:
             self.counts.append(counts)
         scope = self.simulation.pool(self.pool).scope
-        self.down = max(self.down, self.simulation.down_now(scope))
+        self.down = max(self.down, self.simulation.count_down(scope))
 
     @property
     def pairs(self) -> list[tuple[int, int]]:

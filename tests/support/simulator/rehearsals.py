@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from workflows.rehearse.own import Settings, example_play
+from workflows.rehearse.own import Settings, prepare_example
 from workflows.rehearse.play import perform
 from workflows.rehearse.rehearsal import Rehearsal
 
@@ -36,4 +36,4 @@ def example(name: str, seed: int = 0, api: str = "v1beta2", given: Mapping[str, 
     `name` is a scenario, a fault, or the ID of the rule that a fault triggers. With a fault, only the affected pool
     rolls out.
     """
-    return perform(example_play(name, Settings(given or {}, seed, api)))
+    return perform(prepare_example(name, Settings(given or {}, seed, api)))

@@ -1,14 +1,14 @@
 """Predict what the simulated MachineDeployment controller does next."""
 
-from guards.simulator.deployments import sets_of, size_of
-from guards.simulator.records import Pool, SetRecord
+from guards.simulator.deployments import machine_sets_of, size_of
+from guards.simulator.records import MachineSetRecord, PoolRecord
 from guards.simulator.rolling_update import planned_replicas
-from guards.simulator.state import State
+from guards.simulator.state import ClusterState
 
 
-def first_to_lower(world: State, pool: Pool) -> SetRecord | None:
+def first_to_lower(world: ClusterState, pool: PoolRecord) -> MachineSetRecord | None:
     """Return the MachineSet whose scale-down the controller would attempt first. It stops at a rejected write."""
-    sets = sorted(sets_of(world, pool), key=lambda machine_set: machine_set.template != pool.template)
+    sets = sorted(machine_sets_of(world, pool), key=lambda machine_set: machine_set.template != pool.template)
     current, *old = [size_of(world, machine_set) for machine_set in sets]
     for machine_set, replicas in zip(sets, planned_replicas(pool, current, old), strict=True):
         if replicas < machine_set.replicas:

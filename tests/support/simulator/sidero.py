@@ -3,20 +3,20 @@
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeVar
 
-from guards.core.evidence import NoAnswer, Unanswered
-from guards.kube.access import ENDPOINT_SLICE, INFRASTRUCTURE, SIDERO, Kind, pluralized
+from guards.core.evidence import FailedQuery, NoAnswerReason
+from guards.kube.access import ENDPOINT_SLICE, INFRA_GROUP, SIDERO_GROUP, Kind, pluralize_kind
 from guards.kube.ports import Object
 from guards.parameters import RebootMode
 from guards.shared.values import Installation
 from guards.simulator.simulation import Simulation
 from guards.simulator.talos import SimulatedTalos
-from guards.simulator.wire_machines import TALOS
-from guards.talos.ports import NotConnected, Unproven
+from guards.simulator.wire_machines import TALOS_VERSION
+from guards.talos.ports import NotConnected, OutcomeUnknown
 from tests.support.simulator.hosts import Host, Running, SideroHosts
 
 T = TypeVar("T")
 
-_GROUPS = {"Server": SIDERO, "ServerClass": SIDERO, "ServerBinding": INFRASTRUCTURE}
+_GROUPS = {"Server": SIDERO_GROUP, "ServerClass": SIDERO_GROUP, "ServerBinding": INFRA_GROUP}
 _ANY_SERVER = {"serverClassRef": {"kind": "ServerClass", "name": "any"}}
 
 
@@ -35,7 +35,7 @@ class SideroSimulation(Simulation):
         if _GROUPS.get(name) != group:
             return super().discovered(group, name)
         self._require_reachable()
-        return Kind(name, group, pluralized(name), ("v1alpha2" if group == SIDERO else "v1alpha3",))
+        return Kind(name, group, pluralize_kind(name), ("v1alpha2" if group == SIDERO_GROUP else "v1alpha3",))
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
         is_template = kind.name == "MetalMachineTemplate"
@@ -110,7 +110,7 @@ class SimulatedHostClient(SimulatedTalos):
         super().__init__(world)
         self._sidero = world.sidero
 
-    def identify(self, addresses: Mapping[str, Sequence[str]]) -> dict[str, list[Installation | Unanswered]]:
+    def identify(self, addresses: Mapping[str, Sequence[str]]) -> dict[str, list[Installation | FailedQuery]]:
         answers = {}
         for host, candidates in addresses.items():
             answers[host] = [self._installation(address) for address in dict.fromkeys(candidates)]
@@ -127,15 +127,15 @@ class SimulatedHostClient(SimulatedTalos):
         address = holder.address if holder else address
         return next((host for host in self._sidero.hosts if host.address == address), None)
 
-    def _installation(self, address: str) -> Installation | Unanswered:
+    def _installation(self, address: str) -> Installation | FailedQuery:
         host = self._host_at(address)
         if host is None or host.running is not Running.DISK:
-            return Unanswered(NoAnswer.UNREACHABLE, f"{address}: connection refused")
+            return FailedQuery(NoAnswerReason.UNREACHABLE, f"{address}: connection refused")
         if host.machine is not None and host.machine.deleted is None and host.installation == host.machine.uid:
             state = self._responder_at(address)
-            if isinstance(state, Unanswered):
+            if isinstance(state, FailedQuery):
                 return state
-        return Installation(address, host.uuid, host.installation, TALOS, int(host.booted_at.timestamp()))
+        return Installation(address, host.uuid, host.installation, TALOS_VERSION, int(host.booted_at.timestamp()))
 
 
 class HostChannel:
@@ -146,7 +146,7 @@ class HostChannel:
 
     def reboot(self, mode: RebootMode) -> None:
         if self._host.running is not Running.DISK or self._host.booted_at != self._booted_at:
-            raise Unproven(f"{self._host.address}: Reboot: connection reset")
+            raise OutcomeUnknown(f"{self._host.address}: Reboot: connection reset")
         self._sidero.request_reboot(self._host, mode)
 
     def close(self) -> None:

@@ -16,9 +16,9 @@ from guards.simulator.simulation import RUN_NAMESPACE
 from guards.steps import Environment, run_step
 from tests.support.driver import Killed, retried, run_in_order
 from tests.support.status.world import RUN, Person, attempts, node, parameters, put, reader, run, world
-from workflows.report.compose import compose
+from workflows.report.compose import build_report
 from workflows.report.record import Report
-from workflows.report.remains import Remains
+from workflows.report.remains import FinishedRunData
 
 
 def ended(scenario: str, folder: Path, queued: float = 0, **arguments: str) -> Person:
@@ -81,4 +81,4 @@ def _show(simulation: Person, pods: list[dict[str, Any]], phase: str) -> None:
 
 def report(workflow: dict[str, Any]) -> Report:
     """Return the workflow's report for a cluster in which none of the run's Machines exists any more."""
-    return compose(Remains(workflow, reader(world("converged")).poll(), (), ()))
+    return build_report(FinishedRunData(workflow, reader(world("converged")).poll(), (), ()))

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from datetime import timedelta
 from typing import Any, ClassVar, TypeVar
 
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
 from guards.kube.access import WORKFLOW, Kind
 from guards.kube.capi.observe import Observer
@@ -18,10 +18,10 @@ from guards.runner.poller import Poller
 from guards.runner.session import LeaseSession
 from guards.shared.naming import run_metadata
 from guards.simulator import Simulation
-from guards.simulator.records import MachineRecord, Pool, SetRecord
+from guards.simulator.records import MachineRecord, MachineSetRecord, PoolRecord
 from guards.simulator.scenarios import SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE
-from workflows.live.polling import Reader
+from workflows.live.polling import SituationReader
 
 T = TypeVar("T")
 RUN = "capi-homelab-x7k2p"
@@ -49,7 +49,7 @@ class Person(Simulation):
     def update(self, kind: Kind, namespace: str, body: Object) -> Object:
         """Update an object, including the annotations of a pool, MachineSet or Machine, which no pod may write."""
         record = self.find(kind.name, body["metadata"]["name"])
-        if not isinstance(record, Pool | SetRecord | MachineRecord):
+        if not isinstance(record, PoolRecord | MachineSetRecord | MachineRecord):
             return super().update(kind, namespace, body)
         if body["metadata"]["resourceVersion"] != str(record.version):
             raise Conflict(f"{kind} {record.name}: the object has been modified")
@@ -75,9 +75,9 @@ def poller(simulation: Simulation) -> Poller:
     return Poller(Observer(simulation, simulation, parameters()), simulation, Journal(io.StringIO()))
 
 
-def reader(simulation: Simulation) -> Reader:
+def reader(simulation: Simulation) -> SituationReader:
     eyes = poller(simulation)
-    return Reader(simulation, eyes, RUN_NAMESPACE, limits=(eyes.observer.pace,))
+    return SituationReader(simulation, eyes, RUN_NAMESPACE, rate_limiters=(eyes.observer.rate_limiter,))
 
 
 def node(template: str, phase: str, message: str = "", **outputs: str) -> dict[str, Any]:
@@ -132,7 +132,7 @@ def supervised(simulation: Simulation, minutes: float, **arguments: str) -> None
     snapshot = eyes.poll()
     run_state: RunState = session.begin(snapshot)
     while simulation.now() < until:
-        poll = advance(run_state, snapshot, own)
+        poll = build_poll(run_state, snapshot, own)
         session.renew_and_store(poll)
         eyes.wait(timedelta(seconds=15))
         run_state, snapshot = poll.run_state, eyes.poll()

@@ -16,7 +16,12 @@ from guards.kube.api.client import Client
 from guards.kube.errors import Conflict, Forbidden, NotFound
 from guards.kube.ports import Object
 from guards.shared.storage import Disks, Entry, StorageKind
-from guards.shared.workload_access import DISRUPTION_BUDGETS, EXTERNAL_CEPHS, STORAGE_SYSTEMS, Grant
+from guards.shared.workload_access import (
+    DISRUPTION_BUDGET_ACCESS,
+    EXTERNAL_CEPH_ACCESS,
+    STORAGE_SYSTEM_ACCESS,
+    AccessRule,
+)
 from guards.storage.cloudnativepg.profile import profile
 from guards.storage.steps import Call
 from tests.support.storage.grants import is_granted
@@ -122,7 +127,7 @@ class World:
                 if key[0] == CLAIMS:
                     self.objects[VOLUMES, f"pv-{key[1]}"]["status"]["phase"] = "Released"
 
-    def account(self, grants: Iterable[Grant]) -> Client:
+    def account(self, grants: Iterable[AccessRule]) -> Client:
         return cast(Client, Account(self, tuple(grants)))
 
     def call(self, node: str = "w2", entry: Entry = WIPED) -> Call:
@@ -134,7 +139,7 @@ class World:
 @dataclass
 class Account:
     world: World
-    grants: tuple[Grant, ...]
+    grants: tuple[AccessRule, ...]
 
     def _require(self, verb: str, kind: Kind, namespace: str) -> None:
         if not is_granted(self.grants, verb, kind.group, kind.plural, ("", namespace)):
@@ -167,6 +172,8 @@ class Account:
 
 
 def serve(world: World, monkeypatch: pytest.MonkeyPatch) -> World:
-    reader = world.account((*profile(KEPT).reads, *DISRUPTION_BUDGETS, *EXTERNAL_CEPHS, *STORAGE_SYSTEMS))
+    reader = world.account(
+        (*profile(KEPT).reads, *DISRUPTION_BUDGET_ACCESS, *EXTERNAL_CEPH_ACCESS, *STORAGE_SYSTEM_ACCESS)
+    )
     monkeypatch.setattr(WorkloadCluster, "session", lambda *_: nullcontext(reader))
     return world

@@ -2,11 +2,11 @@
 
 from collections.abc import Collection, Iterable
 
-from guards.shared.workload_access import Grant
+from guards.shared.workload_access import AccessRule
 
 
 def is_granted(
-    grants: Iterable[Grant], verb: str, group: str, resource: str, namespaces: Collection[str], name: str = ""
+    grants: Iterable[AccessRule], verb: str, group: str, resource: str, namespaces: Collection[str], name: str = ""
 ) -> bool:
     """Return whether a grant in one of `namespaces` allows the request. Include "" to accept a cluster-wide one."""
     for grant in grants:

@@ -8,10 +8,10 @@ from urllib.parse import unquote, urlsplit
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.api.transport import Limits
-from guards.shared.hooks import VALUES, Phase
+from guards.shared.hooks import HOOK_INPUTS, Phase
 from guards.shared.storage import Disks, Entry, StorageKind
-from guards.shared.workload_access import Grant
-from guards.storage.profile import STEP_READS, profile_of
+from guards.shared.workload_access import AccessRule
+from guards.storage.profile import STEP_READ_GRANTS, profile_of
 from guards.storage.sequence import Sequence
 from guards.storage.steps import Call, system_of
 from tests.support.cli.fakeapi import FakeApi, not_found, status
@@ -33,7 +33,7 @@ class LinstorApi(FakeApi):
     def __init__(self, linstor: Linstor, tls: ssl.SSLContext | None = None) -> None:
         super().__init__(tls)
         self.linstor = linstor
-        self.grants: Iterable[Grant] = (*profile_of(WIPED).reads, *STEP_READS)
+        self.grants: Iterable[AccessRule] = (*profile_of(WIPED).reads, *STEP_READ_GRANTS)
 
     def client(self) -> Client:
         """Return a client for the API server, if that has no TLS. The caller closes it."""
@@ -101,7 +101,7 @@ def run_step(client: Client, entry: Entry, phase: Phase, values: Mapping[str, st
     def never(*_: object) -> Any:
         raise AssertionError("the step waits, or asks for the client that may write")
 
-    call = Call(entry, dict.fromkeys(VALUES, "") | dict(values), client, never, never, print)
+    call = Call(entry, dict.fromkeys(HOOK_INPUTS, "") | dict(values), client, never, never, print)
     return Sequence(phase, call, system_of(entry), profile_of(entry), lambda: 0).run(0)
 
 

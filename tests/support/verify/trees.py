@@ -8,14 +8,14 @@ import yaml
 
 from tests.support.verify.layout import FOLDER
 from workflows.verify.files import Worktree
-from workflows.verify.findings import RULES, Finding
-from workflows.verify.judge import OF_A_CHANGE, Options, Report, Rule, judge
+from workflows.verify.findings import RULES, VerifyFinding
+from workflows.verify.judge import CHANGE_RULES, Options, Report, Rule, verify_folder
 from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.builder import Builder
-from workflows.verify.loading import load
+from workflows.verify.loading import load_tree
 from workflows.verify.sources import Sources
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Place
+from workflows.yamls.located import SourceLocation
 
 Said = set[tuple[str, str]]
 """A set of findings as (rule, level) pairs."""
@@ -81,20 +81,20 @@ def loaded(folder: Path, files: dict[str, str], remotes: Iterable[str] = (), hel
     With `remotes`, the folder is treated as a git repository with those remote URLs.
     """
     top = str(folder) if remotes else None
-    return load(Sources(Worktree()), str(written(folder, files)), top, set(remotes), str(helm) if helm else None)
+    return load_tree(Sources(Worktree()), str(written(folder, files)), top, set(remotes), str(helm) if helm else None)
 
 
-def ruled(folder: Path, files: dict[str, str], rule: Rule) -> list[Finding]:
+def ruled(folder: Path, files: dict[str, str], rule: Rule) -> list[VerifyFinding]:
     """Write the files and return the findings of one `verify` rule, asserting that each has a known rule ID."""
     found = list(rule(loaded(folder, files)))
     assert {each.rule for each in found} <= RULES.keys()
     return found
 
 
-def compared(folder: Path, before: dict[str, str], after: dict[str, str], since: str = "HEAD") -> list[Finding]:
+def compared(folder: Path, before: dict[str, str], after: dict[str, str], since: str = "HEAD") -> list[VerifyFinding]:
     """Return the findings for a change from `before` to `after`, without using git."""
     was, now = (loaded(folder, files) for files in (before, before | after))
-    return [each for rule in OF_A_CHANGE for each in rule(now, was, since)]
+    return [each for rule in CHANGE_RULES for each in rule(now, was, since)]
 
 
 def changes(folder: Path, before: dict[str, str], after: dict[str, str]) -> Said:
@@ -102,7 +102,7 @@ def changes(folder: Path, before: dict[str, str], after: dict[str, str]) -> Said
 
 
 def report(folder: Path, **options: object) -> Report:
-    return judge(str(folder), Options(**options))  # type: ignore[arg-type]
+    return verify_folder(str(folder), Options(**options))  # type: ignore[arg-type]
 
 
 def said(folder: Path, **options: object) -> Said:
@@ -118,7 +118,7 @@ def told(folder: Path, rule: str) -> list[tuple[str, str]]:
     return [(str(each.level), line_of(each)) for each in report(folder).findings if each.rule == rule]
 
 
-def line_of(found: Finding) -> str:
+def line_of(found: VerifyFinding) -> str:
     """Return the source line of a finding, with its indentation."""
     return Path(found.place.path).read_text().splitlines()[found.place.line - 1]
 
@@ -128,7 +128,7 @@ def unfolded(text: str) -> str:
     return yaml.safe_dump_all(yaml.safe_load_all(text), sort_keys=False)
 
 
-def line_at(place: Place) -> str:
+def line_at(place: SourceLocation) -> str:
     return Path(place.path).read_text().splitlines()[place.line - 1].strip()
 
 

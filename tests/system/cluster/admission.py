@@ -13,7 +13,7 @@ from kubernetes import config
 from kubernetes.client import ApiException
 from kubernetes.dynamic import DynamicClient
 
-from guards.kube.access import pluralized
+from guards.kube.access import pluralize_kind
 from tests.support.admission.case import DESIRED, REVISION
 from tests.system.cluster.api import Object
 from tests.system.cluster.management import SITE, Management, wait_for
@@ -55,7 +55,7 @@ class Gate:
             cluster["controlPlaneProvider"] = provider
         clusters[0]["exempt"] = exempt or {}
         self.site = Site.model_validate(document | {"argo": {"namespace": self.namespace}, "clusters": clusters})
-        exported = json.loads(json.dumps(objects.files(self.site)).replace(GROUP, group))
+        exported = json.loads(json.dumps(objects.build_gate_files(self.site)).replace(GROUP, group))
         (self.crd,), self.permits, (self.policy, *others) = exported.values()
         self.bindings, self.protection = others[:2], others[2:]
 
@@ -157,7 +157,7 @@ def owned_by(kind: str, name: str) -> list[Object]:
 
 def path_of(manifest: Object) -> str:
     head, api = manifest["metadata"], manifest["apiVersion"]
-    plural = pluralized(manifest["kind"])
+    plural = pluralize_kind(manifest["kind"])
     namespace = f"/namespaces/{head['namespace']}" if "namespace" in head else ""
     return f"/{'api' if api == 'v1' else 'apis'}/{api}{namespace}/{plural}/{head['name']}"
 

@@ -12,14 +12,14 @@ import yaml
 from guards.kube.access import CLUSTER, MACHINE
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
-from guards.kube.capi.control_planes.registry import of_provider
+from guards.kube.capi.control_planes.registry import adapter_for_provider
 from guards.simulator import LAB, Simulation
 from tests.system.cluster.admission import GROUP, Gate, path_of
 from tests.system.cluster.api import Object
 from tests.system.cluster.management import wait_for
-from workflows.exporter.overlay import rendered
+from workflows.exporter.overlay import render_overlay
 from workflows.manifests.admission import objects
-from workflows.manifests.metadata import RUNNER
+from workflows.manifests.metadata import RUNNER_ACCOUNT
 from workflows.site import Site
 
 CRDS = "CAPI_ROLLOUT_COMMUNITY_CRDS"
@@ -85,11 +85,11 @@ class Lab(Gate):
                 "clusters": [cluster | pools | {"infrastructure": INFRASTRUCTURE}],
             }
         )
-        (self.crd,), self.permits, (self.policy, *self.bindings) = objects.files(self.site).values()
+        (self.crd,), self.permits, (self.policy, *self.bindings) = objects.build_gate_files(self.site).values()
         self.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.namespace}})
 
     def exported(self, file: str) -> Object:
-        (text,) = (text for path, text in rendered(self.site).items() if path.name == file)
+        (text,) = (text for path, text in render_overlay(self.site).items() if path.name == file)
         return yaml.safe_load(text)
 
     def serve(self, *crds: Object) -> None:
@@ -108,7 +108,7 @@ class Lab(Gate):
 
     def store(self, world: Simulation) -> None:
         """Write the simulator's objects with strict field validation, so that its field paths are checked too."""
-        adapter = of_provider(world.provider)
+        adapter = adapter_for_provider(world.provider)
         metal = world.discovered("infrastructure.cluster.x-k8s.io", "MetalMachine")
         for kind in (CLUSTER, adapter.kind, MACHINE, adapter.bootstrap, metal):
             for item in world.list(kind, self.namespace, "", lambda item: item):
@@ -126,7 +126,7 @@ class Lab(Gate):
     def as_runner(self) -> AbstractContextManager[Client]:
         """Return a Kubernetes client that impersonates the ServiceAccount of the workflow's steps."""
         config = yaml.safe_load(self._kubeconfig.read_text())
-        config["users"][0]["user"]["as"] = f"system:serviceaccount:{self.namespace}:{RUNNER}"
+        config["users"][0]["user"]["as"] = f"system:serviceaccount:{self.namespace}:{RUNNER_ACCOUNT}"
         path = self._kubeconfig.with_name(self.namespace)
         path.write_text(yaml.safe_dump(config))
         return closing(Client(connect(str(path))))

@@ -1,6 +1,6 @@
 """CustomResourceDefinitions that stand in for those of operators which the test cluster does not run."""
 
-from guards.kube.access import pluralized
+from guards.kube.access import pluralize_kind
 from tests.system.cluster.api import Object
 
 
@@ -10,11 +10,11 @@ def schemaless(group: str, scope: str, versions: tuple[str, ...], kind: str) -> 
     return {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
-        "metadata": {"name": f"{pluralized(kind)}.{group}"},
+        "metadata": {"name": f"{pluralize_kind(kind)}.{group}"},
         "spec": {
             "group": group,
             "scope": scope,
-            "names": {"kind": kind, "plural": pluralized(kind)},
+            "names": {"kind": kind, "plural": pluralize_kind(kind)},
             "versions": [each | {"name": name, "storage": name == versions[0]} for name in versions],
         },
     }

@@ -4,7 +4,7 @@ import json
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from guards.shared.naming import triggered_workflow
+from guards.shared.naming import triggered_workflow_name
 from tests.support.release import Shell
 from tests.system.cluster.disturbed import cut_power
 from tests.system.cluster.gate.lab import CLUSTER, CP, Lab
@@ -23,7 +23,7 @@ def run_names(lab: Lab) -> set[str]:
 def triggered_run(lab: Lab) -> Run:
     """Wait for the run of the control plane's current generation."""
     metadata = lab.management.get(lab.control_planes, CP, lab.namespace)["metadata"]
-    name = triggered_workflow(CP, metadata["uid"], metadata["generation"])
+    name = triggered_workflow_name(CP, metadata["uid"], metadata["generation"])
     wait_for(f"the Workflow {name}", lambda: name in run_names(lab))
     return Run(lab.management, name, lab.namespace)
 

@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from ci.cluster import lab
-from guards.core.rollout.preflight import SETTLED
+from guards.core.rollout.preflight import SETTLE_PERIOD
 from tests.system.cluster.management import SITE, Management, Object, Run, wait_for, wait_for_lab
 from tests.system.cluster.recording import is_ready
 from workflows.site import load
@@ -62,7 +62,7 @@ def ready(management: Management, wanted: Lab, namespace: str = "default") -> No
     scope = ("--scope", "workers") if kind == "kubeadm" else ()
 
     def converged() -> bool:  # preflight costs a second of CPU, so run it only when it can succeed
-        settled = _all_ready(management, wanted, namespace, SETTLED)
+        settled = _all_ready(management, wanted, namespace, SETTLE_PERIOD)
         return settled and "converged" in management.guards("preflight", *where, *scope).stdout
 
     wait_for(f"{name} to be converged", converged, 400, 3)

@@ -10,13 +10,13 @@ from types import SimpleNamespace
 
 import yaml
 
-from guards.kube.access import pluralized
+from guards.kube.access import pluralize_kind
 from guards.shared.naming import CLUSTER_LABEL
 from tests.support.admission.case import LEAVING
 from tests.system.cluster.admission import GROUP, Answer, Gate
 from tests.system.cluster.api import Object
 from tests.system.cluster.management import wait_for
-from workflows.exporter.overlay import rendered
+from workflows.exporter.overlay import render_overlay
 from workflows.site import Cluster, Site
 
 FOREIGN = {
@@ -29,7 +29,7 @@ LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
 def exported(site: Site) -> list[Object]:
     """Return the Namespaces and exported objects for a config without overlays, in the order to apply them."""
-    texts = rendered(site).values()
+    texts = render_overlay(site).values()
     found = [each for text in texts for each in yaml.load_all(text, yaml.CSafeLoader) if "metadata" in each]
     for each in found:
         if each["kind"] == "ConfigMap":
@@ -95,7 +95,9 @@ def _object(version: str, kind: str, name: str, **content: object) -> Object:
 def _collection(item: Object) -> str:
     root = "/apis" if "/" in item["apiVersion"] else "/api"
     namespace = item["metadata"].get("namespace")
-    return f"{root}/{item['apiVersion']}{f'/namespaces/{namespace}' if namespace else ''}/{pluralized(item['kind'])}"
+    return (
+        f"{root}/{item['apiVersion']}{f'/namespaces/{namespace}' if namespace else ''}/{pluralize_kind(item['kind'])}"
+    )
 
 
 def _stand_in(api_version: str, kind: str) -> Object:
@@ -103,8 +105,8 @@ def _stand_in(api_version: str, kind: str) -> Object:
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     spec = {
         "group": group,
-        "names": {"kind": kind, "plural": pluralized(kind)},
+        "names": {"kind": kind, "plural": pluralize_kind(kind)},
         "scope": "Namespaced",
         "versions": [{"name": version, "served": True, "storage": True, "schema": schema}],
     }
-    return _object("apiextensions.k8s.io/v1", "CustomResourceDefinition", f"{pluralized(kind)}.{group}", spec=spec)
+    return _object("apiextensions.k8s.io/v1", "CustomResourceDefinition", f"{pluralize_kind(kind)}.{group}", spec=spec)

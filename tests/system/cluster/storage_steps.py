@@ -7,15 +7,15 @@ from dataclasses import dataclass
 
 from ci.cluster.settings import API_PORT, NODE_IP
 from guards.core.rounds import HookRun
-from guards.kube.argo.rounds import hook_runs
+from guards.kube.argo.rounds import read_hook_runs
 from guards.shared.hooks import Phase, encode_call
-from guards.shared.storage import Entry, encode_storage, step_values
-from guards.shared.workload_access import Grant
+from guards.shared.storage import Entry, encode_storage, storage_step_inputs
+from guards.shared.workload_access import AccessRule
 from tests.system.cluster.gate.lab import CLUSTER, ENDED
 from tests.system.cluster.management import Management, Object, Run, wait_for
 from workflows import Site, workflow_template
 from workflows.manifests import hooks
-from workflows.site.storage_expansion import entries_of
+from workflows.site.storage_expansion import cluster_storage_entries
 
 RBAC = "rbac.authorization.k8s.io"
 
@@ -31,7 +31,7 @@ class Steps:
 
     @property
     def entry(self) -> Entry:
-        return entries_of(self.site, self.site.clusters[0])[0]
+        return cluster_storage_entries(self.site, self.site.clusters[0])[0]
 
     def apply(self, api: str, kind: str, name: str, **body: object) -> None:
         """Apply an object that is deleted with the namespace."""
@@ -40,7 +40,7 @@ class Steps:
         head = {"ownerReferences": [owner]} if kind.startswith("Cluster") else {"namespace": self.namespace}
         self.management.apply(json.dumps({"apiVersion": api, "kind": kind, "metadata": head | {"name": name}} | body))
 
-    def account(self, name: str, grants: tuple[Grant, ...]) -> None:
+    def account(self, name: str, grants: tuple[AccessRule, ...]) -> None:
         role = f"{self.namespace}-{name}"
         rules = [{"apiGroups": [each.group], "resources": each.resources, "verbs": each.verbs} for each in grants]
         subject = {"kind": "ServiceAccount", "name": name, "namespace": self.namespace}
@@ -49,7 +49,7 @@ class Steps:
         self.apply(f"{RBAC}/v1", "ClusterRole", role, rules=rules)
         self.apply(f"{RBAC}/v1", "ClusterRoleBinding", role, roleRef=reference, subjects=[subject])
 
-    def store(self, secret: str, grants: tuple[Grant, ...]) -> None:
+    def store(self, secret: str, grants: tuple[AccessRule, ...]) -> None:
         self.account(secret, grants)
         own = json.loads(self.management.kubectl("config", "view", "--flatten", "--minify", "-o", "json"))
         own["clusters"][0]["cluster"]["server"] = f"https://{NODE_IP}:{API_PORT}"
@@ -61,7 +61,7 @@ class Steps:
     def run(self, phase: Phase, **values: str) -> tuple[HookRun, int]:
         """Run a phase's template for a machine without a Node. Return what a run would read, and the number of pods."""
         values |= {"cluster": CLUSTER, "namespace": self.namespace, "machine": "old"}
-        call = encode_call({self.entry.name: values}, step_values(encode_storage([self.entry]), {}))
+        call = encode_call({self.entry.name: values}, storage_step_inputs(encode_storage([self.entry]), {}))
         step = {
             "name": "call",
             "template": phase.template,
@@ -69,10 +69,13 @@ class Steps:
         }
         exported: Object = workflow_template(self.site)["spec"]
         spec = {key: exported[key] for key in ("securityContext", "serviceAccountName")}
-        spec |= {"entrypoint": "main", "templates": [{"name": "main", "steps": [[step]]}, *hooks.templates(self.site)]}
+        spec |= {
+            "entrypoint": "main",
+            "templates": [{"name": "main", "steps": [[step]]}, *hooks.build_templates(self.site)],
+        }
         run = Run(self.management, f"step-{secrets.token_hex(3)}", self.namespace)
         self.apply("argoproj.io/v1alpha1", "Workflow", run.name, spec=spec)
         wait_for("the end of the step", lambda: run.phase in ENDED, 400, 2)
         nodes = run.workflow()["status"]["nodes"]
-        (found,) = hook_runs(nodes)
+        (found,) = read_hook_runs(nodes)
         return found, sum(node["type"] == "Pod" for node in nodes.values())

@@ -13,16 +13,16 @@ from guards.kube.access import (
     BACKSTOP_RUN_RULES,
     DRILL_RULES,
     EVENT_SOURCE_RULES,
-    INFRASTRUCTURE,
+    INFRA_GROUP,
     RUN_RULES,
     SENSOR_RULES,
     TALOS_CONFIG,
     TALOS_CONTROL_PLANE,
-    Rule,
+    RbacRule,
     backstop_rules,
     cluster_rules,
     infrastructure_kind,
-    read_only,
+    select_read_only_rules,
 )
 from guards.shared.naming import lease_name
 from tests.system.cluster.management import SITE, Management
@@ -37,10 +37,10 @@ REMEDIATOR, BACKSTOP, DRILL = "capi-rollout-remediator", "capi-rollout-backstop"
 ACCOUNTS = (RUNNER, REMEDIATOR, SENSOR, EVENT_SOURCE, BACKSTOP, DRILL)
 RUNS, CLUSTERS = "rights-runs", "rights-clusters"
 """The namespaces for this module's Workflows and Clusters, separate from those that other tests use."""
-MACHINES = ((INFRASTRUCTURE, "devmachines"),)
+MACHINES = ((INFRA_GROUP, "devmachines"),)
 LEASES = (lease_name("homelab"),)
-POLLED = TALOS_CONTROL_PLANE, TALOS_CONFIG, infrastructure_kind("DevMachine", INFRASTRUCTURE, "v1beta2")
-TABLE: dict[tuple[str, str], tuple[Rule, ...]] = {
+POLLED = TALOS_CONTROL_PLANE, TALOS_CONFIG, infrastructure_kind("DevMachine", INFRA_GROUP, "v1beta2")
+TABLE: dict[tuple[str, str], tuple[RbacRule, ...]] = {
     (RUNNER, CLUSTERS): cluster_rules(MACHINES, LEASES),
     (RUNNER, RUNS): RUN_RULES,
     (REMEDIATOR, CLUSTERS): cluster_rules(MACHINES, LEASES, remediator=True),
@@ -51,7 +51,7 @@ TABLE: dict[tuple[str, str], tuple[Rule, ...]] = {
     (EVENT_SOURCE, RUNS): (),
     (BACKSTOP, CLUSTERS): backstop_rules(POLLED, LEASES, ()),
     (BACKSTOP, RUNS): BACKSTOP_RUN_RULES,
-    (DRILL, CLUSTERS): read_only(cluster_rules(MACHINES, ())),
+    (DRILL, CLUSTERS): select_read_only_rules(cluster_rules(MACHINES, ())),
     (DRILL, RUNS): DRILL_RULES,
 }
 TALOS = f"/apis/controlplane.cluster.x-k8s.io/v1alpha3/namespaces/{CLUSTERS}/taloscontrolplanes"

@@ -13,7 +13,7 @@ from typer.testing import CliRunner
 
 from guards.core.verdict import Result
 from guards.exits import Exit
-from guards.runner.follower import result_of
+from guards.runner.follower import read_run_result
 from tests.system.cluster.argo_server import NAME, Server, put, serving, store
 from tests.system.cluster.management import SITE, Management, Object, Run
 from workflows import RunError, submit, wait, workflow_template
@@ -52,7 +52,7 @@ def template(server: Server, preflight: str, repository: Object | None = None) -
 
 def result(run: Run) -> Result:
     """Wait for the run to end and return its result as the capi-rollout CLI reports it."""
-    found = result_of(run.ended().workflow())
+    found = read_run_result(run.ended().workflow())
     assert found is not None
     return found
 

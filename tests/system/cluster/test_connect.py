@@ -16,22 +16,22 @@ from typer.testing import CliRunner
 
 from ci.cluster.settings import BIN
 from guards.checks.session import WorkloadCluster
-from guards.kube.access import CAPI, LEASE, SECRET
+from guards.kube.access import CAPI_GROUP, LEASE, SECRET
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.errors import Forbidden
-from guards.shared.workload_access import KUBECONFIGS
-from guards.storage.volumes import local_volumes
+from guards.shared.workload_access import KUBECONFIGS_SECRET
+from guards.storage.volumes import read_local_volumes
 from tests.support.connect.clusters import item, machine_and_node, registered
 from tests.support.connect.sites import SCALE, check, config, hooks
 from tests.system.cluster.crds import schemaless
 from tests.system.cluster.management import wait_for
 from tests.system.cluster.private_api import issuing_tokens, private_api
 from workflows.cli import app
-from workflows.connect.accounts import READER, accounts_of
-from workflows.connect.objects import WORKLOAD
-from workflows.doctor.access import review
-from workflows.live.checks import secrets_in
+from workflows.connect.accounts import READER_ACCOUNT, required_accounts
+from workflows.connect.objects import ACCESS_LABEL
+from workflows.doctor.access import review_access
+from workflows.live.checks import make_secret_reader
 from workflows.site import load
 
 pytestmark = pytest.mark.cluster("tools")
@@ -90,11 +90,11 @@ class Lab:
 
     def objects(self) -> list[str]:
         kinds = "serviceaccounts,secrets,roles,rolebindings,clusterroles,clusterrolebindings"
-        return kubectl(self.workload, "get", kinds, "-A", "-l", WORKLOAD, "-o", "name").split()
+        return kubectl(self.workload, "get", kinds, "-A", "-l", ACCESS_LABEL, "-o", "name").split()
 
     def faults(self) -> list[str]:
-        (access,) = review(self.client, load(self.site))
-        return [fault for each in access.reviews if (fault := each.fault or each.unknown)]
+        (access,) = review_access(self.client, load(self.site))
+        return [fault for each in access.reviews if (fault := each.fault or each.read_error)]
 
     def rights(self, secret: str, namespace: str) -> set[tuple[str, ...]]:
         """Return all that the API server lets an account do in a namespace, beyond what every user may."""
@@ -120,7 +120,7 @@ def lab(tmp_path: Path) -> Iterator[Lab]:
         workload = stack.enter_context(private_api(tmp_path / "workload"))
         stack.enter_context(issuing_tokens(workload))
         management = stack.enter_context(private_api(tmp_path / "management"))
-        crds = [schemaless(CAPI, "Namespaced", ("v1beta2",), kind) for kind in ("Cluster", "Machine")]
+        crds = [schemaless(CAPI_GROUP, "Namespaced", ("v1beta2",), kind) for kind in ("Cluster", "Machine")]
         for each in crds:
             del each["spec"]["versions"][0]["subresources"]
         create(management, item("v1", "Namespace", "argo"), *crds)
@@ -139,8 +139,8 @@ def lab(tmp_path: Path) -> Iterator[Lab]:
 def test_accounts_have_exactly_their_rights_from_connect_through_narrowing_and_gitops_to_undo(lab: Lab) -> None:
     lab.connect("--yes", **EVERYTHING)
     site = load(lab.site)
-    accounts = accounts_of(site, site.clusters[0])
-    assert [each.name for each in accounts] == [READER, ROOK, HOOK]
+    accounts = required_accounts(site, site.clusters[0])
+    assert [each.name for each in accounts] == [READER_ACCOUNT, ROOK, HOOK]
     for account, namespace in ((account, namespace) for account in accounts for namespace in NAMESPACES):
         assert lab.rights(account.secret, namespace) == {
             (verb, grant.group, resource, name)
@@ -150,9 +150,14 @@ def test_accounts_have_exactly_their_rights_from_connect_through_narrowing_and_g
             for resource in grant.resources
             for name in grant.names or [""]
         }
-    assert {verb for namespace in NAMESPACES for verb, *_ in lab.rights(KUBECONFIGS, namespace)} == {"get", "list"}
-    with WorkloadCluster("default", "homelab", secrets_in(lab.client, "argo")).session(KUBECONFIGS, 120) as reader:
-        assert (reader.list(LEASE, "kube-node-lease", "", dict), local_volumes(reader)) == ([], [])
+    assert {verb for namespace in NAMESPACES for verb, *_ in lab.rights(KUBECONFIGS_SECRET, namespace)} == {
+        "get",
+        "list",
+    }
+    with WorkloadCluster("default", "homelab", make_secret_reader(lab.client, "argo")).session(
+        KUBECONFIGS_SECRET, 120
+    ) as reader:
+        assert (reader.list(LEASE, "kube-node-lease", "", dict), read_local_volumes(reader)) == ([], [])
         with pytest.raises(Forbidden):
             reader.get(SECRET, "kube-system", ROOK)
     variables = {"KUBECONFIG": str(lab.kubeconfig(HOOK))}
@@ -165,8 +170,8 @@ def test_accounts_have_exactly_their_rights_from_connect_through_narrowing_and_g
 
     old = lab.kubeconfig(ROOK)
     lab.connect()
-    assert (list(lab.stored()), len(lab.objects())) == ([KUBECONFIGS], 4)
-    assert lab.rights(KUBECONFIGS, "kube-node-lease") == {("list", "coordination.k8s.io", "leases", "")}
+    assert (list(lab.stored()), len(lab.objects())) == ([KUBECONFIGS_SECRET], 4)
+    assert lab.rights(KUBECONFIGS_SECRET, "kube-node-lease") == {("list", "coordination.k8s.io", "leases", "")}
     with closing(Client(connect(str(old)))) as former, pytest.raises(Forbidden):
         former.list(LEASE, "kube-node-lease", "", dict)
 
@@ -175,7 +180,7 @@ def test_accounts_have_exactly_their_rights_from_connect_through_narrowing_and_g
 
     kubectl(lab.workload, "apply", "-f", "-", given=lab.connect("--print", **EVERYTHING))
     lab.connect("--store-only", **EVERYTHING)
-    assert (sorted(lab.stored()), lab.faults()) == ([HOOK, KUBECONFIGS, ROOK], [])
+    assert (sorted(lab.stored()), lab.faults()) == ([HOOK, KUBECONFIGS_SECRET, ROOK], [])
 
     assert len(lab.tokens) == 6
     assert not [token for token in lab.tokens if token[-40:] in lab.printed]

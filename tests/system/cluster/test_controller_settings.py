@@ -16,11 +16,11 @@ import yaml
 
 from ci.cluster import argo
 from ci.cluster.settings import ARGO_NAMESPACE, KUBECONFIG
-from guards.runner.follower import result_of
+from guards.runner.follower import read_run_result
 from guards.shared.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE
 from tests.system.cluster.management import SITE, Management, Object, Run, wait_for
 from workflows import export
-from workflows.manifests.metadata import BACKSTOP
+from workflows.manifests.metadata import BACKSTOP_NAME
 from workflows.site import Site, load
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
@@ -117,7 +117,7 @@ def test_argo_controllers_default_ttl_does_not_delete_the_workflow_of_a_failed_r
     run = Run(second, done.stdout.strip().split("/")[-1], NAME).ended()
     outlive_the_default_ttl(second)
 
-    result = result_of(run.workflow())
+    result = read_run_result(run.workflow())
     assert (run.phase, run.exit, result and result.exit) == ("Failed", 3, 3), run.message
     assert run.nodes("site-handler") == []
     assert len(pods(run)) == 2, "one attempt each of preflight and report"
@@ -140,7 +140,7 @@ def test_step_is_ended_by_the_workflow_deadline_not_by_controller_default_timeou
     arguments = ("-p", "clusterName=slow", "-p", f"clusterNamespace={NAME}")
     run = Run(second, second.run(*submit, *arguments).stdout.strip(), NAME).ended()
 
-    result = result_of(run.workflow())
+    result = read_run_result(run.workflow())
     assert result is not None
     assert run.phase == "Failed", result
     assert result.exit != 0, result
@@ -156,12 +156,12 @@ def test_resync_cron_workflow_and_the_run_it_starts_use_the_configured_argo_inst
 ) -> None:
     second.apply(CONTROL_PLANE)
     every_minute = {"schedules": ["* * * * *"], "concurrencyPolicy": "Forbid"}  # a pass may take longer here
-    second.patch("cronworkflow", BACKSTOP, {"spec": every_minute}, NAME)
+    second.patch("cronworkflow", BACKSTOP_NAME, {"spec": every_minute}, NAME)
     (started,) = wait_for("the backstop's run", lambda: workflows(second, "capi-rollout/cluster=lost"), 120)
-    second.patch("cronworkflow", BACKSTOP, {"spec": {"suspend": True}}, NAME)
+    second.patch("cronworkflow", BACKSTOP_NAME, {"spec": {"suspend": True}}, NAME)
     assert Run(second, started["metadata"]["name"], NAME).ended().exit == 3
     outlive_the_default_ttl(second)
 
-    rounds = workflows(second, f"workflows.argoproj.io/cron-workflow={BACKSTOP}")
+    rounds = workflows(second, f"workflows.argoproj.io/cron-workflow={BACKSTOP_NAME}")
     resync = Run(second, rounds[-1]["metadata"]["name"], NAME).ended()
     assert (resync.phase, len(pods(resync))) == ("Succeeded", 1)

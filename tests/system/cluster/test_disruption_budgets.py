@@ -15,7 +15,7 @@ from guards.core.outcomes import Status
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes import disruption_budgets as probe
-from guards.probes.context import Context, Tools
+from guards.probes.context import ProbeContext, ProbeTools
 from tests.support.core.builders import old, parameters, pool, snapshot
 from tests.support.probes.workers import Stored, stored
 from tests.system.cluster.management import Management, wait_for
@@ -90,9 +90,9 @@ def test_precondition_fails_exactly_for_pdbs_that_forbid_eviction_when_all_pods_
     monkeypatch.setattr("guards.probes.workload_reads.WORKLOAD_READ_SECONDS", 60)
 
     def outcomes(kubeconfig: Object) -> dict[str, Status]:
-        tools = Tools(lambda *_: json.dumps(kubeconfig).encode())
+        tools = ProbeTools(lambda *_: json.dumps(kubeconfig).encode())
         enabled = parameters(preconditions="disruptionBudgets=reader")
-        context = Context(Stored([stored("Machine", "w-1")]), enabled, snapshot(old("w-1")), tools)
+        context = ProbeContext(Stored([stored("Machine", "w-1")]), enabled, snapshot(old("w-1")), tools)
         found = probe.disruption_budgets(context, pool(Scope.WORKERS))
         return {each.name: each.status for each in found if each.name.startswith((namespace, "homelab"))}
 

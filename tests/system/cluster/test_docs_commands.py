@@ -18,7 +18,7 @@ def test_every_kubectl_get_or_describe_command_in_the_docs_is_valid_on_a_real_ap
     management: Management,
 ) -> None:
     asked = {each.strip() for page in (ROOT / "docs").glob("*.md") for each in QUESTION.findall(page.read_text())}
-    asked.update(check.look for check in CHECKS if QUESTION.fullmatch(check.look))
+    asked.update(check.inspect_command for check in CHECKS if QUESTION.fullmatch(check.inspect_command))
     assert len(asked) > 15
     answers = {each: management.run(*shlex.split(each), check=False) for each in sorted(asked)}
     refused = {each: answer.stderr for each, answer in answers.items() if answer.returncode}

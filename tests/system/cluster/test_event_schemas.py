@@ -12,7 +12,7 @@ import yaml
 from ci.cluster.settings import pins
 from tests.support.export.schemas import problems, strict
 from tests.system.cluster.management import ROOT
-from workflows.exporter.overlay import rendered
+from workflows.exporter.overlay import render_overlay
 from workflows.site import Site, load
 
 pytestmark = pytest.mark.cluster("tools")
@@ -27,7 +27,7 @@ def test_exported_argo_events_objects_have_no_unknown_keys(kind: str, go_module:
     config["clusters"] = [*config["clusters"], config["clusters"][0] | {"namespace": "lab", "overlay": None}]
     jetstream = {"version": "2.10.29", "volumeSize": "1Gi", "restricted": True}
     config["events"] = {"eventBus": {"name": "rollouts", "jetstream": jetstream}}
-    texts = [text for text in rendered(Site.model_validate(config)).values() if f"\nkind: {kind}\n" in text]
+    texts = [text for text in render_overlay(Site.model_validate(config)).values() if f"\nkind: {kind}\n" in text]
 
     (document,) = [each for text in texts for each in yaml.safe_load_all(text)]
     assert problems(document, schema) == []

@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from ci.cluster import lab
-from guards.shared.naming import WORKFLOW_TEMPLATE, run_metadata, triggered_workflow
+from guards.shared.naming import WORKFLOW_TEMPLATE, run_metadata, triggered_workflow_name
 from tests.system.cluster.gate.event_bus import start_argo_events
 from tests.system.cluster.labs import ready
 from tests.system.cluster.management import Management, Object, Run, played_well, wait_for, wait_for_lab
@@ -186,7 +186,7 @@ def test_deleting_a_control_plane_starts_no_run_and_recreating_it_starts_a_new_o
 
     new = probe.control_plane(PROBE)["metadata"]["uid"]
     assert new != old
-    assert first.name == triggered_workflow(PROBE, new, 1)
+    assert first.name == triggered_workflow_name(PROBE, new, 1)
     assert probe.runs() == sorted([*before, first.name, second.name])
 
 
@@ -200,7 +200,7 @@ def test_burst_of_spec_changes_starts_runs_that_never_overlap(booted: Trigger, d
     last = booted.run(CP).ended(900)
 
     names = [name for name in booted.runs(CP) if name not in before]
-    possible = {triggered_workflow(CP, metadata["uid"], first + count) for count in range(1, many + 1)}
+    possible = {triggered_workflow_name(CP, metadata["uid"], first + count) for count in range(1, many + 1)}
     assert set(names) <= possible
     runs = sorted((Run(booted.management, name).ended(900) for name in names), key=started)
     for one, following in pairwise(runs):

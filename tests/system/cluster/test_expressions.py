@@ -10,7 +10,7 @@ import pytest
 from tests.support.export.hooked import EXAMPLE, written
 from tests.system.cluster.management import Management, Object, wait_for
 from tests.workflows.manifests.reading import part
-from workflows.manifests.rounds import BATCH
+from workflows.manifests.rounds import ROUNDS_PER_BATCH
 from workflows.template import build
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
@@ -21,11 +21,15 @@ Case = tuple[str, int, int, str, str]
 """The first round, the levels, the number of the round that does not go on, its output, and that of `next`."""
 CASES: list[Case] = [
     *(("", levels, 0, "none", found) for levels in (1, 2) for found in (LAST, "none", "", FAILS)),
-    *(("0;", 1, stop, end, LAST) for stop in (0, BATCH - 1) for end in ("none", "", FAILS)),
-    ("0;", 1, BATCH, "none", LAST),
-    *(("0;", 2, stop, end, LAST) for stop in (1, BATCH - 1, BATCH, 2 * BATCH) for end in ("none", FAILS)),
+    *(("0;", 1, stop, end, LAST) for stop in (0, ROUNDS_PER_BATCH - 1) for end in ("none", "", FAILS)),
+    ("0;", 1, ROUNDS_PER_BATCH, "none", LAST),
+    *(
+        ("0;", 2, stop, end, LAST)
+        for stop in (1, ROUNDS_PER_BATCH - 1, ROUNDS_PER_BATCH, 2 * ROUNDS_PER_BATCH)
+        for end in ("none", FAILS)
+    ),
     ("0;", 2, 1, FAILS, FAILS),
-    ("0;", 2, 3 * BATCH, "none", LAST),
+    ("0;", 2, 3 * ROUNDS_PER_BATCH, "none", LAST),
 ]
 
 
@@ -84,7 +88,7 @@ def expected(case: Case) -> tuple[list[str], str]:
         if not following:
             ran.append("next")
             following = LAST if found == LAST else "none"
-        for _ in range(BATCH):
+        for _ in range(ROUNDS_PER_BATCH):
             if following not in ("", "none"):
                 ran.append(position := following.removesuffix(";"))
                 following = "none" if following == LAST else f"{int(position) + 1};" if int(position) < stop else end

@@ -10,12 +10,12 @@ import pytest
 
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
-from guards.kube.permits import Enforcement, enforcement, read_gate
+from guards.kube.permits import Enforcement, probe_enforcement, read_gate
 from tests.support.admission.case import LATER, LEAVE, TOUCH, UPDATE, permit, scale
 from tests.system.cluster.admission import Answer, Gate, gated, path_of
 from tests.system.cluster.api import Object
 from tests.system.cluster.management import ROOT, Management
-from workflows.manifests.admission.variables import EXPIRED, NO_CLOCK
+from workflows.manifests.admission.variables import EXPIRED_MESSAGE, NO_CLOCK_MESSAGE
 
 pytestmark = pytest.mark.cluster("capi")
 
@@ -84,7 +84,7 @@ def test_every_kind_of_write_is_rejected_once_time_alone_has_expired_its_permit(
         for dry_run in (True, False):
             answer = attempt(gate, body, change, how, dry_run=dry_run)
             assert answer.code == 403, (how, dry_run, answer.message)
-            assert EXPIRED in answer.message, (how, dry_run, answer.message)
+            assert EXPIRED_MESSAGE in answer.message, (how, dry_run, answer.message)
 
 
 def test_second_write_of_a_manager_within_one_second_has_a_clock(gate: Gate) -> None:
@@ -118,7 +118,7 @@ def test_without_managed_fields_only_a_permit_without_an_expiry_is_valid(gate: G
     body = permitted(gate, "Machine", LATER, managedFields=[{}])
     answer = attempt(gate, body, LEAVE.body)
     assert answer.code == 403, answer.message
-    assert NO_CLOCK in answer.message, answer.message
+    assert NO_CLOCK_MESSAGE in answer.message, answer.message
     management.run("sh", "-c", f"NS={gate.namespace} MACHINE={body['metadata']['name']}; {restore_command()}")
     assert attempt(gate, body, LEAVE.body).code == 200
 
@@ -137,7 +137,7 @@ def test_probe_proves_the_clock_only_while_the_rollout_permit_has_managed_fields
 
         def found() -> Enforcement:
             gate.set_status({})
-            return enforcement(client, client, read_gate(client, gate.namespace, "a"))
+            return probe_enforcement(client, client, read_gate(client, gate.namespace, "a"))
 
         assert found() == Enforcement(None, None)
         gate.must("PATCH", path_of(gate.permits[0]), {"metadata": {"managedFields": [{}]}})
@@ -146,5 +146,5 @@ def test_probe_proves_the_clock_only_while_the_rollout_permit_has_managed_fields
         finally:
             gate.apply(*gate.permits)
         assert blind.problem is None
-        assert "managedFields" in blind.no_expiry
-        assert found().no_expiry is None
+        assert "managedFields" in blind.expiry_problem
+        assert found().expiry_problem is None

@@ -9,7 +9,7 @@ from tests.support.export.lua import health
 from tests.system.cluster.gate.lab import CP, WEB
 from tests.system.cluster.gate.provision import provisioned
 from tests.system.cluster.management import Management, wait_for
-from workflows.manifests.admission.health import checks
+from workflows.manifests.admission.health import build_health_checks
 from workflows.site import load
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
@@ -19,7 +19,7 @@ def test_argo_cd_health_shows_pools_as_held_until_the_commit_is_reverted(
     management: Management, tmp_path: Path
 ) -> None:
     with provisioned(management, tmp_path, {CP: 3, WEB: 1}) as lab:
-        lua = checks(load(lab.site))
+        lua = build_health_checks(load(lab.site))
 
         def shown() -> list[tuple[str, bool]]:
             pools = {TALOS_CONTROL_PLANE: CP, MACHINE_DEPLOYMENT: WEB}.items()

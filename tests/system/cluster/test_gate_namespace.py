@@ -52,7 +52,9 @@ def test_namespace_is_kept_until_its_last_machine_is_gone(gate: Gate, management
 
 def test_policy_needs_no_rollout_permit_and_sees_new_machines_after_it_is_bound_again(gate: Gate) -> None:
     """The API server can keep a frozen copy of a parameter of a built-in kind."""
-    _, binding = (each for each in gate.protection if each["metadata"]["name"] == namespaces.name(gate.namespace))
+    _, binding = (
+        each for each in gate.protection if each["metadata"]["name"] == namespaces.policy_name(gate.namespace)
+    )
     for name in ("a", "b", "watched"):
         remove_machine(gate, name)
     gate.must("DELETE", path_of(binding))

@@ -24,7 +24,7 @@ from tests.system.cluster.admission_cases import play
 from tests.system.cluster.api import Object
 from tests.system.cluster.management import Management
 from workflows.cli import app
-from workflows.manifests.monitoring import REJECTIONS
+from workflows.manifests.monitoring import REJECTIONS_METRIC
 
 pytestmark = pytest.mark.cluster("capi")
 
@@ -136,7 +136,7 @@ def test_write_rejected_by_the_admission_policy_increments_the_metrics_that_the_
     def counts() -> list[float]:
         binding = f'policy_binding="capi-rollout-gate.{gate.namespace}.b"'
         series = (
-            (f"{REJECTIONS}{{", binding, 'enforcement_action="deny"'),
+            (f"{REJECTIONS_METRIC}{{", binding, 'enforcement_action="deny"'),
             ("apiserver_request_total{", 'group="cluster.x-k8s.io"', ',resource="machinesets"', 'code="403"'),
         )
         lines = management.kubectl("get", "--raw", "/metrics").splitlines()

@@ -216,7 +216,7 @@ def create_cluster(gate: Gate) -> None:
 
 
 def probe(gate: Gate) -> Answer:
-    return gate.send("PATCH", gate.status_path, {"status": {"message": protection.PROBE}}, dry_run="All")
+    return gate.send("PATCH", gate.status_path, {"status": {"message": protection.PROBE_MESSAGE}}, dry_run="All")
 
 
 @contextmanager
@@ -224,7 +224,7 @@ def protected(management: Management, exempt: Object | None = None) -> Iterator[
     keys = {"protect": True, "parameters": {"maxConcurrentUnavailable": "2"}}
     with gated(management, exempt=exempt, a=keys) as gate:
         try:
-            until(lambda: probe(gate), f"{protection.PROBE} rejected")
+            until(lambda: probe(gate), f"{protection.PROBE_MESSAGE} rejected")
             yield gate
         finally:
             gate.label("disabled")

@@ -94,7 +94,11 @@ def set_counts(gate: Gate, control_plane: int | None, workers: int | None) -> No
 
 @pytest.mark.parametrize(
     ("key", "value", "admitted"),
-    [(FOR_MOVE, "", True), (deletion.ALLOWED, "UID", True), (deletion.ALLOWED, "x", False)],
+    [
+        (FOR_MOVE, "", True),
+        (deletion.ALLOW_DELETION_ANNOTATION, "UID", True),
+        (deletion.ALLOW_DELETION_ANNOTATION, "x", False),
+    ],
 )
 def test_only_a_move_or_an_annotation_with_its_uid_admits_deleting_a_cluster(
     gate: Gate, key: str, value: str, admitted: bool

@@ -15,10 +15,10 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
-from guards.core.gate.transitions import revoked
+from guards.core.gate.transitions import revoke_permits
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
-from guards.kube.permits import enforcement, probe, read_gate, write_gate
+from guards.kube.permits import probe_enforcement, probe_policy, read_gate, write_gate
 from tests.support.admission.case import THEN, permit
 from tests.system.cluster.admission import GROUP, Gate, path_of, until
 from tests.system.cluster.api import Object
@@ -52,7 +52,7 @@ class Installation:
         until(gate.probe, f"{policy}: capi-rollout gate")
 
     def probe(self) -> str | None:
-        problem = probe(self.client, read_gate(self.client, self.gate.namespace, "a"))
+        problem = probe_policy(self.client, read_gate(self.client, self.gate.namespace, "a"))
         return problem.text if problem else None
 
 
@@ -100,7 +100,7 @@ def test_permit_can_be_revoked_while_the_crd_of_an_earlier_release_is_installed(
     installation.use("old", "old")
     gate.set_status(permit("MachineSet"))
     before = read_gate(client, gate.namespace, "a")
-    write_gate(client, replace(before, permits=revoked(before.permits, datetime.fromisoformat(THEN))))
+    write_gate(client, replace(before, permits=revoke_permits(before.permits, datetime.fromisoformat(THEN))))
     assert (
         gate.must("GET", path_of(gate.permits[0]))["status"]["permits"]
         == permit("MachineSet", revokedAt=THEN)["permits"]
@@ -113,6 +113,6 @@ def test_gate_without_an_expiry_is_live_but_proves_no_clock(installation: Instal
     for versions, has_clock in (((crd, policy), False), (("new", "new"), True)):
         installation.use(*versions)
         gate.set_status({})
-        found = enforcement(client, client, read_gate(client, gate.namespace, "a"))
+        found = probe_enforcement(client, client, read_gate(client, gate.namespace, "a"))
         assert found.problem is None
-        assert (found.no_expiry is None) == has_clock
+        assert (found.expiry_problem is None) == has_clock

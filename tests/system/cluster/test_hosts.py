@@ -18,7 +18,7 @@ from guards.core.model import Snapshot
 from guards.core.outcomes import Outcome, Status
 from guards.kube.access import (
     CLUSTER,
-    INFRASTRUCTURE,
+    INFRA_GROUP,
     MACHINE,
     MACHINE_DEPLOYMENT,
     MACHINE_SET,
@@ -41,7 +41,7 @@ from tests.system.cluster.crds import schemaless
 from tests.system.cluster.test_community import Modules, management
 from workflows.doctor.collect import _find_missing_permissions
 from workflows.manifests import rbac
-from workflows.manifests.metadata import RUNNER
+from workflows.manifests.metadata import RUNNER_ACCOUNT
 from workflows.site import Site
 
 pytestmark = pytest.mark.cluster("tools")
@@ -49,9 +49,9 @@ pytestmark = pytest.mark.cluster("tools")
 CRDS = "CAPI_ROLLOUT_HOST_CRDS"
 KINDS = (
     ("metal.sidero.dev", "Cluster", ("v1alpha2", "v1alpha1"), ("Server", "ServerClass")),
-    (INFRASTRUCTURE, "Cluster", ("v1alpha3",), ("ServerBinding",)),
-    (INFRASTRUCTURE, "Namespaced", ("v1alpha3",), ("MetalMachine", "MetalMachineTemplate")),
-    (INFRASTRUCTURE, "Namespaced", ("v1beta2", "v1beta1"), ("Metal3Machine", "Metal3MachineTemplate")),
+    (INFRA_GROUP, "Cluster", ("v1alpha3",), ("ServerBinding",)),
+    (INFRA_GROUP, "Namespaced", ("v1alpha3",), ("MetalMachine", "MetalMachineTemplate")),
+    (INFRA_GROUP, "Namespaced", ("v1beta2", "v1beta1"), ("Metal3Machine", "Metal3MachineTemplate")),
     ("metal3.io", "Namespaced", ("v1alpha1",), ("BareMetalHost",)),
 )
 """The Sidero and Metal3 CRDs to install, each as (API group, scope, versions with the stored one first, kinds)."""
@@ -168,18 +168,18 @@ def test_missing_cluster_role_binding_makes_the_hosts_precondition_unknown_and_d
     lab = labs[Sidero]
     (binding,) = (each for each in rbac.build(lab.site) if each["kind"] == "ClusterRoleBinding")
     user, servers = (
-        f"system:serviceaccount:{lab.namespace}:{RUNNER}",
+        f"system:serviceaccount:{lab.namespace}:{RUNNER_ACCOUNT}",
         path_of(lab.rack().hosts["w-1"]).removesuffix("/w-1"),
     )
     lab.write(lab.rack())
     with closing(Client(connect(str(lab._kubeconfig)))) as admin:
-        assert _find_missing_permissions(admin, lab.site, RUNNER) == []
+        assert _find_missing_permissions(admin, lab.site, RUNNER_ACCOUNT) == []
         lab.must("DELETE", path_of(binding))
         try:
             until(lambda: lab.send("GET", servers, user=user), 403)
             assert [each.status for each in lab.outcomes()] == [Status.UNKNOWN] * 2
             assert "list servers.metal.sidero.dev in all namespaces" in _find_missing_permissions(
-                admin, lab.site, RUNNER
+                admin, lab.site, RUNNER_ACCOUNT
             )
         finally:
             lab.apply(binding)

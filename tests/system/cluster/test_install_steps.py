@@ -109,7 +109,7 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Lab]:
     monkeypatch.chdir(tmp_path / "gitops")
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("PATH", f"{BIN}:{os.environ['PATH']}")
-    monkeypatch.setattr("workflows.install.sync_period.OPERATOR_SECONDS", 1)  # no Operator runs here
+    monkeypatch.setattr("workflows.install.sync_period.OPERATOR_WAIT_SECONDS", 1)  # no Operator runs here
     with ExitStack() as stack:
         workload = stack.enter_context(private_api(tmp_path / "workload"))
         stack.enter_context(issuing_tokens(workload))

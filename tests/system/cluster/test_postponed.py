@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from guards.kube.argo.triggered import triggered_run
+from guards.kube.argo.triggered import build_triggered_run
 from guards.shared.naming import WORKFLOW_TEMPLATE, run_metadata
 from tests.system.cluster.management import SITE, Management, Object, wait_for, wait_for_lab
 
@@ -62,7 +62,7 @@ def submitted(management: Management) -> str:
 def triggered(management: Management) -> str:
     """Create a run as the Sensor and the backstop do, and return its name."""
     values = {"clusterName": CLUSTER, "clusterNamespace": "default", "tcpGeneration": "1"}
-    return create(management, triggered_run("capi-nobody-cp-2b1c5f0e-g1", NAMESPACE, values))
+    return create(management, build_triggered_run("capi-nobody-cp-2b1c5f0e-g1", NAMESPACE, values))
 
 
 @pytest.mark.parametrize("start", [submitted, triggered])

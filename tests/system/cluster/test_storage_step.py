@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from guards.shared.hooks import Phase
-from guards.shared.workload_access import KUBECONFIGS, Grant, storage_secret
+from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
 from guards.storage.profile import profile_of
 from tests.system.cluster.gate.layout import TALOS
 from tests.system.cluster.gate.provision import _apply_namespace, _site
@@ -38,9 +38,9 @@ def steps(management: Management, tmp_path: Path) -> Iterator[Steps]:
 
 
 def test_steps_report_a_missing_kubeconfig_their_record_and_a_refusal_to_the_run(steps: Steps) -> None:
-    profile, changer = profile_of(steps.entry), storage_secret(steps.entry.kind)
-    steps.account(HOOK_ACCOUNT, (Grant("argoproj.io", ("workflowtaskresults",), ("create", "patch")),))
-    steps.store(KUBECONFIGS, profile.reads)
+    profile, changer = profile_of(steps.entry), storage_secret_name(steps.entry.kind)
+    steps.account(HOOK_ACCOUNT, (AccessRule("argoproj.io", ("workflowtaskresults",), ("create", "patch")),))
+    steps.store(KUBECONFIGS_SECRET, profile.reads)
     found, _ = steps.run(Phase.BEFORE_MACHINE)
     assert f"of Secret {changer} is missing; next: capi-rollout connect" in found.failure
 

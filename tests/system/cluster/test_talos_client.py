@@ -7,9 +7,9 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from guards.core.evidence import Answer, Member, NoAnswer, Target, Unanswered
+from guards.core.evidence import FailedQuery, Member, NoAnswerReason, TalosAnswer, TalosTarget
 from guards.parameters import RebootMode
-from guards.talos.ports import NotConnected, Refused
+from guards.talos.ports import NotConnected, RequestRejected
 from tests.support.talos import pki
 from tests.system.cluster.callers import OPERATOR, Caller, Lab, target
 from tests.system.cluster.credentials import authority, talosconfig
@@ -51,7 +51,7 @@ def test_client_and_talosctl_report_the_same_state_for_every_machine(lab: Lab, o
     assert len(found.machines) == 6
     for machine in lab.machines:
         answer = found.machines[machine.uid]
-        assert isinstance(answer, Answer), answer
+        assert isinstance(answer, TalosAnswer), answer
         told = json.loads(operator.told(machine, "version", "--json"))
         assert told["metadata"]["hostname"] == answer.address == machine.addresses[0]
         assert told["version"]["tag"] == answer.version
@@ -104,10 +104,10 @@ def test_client_and_talosctl_report_the_same_etcd_learner(lab: Lab, operator: Ca
 
 def test_etcd_query_on_a_worker_fails_as_unimplemented(lab: Lab, operator: Caller) -> None:
     operator.fails(lab.worker, "etcd", "status", told="etcd is only available on control plane nodes")
-    as_control_plane = Target("uid", lab.worker.name, lab.worker.node, lab.worker.addresses, control_plane=True)
+    as_control_plane = TalosTarget("uid", lab.worker.name, lab.worker.node, lab.worker.addresses, control_plane=True)
     found = operator.client().ask([as_control_plane]).etcd["uid"]
-    assert isinstance(found, Unanswered)
-    assert found.why == NoAnswer.BROKEN
+    assert isinstance(found, FailedQuery)
+    assert found.why == NoAnswerReason.BROKEN
     assert "UNIMPLEMENTED" in found.text
 
 
@@ -139,12 +139,12 @@ def test_our_talos_client_reboots_a_machine_in_the_same_mode_as_talosctl(
         assert lab.notes(ours)["boot-time"] == boots[0], "that boot was meant, not this one"
 
 
-def back(lab: Lab, caller: Caller, machine: Target, boot: str) -> dict[str, str]:
+def back(lab: Lab, caller: Caller, machine: TalosTarget, boot: str) -> dict[str, str]:
     """Wait until the machine has rebooted and responds, and return the annotations that the fake Talos provider set on
     it.
     """
     wait_for(f"another boot of {machine.name}", lambda: lab.notes(machine)["boot-id"] != boot)
-    wait_for(f"{machine.name} to answer", lambda: isinstance(caller.answer(machine), Answer), 30)
+    wait_for(f"{machine.name} to answer", lambda: isinstance(caller.answer(machine), TalosAnswer), 30)
     return lab.notes(machine)
 
 
@@ -167,7 +167,7 @@ def test_machine_stuck_in_boot_reports_stage_booting(lab: Lab, operator: Caller)
 def test_machine_whose_talos_apid_is_down_is_reported_as_unreachable(lab: Lab, operator: Caller) -> None:
     answer = operator.itself(lab.worker)
     with lab.marked(lab.worker, apid="down"):
-        operator.is_silent(lab.worker, NoAnswer.UNREACHABLE, ": connect: Connection refused, expected an answer")
+        operator.is_silent(lab.worker, NoAnswerReason.UNREACHABLE, ": connect: Connection refused, expected an answer")
         operator.fails(lab.worker, "version", told="connection refused")
         with pytest.raises(NotConnected, match="Connection refused"):
             operator.reboot(answer, RebootMode.POWERCYCLE)
@@ -178,14 +178,14 @@ def test_slow_apid_times_out_but_a_short_delay_is_tolerated(lab: Lab, operator: 
         told = ": Hostname: no complete response within 4 s, expected an answer of the Talos API"
         wait_for("no answer in time", lambda: told in str(operator.answer(lab.worker)), 30)
         annotate(lab.management, lab.worker.name, apid="slow=500ms")
-        wait_for("an answer that takes its time", lambda: isinstance(operator.answer(lab.worker), Answer), 30)
+        wait_for("an answer that takes its time", lambda: isinstance(operator.answer(lab.worker), TalosAnswer), 30)
 
 
 def test_client_recognises_a_machine_in_talos_maintenance_mode_by_its_certificate(lab: Lab, operator: Caller) -> None:
     answer = operator.itself(lab.worker)
     with lab.marked(lab.worker, apid="maintenance"):
         told = ": TLS handshake: maintenance mode: it has a certificate of its own and asks for none"
-        operator.is_silent(lab.worker, NoAnswer.UNKNOWN_AUTHORITY, told)
+        operator.is_silent(lab.worker, NoAnswerReason.UNKNOWN_AUTHORITY, told)
         operator.fails(lab.worker, "version", told="certificate signed by unknown authority")
         with pytest.raises(NotConnected, match=": TLS handshake: its certificate: "):
             operator.reboot(answer, RebootMode.POWERCYCLE)
@@ -198,7 +198,7 @@ def test_talos_client_with_the_reader_role_can_query_machines_but_not_reboot_the
     reader = lab.as_(READER)
     answer = reader.itself(lab.worker)
     assert len(reader.view(lab.control_plane[0]).members) == 3
-    with pytest.raises(Refused, match=r"not rebooted: .*: Reboot: not authorized \(PERMISSION_DENIED\)"):
+    with pytest.raises(RequestRejected, match=r"not rebooted: .*: Reboot: not authorized \(PERMISSION_DENIED\)"):
         reader.reboot(answer, RebootMode.POWERCYCLE)
     reader.fails(lab.worker, "reboot", "--wait=false", told="not authorized")
     again = replace(reader.itself(lab.worker), up_for=answer.up_for)
@@ -216,28 +216,28 @@ def test_talos_operator_role_is_not_authorized_to_read_a_machines_boot_id(lab: L
 
 def test_query_with_a_credential_that_has_only_the_etcd_backup_role_is_denied(lab: Lab) -> None:
     backup = lab.as_(BACKUP)
-    backup.is_silent(lab.worker, NoAnswer.DENIED, "Hostname: not authorized (PERMISSION_DENIED)")
+    backup.is_silent(lab.worker, NoAnswerReason.DENIED, "Hostname: not authorized (PERMISSION_DENIED)")
     backup.fails(lab.worker, "version", told="not authorized")
 
 
 def test_a_certificate_that_has_expired_is_not_used(lab: Lab) -> None:
     late = lab.caller(talosconfig(lab.management, NAME, lifetime=-HOUR))
-    late.is_silent(lab.worker, NoAnswer.NOT_ASKED, "its client certificate is valid from")
+    late.is_silent(lab.worker, NoAnswerReason.NOT_ASKED, "its client certificate is valid from")
 
 
 def test_client_reports_access_denied_if_its_certificate_has_expired_by_the_machines_clock(lab: Lab) -> None:
     """The client's clock is behind, so it considers the certificate valid and sends it."""
     late = lab.caller(talosconfig(lab.management, NAME, lifetime=-HOUR))
     found = late.client(behind=2 * HOUR).ask([lab.worker]).machines[lab.worker.uid]
-    assert isinstance(found, Unanswered)
-    assert found.why is NoAnswer.DENIED
+    assert isinstance(found, FailedQuery)
+    assert found.why is NoAnswerReason.DENIED
     assert "our client certificate is refused: by the machine's clock it is not valid now" in found.text
 
 
 def test_talosconfig_of_another_cluster_is_reported_as_a_cluster_mismatch(lab: Lab) -> None:
     other = lab.caller(pki.talosconfig(pki.Authority(), OPERATOR))
     told = "a machine of another cluster, or our talosconfig is another cluster's"
-    other.is_silent(lab.worker, NoAnswer.FOREIGN, told)
+    other.is_silent(lab.worker, NoAnswerReason.FOREIGN, told)
     other.fails(lab.worker, "version", told="certificate signed by unknown authority")
 
 
@@ -246,4 +246,4 @@ def test_client_certificate_of_another_cluster_is_reported_as_denied(lab: Lab) -
     stolen = pki.Authority().client([OPERATOR])
     mixed = lab.caller(pki.talosconfig(authority(lab.management, NAME), client=stolen))
     told = "our client certificate is refused: it was not issued by this cluster's Talos authority"
-    mixed.is_silent(lab.worker, NoAnswer.DENIED, told)
+    mixed.is_silent(lab.worker, NoAnswerReason.DENIED, told)

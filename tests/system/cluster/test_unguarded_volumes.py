@@ -11,15 +11,15 @@ import pytest
 from guards.kube.access import WORKFLOW_TEMPLATE_KIND
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
-from guards.kube.argo.applied import applied_values, config_maps_in
-from guards.probes.context import Tools
+from guards.kube.argo.applied import config_map_reader, read_installed_parameters
+from guards.probes.context import ProbeTools
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from tests.support.connect.volumes import NFS, paste, printed_lines, volume
 from tests.support.plan.live import Live
 from tests.system.cluster.test_connect import create, kubectl
 from tests.system.cluster.test_install_steps import IMAGE, crd, serve
 from tests.system.cluster.test_install_steps import lab as lab
-from workflows.live.checks import secrets_in
+from workflows.live.checks import make_secret_reader
 
 pytestmark = pytest.mark.cluster("tools")
 
@@ -36,9 +36,9 @@ def next_run(lab, seconds):
     machines = Live("w", workers={"w": 1})
     with closing(Client(connect(str(lab.management)))) as client:
         template = client.get(WORKFLOW_TEMPLATE_KIND, "argo", WORKFLOW_TEMPLATE)
-        installed = applied_values(template, "default", "homelab", config_maps_in(client, "argo"))
+        installed = read_installed_parameters(template, "default", "homelab", config_map_reader(client, "argo"))
         assert "localVolumes" in installed["preconditions"].split(",")
-        machines.tools_of_a_new_pod = lambda: Tools(secrets_in(client, "argo"))
+        machines.tools_of_a_new_pod = lambda: ProbeTools(make_secret_reader(client, "argo"))
         settings = {name: installed[name] for name in ("allVolumes", "volumes")}
         machines.run(seconds, preconditions="localVolumes", **settings)
     return machines

@@ -11,17 +11,17 @@ import pytest
 from guards.kube.access import ROLLOUT_PERMIT, WORKFLOW_TEMPLATE_KIND
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
-from guards.kube.argo.applied import applied_values, config_maps_in
+from guards.kube.argo.applied import config_map_reader, read_installed_parameters
 from guards.kube.permits import read_gate, with_status
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from guards.storage.volumes import POD
-from guards.workloads.monitor import sessions_of
+from guards.workloads.monitor import make_session_factory
 from guards.workloads.reader import require_access
 from tests.support.workloads import DRIVER, WithWorkloads, node, pod
 from tests.system.cluster.test_connect import create, item, kubectl
 from tests.system.cluster.test_install_steps import IMAGE, crd, serve
 from tests.system.cluster.test_install_steps import lab as lab
-from workflows.live.checks import secrets_in
+from workflows.live.checks import make_secret_reader
 
 pytestmark = pytest.mark.cluster("tools")
 
@@ -44,10 +44,10 @@ def test_broken_daemon_set_costs_one_machine_and_a_revert_cures_it(lab):
     machines = WithWorkloads("w", workers={"w": 2})
     with closing(Client(connect(str(lab.management)))) as client:
         template = client.get(WORKFLOW_TEMPLATE_KIND, "argo", WORKFLOW_TEMPLATE)
-        installed = applied_values(template, "default", "homelab", config_maps_in(client, "argo"))
+        installed = read_installed_parameters(template, "default", "homelab", config_map_reader(client, "argo"))
         assert "workloads" in installed["preconditions"].split(",")
         run = machines.start(scope="workers", stuckAfter="2m")
-        machines.workload_session = sessions_of(run.parameters, secrets_in(client, "argo"))
+        machines.workload_session = make_session_factory(run.parameters, make_secret_reader(client, "argo"))
         with machines.workload_session() as reader:
             require_access(reader)
             assert len(reader.list(POD.where("spec.nodeName", "w-1"), "", "", dict)) == 1

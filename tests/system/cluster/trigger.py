@@ -11,7 +11,7 @@ from typing import Any
 from kubernetes import client, config
 
 from ci.cluster.events import MONITOR
-from guards.shared.naming import triggered_workflow
+from guards.shared.naming import triggered_workflow_name
 from tests.system.cluster.management import SITE, Management, Object, Run, wait_for
 from workflows import export
 from workflows.site import Site, load
@@ -40,7 +40,7 @@ class Trigger:
     def run(self, name: str) -> Run:
         """Wait for the run of the control plane's current generation, and return it."""
         metadata = self.control_plane(name)["metadata"]
-        wanted = triggered_workflow(name, metadata["uid"], metadata["generation"])
+        wanted = triggered_workflow_name(name, metadata["uid"], metadata["generation"])
         wait_for(f"the Workflow {wanted}", lambda: wanted in self.runs(), 90, 0.5)
         return Run(self.management, wanted)
 

@@ -12,24 +12,28 @@ from workflows.manifests import step_image
 
 def test_libraries_are_those_of_the_lock_file() -> None:
     locked = re.findall(r"^([\w.-]+)==", build.LOCK.read_text(), re.MULTILINE)
-    assert list(step_image.LIBRARIES) == locked, "update workflows/manifests/step_image.py"
+    assert list(step_image.MODULES_BY_DISTRIBUTION) == locked, "update workflows/manifests/step_image.py"
 
 
-@pytest.mark.parametrize("library", step_image.LIBRARIES)
+@pytest.mark.parametrize("library", step_image.MODULES_BY_DISTRIBUTION)
 def test_modules_of_each_library_are_those_that_it_installs(library: str) -> None:
     code = (each.parts for each in files(library) or () if each.suffix in (".py", ".so", ".pyd"))
     names = (parts[:2] if parts[0] == "google" else parts[:1] for parts in code)
     installed = {".".join(part.partition(".")[0] for part in name) for name in names}
-    assert {name for name in installed if name and "__mypyc" not in name} == set(step_image.LIBRARIES[library].split())
+    assert {name for name in installed if name and "__mypyc" not in name} == set(
+        step_image.MODULES_BY_DISTRIBUTION[library].split()
+    )
 
 
 def test_python_version_and_removed_folder_are_those_of_the_recipe() -> None:
-    assert (".".join(map(str, step_image.PYTHON)), step_image.LEFT_OUT) == (
+    assert (".".join(map(str, step_image.PYTHON_VERSION)), step_image.OMITTED_PACKAGE) == (
         debian.PYTHON,
         build.UNUSED.replace("/", "."),
     )
 
 
-@pytest.mark.skipif(sys.version_info[:2] != step_image.PYTHON, reason="needs the Python version of the step image")
+@pytest.mark.skipif(
+    sys.version_info[:2] != step_image.PYTHON_VERSION, reason="needs the Python version of the step image"
+)
 def test_standard_library_is_that_of_the_images_python() -> None:
-    assert {name for name in sys.stdlib_module_names if not name.startswith("_")} == step_image.STANDARD
+    assert {name for name in sys.stdlib_module_names if not name.startswith("_")} == step_image.STANDARD_MODULES

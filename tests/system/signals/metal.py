@@ -12,13 +12,13 @@ from grpclib.const import Status
 from grpclib.exceptions import GRPCError
 from grpclib.server import Stream
 
-from guards.core.evidence import Answer, EtcdView, Member, NoAnswer, Unanswered
+from guards.core.evidence import EtcdView, FailedQuery, Member, NoAnswerReason, TalosAnswer
 from guards.simulator.records import MachineRecord
 from guards.simulator.talos import SimulatedTalos
 from guards.talos import cosi_pb2 as cosi
 from guards.talos import talos_pb2 as talos
-from guards.talos.client import PORT
-from guards.talos.ports import Refused, Unproven
+from guards.talos.client import APID_PORT
+from guards.talos.ports import OutcomeUnknown, RequestRejected
 from tests.support.talos.apid import METHODS, Apid, Machines, context, machine_status, stat
 from tests.support.talos.pki import Authority
 
@@ -37,7 +37,7 @@ class Metal:
         self.on_reboot: Callable[[str], None] = lambda uid: None
         self.on_request: Callable[[], None] = lambda: None
         self._own, self.prefix = _free_block()
-        self._apids = Machines(PORT)
+        self._apids = Machines(APID_PORT)
         for address in (f"1.{server + 1}" for server in range(SERVERS)):
             tls = context(authority.machine(self.prefix + address), authority)
             self._apids.serve(Simulated(self, SIMULATED + address), self.prefix + address, tls)
@@ -61,8 +61,8 @@ def _free_block() -> tuple[socket.socket, str]:
     """
     for block in range(16, 250):
         with suppress(OSError):
-            return socket.create_server((f"127.{block}.0.1", PORT)), f"127.{block}."
-    raise AssertionError(f"no loopback address with a free port {PORT}")
+            return socket.create_server((f"127.{block}.0.1", APID_PORT)), f"127.{block}."
+    raise AssertionError(f"no loopback address with a free port {APID_PORT}")
 
 
 class Simulated(Apid):
@@ -79,8 +79,8 @@ class Simulated(Apid):
             with self._metal.lock:
                 machine = self._metal.talos._responder_at(self._address)
                 said = self._say(name, machine)
-            if isinstance(said, Unanswered):
-                if said.why is not NoAnswer.UNREACHABLE:
+            if isinstance(said, FailedQuery):
+                if said.why is not NoAnswerReason.UNREACHABLE:
                     raise GRPCError(Status.PERMISSION_DENIED, said.text)
                 stream._stream._transport.abort()  # type: ignore[attr-defined]
             else:
@@ -88,8 +88,8 @@ class Simulated(Apid):
 
         return answer
 
-    def _say(self, name: str, machine: MachineRecord | Unanswered) -> Message | Unanswered:
-        if isinstance(machine, Unanswered):
+    def _say(self, name: str, machine: MachineRecord | FailedQuery) -> Message | FailedQuery:
+        if isinstance(machine, FailedQuery):
             return machine
         if name == "Reboot":
             return self._reboot(machine)
@@ -97,24 +97,24 @@ class Simulated(Apid):
         facts: Any = found(self._address, machine)
         if isinstance(facts, EtcdView):
             facts = replace(facts, members=tuple(self._metal.reached(member) for member in facts.members))
-        return facts if isinstance(facts, Unanswered) else MESSAGES[name](facts)
+        return facts if isinstance(facts, FailedQuery) else MESSAGES[name](facts)
 
-    def _reboot(self, machine: MachineRecord) -> Message | Unanswered:
+    def _reboot(self, machine: MachineRecord) -> Message | FailedQuery:
         self._metal.on_reboot(machine.uid)
         try:
             self._metal.talos.reboot(self._address, machine)
-        except Refused as error:
+        except RequestRejected as error:
             raise GRPCError(Status.PERMISSION_DENIED, str(error)) from error
-        except Unproven as error:
-            return Unanswered(NoAnswer.UNREACHABLE, str(error))
+        except OutcomeUnknown as error:
+            return FailedQuery(NoAnswerReason.UNREACHABLE, str(error))
         return talos.RebootResponse(messages=[talos.Reboot(actor_id="a")])
 
 
-def _stage(own: Answer) -> Message:
+def _stage(own: TalosAnswer) -> Message:
     return machine_status(cosi.MachineStatusSpec.Stage.Value(own.stage.upper().replace(" ", "_")))
 
 
-def _version(own: Answer) -> Message:
+def _version(own: TalosAnswer) -> Message:
     return talos.VersionResponse(messages=[talos.Version(version=talos.VersionInfo(tag=own.version))])
 
 

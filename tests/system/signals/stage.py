@@ -15,7 +15,7 @@ from pathlib import Path
 
 from guards.core.lease_state import RemediationRecord
 from guards.kube.access import LEASE
-from guards.kube.lease.annotations import lease_state_of
+from guards.kube.lease.annotations import parse_lease_state
 from guards.parameters import KNOBS
 from guards.simulator import LAB, Simulation
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
@@ -126,7 +126,7 @@ class Stage:
             if self.bench.simulation.find("Lease", LEASE_NAME) is None:
                 return "", ()
             lease = self.bench.simulation.get(LEASE, "default", LEASE_NAME)
-            return lease["spec"]["holderIdentity"], lease_state_of(lease).acts
+            return lease["spec"]["holderIdentity"], parse_lease_state(lease).acts
 
     # invariants
 

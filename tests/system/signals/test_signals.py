@@ -17,7 +17,7 @@ from threading import Event
 
 import pytest
 
-from guards.core.lease_state import Action, RemediationRecord, State
+from guards.core.lease_state import Action, ActionState, RemediationRecord
 from guards.exits import Exit
 from tests.support.api.canary import leaks
 from tests.support.remediation.bench import UID
@@ -124,7 +124,7 @@ def test_safety_checker_of_the_test_suite_reports_each_kind_of_forbidden_reboot(
     """Fabricate reboot requests that break each remediation safety invariant, and expect each to be reported."""
     uid = stage.bench.simulation.uid("Machine", NEW["workers"])
     act = RemediationRecord(
-        Action.REBOOT, NEW["workers"], uid, stage.bench.simulation.now(), UID, "pool", 2, State.INTENDED
+        Action.REBOOT, NEW["workers"], uid, stage.bench.simulation.now(), UID, "pool", 2, ActionState.INTENDED
     )
     good = Arrived("reboot", uid, f"argo/run/{UID}", (act,))
     other = replace(act, uid="another")

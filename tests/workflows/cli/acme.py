@@ -11,14 +11,14 @@ from importlib.util import find_spec, module_from_spec
 from pathlib import Path
 from typing import Any
 
-from guards.kube.access import CONTROL_PLANE, Kind
+from guards.kube.access import CONTROL_PLANE_GROUP, Kind
 from guards.kube.capi.control_planes.adapter import DeleteGate
 from guards.kube.capi.control_planes.talos import TALOS
 
 ACME = replace(
     TALOS,
     provider="acme",
-    kind=Kind("AcmeControlPlane", CONTROL_PLANE, "acmecontrolplanes", ("v1alpha3",)),
+    kind=Kind("AcmeControlPlane", CONTROL_PLANE_GROUP, "acmecontrolplanes", ("v1alpha3",)),
     strategy_path=("spec", "upgradePolicy"),
     infrastructure_path=("spec", "hardware"),
     image="acme-controller",

@@ -18,7 +18,7 @@ import pytest
 from typer.main import get_command
 
 from guards.core.outcomes import Outcome
-from guards.core.verdict import Finding, Result, Verdict, Wait, remedies_in
+from guards.core.verdict import Finding, Result, Verdict, Wait, collect_remedies
 from guards.shared import sentences
 from guards.shared.remedies import Remedy, Step
 from guards.simulator import faults, wire_machines
@@ -222,13 +222,13 @@ def test_a_parser_of_our_sentences_is_noticed(monkeypatch: pytest.MonkeyPatch) -
 def test_explain_offers_the_commands_of_the_failed_run_in_their_order(prepare: Callable[[Enforced], None]) -> None:
     results: list[Result] = []
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("guards.steps.ending.announce_end", lambda *arguments: results.append(arguments[-1]))
+        patch.setattr("guards.steps.ending.emit_end_event", lambda *arguments: results.append(arguments[-1]))
         with played(prepare) as lab:
             shown, document = commands_in(lab.cli("explain").stdout), lab.document("explain")
     (result,) = results
     steps = [step for each in document["remedies"] for step in (*each["first"], each)]
     assert [step["command"] for step in steps if step["command"]] == shown
-    offered = list(dict.fromkeys(command for each in remedies_in(result.causes) for command in each.commands))
+    offered = list(dict.fromkeys(command for each in collect_remedies(result.causes) for command in each.commands))
     print(result.sentence)
     assert sorted(offered, key=result.sentence.index) == offered
     own = [command for command in offered if not command.startswith("capi-rollout submit")]  # the CLI adds flags

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.kube.argo.suspensions import approved
+from guards.kube.argo.suspensions import read_given_approvals
 from guards.runner.follower import Follower
 from tests.support.cli.approvals import suspend as wait_for_approval
 from tests.support.cli.enforced import FIRST, Enforced
@@ -42,7 +42,7 @@ def test_cli_reports_only_once_that_the_followed_workflow_was_suspended_in_argo(
     suspend(lab)
     told: list[str] = []
     follower = Follower(lab.person, lab.person, "argo", RUN, workflow(lab)["metadata"]["uid"], told.append)
-    follower.to_the_end(timedelta(seconds=30))
+    follower.wait_for_result(timedelta(seconds=30))
     assert ["suspended in Argo" in line for line in told] == [True]
 
 
@@ -65,18 +65,18 @@ def test_approve_command_is_refused_while_the_workflow_has_spec_suspend_set(lab:
     ((_, (lift, _)),) = warnings(lab)
     assert refused.exit_code == 3
     assert lift in refused.stderr
-    assert approved(workflow(lab)) == frozenset()
+    assert read_given_approvals(workflow(lab)) == frozenset()
     assert (
         lift == f"""kubectl -n argo patch workflows.argoproj.io {RUN} --type merge -p '{{"spec":{{"suspend":null}}}}'"""
     )
     set_spec(lab, suspend=None)
-    assert (lab.cli("approve").exit_code, approved(workflow(lab))) == (0, {key})
+    assert (lab.cli("approve").exit_code, read_given_approvals(workflow(lab))) == (0, {key})
 
 
 def test_approve_command_approves_nothing_if_the_workflow_is_suspended_at_the_same_moment(lab: Enforced) -> None:
     wait_for_approval(lab)
     lab.before_answer = lambda: set_spec(lab, suspend=True) if "/leases/" in lab.seen[-1] else None
-    assert (lab.cli("approve").exit_code, approved(workflow(lab))) == (3, frozenset())
+    assert (lab.cli("approve").exit_code, read_given_approvals(workflow(lab))) == (3, frozenset())
 
 
 def test_stopping_suspended_run_does_not_grant_approval(lab: Enforced) -> None:
@@ -84,4 +84,4 @@ def test_stopping_suspended_run_does_not_grant_approval(lab: Enforced) -> None:
     set_spec(lab, suspend=True)
     nodes = workflow(lab)["status"]
     assert (lab.cli("stop").exit_code, lab.cli("approve").exit_code) == (0, 3)
-    assert (workflow(lab)["status"], approved(workflow(lab))) == (nodes, frozenset())
+    assert (workflow(lab)["status"], read_given_approvals(workflow(lab))) == (nodes, frozenset())

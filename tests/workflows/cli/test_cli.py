@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from guards.parameters import ASKED
+from guards.parameters import USER_PARAMETER_SPECS
 from tests.support.cli.fakeapi import FakeApi
 from tests.support.cli.fixtures import ROOT, Run
 
@@ -30,7 +30,7 @@ def test_help_of_every_command_shows_exit_codes_and_usage_examples(run: Run, com
 
 def test_every_run_parameter_is_a_submit_flag(run: Run) -> None:
     text = run("submit", "--help").stdout
-    flags = {knob.flag for knob in ASKED}
+    flags = {knob.flag for knob in USER_PARAMETER_SPECS}
     assert flags <= {word.rstrip(",") for word in text.split()}
 
 

@@ -8,7 +8,7 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from guards.kube.access import ROLLOUT_PERMIT
-from guards.shared.naming import GATE_LIVE
+from guards.shared.naming import GATE_LIVE_PREFIX
 from guards.simulator import faults
 from tests.support.cli.enforced import CP, FIRST, SECOND, Enforced
 from tests.support.cli.guarded import CHECKS, apply, supervise
@@ -185,7 +185,7 @@ def test_policy_that_lags_behind_the_rollout_permit_is_down_only_if_no_run_is_wr
     lab.commit(FIRST)
     supervise(lab, 2)
     lab.person.advance(seconds)
-    monkeypatch.setattr("guards.kube.permits._send_probe", lambda *_: f"{GATE_LIVE}an-earlier-version.")
+    monkeypatch.setattr("guards.kube.permits._send_probe", lambda *_: f"{GATE_LIVE_PREFIX}an-earlier-version.")
     assert lab.document("status")["gate"]["state"] == state
 
 

@@ -11,9 +11,9 @@ import yaml
 from typer.testing import CliRunner, Result
 
 import workflows
-from guards.checks.expression import why_invalid
+from guards.checks.expression import find_compile_error
 from workflows.cli import app
-from workflows.exporter.overlay import EARLIER_HEADER, HEADER
+from workflows.exporter.overlay import GENERATED_HEADER, LEGACY_GENERATED_HEADER
 from workflows.site import load
 
 SITE = Path("rollout.yaml")
@@ -23,9 +23,9 @@ INIT = "init --cluster lab --machines v1alpha3/MetalMachine --image registry.tes
 @pytest.fixture(autouse=True)
 def _empty_repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     monkeypatch.chdir(tmp_path)
-    why_invalid.cache_clear()
+    find_compile_error.cache_clear()
     yield
-    why_invalid.cache_clear()
+    find_compile_error.cache_clear()
 
 
 def cli(command: str) -> Result:
@@ -178,7 +178,7 @@ def test_export_treats_file_with_an_earlier_releases_header_as_generated_and_upd
     cli("export")
     (file,) = Path("overlay").rglob("rbac.yaml")
     current = file.read_text(encoding="utf-8")
-    file.write_text(current.replace(HEADER, EARLIER_HEADER), encoding="utf-8")
+    file.write_text(current.replace(GENERATED_HEADER, LEGACY_GENERATED_HEADER), encoding="utf-8")
     assert cli("export --check").exit_code == 0
-    file.write_text(EARLIER_HEADER + "stale: true\n", encoding="utf-8")
+    file.write_text(LEGACY_GENERATED_HEADER + "stale: true\n", encoding="utf-8")
     assert (cli("export").exit_code, file.read_text(encoding="utf-8")) == (0, current)

@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 
 from guards.kube.api.clock import ServerClock
-from guards.shared.workload_access import KUBECONFIGS, connected_key
+from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_key
 from tests.support.api.faulty import failure, reply
 from tests.support.checks.sources import KEY, TOKEN, Source, b64
 from tests.support.cli.enforced import FIRST, Enforced, commands_in
@@ -34,9 +34,9 @@ def workload(lab: Enforced) -> Iterator[Source]:
 
 def store(lab: Enforced, workload: Source, *, marked: bool = True, code: int = 200) -> None:
     data = {KEY: b64(workload.kubeconfig())} | ({connected_key("default", "homelab"): ""} if marked else {})
-    head = {"name": KUBECONFIGS, "namespace": "argo"}
+    head = {"name": KUBECONFIGS_SECRET, "namespace": "argo"}
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": head, "data": data}
-    lab.secrets[KUBECONFIGS] = code, secret if code == 200 else {"message": "forbidden"}
+    lab.secrets[KUBECONFIGS_SECRET] = code, secret if code == 200 else {"message": "forbidden"}
 
 
 def printed(lab: Enforced, *argv: str) -> str:
@@ -56,7 +56,9 @@ def test_explain_offers_to_ignore_heartbeats_only_as_a_last_resort(lab: Enforced
     store(lab, workload)
     advice, _, last_resort = lab.cli("explain").stdout.partition("Last resort")
     assert "kubectl get pods -A -o wide -l cluster.x-k8s.io/provider=cluster-api" in commands_in(advice)
-    unmark = f"""kubectl -n argo patch secret {KUBECONFIGS} --type merge -p '{{"data":{{"{KEY}_connected":null}}}}'"""
+    unmark = (
+        f"""kubectl -n argo patch secret {KUBECONFIGS_SECRET} --type merge -p '{{"data":{{"{KEY}_connected":null}}}}'"""
+    )
     assert commands_in(last_resort) == [unmark]
 
 

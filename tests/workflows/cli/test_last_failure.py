@@ -8,8 +8,8 @@ from guards.core.history import Ended
 from guards.core.verdict import Finding, Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
-from guards.output.event_log import encode
-from guards.shared.remedies import Remedy, safe
+from guards.output.event_log import encode_event
+from guards.shared.remedies import Remedy, safe_remedy
 from guards.simulator import faults, wire_machines
 from tests.support.cli.enforced import FIRST, Enforced
 from tests.support.cli.guarded import apply
@@ -118,10 +118,10 @@ def test_explain_shows_the_stored_remedies_for_machines_only_until_one_changes(l
     lab.commit(FIRST)
     causes = (
         Finding("R-ladder", "storage-1 is stuck", remedies=(Remedy("delete it", "kubectl delete machine storage-1"),)),
-        Finding("hook", "a hook failed", remedies=(safe("read its log", "argo logs of-the-hook"),)),
+        Finding("hook", "a hook failed", remedies=(safe_remedy("read its log", "argo logs of-the-hook"),)),
     )
     result = Result.failed(Exit.REFUSED, *causes)
-    events = f"[{encode(Ended(lab.person.now(), result.exit, result.reason, causes=causes))}]"
+    events = f"[{encode_event(Ended(lab.person.now(), result.exit, result.reason, causes=causes))}]"
     ended = {"finishedAt": f"{lab.person.now():%Y-%m-%dT%H:%M:%SZ}"}
     steps = (node(step, "Failed", "main: Error (exit code 3)", events=events) | ended for step in ("workers", "report"))
     put(lab.person, run("Failed", *steps))

@@ -35,7 +35,7 @@ from workflows.cli import app
 from workflows.terminal.person import whoami
 from workflows.verify import deadline
 
-deadline.USED = deadline.USED.with_name("absent")
+deadline.STATM_PATH = deadline.STATM_PATH.with_name("absent")
 for line in sys.argv[1:]:
     assert not app(line.split(), standalone_mode=False), line
 assert whoami()

@@ -9,7 +9,7 @@ import typer
 
 from guards import __version__
 from guards.shared.cli_hints import cli_hint
-from guards.shared.naming import GATE_LIVE
+from guards.shared.naming import GATE_LIVE_PREFIX
 from tests.support.cli.fixtures import Run
 from workflows.__main__ import main
 from workflows.cli import app
@@ -33,8 +33,8 @@ def test_suggested_commands_use_the_program_name_as_invoked(
 ) -> None:
     monkeypatch.setattr(sys, "orig_argv", typed)
     monkeypatch.setattr(sys, "argv", argv)
-    assert program.as_typed("Next: capi-rollout export") == f"Next: {name} export"
-    assert program.as_typed("Next: python -m workflows export") == f"Next: {name} export"
+    assert program.with_invoked_name("Next: capi-rollout export") == f"Next: {name} export"
+    assert program.with_invoked_name("Next: python -m workflows export") == f"Next: {name} export"
 
 
 def test_program_name_is_rewritten_in_suggested_commands_but_not_in_kubernetes_object_names(
@@ -43,9 +43,16 @@ def test_program_name_is_rewritten_in_suggested_commands_but_not_in_kubernetes_o
     monkeypatch.setattr(sys, "orig_argv", [".venv/bin/python", "-m", "workflows"])
     monkeypatch.setattr(sys, "argv", ["workflows/__main__.py"])
     for verb in {*typer.main.get_command(app).commands, "gate open", "gate close", "gate skip"} - {"gate"}:
-        assert program.as_typed(program.as_typed(f"capi-rollout {verb}")) == f".venv/bin/python -m workflows {verb}"
-    for text in ("kubectl get sensors.argoproj.io capi-rollout -o yaml", "Sensor argo/capi-rollout runs", GATE_LIVE):
-        assert program.as_typed(text) == text
+        assert (
+            program.with_invoked_name(program.with_invoked_name(f"capi-rollout {verb}"))
+            == f".venv/bin/python -m workflows {verb}"
+        )
+    for text in (
+        "kubectl get sensors.argoproj.io capi-rollout -o yaml",
+        "Sensor argo/capi-rollout runs",
+        GATE_LIVE_PREFIX,
+    ):
+        assert program.with_invoked_name(text) == text
 
 
 def test_suggested_command_omits_empty_arguments() -> None:

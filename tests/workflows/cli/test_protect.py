@@ -15,7 +15,7 @@ from tests.support.cli.doctor import BINDING, STATUS, Change, problems, reply
 from tests.support.cli.doctor import doctor as doctor
 from tests.support.cli.fixtures import ROOT, Run
 from tests.support.cli.installation import Installation
-from workflows.manifests.admission.objects import PERMITS_FILE, POLICY_FILE, files
+from workflows.manifests.admission.objects import PERMITS_FILE, POLICY_FILE, build_gate_files
 from workflows.site import Site, SiteError, load
 
 POLICY = "ValidatingAdmissionPolicy"
@@ -47,7 +47,7 @@ def test_config_with_invalid_pool_protection_settings_fails_to_load(
 def test_protect_setting_adds_admission_policies_only_for_the_clusters_that_have_it_enabled(tmp_path: Path) -> None:
     clusters = {}, {"name": "off", "protect": False}, {"name": "watched", "enforce": False}
     keys = {"enforce": True, "parameters": {"maxConcurrentUnavailable": "2"}}
-    plain, protected = (files(site(tmp_path, *clusters, **keys, **more)) for more in ({}, {"protect": True}))
+    plain, protected = (build_gate_files(site(tmp_path, *clusters, **keys, **more)) for more in ({}, {"protect": True}))
     assert not re.search("capi-rollout.protect", json.dumps(plain))
     assert [each["metadata"]["name"] for each in protected[POLICY_FILE] if each not in plain[POLICY_FILE]] == [
         "capi-rollout-protect.default",

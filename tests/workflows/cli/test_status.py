@@ -13,7 +13,7 @@ from typer.testing import CliRunner
 
 from guards.core.lease_state import LastRun, LeaseState, Pace
 from guards.kube.access import LEASE, WORKFLOW
-from guards.kube.lease.annotations import annotations
+from guards.kube.lease.annotations import encode_lease_state
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.support.cli.fakeapi import kubeconfig
@@ -32,7 +32,7 @@ def on(cluster: Cluster, folder: Path) -> Type:
 
 
 def keep(cluster: Cluster, ledger: LeaseState) -> None:
-    kept = {key: text for key, text in annotations(ledger).items() if text}
+    kept = {key: text for key, text in encode_lease_state(ledger).items() if text}
     metadata = {"name": "capi-rollout-homelab", "namespace": "default", "annotations": kept}
     with cluster.lock:
         cluster.person.create(

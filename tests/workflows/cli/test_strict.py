@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from guards.shared.strict import HELD_ANNOTATION, STEP_LABEL
+from guards.shared.strict import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
 from tests.support.cli.doctor import Change, problems
 from tests.support.cli.doctor import doctor as doctor
 from tests.support.cli.enforced import FIRST, Enforced
@@ -22,7 +22,7 @@ from tests.support.verify.trees import CLUSTER
 from tests.workflows.cli.test_protect import account, site
 from workflows.manifests.admission import deletion, namespaces
 from workflows.manifests.admission import health as hints
-from workflows.manifests.admission.objects import PERMITS_FILE, POLICY_FILE, files
+from workflows.manifests.admission.objects import PERMITS_FILE, POLICY_FILE, build_gate_files
 from workflows.plan.document import of_files
 from workflows.site import SiteError
 from workflows.site.hooks import Hooks
@@ -62,22 +62,22 @@ def test_strict_needs_enforce_mode(tmp_path: Path) -> None:
 def test_strict_holds_the_pools_with_a_soak_a_check_or_a_hook_per_machine(
     tmp_path: Path, entry: dict[str, Any], held: str | None, step: str | None
 ) -> None:
-    exported = files(site(tmp_path, entry, **STRICT, **TWO))
+    exported = build_gate_files(site(tmp_path, entry, **STRICT, **TWO))
     head = exported[PERMITS_FILE][0]["metadata"]
-    assert (head["annotations"].get(HELD_ANNOTATION), head["labels"].get(STEP_LABEL)) == (held, step)
-    assert json.dumps(exported[POLICY_FILE]).count(HELD_ANNOTATION) == (3 if held else 0)
+    assert (head["annotations"].get(HELD_POOLS_ANNOTATION), head["labels"].get(SCALE_DOWN_STEP_LABEL)) == (held, step)
+    assert json.dumps(exported[POLICY_FILE]).count(HELD_POOLS_ANNOTATION) == (3 if held else 0)
 
 
 def test_hooks_added_in_python_hold_their_pools(tmp_path: Path) -> None:
     hooks = Hooks.model_validate({"afterMachine": HOOK}).after_machine
     config = site(tmp_path, **STRICT).with_hooks(after_machine=hooks)
-    assert files(config)[PERMITS_FILE][0]["metadata"]["annotations"][HELD_ANNOTATION] == "*"
+    assert build_gate_files(config)[PERMITS_FILE][0]["metadata"]["annotations"][HELD_POOLS_ANNOTATION] == "*"
 
 
 def test_only_strict_clusters_are_protected_from_deletion(tmp_path: Path) -> None:
     clusters = {"protect": "strict"}, {"name": "other"}
-    exported = files(site(tmp_path, *clusters, enforce=True, protect=True))[POLICY_FILE]
-    policy, _ = (each for each in exported if each["metadata"]["name"] == deletion.name("default"))
+    exported = build_gate_files(site(tmp_path, *clusters, enforce=True, protect=True))[POLICY_FILE]
+    policy, _ = (each for each in exported if each["metadata"]["name"] == deletion.policy_name("default"))
     assert "name in ['homelab'] " in policy["spec"]["matchConditions"][0]["expression"]
 
 
@@ -87,8 +87,8 @@ def test_only_strict_clusters_are_protected_from_deletion(tmp_path: Path) -> Non
 def test_only_a_strict_clusters_namespace_that_can_be_deleted_gets_a_policy_and_a_binding(
     tmp_path: Path, namespace: str, protect: object, objects: int
 ) -> None:
-    exported = files(site(tmp_path, {"namespace": namespace}, enforce=True, protect=protect))[POLICY_FILE]
-    assert [each["metadata"]["name"] for each in exported].count(namespaces.name(namespace)) == objects
+    exported = build_gate_files(site(tmp_path, {"namespace": namespace}, enforce=True, protect=protect))[POLICY_FILE]
+    assert [each["metadata"]["name"] for each in exported].count(namespaces.policy_name(namespace)) == objects
 
 
 @pytest.mark.thorough
@@ -97,18 +97,18 @@ def test_export_names_the_leftover_bindings_after_strict_is_turned_off(run: Run,
     assert run("export").exit_code == 0
     site(folder, {"namespace": "lab"}, enforce=True, protect=True)
     printed = run("export").output
-    for name in (deletion.name("lab"), namespaces.name("lab")):
+    for name in (deletion.policy_name("lab"), namespaces.policy_name("lab")):
         assert f"delete validatingadmissionpolicybinding {name}\n" in printed
 
 
-@pytest.mark.parametrize("listed", [0, hints.LISTED])
+@pytest.mark.parametrize("listed", [0, hints.MAX_CLUSTER_HINTS])
 @pytest.mark.parametrize(("protect", "surplus", "held"), [("strict", 1, True), ("strict", 0, False), (True, 1, False)])
 def test_argo_cd_health_message_reports_a_held_scale_down(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, listed: int, protect: object, surplus: int, held: bool
 ) -> None:
-    monkeypatch.setattr(hints, "LISTED", listed)
+    monkeypatch.setattr(hints, "MAX_CLUSTER_HINTS", listed)
     config = site(tmp_path, enforce=True, protect=protect, soak="30m")
-    (lua,) = (each for kind, each in hints.checks(config).items() if kind.name == "MachineDeployment")
+    (lua,) = (each for kind, each in hints.build_health_checks(config).items() if kind.name == "MachineDeployment")
     pool = at("created", DEPLOYMENTS)
     pool["metadata"] |= {"namespace": "default", "ownerReferences": [{"kind": "Cluster", "name": "homelab"}]}
     pool["status"] = {"replicas": pool["spec"]["replicas"] + surplus}
@@ -123,7 +123,12 @@ def test_argo_cd_health_message_reports_a_held_scale_down(
     [
         (ONE_LESS, 0, "scale-down of homelab-workers is held", "--scope workers"),
         (TWO_LESS, 3, "from 4 to 2 will be rejected", "gate open --pool homelab-workers"),
-        (without("Cluster"), 3, "deleting the Cluster will be rejected", f"{deletion.ALLOWED}=$(kubectl"),
+        (
+            without("Cluster"),
+            3,
+            "deleting the Cluster will be rejected",
+            f"{deletion.ALLOW_DELETION_ANNOTATION}=$(kubectl",
+        ),
     ],
     ids=["held", "too large", "cluster"],
 )
@@ -187,7 +192,7 @@ def health_check(cluster: Installation, label: str = "cluster.x-k8s.io/deploymen
 
 def may_be_deleted(cluster: Installation) -> None:
     record = cluster.simulation.cluster
-    record.annotations[deletion.ALLOWED] = record.uid
+    record.annotations[deletion.ALLOW_DELETION_ANNOTATION] = record.uid
     cluster.simulation.touch(record)
 
 
@@ -195,9 +200,9 @@ CASES: dict[str, Change] = {
     "is autoscaled": autoscaled,
     "nodes deletes machines of": health_check,
     "so it can be deleted": may_be_deleted,
-    "held pools": lambda c: c.the("RolloutPermit", "")["metadata"]["annotations"].pop(HELD_ANNOTATION),
+    "held pools": lambda c: c.the("RolloutPermit", "")["metadata"]["annotations"].pop(HELD_POOLS_ANNOTATION),
     "protect-cluster.default does not exist": lambda c: c.remove(
-        "ValidatingAdmissionPolicyBinding", deletion.name("default")
+        "ValidatingAdmissionPolicyBinding", deletion.policy_name("default")
     ),
 }
 

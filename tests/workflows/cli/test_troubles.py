@@ -12,7 +12,7 @@ import pytest
 
 from guards.core.gate.conditions.canary import spec_id
 from guards.core.verdict import Wait
-from guards.kube.argo.suspensions import node_for
+from guards.kube.argo.suspensions import build_suspend_node
 from tests.support.cli.fakeapi import WORKFLOWS, FakeApi, kubeconfig, status
 from tests.support.cli.fixtures import ROOT
 from tests.support.cli.simulated import Cluster
@@ -52,7 +52,7 @@ def ended(folder: Path, api: FakeApi, monkeypatch: pytest.MonkeyPatch, request: 
             found = workflow("Succeeded", node("report", "Succeeded")) if ended else workflow("Running")
             if line == "approve":
                 wait = Wait("approval", "waiting", key=f"{spec_id(poller(cluster.person).poll())}:workers")
-                found["status"]["nodes"] = {"0": node_for(wait, "", "Running")}
+                found["status"]["nodes"] = {"0": build_suspend_node(wait, "", "Running")}
             put(cluster.person, found)
             monkeypatch.setenv("KUBECONFIG", str(kubeconfig(folder / "config", cluster.url)))
         with open(folder / "stdout", "w") as out, open(folder / "stderr", "w+") as err:

@@ -58,8 +58,8 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("KUBECONFIG", raising=False)
-    monkeypatch.setattr("workflows.connect.proof.ATTEMPTS", 2)
-    monkeypatch.setattr("workflows.connect.proof.PAUSE", 0)
+    monkeypatch.setattr("workflows.connect.proof.MAX_ATTEMPTS", 2)
+    monkeypatch.setattr("workflows.connect.proof.RETRY_SECONDS", 0)
     with closing(Api("argo")) as management, closing(Api("kube-node-lease", "shop")) as workload:
         management.put(*registered("homelab", workload.url, workload.kubeconfig()))
         workload.put(machine_and_node("homelab", "homelab-x7k2p")[1])

@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
-from guards.shared.workload_access import Grant
+from guards.shared.workload_access import AccessRule
 from tests.support.connect.sites import EXEC, SCALE, check, cluster, hook, site
-from workflows.connect.accounts import READER, accounts_of, described
-from workflows.connect.admin import why_admin
+from workflows.connect.accounts import READER_ACCOUNT, describe_grant, required_accounts
+from workflows.connect.admin import explain_admin_risk
 from workflows.connect.objects import admin_warnings
 
 LEASES = "list leases.coordination.k8s.io in kube-node-lease"
@@ -15,13 +15,13 @@ LEASES = "list leases.coordination.k8s.io in kube-node-lease"
 
 def rights(**keys: Any) -> dict[str, list[str]]:
     found = site(**keys)
-    return {each.name: list(map(described, each.grants)) for each in accounts_of(found, found.clusters[0])}
+    return {each.name: list(map(describe_grant, each.grants)) for each in required_accounts(found, found.clusters[0])}
 
 
 def test_a_check_gets_only_the_request_that_it_makes() -> None:
     restores = check("Restore", apiVersion="velero.io/v1", namespace="velero", allowEmpty=True)
     assert rights(checks=[check("Node"), check("ConfigMap", "state", namespace="shop"), restores]) == {
-        READER: [
+        READER_ACCOUNT: [
             LEASES,
             "list nodes in the whole cluster",
             "get configmaps named state in shop",
@@ -49,19 +49,19 @@ def test_a_check_gets_only_the_request_that_it_makes() -> None:
     ids=["own secret", "prometheus", "own budget secret", "other cluster", "hook without rules", "watch mode"],
 )
 def test_what_does_not_use_this_clusters_accounts_adds_no_right(keys: dict[str, Any]) -> None:
-    assert rights(**keys) == {READER: [LEASES]}
+    assert rights(**keys) == {READER_ACCOUNT: [LEASES]}
 
 
 def test_preconditions_get_their_reads() -> None:
-    budgets = rights(preconditions={"disruptionBudgets": {"secret": "capi-rollout-kubeconfigs"}})[READER]
+    budgets = rights(preconditions={"disruptionBudgets": {"secret": "capi-rollout-kubeconfigs"}})[READER_ACCOUNT]
     assert "list poddisruptionbudgets.policy in the whole cluster" in budgets
-    assert "persistentvolumes" in rights(preconditions={"localVolumes": True})[READER][-1]
+    assert "persistentvolumes" in rights(preconditions={"localVolumes": True})[READER_ACCOUNT][-1]
 
 
 def test_hooks_of_one_name_get_an_account_for_each_phase_also_in_a_pool() -> None:
     pools = [{"name": "storage", "hooks": {"afterMachine": [hook(EXEC)]}}]
     assert rights(hooks={"beforeMachine": [hook(SCALE)]}, clusters=[cluster(workers=pools)]) == {
-        READER: [LEASES],
+        READER_ACCOUNT: [LEASES],
         "capi-rollout-hook-before-machine-drain": ["get, patch deployments/scale.apps in shop"],
         "capi-rollout-hook-after-machine-drain": ["create pods/exec in shop"],
     }
@@ -71,9 +71,9 @@ def test_hooks_of_one_name_get_an_account_for_each_phase_also_in_a_pool() -> Non
 @pytest.mark.parametrize("kind", ["rook", "longhorn", "cloudnativepg"])
 def test_reading_and_changing_a_storage_system_are_separate_accounts(kind: str, disks: str) -> None:
     found = site(storage=[{"kind": kind, "disks": disks}])
-    reader, *changers = accounts_of(found, found.clusters[0])
+    reader, *changers = required_accounts(found, found.clusters[0])
     assert {verb for grant in reader.grants for verb in grant.verbs} == {"get", "list"}
-    assert Grant("", ("nodes",), ("get",)) in reader.grants
+    assert AccessRule("", ("nodes",), ("get",)) in reader.grants
     assert list(admin_warnings([reader], {})) == []
     assert [each.secret for each in changers] in ([f"capi-rollout-storage-{kind}"], [] if disks == "kept" else None)
 
@@ -83,10 +83,10 @@ def test_entries_of_one_kind_share_an_account() -> None:
     assert {each.split()[-1] for each in rights(storage=entries)["capi-rollout-storage-rook"]} == {"fast", "slow"}
 
 
-def grant(text: str) -> Grant:
+def grant(text: str) -> AccessRule:
     verb, resource, *namespace = text.split()
     group, _, resource = resource.partition(":")
-    return Grant(group, ("harmless", resource), ("watch", verb), *namespace)
+    return AccessRule(group, ("harmless", resource), ("watch", verb), *namespace)
 
 
 @pytest.mark.parametrize(
@@ -101,7 +101,7 @@ def grant(text: str) -> Grant:
     ],
 )
 def test_rule_amounts_to_admin(rule: str) -> None:
-    assert why_admin(grant(rule))
+    assert explain_admin_risk(grant(rule))
 
 
 @pytest.mark.parametrize(
@@ -113,4 +113,4 @@ def test_rule_amounts_to_admin(rule: str) -> None:
     ],
 )
 def test_rule_does_not_amount_to_admin(rule: str) -> None:
-    assert why_admin(grant(rule)) == ""
+    assert explain_admin_risk(grant(rule)) == ""

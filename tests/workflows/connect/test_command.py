@@ -7,20 +7,20 @@ import pytest
 import yaml
 
 from guards.exits import Exit
-from guards.shared.workload_access import KUBECONFIGS
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from tests.support.checks.sources import b64
 from tests.support.connect.clusters import ISSUED, Api, item, machine_and_node, registered
 from tests.support.connect.sites import EXEC, SCALE, check, cluster, hook, hooks, site
 from tests.workflows.connect.conftest import World
 from workflows import Hook, RunError, Site, connect_cluster, export
-from workflows.connect.objects import KINDS, RBAC
+from workflows.connect.objects import ACCOUNT_KINDS, RBAC
 
 pytestmark = pytest.mark.thorough
 
 KEY, MARK, HOOK = "default.homelab", "default.homelab_connected", "capi-rollout-hook-before-machine-drain"
 
 
-def stored(world: World, secret: str = KUBECONFIGS) -> tuple[str, str]:
+def stored(world: World, secret: str = KUBECONFIGS_SECRET) -> tuple[str, str]:
     """Return the server and the token of a stored kubeconfig."""
     found = yaml.safe_load(world.management.stored()[secret][KEY])
     return found["clusters"][0]["cluster"]["server"], found["users"][0]["user"]["token"]
@@ -31,13 +31,15 @@ def keys(world: World) -> dict[str, list[str]]:
 
 
 def hand_made(**data: bytes) -> dict[str, object]:
-    return item("v1", "Secret", f"argo/{KUBECONFIGS}", data={f"default.{key}": b64(each) for key, each in data.items()})
+    return item(
+        "v1", "Secret", f"argo/{KUBECONFIGS_SECRET}", data={f"default.{key}": b64(each) for key, each in data.items()}
+    )
 
 
 def test_connect_stores_a_kubeconfig_for_each_account_and_a_repeat_writes_nothing(world: World) -> None:
     world.configure(hooks=hooks(SCALE))
     result = json.loads(world.connect("-o", "json").stdout)
-    assert keys(world) == {KUBECONFIGS: [KEY, MARK], HOOK: [KEY]}
+    assert keys(world) == {KUBECONFIGS_SECRET: [KEY, MARK], HOOK: [KEY]}
     assert stored(world) == (world.workload.url, f"{ISSUED}capi-rollout-reader")
     assert stored(world, HOOK) == (world.workload.url, f"{ISSUED}{HOOK}")
     assert result["accounts"][1]["rights"] == ["get, patch deployments/scale.apps in shop"]
@@ -48,7 +50,7 @@ def test_connect_stores_a_kubeconfig_for_each_account_and_a_repeat_writes_nothin
 
 def test_rights_and_accounts_that_are_no_longer_needed_are_removed(world: World) -> None:
     world.connect()
-    least = set(world.workload.all(*KINDS))
+    least = set(world.workload.all(*ACCOUNT_KINDS))
     world.configure(hooks=hooks(SCALE), checks=[check("Node"), check("Pod", namespace="shop")])
     world.connect()
     world.configure(checks=[check("Namespace")])
@@ -56,7 +58,7 @@ def test_rights_and_accounts_that_are_no_longer_needed_are_removed(world: World)
     assert [rule["resources"] for rule in world.workload.all("ClusterRole").popitem()[1]["rules"]] == [["namespaces"]]
     world.configure()
     world.connect()
-    assert (set(world.workload.all(*KINDS)), keys(world)) == (least, {KUBECONFIGS: [KEY, MARK]})
+    assert (set(world.workload.all(*ACCOUNT_KINDS)), keys(world)) == (least, {KUBECONFIGS_SECRET: [KEY, MARK]})
 
 
 def test_edits_of_its_own_objects_are_reverted(world: World) -> None:
@@ -77,7 +79,10 @@ def test_undo_removes_only_this_clusters_part_even_if_the_config_file_no_longer_
     world.connect()
     world.configure(clusters=[cluster("lab")])
     world.connect("--undo", "--cluster", "default/homelab")
-    assert (world.workload.all(*KINDS), world.management.stored()) == ({}, {KUBECONFIGS: {"default.lab": b"theirs"}})
+    assert (world.workload.all(*ACCOUNT_KINDS), world.management.stored()) == (
+        {},
+        {KUBECONFIGS_SECRET: {"default.lab": b"theirs"}},
+    )
 
 
 def test_kubeconfigs_of_a_cluster_that_is_gone_can_be_removed(world: World) -> None:
@@ -94,9 +99,9 @@ def test_hand_made_kubeconfig_is_replaced_only_if_agreed_and_is_never_undone(wor
     world.management.put(hand_made(homelab=b"mine"))
     world.connect("--undo")
     assert world.refused()[0] == Exit.USAGE
-    assert world.management.stored() == {KUBECONFIGS: {KEY: b"mine"}}
-    assert f"key {KEY} of Secret argo/{KUBECONFIGS} was not written by connect" in world.connect("--yes").stderr
-    assert keys(world) == {KUBECONFIGS: [KEY, MARK]}
+    assert world.management.stored() == {KUBECONFIGS_SECRET: {KEY: b"mine"}}
+    assert f"key {KEY} of Secret argo/{KUBECONFIGS_SECRET} was not written by connect" in world.connect("--yes").stderr
+    assert keys(world) == {KUBECONFIGS_SECRET: [KEY, MARK]}
 
 
 def test_secret_that_a_controller_owns_is_changed_only_if_agreed(world: World) -> None:
@@ -147,7 +152,7 @@ def test_printed_objects_serve_for_store_only_and_outlast_undo(world: World) -> 
     world.workload.put(last)
     assert "pass --store-only" in world.refused("--yes")[1]
     world.connect("--store-only")
-    assert keys(world) == {KUBECONFIGS: [KEY, MARK], HOOK: [KEY]}
+    assert keys(world) == {KUBECONFIGS_SECRET: [KEY, MARK], HOOK: [KEY]}
     assert "remove them where they come from" in world.connect("--undo").stderr
     assert (keys(world), world.workload.writes) == ({}, [])
 
@@ -186,7 +191,7 @@ def test_self_managed_cluster_needs_no_other_access(world: World) -> None:
     assert (stored(world)[0], world.workload.connections) == (own.url, [])
     assert world.connect().stdout.endswith("nothing was changed\n")
     world.connect("--undo")
-    assert list(own.all(*KINDS)) == ["Secret/default/homelab-kubeconfig"]
+    assert list(own.all(*ACCOUNT_KINDS)) == ["Secret/default/homelab-kubeconfig"]
 
 
 @pytest.mark.parametrize(
@@ -255,7 +260,7 @@ def test_token_that_is_never_issued_names_the_controller_manager(world: World) -
 def test_refusal_that_quotes_the_secret_is_not_shown_and_a_repeat_finishes(world: World, code: int) -> None:
     world.management.refusals["POST", "secrets"] = code
     said = world.run("connect").stderr
-    assert f"cannot create Secret argo/{KUBECONFIGS}: HTTP {code}. Next:" in said
+    assert f"cannot create Secret argo/{KUBECONFIGS_SECRET}: HTTP {code}. Next:" in said
     assert "denied" not in said
     world.management.refusals.clear()
     assert len(json.loads(world.connect("-o", "json").stdout)["changes"]) == 1
@@ -271,7 +276,7 @@ def test_cluster_must_be_in_the_config_file_and_print_excludes_the_other_modes(w
 def test_flags_of_the_command_that_a_held_run_prints_are_accepted(world: World) -> None:
     world.management.put(item("v1", "Namespace", "runs"))
     world.connect("--cluster", "homelab", "--cluster-namespace", "default", "-n", "runs")
-    assert f"Secret/runs/{KUBECONFIGS}" in world.management.all("Secret")
+    assert f"Secret/runs/{KUBECONFIGS_SECRET}" in world.management.all("Secret")
 
 
 def test_python_api_connects_the_hooks_of_a_program_and_needs_yes_for_admin(world: World) -> None:
@@ -280,7 +285,7 @@ def test_python_api_connects_the_hooks_of_a_program_and_needs_yes_for_admin(worl
         connect_cluster(own, kubeconfig="management")
     assert world.writes == []
     assert connect_cluster(own, kubeconfig="management", yes=True)[0].startswith("warning: ")
-    assert keys(world) == {KUBECONFIGS: [KEY, MARK], HOOK: [KEY]}
+    assert keys(world) == {KUBECONFIGS_SECRET: [KEY, MARK], HOOK: [KEY]}
     assert connect_cluster(own, kubeconfig="management") == []
 
 

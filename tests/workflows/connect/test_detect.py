@@ -11,7 +11,7 @@ from tests.support.connect.clusters import Object, item
 from tests.workflows.connect.conftest import World
 from workflows.init import found
 from workflows.site import SiteError, load
-from workflows.site.storage_expansion import entries_of
+from workflows.site.storage_expansion import cluster_storage_entries
 
 pytestmark = pytest.mark.thorough
 
@@ -104,7 +104,7 @@ def test_what_could_not_be_read_is_said_and_hides_nothing_else(world: World) -> 
 def init(world: World, monkeypatch: pytest.MonkeyPatch) -> World:
     """Return the world without a config file. Other tests cover how `init` finds Clusters and Argo."""
     kinds = (found.Kind("MetalMachine", "infrastructure.cluster.x-k8s.io", "metalmachines", ("v1alpha3",)),)
-    monkeypatch.setattr(found, "clusters", lambda *_: [found.Cluster("default", "homelab", kinds)])
+    monkeypatch.setattr(found, "discover_clusters", lambda *_: [found.Cluster("default", "homelab", kinds)])
     (world.folder / "rollout.yaml").unlink()
     return world
 
@@ -122,7 +122,7 @@ def test_init_writes_entries_that_load_only_once_the_user_has_chosen_the_disks(i
     with pytest.raises(SiteError, match="disks"):
         load(file)
     file.write_text(file.read_text().replace("wiped|kept", "kept"))
-    entries = [(each.kind, each.namespace) for each in entries_of(load(file), load(file).clusters[0])]
+    entries = [(each.kind, each.namespace) for each in cluster_storage_entries(load(file), load(file).clusters[0])]
     assert entries == [("rook", "rook-ceph"), ("longhorn", "2024"), ("cloudnativepg", "")]
 
 

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from guards.shared.workload_access import KUBECONFIGS
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from tests.support.checks.sources import b64
 from tests.support.connect.clusters import item
 from tests.support.connect.sites import SCALE, check, cluster, hook, hooks
@@ -41,7 +41,7 @@ def test_each_account_is_reviewed_for_what_the_config_file_needs_now(world: Worl
     wider = hooks(SCALE | {"verbs": ["get", "update"]}) | {"afterMachine": [hook(SCALE)]}
     world.configure(checks=[check("Node")], hooks=wider)
     assert [(result, seen.partition("Secret ")[2]) for result, seen in rows(world, "connection")] == [
-        ("bad", f"{KUBECONFIGS} may not list nodes in the whole cluster"),
+        ("bad", f"{KUBECONFIGS_SECRET} may not list nodes in the whole cluster"),
         ("bad", "capi-rollout-hook-before-machine-drain may not update deployments/scale.apps in shop"),
         ("bad", "capi-rollout-hook-after-machine-drain is missing"),
     ]
@@ -72,7 +72,7 @@ def test_revoked_account_fails_and_what_cannot_be_asked_is_no_pass(world: World)
 def test_admin_kubeconfig_does_not_pass_as_the_read_only_account(world: World) -> None:
     world.configure(preconditions={"localVolumes": True})
     data = {"default.homelab": b64(world.workload.kubeconfig())}
-    world.management.put(item("v1", "Secret", f"argo/{KUBECONFIGS}", data=data))
+    world.management.put(item("v1", "Secret", f"argo/{KUBECONFIGS_SECRET}", data=data))
     assert "may delete nodes" in rows(world, "connection")[1][1]
 
 

@@ -15,7 +15,7 @@ import pytest
 from guards.exits import Exit
 from guards.kube.access import LEASE
 from guards.shared.naming import run_metadata
-from guards.shared.workload_access import HEARTBEATS, WORKLOADS
+from guards.shared.workload_access import HEARTBEAT_ACCESS, WORKLOAD_ACCESS
 from tests.support.checks.sources import Source
 from tests.support.cli.doctor import Change
 from tests.support.cli.doctor import doctor as doctor
@@ -52,7 +52,7 @@ def test_doctor_passes_complete_installation_and_changes_nothing(
     cluster.objects.append(secret | {"data": {"url": "eA=="}})
     cluster.objects += [control_plane_node(1, taints=[TAINT]), worker_node(2), worker_node(3)]
     with closing(Source()) as workload:
-        for grant in (*HEARTBEATS, *WORKLOADS):
+        for grant in (*HEARTBEAT_ACCESS, *WORKLOAD_ACCESS):
             workload.may.update(product(grant.verbs, grant.resources))
         cluster.connect(workload.kubeconfig())
         result = doctor()

@@ -50,7 +50,7 @@ def watching_template(cluster: Installation) -> None:
 
 
 def old_policy(cluster: Installation) -> None:
-    version = cluster.simulation.admission.cached.version
+    version = cluster.simulation.admission.cached_revision.version
     cluster.replies[STATUS] = status(422, f"denied request: capi-rollout gate is live at resourceVersion {version}.")
 
 

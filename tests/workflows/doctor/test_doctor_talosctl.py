@@ -25,9 +25,9 @@ def test_talosctl_that_is_newer_than_the_provider_is_a_warning(
     facts: Any = SimpleNamespace(
         site=SimpleNamespace(preconditions=SimpleNamespace(talosctl=SimpleNamespace(tag=tag))),
         adapters=(TALOS,),
-        version=lambda _kind: "v1alpha3",
-        all=lambda *_: [{"spec": {"template": {"spec": {"containers": [container]}}}}],
+        served_version=lambda _kind: "v1alpha3",
+        list_objects=lambda *_: [{"spec": {"template": {"spec": {"containers": [container]}}}}],
     )
-    _, row = providers.talos(facts)
+    _, row = providers.check_talos_providers(facts)
     assert row.mark == mark
-    assert next_step in row.next
+    assert next_step in row.next_command

@@ -14,7 +14,7 @@ from guards.flags import read_parameters
 from tests.support.cli.fakeapi import kubeconfig, status
 from tests.support.cli.fixtures import ROOT, Run
 from tests.support.cli.installation import Installation
-from workflows.doctor.checks.sync_period import detect
+from workflows.doctor.checks.sync_period import detect_sync_period
 from workflows.site import SiteError, load
 
 CORE = "capi-controller-manager"
@@ -67,7 +67,7 @@ def test_sync_period_flag_is_parsed_like_the_controller_does(
 ) -> None:
     core = cluster.the("Deployment", CORE)
     container(core)["args"] = args
-    assert detect([core], ["talos"]) == (seconds and timedelta(seconds=seconds))
+    assert detect_sync_period([core], ["talos"]) == (seconds and timedelta(seconds=seconds))
 
 
 @pytest.mark.thorough
@@ -75,9 +75,9 @@ def test_sync_period_detection_ignores_the_kubeadm_controller_if_no_cluster_uses
     core = cluster.the("Deployment", CORE)
     kubeadm = copy.deepcopy(core)
     container(kubeadm).update(image="registry.k8s.io/cluster-api/kubeadm-control-plane-controller:v1.14.2", args=[])
-    assert detect([core, kubeadm], ["talos"]) == timedelta(minutes=1)
-    assert detect([core, kubeadm], ["kubeadm"]) == timedelta(minutes=10)
-    assert detect([core], ["kubeadm"]) is None
+    assert detect_sync_period([core, kubeadm], ["talos"]) == timedelta(minutes=1)
+    assert detect_sync_period([core, kubeadm], ["kubeadm"]) == timedelta(minutes=10)
+    assert detect_sync_period([core], ["kubeadm"]) is None
 
 
 @pytest.mark.thorough

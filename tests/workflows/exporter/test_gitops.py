@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from workflows.exporter.files import OtherImage, Unreadable, export
-from workflows.exporter.overlay import HEADER
+from workflows.exporter.overlay import GENERATED_HEADER
 from workflows.site import Site
 
 MANAGEMENT = Path("overlay/management")
@@ -51,7 +51,7 @@ def test_export_adds_its_files_without_changing_user_files(site: Site, gitops: P
     assert {change.verb for change in exported.changes} == {"create"}
     others = [path for path in gitops.rglob("*.yaml") if str(path.relative_to(gitops / MANAGEMENT)) not in MINE]
     assert len(others) == len(exported.files) == len(exported.changes) > 0
-    assert all(path.read_text().startswith(HEADER) for path in others)
+    assert all(path.read_text().startswith(GENERATED_HEADER) for path in others)
 
 
 @pytest.mark.thorough

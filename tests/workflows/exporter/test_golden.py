@@ -9,7 +9,7 @@ import pytest
 
 from ci import reference
 from workflows.exporter.files import HandWritten, export
-from workflows.exporter.overlay import HEADER, rendered, starters
+from workflows.exporter.overlay import GENERATED_HEADER, render_initial_kustomizations, render_overlay
 from workflows.site import Site
 
 RUNBOOK_FILES = (
@@ -42,7 +42,7 @@ def test_committed_overlay_matches_a_fresh_export(site: Site, repository: Path) 
 
 @pytest.mark.thorough
 def test_export_produces_workflow_template_trigger_and_pool_manifests_at_expected_paths(site: Site) -> None:
-    assert {f"overlay/management/{name}" for name in RUNBOOK_FILES} <= {str(path) for path in rendered(site)}
+    assert {f"overlay/management/{name}" for name in RUNBOOK_FILES} <= {str(path) for path in render_overlay(site)}
 
 
 @pytest.mark.parametrize("name", reference.PAGES)
@@ -57,7 +57,7 @@ def test_second_export_of_same_config_changes_nothing(site: Site, tmp_path: Path
     first = export(site, tmp_path)
     second = export(site, tmp_path)
 
-    everything = rendered(site) | starters(site)
+    everything = render_overlay(site) | render_initial_kustomizations(site)
     assert {change.verb for change in first.changes} == {"create"}
     assert len(first.changes) == len(first.files) == len(everything)
     assert (second.changes, second.todos, second.notes) == ((), (), ())
@@ -84,13 +84,13 @@ def test_export_fails_without_writing_if_it_would_overwrite_a_hand_written_file(
 ) -> None:
     mine = tmp_path / "overlay/management/homelab/talos-control-plane.yaml"
     mine.parent.mkdir(parents=True)
-    mine.write_text("kind: TalosControlPlane\n" + HEADER)
+    mine.write_text("kind: TalosControlPlane\n" + GENERATED_HEADER)
 
     with pytest.raises(HandWritten, match=r"homelab/talos-control-plane\.yaml was not generated"):
         export(site, tmp_path, check=check)
 
     assert [path for path in tmp_path.rglob("*") if path.is_file()] == [mine]
-    assert mine.read_text() == "kind: TalosControlPlane\n" + HEADER
+    assert mine.read_text() == "kind: TalosControlPlane\n" + GENERATED_HEADER
 
 
 @pytest.mark.parametrize(
@@ -132,7 +132,7 @@ def test_export_deletes_obsolete_generated_files_and_keeps_user_files(
 def test_export_output_does_not_depend_on_python_hash_seed(repository: Path) -> None:
     program = (
         "import sys; from pathlib import Path; from workflows import site; from workflows.exporter import overlay; "
-        "sys.stdout.write(repr(overlay.rendered(site.load(Path('rollout.yaml')))))"
+        "sys.stdout.write(repr(overlay.render_overlay(site.load(Path('rollout.yaml')))))"
     )
     first, second = (
         subprocess.Popen(

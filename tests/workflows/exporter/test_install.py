@@ -9,7 +9,7 @@ import pytest
 from tests.support.export.examples import EXAMPLES
 from tests.support.verify.trees import report
 from workflows.verify.files import Worktree
-from workflows.verify.loading import load
+from workflows.verify.loading import load_tree
 from workflows.verify.sources import Sources
 from workflows.verify.tree import Tree
 
@@ -23,7 +23,7 @@ def tree(repository: Path, tmp_path: Path) -> Callable[[str], Tree]:
     def write(example: str) -> Tree:
         shutil.copytree(repository / "overlay", tmp_path / "overlay")
         (tmp_path / "apps.yaml").write_text(EXAMPLES[example])
-        return load(Sources(Worktree()), str(tmp_path), None, set(), None)
+        return load_tree(Sources(Worktree()), str(tmp_path), None, set(), None)
 
     return write
 
@@ -32,7 +32,7 @@ def tree(repository: Path, tmp_path: Path) -> Callable[[str], Tree]:
 def test_install_example_applies_every_folder_and_passes_verify(example: str, tree: Callable[[str], Tree]) -> None:
     built = tree(example)
     assert report(Path(built.folder)).findings == ()
-    applied = {item.kind for _, item in built.applied}
+    applied = {item.kind for _, item in built.applied_objects}
     assert {"WorkflowTemplate", "Sensor", "EventSource", "Role", "MachineDeployment", "TalosControlPlane"} <= applied
 
 
@@ -41,6 +41,6 @@ def test_flux_example_sets_the_apply_policy_merge_so_that_flux_keeps_a_pools_pau
 ) -> None:
     policy = {
         item.kind: item.root.text("metadata", "annotations", "kustomize.toolkit.fluxcd.io/ssa")
-        for _, item in tree("Flux").applied
+        for _, item in tree("Flux").applied_objects
     }
     assert (policy["TalosControlPlane"], policy["MachineDeployment"]) == ("Merge", "Merge")

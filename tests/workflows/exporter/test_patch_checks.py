@@ -74,7 +74,7 @@ def refused(site: Site) -> list[int]:
 
 @pytest.fixture
 def real(tool: Callable[[str], str], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv(talosctl.SWITCH, tool("talosctl"))
+    monkeypatch.setenv(talosctl.TALOSCTL_ENV_VAR, tool("talosctl"))
 
 
 @pytest.mark.parametrize("case", KNOWN)
@@ -86,11 +86,11 @@ def test_export_rejects_well_known_invalid_talos_patches_even_without_talosctl(c
 @pytest.mark.thorough
 @pytest.mark.usefixtures("real")
 def test_talosctl_rejects_the_same_talos_patches_as_the_built_in_checks(tmp_path: Path) -> None:
-    with talosctl.session() as program:
+    with talosctl.talosctl_session() as program:
         for case, (talos, patches, culprit) in KNOWN.items():
             texts = site_with(tmp_path, patches, talos).clusters[0].workers[0].strategic_patches
-            rejection = program.rejection_of(talosctl.Base("worker", talos), texts)
-            assert (rejection and rejection.patch) == culprit, (case, rejection)
+            rejection = program.find_rejection(talosctl.BaseConfig("worker", talos), texts)
+            assert (rejection and rejection.patch_index) == culprit, (case, rejection)
 
 
 def test_export_rejects_a_patch_that_uses_the_generic_installer_image_for_talos_1_14(tmp_path: Path) -> None:
@@ -160,7 +160,7 @@ def test_talos_patches_are_validated_only_for_pools_being_exported(tmp_path: Pat
 def test_export_reports_skipped_validation_if_talosctl_is_missing_or_broken(
     program: str | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.delenv(talosctl.SWITCH)
+    monkeypatch.delenv(talosctl.TALOSCTL_ENV_VAR)
     monkeypatch.setenv("PATH", str(tmp_path))
     if program:
         (tmp_path / "talosctl").write_text(program)
@@ -204,14 +204,14 @@ def test_talosctl_accepts_example_patches_combined_with_server_class_patches(sit
     (cluster,) = site.clusters
     classes = yaml.safe_load_all((repository / "overlay/management/homelab/server-classes.yaml").read_text())
     pools = (("controlplane", cluster.control_plane), ("worker", cluster.workers[0]))
-    with talosctl.session() as program:
+    with talosctl.talosctl_session() as program:
         for (machine_type, pool), server_class in zip(pools, classes, strict=True):
             assert pool is not None
             spec = server_class["spec"]
             operations = [json.dumps(spec["configPatches"])] if "configPatches" in spec else []
             patches = [*pool.strategic_patches, *operations, *spec.get("strategicPatches", [])]
             assert len(patches) > len(pool.strategic_patches)
-            assert program.rejection_of(talosctl.Base(machine_type, pool.talos_version), patches) is None
+            assert program.find_rejection(talosctl.BaseConfig(machine_type, pool.talos_version), patches) is None
 
 
 def test_what_export_never_checks_in_the_example_is_one_short_note(site: Site) -> None:

@@ -10,8 +10,8 @@ from typer.testing import CliRunner
 from workflows import export
 from workflows.cli import app
 from workflows.exporter.changes import Change
-from workflows.exporter.overlay import HEADER
-from workflows.exporter.pool_by_pool import of_pool, pools
+from workflows.exporter.overlay import GENERATED_HEADER
+from workflows.exporter.pool_by_pool import exported_pool_names, restrict_to_pool
 from workflows.site import Site
 
 FOLDER = Path("overlay/management/homelab")
@@ -66,18 +66,23 @@ def manifest(name: str, spec: str, kind: str = "MachineDeployment") -> str:
     return f"kind: {kind}\nmetadata:\n  name: {name}\nspec: {spec}\n"
 
 
-OLD, NEW = (HEADER + "---\n".join(manifest(name, spec) for name in "abc") for spec in ("old", "new"))
-TEMPLATES = [HEADER + manifest(f"a-{hash}", hash, "TalosConfigTemplate") for hash in ("00000001", "00000002")]
+OLD, NEW = (GENERATED_HEADER + "---\n".join(manifest(name, spec) for name in "abc") for spec in ("old", "new"))
+TEMPLATES = [GENERATED_HEADER + manifest(f"a-{hash}", hash, "TalosConfigTemplate") for hash in ("00000001", "00000002")]
 
 
 @pytest.mark.parametrize(
     ("old", "new", "pool", "expected"),
     [
         (OLD, NEW, "b", OLD.replace(manifest("b", "old"), manifest("b", "new"))),
-        (None, NEW, "b", HEADER + manifest("b", "new")),
+        (None, NEW, "b", GENERATED_HEADER + manifest("b", "new")),
         (OLD, OLD + "---\n" + manifest("d", "new"), "d", OLD + "---\n" + manifest("d", "new")),
         (*TEMPLATES, "a", TEMPLATES[1]),
-        (None, HEADER + manifest("a-00000001", "new"), "a-00000001", HEADER + manifest("a-00000001", "new")),
+        (
+            None,
+            GENERATED_HEADER + manifest("a-00000001", "new"),
+            "a-00000001",
+            GENERATED_HEADER + manifest("a-00000001", "new"),
+        ),
         (OLD, NEW, "d", None),
         (NEW, NEW, "b", None),
         (None, NEW, "d", None),
@@ -90,7 +95,7 @@ def test_pool_filter_updates_only_that_pools_document_in_a_file(
 ) -> None:
     path = PurePosixPath("overlay/management/homelab/machine-deployment.yaml")
 
-    changes = list(of_pool([Change(path, old, new), Change(path.with_name("rbac.yaml"), OLD, NEW)], pool))
+    changes = list(restrict_to_pool([Change(path, old, new), Change(path.with_name("rbac.yaml"), OLD, NEW)], pool))
 
     assert changes == ([Change(path, old, expected)] if expected else [])
 
@@ -99,4 +104,4 @@ def test_only_pools_of_clusters_with_an_overlay_folder_can_be_exported_individua
     site: Site, rich_site: Site
 ) -> None:
     """The second cluster of `rich_site` has no overlay folder, so its pools are not exported."""
-    assert pools(rich_site) == pools(site) == ["homelab-control-plane", "homelab-workers"]
+    assert exported_pool_names(rich_site) == exported_pool_names(site) == ["homelab-control-plane", "homelab-workers"]

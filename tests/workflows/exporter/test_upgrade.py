@@ -13,7 +13,7 @@ from typer.testing import CliRunner
 
 from workflows import Site, export
 from workflows.cli import app
-from workflows.exporter.overlay import CLUSTER_FILES, EARLIER_HEADER, HEADER
+from workflows.exporter.overlay import CLUSTER_FILES, GENERATED_HEADER, LEGACY_GENERATED_HEADER
 from workflows.exporter.patch_checks import BadPatches
 
 EARLIER = json.loads((Path(__file__).parent / "recorded/earlier-exports.json").read_text())
@@ -33,7 +33,7 @@ def objects(folder: Path) -> dict[str, bytes]:
 
 
 def with_current_header(data: bytes) -> bytes:
-    return data.replace(EARLIER_HEADER.strip().encode(), HEADER.strip().encode())
+    return data.replace(LEGACY_GENERATED_HEADER.strip().encode(), GENERATED_HEADER.strip().encode())
 
 
 def everything(folder: Path) -> dict[Path, bytes]:

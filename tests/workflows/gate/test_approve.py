@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.suspensions import approved
+from guards.kube.argo.suspensions import read_given_approvals
 from guards.runner.follower import Follower
 from guards.simulator import faults
 from tests.support.cli.approvals import stored, suspend
@@ -32,9 +32,9 @@ def test_approve_accepts_the_spec_hash_printed_by_status_and_explain(lab: Enforc
     assert lab.document("status")["run"]["step"] == "wait-for-approval"
     for verb in ("status", "explain"):
         assert f"approve --cluster homelab --cluster-namespace default --spec {spec}" in lab.cli(verb).stdout
-    assert approved(stored(lab)) == frozenset()
+    assert read_given_approvals(stored(lab)) == frozenset()
     assert lab.cli("approve", "--spec", spec).exit_code == 0
-    assert approved(stored(lab)) == {key}
+    assert read_given_approvals(stored(lab)) == {key}
     assert lab.cli("approve").exit_code == 3
 
 
@@ -45,7 +45,7 @@ def test_approve_is_refused_if_no_run_awaits_approval_or_the_spec_hash_differs(l
     lab.person.change(FIRST, config="3")
     lab.person.advance(10)
     assert lab.cli("approve").exit_code == 3
-    assert approved(stored(lab)) == frozenset()
+    assert read_given_approvals(stored(lab)) == frozenset()
     assert any(" stop " in command for each in warnings(lab) for command in each["commands"])
 
 
@@ -85,7 +85,7 @@ def test_approve_command_approves_a_suspended_run_whose_monitoring_step_is_still
     assert not any("needs no approval" in each["what"] for each in warnings(lab))
     assert lab.document("status")["run"]["suspendedFor"] == "approval"
     assert lab.cli("approve").exit_code == 0
-    assert (approved(stored(lab)), stored(lab)["status"]["nodes"]["2"]["phase"]) == ({key}, "Running")
+    assert (read_given_approvals(stored(lab)), stored(lab)["status"]["nodes"]["2"]["phase"]) == ({key}, "Running")
 
 
 @pytest.mark.parametrize("rule", ["window", "check"])
@@ -95,7 +95,7 @@ def test_run_waiting_for_maintenance_window_or_health_check_is_shown_as_suspende
     assert f"suspended for a {rule}" in lab.cli("status").stdout
     told: list[str] = []
     follower = Follower(lab.person, lab.person, "argo", RUN, stored(lab)["metadata"]["uid"], told.append)
-    follower.to_the_end(timedelta(seconds=30))
+    follower.wait_for_result(timedelta(seconds=30))
     assert [line.endswith(f"[{rule}]") for line in told] == [True]
     assert lab.cli("approve").exit_code == 3
     assert lab.cli("stop").exit_code == 0
@@ -106,7 +106,7 @@ def test_cli_prints_approve_command_only_once_while_following_a_run_that_awaits_
     suspend(lab)
     told: list[str] = []
     follower = Follower(lab.person, lab.person, "argo", RUN, stored(lab)["metadata"]["uid"], told.append)
-    assert follower.to_the_end(timedelta(seconds=30)).exit == 124
+    assert follower.wait_for_result(timedelta(seconds=30)).exit == 124
     assert [" approve " in line for line in told] == [True]
 
 

@@ -9,7 +9,7 @@ from tests.support.cli.enforced import CP, FIRST, Enforced
 from tests.support.cli.guarded import supervise
 from tests.support.simulator import permit_edits
 from tests.workflows.gate.test_gate import HOURS, open_gate
-from workflows.manifests.admission.protection import BUDGET_LABEL, IGNORES_EXPIRING, PROBE
+from workflows.manifests.admission.protection import BUDGET_LABEL, EXPIRING_OVERRIDE_NOTE, PROBE_MESSAGE
 
 pytestmark = pytest.mark.thorough
 
@@ -82,14 +82,14 @@ def test_invalid_duration_is_a_usage_error(lab: Enforced, duration: str) -> None
 
 
 @pytest.mark.parametrize(
-    ("answer", "code", "text"), [("", 3, "earlier release"), (IGNORES_EXPIRING, 0, "stays protected")]
+    ("answer", "code", "text"), [("", 3, "earlier release"), (EXPIRING_OVERRIDE_NOTE, 0, "stays protected")]
 )
 def test_pool_override_can_expire_only_if_the_protection_policy_ignores_it(
     lab: Enforced, monkeypatch: pytest.MonkeyPatch, answer: str, code: int, text: str
 ) -> None:
     def with_protection(status: dict, old: dict) -> None:
-        if status.get("message") == PROBE:
-            raise Invalid(f"{PROBE} rejected.{answer}")
+        if status.get("message") == PROBE_MESSAGE:
+            raise Invalid(f"{PROBE_MESSAGE} rejected.{answer}")
         gate_policy(status, old)
 
     gate_policy, (permit,) = lab.person.admission.check_status, lab.person.all("RolloutPermit")

@@ -35,7 +35,9 @@ def stored(lab: Enforced) -> dict:
 def while_asked(monkeypatch: pytest.MonkeyPatch, change: Callable[[], object]) -> list[str]:
     """Agree to every question after making this change. Return the list that collects the questions."""
     questions: list[str] = []
-    monkeypatch.setattr("workflows.gate.command.ask", lambda text, **_: (questions.append(text), change()))
+    monkeypatch.setattr(
+        "workflows.gate.command.print_and_confirm", lambda text, **_: (questions.append(text), change())
+    )
     return questions
 
 

@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from guards.exits import Exit
-from guards.kube.capi.control_planes.talos_community import HOOK
+from guards.kube.capi.control_planes.talos_community import CLEANUP_HOOK
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL
 from tests.support.checks.config import METAL
 from tests.support.cli.fakeapi import kubeconfig, status
@@ -18,7 +18,7 @@ from tests.support.verify.trees import CLUSTER, committed, newer, said, written
 from workflows.holding.policy import read_policy
 from workflows.manifests.admission import policy
 from workflows.manifests.admission.by_cluster import GatedDelete
-from workflows.manifests.admission.objects import POLICY_FILE, files
+from workflows.manifests.admission.objects import POLICY_FILE, build_gate_files
 from workflows.plan.document import of_files
 from workflows.site import Site, load
 
@@ -33,7 +33,7 @@ def config(**keys):
 
 
 def gate(**keys):
-    return files(Site.model_validate(config(**keys)))[POLICY_FILE]
+    return build_gate_files(Site.model_validate(config(**keys)))[POLICY_FILE]
 
 
 @pytest.fixture
@@ -104,7 +104,7 @@ def test_every_command_reports_a_wrong_account(run, installed, monkeypatch):
     for pool in ("homelab-cp", "homelab-workers"):
         world.change(pool, config="2")
     world.advance(300)
-    monkeypatch.setattr("workflows.drills.workflow.perform", lambda *_: ("drill", []))
+    monkeypatch.setattr("workflows.drills.workflow.submit_and_await_drill", lambda *_: ("drill", []))
     for command in ("status", "explain", "plan", "doctor", "drill", "gate close", "install --no-apply --no-connect"):
         output = " ".join(run(*command.split()).output.split())
         assert "gate does not hold KubeadmControlPlane homelab-cp" in output, command
@@ -161,8 +161,8 @@ def test_offline_init_says_which_provider_it_assumes(run, flags, warns):
 @pytest.mark.parametrize("held", [0, 2, 28, 30])
 def test_policy_is_read_back_however_it_lists_its_clusters(held):
     names = [f"c{number}" for number in range(30)]
-    deletes = [GatedDelete(name, "a/b", HOOK, remediates_itself=True) for name in names[:held]]
-    exported = {"spec": policy.spec("argo", "default", names, deletes=deletes)}
+    deletes = [GatedDelete(name, "a/b", CLEANUP_HOOK, remediates_itself=True) for name in names[:held]]
+    exported = {"spec": policy.policy_spec("argo", "default", names, deletes=deletes)}
     assert [name for name in names if read_policy(exported, name).account == "a/b"] == names[:held]
 
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from guards.kube.access import MACHINE, SIDERO
+from guards.kube.access import MACHINE, SIDERO_GROUP
 from tests.support.cli.fakeapi import status
 from tests.support.cli.fixtures import Run
 from tests.support.cli.installation import Installation
@@ -14,16 +14,16 @@ from workflows.site import load
 
 pytestmark = pytest.mark.thorough
 
-API = f"/apis/{SIDERO}/v1alpha2"
+API = f"/apis/{SIDERO_GROUP}/v1alpha2"
 BMC = {"bmc": {"endpoint": "bmc.invalid", "user": "simulated", "pass": "simulated"}}
 
 
 def serve(cluster: Installation, specs: dict[str, dict]) -> None:
-    head = {"apiVersion": f"{SIDERO}/v1alpha2", "kind": "ServerList", "metadata": {"resourceVersion": "7"}}
+    head = {"apiVersion": f"{SIDERO_GROUP}/v1alpha2", "kind": "ServerList", "metadata": {"resourceVersion": "7"}}
     servers = [{"metadata": {"name": name}, "spec": spec} for name, spec in specs.items()]
     resources = [{"name": "servers", "kind": "Server"}]
     cluster.replies |= {
-        f"/apis/{SIDERO}": (200, {"apiVersion": "v1", "kind": "APIGroup", "versions": [{"version": "v1alpha2"}]}),
+        f"/apis/{SIDERO_GROUP}": (200, {"apiVersion": "v1", "kind": "APIGroup", "versions": [{"version": "v1alpha2"}]}),
         API: (200, {"apiVersion": "v1", "kind": "APIResourceList", "resources": resources}),
         f"{API}/servers": (200, head | {"items": servers}),
     }

@@ -283,8 +283,8 @@ def test_install_crd_succeeds_only_once_crd_is_established(
         return 201, body
 
     monkeypatch.setattr(cluster, "answer", with_create)
-    monkeypatch.setattr(register, "POLLS", 2)
-    monkeypatch.setattr(register, "INTERVAL", 0)
+    monkeypatch.setattr(register, "MAX_POLLS", 2)
+    monkeypatch.setattr(register, "POLL_SECONDS", 0)
     assert (init("--install-crd").exit_code == 0) is established
     assert (folder / "rollout.yaml").exists() is established
     assert cluster.the("CustomResourceDefinition", "rolloutpermits")["spec"] == exported["spec"]

@@ -126,7 +126,7 @@ def test_cli_commands_print_the_kind_of_the_control_plane_if_it_is_unsupported(
     path = "/apis/cluster.x-k8s.io/v1beta2/namespaces/default/clusters/homelab"
     community.replies[path] = copy.deepcopy(community.answer("GET", path, None))
     community.replies[path][1]["spec"]["controlPlaneRef"]["kind"] = "RKE2ControlPlane"
-    assert registry.unsupported("RKE2ControlPlane") in " ".join(run(*command.split()).output.split())
+    assert registry.unsupported_kind_message("RKE2ControlPlane") in " ".join(run(*command.split()).output.split())
 
 
 def test_init_advises_a_cluster_class_user_to_set_the_rollout_strategy_in_the_template_and_topology() -> None:
@@ -134,8 +134,8 @@ def test_init_advises_a_cluster_class_user_to_set_the_rollout_strategy_in_the_te
     labels = {"topology.cluster.x-k8s.io/owned": "", "topology.cluster.x-k8s.io/deployment-name": "gpu"}
     pool = {"apiVersion": "x/v1beta2", "metadata": {"name": "a-x7k2p", "labels": labels}, "spec": {"replicas": 3}}
     said = [
-        *advice.strategy_edits(cluster, pool, registry.of_provider("kubeadm")),
-        *advice.strategy_edits(cluster, pool),
+        *advice.suggest_strategy_edits(cluster, pool, registry.adapter_for_provider("kubeadm")),
+        *advice.suggest_strategy_edits(cluster, pool),
     ]
     control_plane, workers = (each["spec"] for each in printed_edits("\n".join([*said, ""])))
     assert control_plane["template"]["spec"]["rollout"]["strategy"]["rollingUpdate"] == {"maxSurge": 0}

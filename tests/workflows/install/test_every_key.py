@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from guards.exits import Exit
-from guards.kube.argo.applied import applied_values
+from guards.kube.argo.applied import read_installed_parameters
 from tests.support.cli.installation import Installation
 from tests.support.storage.cloudnativepg import World, serve
 from tests.support.verify.trees import committed, report
@@ -50,7 +50,7 @@ class Lab:
                     validation.pop("messageExpression", None)
                 parts.append(item)
         template = self.cluster.the("WorkflowTemplate", "capi-rollout-orchestrator")
-        settings = dict(applied_values(template, "default", "homelab"))
+        settings = dict(read_installed_parameters(template, "default", "homelab"))
         for name in ("siteValues", "syncPeriod"):  # the source of the others; an input of estimates
             settings.pop(name, None)
         return parts, settings, [step["name"] for step in template["spec"]["templates"]]

@@ -11,7 +11,7 @@ from workflows import export
 from workflows.init import image
 from workflows.install import config
 from workflows.site import load
-from workflows.terminal.problem import Problem
+from workflows.terminal.problem import CommandError
 
 RELEASED = f"registry.test/owner/guards:{__version__}@sha256:{'a' * 64}"
 EARLIER = "ghcr.io/capi-rollout/guards"
@@ -21,7 +21,7 @@ TEMPLATES = "overlay/management/argo-workflows"
 @pytest.fixture
 def release(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "released").write_text(f"{RELEASED}\n")
-    monkeypatch.setattr(image, "RELEASED", tmp_path / "released")
+    monkeypatch.setattr(image, "RELEASED_IMAGE_FILE", tmp_path / "released")
 
 
 def written(root: Path, **keys: object) -> Path:
@@ -38,7 +38,7 @@ def exported_images(root: Path) -> set[str]:
 
 
 def test_the_source_has_no_released_image() -> None:
-    assert image.released() is None
+    assert image.read_released_image() is None
 
 
 @pytest.mark.usefixtures("release")
@@ -86,5 +86,5 @@ def test_install_refuses_a_config_file_that_contradicts_its_flags_or_its_release
     tmp_path: Path, keys: dict[str, object], flags: dict[str, object], named: str
 ) -> None:
     usual = {"image": None, "cluster": None, "namespace": None, "applies": True, "shortens_sync_period": True}
-    with pytest.raises(Problem, match=named):
-        config.existing(None, [], config.Asked(written(tmp_path, **keys), **usual | flags))
+    with pytest.raises(CommandError, match=named):
+        config.load_existing(None, [], config.InstallFlags(written(tmp_path, **keys), **usual | flags))

@@ -7,7 +7,7 @@ import pytest
 
 from guards.core.model import Snapshot
 from tests.support.status.world import Person, poller
-from workflows.install.pending import held_changes
+from workflows.install.pending import describe_pending_changes
 
 
 def cluster() -> Person:
@@ -21,7 +21,7 @@ def with_pool(**changes: object) -> Callable[[Snapshot], Snapshot]:
 
 
 def test_a_cluster_at_rest_has_no_held_change() -> None:
-    assert held_changes(poller(cluster()).poll()) == []
+    assert describe_pending_changes(poller(cluster()).poll()) == []
 
 
 @pytest.mark.parametrize("pool", ["homelab-cp", "apps"])
@@ -29,7 +29,7 @@ def test_a_held_rollout_keeps_the_gate(pool: str) -> None:
     person = cluster()
     person.change(pool, config="2")
     person.advance(300)
-    (reason,) = held_changes(poller(person).poll())
+    (reason,) = describe_pending_changes(poller(person).poll())
     assert pool in reason
 
 
@@ -45,4 +45,4 @@ def test_a_held_rollout_keeps_the_gate(pool: str) -> None:
     ],
 )
 def test_what_could_hide_a_removal_keeps_the_gate(change: Callable[[Snapshot], Snapshot]) -> None:
-    assert len(held_changes(change(poller(cluster()).poll()))) == 1
+    assert len(describe_pending_changes(change(poller(cluster()).poll()))) == 1

@@ -144,8 +144,8 @@ def test_gate_is_not_exported_for_an_old_kubernetes(run, install, cluster):
 @pytest.fixture
 def kubectl(cluster, monkeypatch):
     """Let `install` apply its manifests to the fake API server, which serves only some of their kinds."""
-    account = objects.Reference("v1", "ServiceAccount", "argo", "capi-rollout")
-    monkeypatch.setattr(objects, "exported", lambda _: [account])
+    account = objects.ObjectReference("v1", "ServiceAccount", "argo", "capi-rollout")
+    monkeypatch.setattr(objects, "list_exported", lambda _: [account])
     monkeypatch.setattr(manifests.shutil, "which", {"kubectl": "kubectl"}.get)
     monkeypatch.setattr(manifests, "_apply", lambda *_: cluster.apply(load("rollout.yaml")))
     cluster.the("Deployment", "capi")["spec"]["template"]["spec"]["serviceAccountName"] = "capi-manager"
@@ -169,7 +169,7 @@ def test_missing_permission_is_refused(install, kubectl):
 
 
 def test_no_connect_succeeds_with_its_safeguards_and_names_the_next_step(run, install, kubectl, monkeypatch):
-    monkeypatch.setattr("workflows.install.setup.STARTUP", timedelta(seconds=-1))
+    monkeypatch.setattr("workflows.install.setup.STARTUP_TIMEOUT", timedelta(seconds=-1))
     result = install("--yes")
     assert result.exit_code == 0, result.output
     before, _, after = result.stderr.partition("[1/")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from workflows.install.sync_period import PREVIOUS, restored, shortened
+from workflows.install.sync_period import PREVIOUS_PERIOD_ANNOTATION, with_previous_period, with_short_period
 
 IMAGE = "cluster-api-controller"
 SLOW, FAST = ({"additionalArgs": {"--sync-period": period}} for period in ("5m", "1m"))
@@ -16,19 +16,21 @@ def provider(manager, **annotations):
     ("before", "after"), [({}, {"syncPeriod": "1m"}), ({"syncPeriod": "5m"}, {"syncPeriod": "1m"}), (SLOW, FAST)]
 )
 def test_period_is_set_in_one_place_and_restored(before, after):
-    changed = shortened(shortened(provider(before), IMAGE), IMAGE)
+    changed = with_short_period(with_short_period(provider(before), IMAGE), IMAGE)
     assert changed["spec"]["manager"] == after
-    assert restored(changed, IMAGE) == provider(before)
+    assert with_previous_period(changed, IMAGE) == provider(before)
 
 
 def test_provider_with_the_period_in_both_places_is_repaired():
-    broken = provider(SLOW | {"syncPeriod": "1m"}, **{PREVIOUS: ""})
-    assert shortened(broken, IMAGE) == provider(FAST, **{PREVIOUS: "5m"})
-    assert restored(broken, IMAGE) == provider(SLOW)
+    broken = provider(SLOW | {"syncPeriod": "1m"}, **{PREVIOUS_PERIOD_ANNOTATION: ""})
+    assert with_short_period(broken, IMAGE) == provider(FAST, **{PREVIOUS_PERIOD_ANNOTATION: "5m"})
+    assert with_previous_period(broken, IMAGE) == provider(SLOW)
 
 
 def test_provider_without_a_spec_gets_one():
-    assert shortened({"kind": "CoreProvider", "metadata": {}}, IMAGE)["spec"] == {"manager": {"syncPeriod": "1m"}}
+    assert with_short_period({"kind": "CoreProvider", "metadata": {}}, IMAGE)["spec"] == {
+        "manager": {"syncPeriod": "1m"}
+    }
 
 
 @pytest.mark.thorough

@@ -8,7 +8,7 @@ from guards.kube.api.client import Client
 from guards.kube.errors import Conflict
 from tests.workflows.manifests.test_control_planes import site
 from workflows.install import removal
-from workflows.terminal.problem import Problem
+from workflows.terminal.problem import CommandError
 
 
 def test_run_that_the_last_pass_has_started_ends_uninstall():
@@ -26,7 +26,7 @@ def test_run_that_the_last_pass_has_started_ends_uninstall():
 
     client.list.side_effect = listed
     client.delete.side_effect = [Conflict("Argo has written the status"), None, None, None]
-    with pytest.raises(Problem, match="active run late"):
+    with pytest.raises(CommandError, match="active run late"):
         removal._stop_backstop(client, site())
     deleted = [call.args[2] for call in client.delete.call_args_list]
     assert deleted == ["capi-rollout-backstop", "capi-rollout-backstop", "capi-rollout-backstop-run", "pass"]

@@ -10,7 +10,7 @@ from guards.kube.api.connect import connect
 from tests.support.cli.fakeapi import kubeconfig
 from tests.support.cli.fixtures import ROOT
 from tests.support.cli.installation import Installation
-from workflows.doctor.rows import Mark
+from workflows.doctor.rows import Severity
 from workflows.install import setup
 from workflows.site import load
 
@@ -26,5 +26,5 @@ def test_install_waits_for_the_first_pod_of_the_run_that_its_trigger_starts(
         container["state"] = {"waiting": {"reason": "PodInitializing"}}
         monkeypatch.setattr(Client, "wait", lambda *_: container.update(state={"running": {}}))
         with closing(Client(connect(str(kubeconfig(tmp_path / "config", management.url))))) as client:
-            findings = setup.check(client, site)
-    assert [row.mark for check, row in findings if check.name == "image"] == [Mark.GOOD]
+            findings = setup.check_installation(client, site)
+    assert [row.mark for check, row in findings if check.name == "image"] == [Severity.GOOD]

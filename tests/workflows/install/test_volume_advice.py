@@ -5,7 +5,7 @@ import pytest
 from tests.support.connect.volumes import printed_lines
 from tests.support.storage.cloudnativepg import World, serve
 from workflows.site import load
-from workflows.terminal.layout import wrapped
+from workflows.terminal.layout import wrap_text
 
 
 @pytest.fixture
@@ -42,4 +42,4 @@ def test_every_command_prints_the_same_choices_on_separate_lines(run, world, is_
 
 def test_a_line_to_paste_is_never_wrapped():
     line = '`- {driver: "nfs", data: external}`'
-    assert wrapped(f"add {line} to it", 20) == ["add", f"  {line}", "  to it"]
+    assert wrap_text(f"add {line} to it", 20) == ["add", f"  {line}", "  to it"]

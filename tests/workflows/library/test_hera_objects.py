@@ -14,8 +14,8 @@ from hera.shared import BaseMixin, global_config
 
 import workflows
 from workflows import RunError, Site
-from workflows.exporter.overlay import rendered
-from workflows.yamls.header import OF_A_PROGRAM
+from workflows.exporter.overlay import render_overlay
+from workflows.yamls.header import PROGRAM_EXPORT_NOTICE
 
 ROOT = Path(__file__).parents[3]
 EXAMPLE = Site.load(str(ROOT / "rollout.yaml"))
@@ -23,7 +23,7 @@ SITE = Site.model_validate(
     EXAMPLE.model_dump(by_alias=True)
     | {"backstop": True, "remediation": {"enabled": True}, "argo": {"artifacts": True, "instanceID": "blue"}}
 )
-FILES = rendered(SITE)
+FILES = render_overlay(SITE)
 
 
 def objects() -> list[hera.Workflow]:
@@ -73,7 +73,7 @@ def test_library_can_be_used_inside_callers_hera_context_without_side_effects(
         assert contents() == expected
         assert workflows.workflow_template(SITE) == expected[0]
         workflows.export(SITE, str(tmp_path))
-        assert {path: (tmp_path / path).read_text().replace(OF_A_PROGRAM, "") for path in FILES} == FILES
+        assert {path: (tmp_path / path).read_text().replace(PROGRAM_EXPORT_NOTICE, "") for path in FILES} == FILES
 
     assert mine(use_the_library) == mine(lambda: None)
 
@@ -85,7 +85,7 @@ def test_hera_global_defaults_do_not_change_the_exported_objects(expected: list[
     defaults = {"scheduler_name": "theirs", "parallelism": 7, "when": "theirs", "timezone": "theirs"}
     for kind in (each for each in vars(hera).values() if isinstance(each, type) and issubclass(each, BaseMixin)):
         global_config.set_class_defaults(kind, **{f.name: defaults[f.name] for f in fields(kind) if f.name in defaults})
-    assert rendered(SITE) == FILES
+    assert render_overlay(SITE) == FILES
     assert contents() == expected
     assert hera.Workflow(name="mine").parallelism == 7
 
@@ -99,7 +99,7 @@ def test_export_calls_neither_pre_build_hooks_nor_the_token_callback_set_in_hera
 
         global_config.register_pre_build_hook(hook)
     global_config.token = lambda: pytest.fail("the token was fetched")
-    assert rendered(SITE) == FILES
+    assert render_overlay(SITE) == FILES
 
 
 @pytest.mark.thorough

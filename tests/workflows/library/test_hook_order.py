@@ -5,7 +5,7 @@ import json
 import pytest
 
 from examples.own_steps import with_own_steps
-from guards.shared.hooks import Phase, hooks_of
+from guards.shared.hooks import Phase, select_hook_names
 from tests.workflows.library.test_simulate import ONE, TWO
 from tests.workflows.library.test_simulate import site as site
 from workflows import Site, simulate
@@ -31,15 +31,15 @@ def config(site):
 
 
 def test_template_and_simulation_run_the_marked_hooks_last(config):
-    (template,) = [template for template in hooks.templates(config) if template["name"] == "after-machine"]
+    (template,) = [template for template in hooks.build_templates(config) if template["name"] == "after-machine"]
     assert [step["name"] for (step,) in template["steps"]] == ORDER
     assert [call.name for call in simulate(config, **ONE).hook_calls if call.phase == "afterMachine"] == ORDER
 
 
 def test_run_parameter_and_plan_have_the_order_of_the_template(config):
     listed = config.parameters_of("default", "lab")["hooks"]
-    assert list(hooks_of(listed, Phase.AFTER_MACHINE, ["workers/web"])) == ORDER
-    assert hooks_of(listed, Phase.AFTER_MACHINE, ["control-plane"]) == ("mount", "storage-rook", "healthy")
+    assert list(select_hook_names(listed, Phase.AFTER_MACHINE, ["workers/web"])) == ORDER
+    assert select_hook_names(listed, Phase.AFTER_MACHINE, ["control-plane"]) == ("mount", "storage-rook", "healthy")
     (insight,) = hook_insights(listed)
     assert insight.what.endswith("afterMachine mount, label (workers/web), storage-rook, healthy, smoke (workers/web)")
 
@@ -51,7 +51,7 @@ def test_plan_keeps_the_order_of_a_pool_that_shares_its_hooks():
 
 
 def test_drill_calls_a_marked_hook_after_the_storage_step(config):
-    templates = trials.templates(config, hooks.templates(config), drill=True)
+    templates = trials.build_templates(config, hooks.build_templates(config), drill=True)
     (dag,) = [template["dag"] for template in templates if "dag" in template]
     tasks = {task["name"].removeprefix("after-machine-"): task for task in dag["tasks"]}
     assert list(tasks) == ["before-machine-storage-rook", *ORDER]

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from guards.shared.hooks import VALUES
+from guards.shared.hooks import HOOK_INPUTS
 from tests.support.export.hooked import EXAMPLE, MINE, NOTIFY, written
 from workflows import SiteError, run_hook
 
@@ -35,8 +35,8 @@ def test_hook_gets_only_the_values_of_its_phase(tmp_path: Path) -> None:
     values = json.loads(done.result)
     assert done
     assert done.log == "noise\n"
-    assert values.keys() == {*VALUES, "url"}
-    assert {name for name in VALUES if values[name]} == {"cluster", "namespace", "run", "outcome"}
+    assert values.keys() == {*HOOK_INPUTS, "url"}
+    assert {name for name in HOOK_INPUTS if values[name]} == {"cluster", "namespace", "run", "outcome"}
     assert (values["outcome"], values["url"]) == ("failed", "b")
 
 

@@ -8,7 +8,7 @@ from hera.workflows import Task
 
 from guards import RunParameters, Unchecked
 from guards.library.arguments import PhaseName
-from guards.parameters import ASKED
+from guards.parameters import USER_PARAMETER_SPECS
 from guards.shared.hooks import Phase
 from tests.workflows.library.test_own_workflows import FLEET
 from workflows import Storage, hera_workflow
@@ -16,10 +16,10 @@ from workflows.library.own_workflows import StepOptions
 
 
 def test_run_parameters_are_those_that_a_user_may_set():
-    assert set(RunParameters.__annotations__) == {knob.name for knob in ASKED}
+    assert set(RunParameters.__annotations__) == {knob.name for knob in USER_PARAMETER_SPECS}
 
 
-@pytest.mark.parametrize("knob", [knob for knob in ASKED if knob.choices], ids=lambda knob: knob.name)
+@pytest.mark.parametrize("knob", [knob for knob in USER_PARAMETER_SPECS if knob.choices], ids=lambda knob: knob.name)
 def test_run_parameter_has_all_its_choices(knob):
     literal, _ = get_args(RunParameters.__annotations__[knob.name])
     assert get_args(literal) == knob.choices

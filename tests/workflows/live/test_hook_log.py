@@ -5,8 +5,14 @@ from types import SimpleNamespace
 import pytest
 
 from guards.kube.errors import Forbidden
-from guards.shared.log_tail import IN_A_MESSAGE, LINES, WIDTH, last_lines, one_line
-from workflows.live.hook_log import NODE_ID, hook_log, log_lines
+from guards.shared.log_tail import (
+    MAX_LOG_CHARS_IN_MESSAGE,
+    MAX_LOG_LINE_CHARS,
+    MAX_LOG_LINES,
+    flatten_hook_message,
+    tail_hook_log,
+)
+from workflows.live.hook_log import NODE_ID_ANNOTATION, format_hook_log, hook_log
 
 RUN = SimpleNamespace(name="run-1", failed_hook=("afterMachine hook purge", "n-2"))
 OF_ARGO = 'time="2026-01-05T00:00:00Z" level=info msg="sub-process exited" argo=true\nError: exit status 1\n'
@@ -22,12 +28,12 @@ class Pods:
     def list(self, _kind, _namespace, _labels, read):
         def pod(node: str, states: dict) -> dict:
             statuses = [{"name": name, "state": state} for name, state in states.items()]
-            metadata = {"name": f"pod-{node}", "annotations": {NODE_ID: node}}
+            metadata = {"name": f"pod-{node}", "annotations": {NODE_ID_ANNOTATION: node}}
             return {"metadata": metadata, "status": {"containerStatuses": statuses}}
 
         return [read(pod(*each)) for each in self.pods.items()]
 
-    def raw(self, path: str) -> bytes:
+    def get_raw(self, path: str) -> bytes:
         return path.partition("&")[0].removeprefix("/api/v1/namespaces/argo/pods/").encode() + b"\n\xff"
 
 
@@ -41,7 +47,7 @@ class Pods:
     ],
 )
 def test_log_is_that_of_the_failed_container_of_the_last_attempt(states: dict, container: str) -> None:
-    assert log_lines(hook_log(Pods(**states), "argo", RUN)) == [
+    assert format_hook_log(hook_log(Pods(**states), "argo", RUN)) == [
         "The log of afterMachine hook purge ends with:",
         f"  | pod-n-2/log?container={container}",
         "  | \ufffd",
@@ -57,15 +63,15 @@ def test_deleted_pod_and_missing_permission_are_reported() -> None:
         raise Forbidden("cannot get pods/log")
 
     start, pods = "The log of afterMachine hook purge cannot be read: ", Pods(main=FAILED)
-    pods.raw = refuse
-    assert log_lines(hook_log(pods, "argo", RUN)) == [f"{start}cannot get pods/log"]
-    assert log_lines(hook_log(Pods("n-3"), "argo", RUN)) == [f"{start}its pod no longer exists"]
+    pods.get_raw = refuse
+    assert format_hook_log(hook_log(pods, "argo", RUN)) == [f"{start}cannot get pods/log"]
+    assert format_hook_log(hook_log(Pods("n-3"), "argo", RUN)) == [f"{start}its pod no longer exists"]
 
 
 def test_lines_are_bounded_and_have_no_control_characters() -> None:
     log = "old\n" * 50 + "x" * 5_000 + "\n10%\r\x1b[31m100%\x1b[0m\n\n\x1b]0;title\x07a\u202eb\n" + OF_ARGO
-    assert last_lines(log) == ("old", "x" * (WIDTH - 1) + "…", "10%", "100%", " ]0;title a b")
-    assert len(last_lines(log)) == LINES
+    assert tail_hook_log(log) == ("old", "x" * (MAX_LOG_LINE_CHARS - 1) + "…", "10%", "100%", " ]0;title a b")
+    assert len(tail_hook_log(log)) == MAX_LOG_LINES
 
 
 @pytest.mark.parametrize(
@@ -78,9 +84,9 @@ def test_lines_are_bounded_and_have_no_control_characters() -> None:
     ],
 )
 def test_message_is_one_line_without_template_tags(message: str, expected: str) -> None:
-    assert one_line(message) == expected
+    assert flatten_hook_message(message) == expected
 
 
 def test_long_log_in_a_message_keeps_its_end() -> None:
-    log = one_line("main: Error (exit code 1): " + f"{'x' * 150}\n" * 9 + "no disk\n").partition("): ")[2]
-    assert (len(log), log[0], log[-10:]) == (IN_A_MESSAGE, "…", " | no disk")
+    log = flatten_hook_message("main: Error (exit code 1): " + f"{'x' * 150}\n" * 9 + "no disk\n").partition("): ")[2]
+    assert (len(log), log[0], log[-10:]) == (MAX_LOG_CHARS_IN_MESSAGE, "…", " | no disk")

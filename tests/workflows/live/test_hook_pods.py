@@ -37,7 +37,7 @@ def test_image_pull_back_off_in_a_hook_pod_is_shown_without_marking_the_run_as_u
 ) -> None:
     found = blocked(template, path)
     assert found.step == "control-plane"
-    assert found.waits == f"{hook}ImagePullBackOff"
+    assert found.blocked_reason == f"{hook}ImagePullBackOff"
     assert found.cannot_start is False
 
 

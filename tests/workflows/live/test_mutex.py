@@ -1,8 +1,8 @@
 """`explain` names a Workflow that holds the cluster's mutex and is no run."""
 
 from tests.support.status.world import put, reader, run, world
-from workflows.live.mutex import holder_without_a_run
-from workflows.status.explain import advice
+from workflows.live.mutex import read_mutex_notices
+from workflows.status.explain import build_advice
 
 MUTEX = "capi-rollout/Mutex/default/homelab"
 
@@ -23,7 +23,7 @@ def test_queued_run_names_the_holder_also_in_another_namespace() -> None:
         "mutex": {"waiting": [{"mutex": MUTEX, "holder": "ops/firmware/firmware-12"}]}
     }
     put(simulation, queued)
-    found = advice(reader(simulation).poll())
+    found = build_advice(reader(simulation).poll())
     assert "ops/firmware," in found.headline
     assert [(each.command, each.loss) for each in found.remedies] == [
         ("argo get -n ops firmware", "nothing"),
@@ -35,5 +35,5 @@ def test_without_a_run_only_the_holder_of_this_clusters_mutex_is_named() -> None
     simulation = world("converged", 5)
     put(simulation, job("firmware", MUTEX))
     put(simulation, job("elsewhere", "capi-rollout/Mutex/lab/homelab"))
-    (notice,) = holder_without_a_run(simulation, reader(simulation).poll())
+    (notice,) = read_mutex_notices(simulation, reader(simulation).poll())
     assert notice.commands[0] == "argo get -n argo firmware"

@@ -7,9 +7,9 @@ import pytest
 from guards.core.lease_state import LeaseState, Pace
 from guards.core.model import Machine, Ready, Snapshot
 from guards.core.poll import Poll
-from guards.core.rollout.tracking.timings import POOLS, learnt, pace
-from guards.core.run_state import Milestone, Rank, RunState
-from guards.kube.lease.annotations import PACE, annotations, lease_state_of
+from guards.core.rollout.tracking.timings import MAX_STORED_POOLS, measure_pace, updated_paces
+from guards.core.run_state import LifecycleStage, Milestone, RunState
+from guards.kube.lease.annotations import PACE_KEY, encode_lease_state, parse_lease_state
 from tests.support.core.builders import (
     CP,
     LONG_AGO,
@@ -26,7 +26,17 @@ from tests.support.core.builders import (
     stale,
     starting,
 )
-from workflows.live.progress import Delay, Phase, Source, Usual, delay, paces, phase, since, time_left
+from workflows.live.progress import (
+    Delay,
+    Phase,
+    PoolTimings,
+    Source,
+    classify_delay,
+    estimate_time_left,
+    machine_phase,
+    measure_timings,
+    phase_started_at,
+)
 
 MINUTE = timedelta(minutes=1)
 NEW = [machine(f"w-{n}", created_at=after(60 * n), ready_since=after(60 * (n + 6))) for n in (-32, -22, -12)]
@@ -52,20 +62,20 @@ NEW = [machine(f"w-{n}", created_at=after(60 * n), ready_since=after(60 * (n + 6
 def test_machine_gets_the_displayed_phase_such_as_deleting_or_booting_that_matches_its_state(
     seen: Machine, expected: Phase, began: object
 ) -> None:
-    assert (phase(seen), since(seen)) == (expected, began)
+    assert (machine_phase(seen), phase_started_at(seen)) == (expected, began)
 
 
 def test_usual_durations_are_derived_from_machine_timestamps() -> None:
-    found = pace(NEW)
+    found = measure_pace(NEW)
     assert found == Pace(turn=10 * MINUTE, starting=6 * MINUTE, machines=3)
-    usual = Usual(found, Source.THIS_ROLL)
-    assert (usual.of(Phase.DELETING), usual.of(Phase.BOOTING)) == (4 * MINUTE, 6 * MINUTE)
-    assert usual.of(Phase.SETTLING) is None
+    usual = PoolTimings(found, Source.THIS_ROLL)
+    assert (usual.phase_duration(Phase.DELETING), usual.phase_duration(Phase.BOOTING)) == (4 * MINUTE, 6 * MINUTE)
+    assert usual.phase_duration(Phase.SETTLING) is None
 
 
 def test_machines_created_at_the_same_time_give_no_estimate_of_the_interval_between_replacements() -> None:
     together = [machine(f"w-{n}", created_at=after(n), ready_since=after(360 + n)) for n in (1, 2, 3)]
-    assert pace(together) == Pace(None, 6 * MINUTE, 3)
+    assert measure_pace(together) == Pace(None, 6 * MINUTE, 3)
 
 
 # -- durations stored for the next rollout
@@ -80,7 +90,7 @@ def seen(snapshot: Snapshot, minutes: float = -60) -> Poll:
 
 
 def test_completed_rollout_overwrites_the_stored_replacement_durations() -> None:
-    assert learnt(BEFORE, seen(snapshot(*NEW))) == {str(pool(WORKERS)): pace(NEW)}
+    assert updated_paces(BEFORE, seen(snapshot(*NEW))) == {str(pool(WORKERS)): measure_pace(NEW)}
 
 
 FOUR = (pool(WORKERS, replicas=4),)
@@ -92,21 +102,21 @@ FOUR = (pool(WORKERS, replicas=4),)
     ids=["goes on", "was somebody else's", "nothing was replaced"],
 )
 def test_stored_time_estimates_are_kept_if_this_run_did_not_complete_a_rollout(poll: Poll) -> None:
-    assert learnt(BEFORE, poll) == BEFORE
+    assert updated_paces(BEFORE, poll) == BEFORE
 
 
 def test_replacement_durations_are_stored_only_for_the_most_recently_rolled_out_pools() -> None:
-    many = {f"MachineDeployment w-{n}": BEFORE[str(pool(WORKERS))] for n in range(POOLS)}
-    found = list(learnt({**BEFORE, **many}, seen(snapshot(*NEW))))
-    assert (len(found), found[0], found[-1]) == (POOLS, "MachineDeployment w-1", str(pool(WORKERS)))
+    many = {f"MachineDeployment w-{n}": BEFORE[str(pool(WORKERS))] for n in range(MAX_STORED_POOLS)}
+    found = list(updated_paces({**BEFORE, **many}, seen(snapshot(*NEW))))
+    assert (len(found), found[0], found[-1]) == (MAX_STORED_POOLS, "MachineDeployment w-1", str(pool(WORKERS)))
 
 
 def test_replacement_durations_stored_in_the_lease_are_read_back_unchanged() -> None:
-    kept = {key: text for key, text in annotations(LeaseState(paces=BEFORE)).items() if text}
-    assert list(kept) == [PACE]
+    kept = {key: text for key, text in encode_lease_state(LeaseState(paces=BEFORE)).items() if text}
+    assert list(kept) == [PACE_KEY]
     lease = {"name": "capi-rollout-homelab", "namespace": "default"}
-    assert lease_state_of({"metadata": lease | {"annotations": kept}}) == LeaseState(paces=BEFORE)
-    assert lease_state_of({"metadata": lease | {"annotations": {PACE: "[1]"}}}) == LeaseState()
+    assert parse_lease_state({"metadata": lease | {"annotations": kept}}) == LeaseState(paces=BEFORE)
+    assert parse_lease_state({"metadata": lease | {"annotations": {PACE_KEY: "[1]"}}}) == LeaseState()
 
 
 # -- remaining time
@@ -114,8 +124,8 @@ def test_replacement_durations_stored_in_the_lease_are_read_back_unchanged() -> 
 
 def left(*machines: Machine, **before: Pace) -> tuple[timedelta, Source] | None:
     poll = seen(snapshot(*machines, at=NOON))
-    found = time_left(poll, paces(poll.snapshot, LeaseState(paces=before)))
-    return found and (found.time, found.source)
+    found = estimate_time_left(poll, measure_timings(poll.snapshot, LeaseState(paces=before)))
+    return found and (found.remaining, found.source)
 
 
 def test_time_left_is_estimated_from_the_previous_rollout_or_else_from_the_current_one() -> None:
@@ -135,10 +145,11 @@ def test_time_estimate_for_workers_includes_the_control_plane_upgrade_that_they_
     def minutes(version: str, scope: str = "all", **changes: object) -> float | None:
         pools = pool(CP, version=version, replicas=1), pool(WORKERS, replicas=2, **changes)
         now = snapshot(old("cp-1", version="v1.9.0"), old("w-1"), old("w-2"), pools=pools)
-        found = time_left(
-            Poll(now, RunState(started_at=NOON), parameters(scope=scope)), paces(now, LeaseState(paces=before))
+        found = estimate_time_left(
+            Poll(now, RunState(started_at=NOON), parameters(scope=scope)),
+            measure_timings(now, LeaseState(paces=before)),
         )
-        return found and found.time / MINUTE
+        return found and found.remaining / MINUTE
 
     assert minutes("v1.10.0") == minutes("v1.10.0", "workers") == 30
     assert minutes("v1.9.0") == minutes("v1.10.0", skipped_checks=("ControlPlaneIsStable",)) == 20
@@ -168,12 +179,12 @@ def test_machine_counts_as_slow_after_twice_the_usual_time_and_as_stalled_after_
 ) -> None:
     one = starting("w-1", after(-60 * minutes))
     poll = Poll(snapshot(one), RunState(started_at=NOON), parameters())
-    assert delay(one, poll, None if usual is None else usual * MINUTE) is expected
+    assert classify_delay(one, poll, None if usual is None else usual * MINUTE) is expected
 
 
 def test_machine_that_takes_long_to_start_is_slow_but_not_stalled_if_it_recently_made_progress() -> None:
     """The machine was created 40 minutes ago, and its infrastructure became ready a minute ago."""
     one = starting("w-1", after(-40 * 60), infrastructure_ready=True)
-    reached = {one.uid: Milestone(one.name, one.scope, Rank.INFRASTRUCTURE_READY, after(-60))}
+    reached = {one.uid: Milestone(one.name, one.scope, LifecycleStage.INFRASTRUCTURE_READY, after(-60))}
     poll = Poll(snapshot(one), RunState(started_at=after(-41 * 60), milestones=reached), parameters())
-    assert delay(one, poll, 5 * MINUTE) is Delay.SLOW
+    assert classify_delay(one, poll, 5 * MINUTE) is Delay.SLOW

@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from guards.core.lease_state import Pace
-from guards.core.rollout.rules.budget import violations
+from guards.core.rollout.rules.budget import find_budget_violations
 from guards.kube.access import WORKFLOW
 from guards.kube.capi.observe import Observer
 from guards.output.journal import Journal
@@ -16,11 +16,11 @@ from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.support.status.world import RUN, parameters, put, reader, run, supervised, world
-from workflows.live.document import document
-from workflows.live.insights import insights
-from workflows.live.polling import Reader
+from workflows.live.document import build_status
+from workflows.live.insights import collect_notices
+from workflows.live.polling import SituationReader
 from workflows.live.run import read_run
-from workflows.status.explain import explanation
+from workflows.status.explain import explain_situation
 
 
 def test_cli_fills_in_the_empty_parameters_of_a_run_from_the_config_file() -> None:
@@ -30,7 +30,7 @@ def test_cli_fills_in_the_empty_parameters_of_a_run_from_the_config_file() -> No
     of_site = parameters(workersTimeout="4h", stuckAfter="9m")
     poller = Poller(Observer(simulation, simulation, of_site), simulation, Journal(io.StringIO()))
 
-    found = Reader(simulation, poller, RUN_NAMESPACE).poll().poll.parameters
+    found = SituationReader(simulation, poller, RUN_NAMESPACE).poll().poll.parameters
 
     assert (found.stuck_after, found.workers_timeout) == (timedelta(minutes=7), timedelta(hours=4))
 
@@ -51,9 +51,9 @@ def test_explain_describes_the_pool_that_the_run_covers_even_if_another_pool_is_
     simulation = world("healthy")
     supervised(simulation, 3, scope=scope)
     now = reader(simulation).poll()
-    assert len(document(now).pools) == 2
+    assert len(build_status(now).pools) == 2
     pool = WORKERS if scope == "workers" else "homelab-cp"
-    assert f" UTC ({pool}-" in explanation(now).text, "the last progress is the supervised pool's"
+    assert f" UTC ({pool}-" in explain_situation(now).text, "the last progress is the supervised pool's"
 
 
 @pytest.mark.thorough
@@ -61,7 +61,7 @@ def test_explain_shows_no_deadline_for_a_pool_outside_the_scope_of_the_run() -> 
     simulation = world("converged")
     simulation.change("homelab-cp", version="v1.35.9")
     supervised(simulation, 3, scope="workers")
-    paragraph, _ = explanation(reader(simulation).poll())
+    paragraph, _ = explain_situation(reader(simulation).poll())
     assert paragraph.startswith("The rollout is in progress: homelab-cp-4")
     assert "the run fails at" not in paragraph
 
@@ -70,20 +70,20 @@ def test_explain_shows_no_deadline_for_a_pool_outside_the_scope_of_the_run() -> 
 def test_finished_run_that_still_holds_the_lease_is_not_shown_as_supervising_the_cluster() -> None:
     simulation = world("healthy")
     supervised(simulation, 3)
-    assert reader(simulation).poll().watcher
+    assert reader(simulation).poll().lease_holder
     terminated = simulation.get(WORKFLOW, RUN_NAMESPACE, RUN) | {"status": run("Failed")["status"]}
     simulation.update(WORKFLOW, RUN_NAMESPACE, terminated)
     now = reader(simulation).poll()
-    assert now.watcher is None
-    assert "the run fails at" not in explanation(now)[0]
+    assert now.lease_holder is None
+    assert "the run fails at" not in explain_situation(now)[0]
 
 
 def test_status_for_one_scope_lists_only_its_machines() -> None:
     simulation = world("converged")
     poller = Poller(Observer(simulation, simulation, parameters(scope="workers")), simulation, Journal(io.StringIO()))
-    assert {machine.pool for machine in document(Reader(simulation, poller, RUN_NAMESPACE).poll()).machines} == {
-        WORKERS
-    }
+    assert {
+        machine.pool for machine in build_status(SituationReader(simulation, poller, RUN_NAMESPACE).poll()).machines
+    } == {WORKERS}
 
 
 def test_cli_counts_two_starting_machines_as_a_budget_violation_in_a_rollout_but_not_in_a_scale_up() -> None:
@@ -93,7 +93,7 @@ def test_cli_counts_two_starting_machines_as_a_budget_violation_in_a_rollout_but
     def breached_after(seconds: float) -> bool:
         simulation.advance(seconds)
         eyes.poller.relist()
-        return any(violations(eyes.poll().poll))
+        return any(find_budget_violations(eyes.poll().poll))
 
     simulation.change(WORKERS, replicas=1)  # there are three servers
     assert not breached_after(1_800)
@@ -107,9 +107,9 @@ def test_cli_counts_two_starting_machines_as_a_budget_violation_in_a_rollout_but
 
 def test_explain_command_cites_the_outage_rule_g4_when_the_workload_cluster_is_unreachable() -> None:
     simulation = world("converged")
-    faults.cut_workload(simulation)
+    faults.cut_workload_api(simulation)
     simulation.advance(90)
-    paragraph, commands = explanation(reader(simulation).poll())
+    paragraph, commands = explain_situation(reader(simulation).poll())
     assert paragraph.startswith("Cluster API cannot reach workload cluster homelab.\n")
     assert "[G4]" in paragraph
     assert "quorum" not in paragraph
@@ -125,7 +125,7 @@ def test_machine_that_lost_power_is_reported_as_not_ready_and_not_as_slow_to_sta
     pace = Pace(turn=timedelta(minutes=2), starting=timedelta(minutes=1), machines=3)
     paces = {str(pool): pace for pool in now.poll.pools}
     now = replace(now, lease_state=replace(now.lease_state, paces=paces))
-    assert f"{WORKERS}-3 is slow" not in explanation(now).text
-    assert [each.what.partition(":")[0] for each in insights(now) if each.machine == f"{WORKERS}-3"] == [
+    assert f"{WORKERS}-3 is slow" not in explain_situation(now).text
+    assert [each.what.partition(":")[0] for each in collect_notices(now) if each.machine == f"{WORKERS}-3"] == [
         f"{WORKERS}-3 is not Ready"
     ]

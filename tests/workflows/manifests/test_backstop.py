@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from guards.parameters import BACKSTOP_KNOBS, CONTRACT
+from guards.parameters import BACKSTOP_SPECS, CONTRACT
 from tests.support.export.fleets import fleet
 from tests.workflows.manifests.reading import part
 from tests.workflows.manifests.test_control_planes import site as site_with
-from workflows.exporter.overlay import kustomizations
+from workflows.exporter.overlay import required_kustomizations
 from workflows.manifests import rbac
 from workflows.manifests.backstop import exported_templates, workflow_template
 from workflows.site import Site
@@ -32,7 +32,7 @@ def test_periodic_resync_cron_workflow_is_not_exported_by_default(files: Any) ->
 
 
 def test_periodic_resync_manifests_are_listed_in_the_kustomizations(rich_site: Site) -> None:
-    contents = {path.parent.name: content for path, content in kustomizations(rich_site).items()}
+    contents = {path.parent.name: content for path, content in required_kustomizations(rich_site).items()}
     for file in (TEMPLATE, CRON):
         folder, name = file.split("/")
         assert name in contents[folder]["resources"]
@@ -66,7 +66,7 @@ def test_periodic_resync_covers_every_configured_namespace(backstop: dict[str, A
         "contract": CONTRACT,
     }
     assert {*inputs, "instanceId", "controlPlanes", "skipClusters", "pingSecret"} == {
-        knob.name for knob in BACKSTOP_KNOBS
+        knob.name for knob in BACKSTOP_SPECS
     }
 
 
@@ -110,7 +110,7 @@ def test_config_value_selects_the_runs_to_start(value: Any, starts: str) -> None
 def test_unsupported_control_plane_is_polled_but_not_listed() -> None:
     site = site_with(backstop="all", controlPlaneProvider="other")
     assert inputs_of(part(workflow_template(site), "backstop"))["controlPlanes"] == "none"
-    (rules,) = (rules for name, _, rules, _ in rbac.grants(site) if name == "capi-rollout-backstop")
+    (rules,) = (rules for name, _, rules, _ in rbac.list_bound_roles(site) if name == "capi-rollout-backstop")
     assert {rule.group for rule in rules} == {"cluster.x-k8s.io", "coordination.k8s.io"}
 
 

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 import yaml
 
-from workflows.exporter.overlay import rendered
+from workflows.exporter.overlay import render_overlay
 from workflows.site import SiteError, load
 
 COMMUNITY = {"controlPlaneProvider": "talos-community"}
@@ -27,7 +27,7 @@ def export(folder: Path, top: dict[str, Any], image: Any = None, workers_image: 
     defaults |= {} if image is None else {"imageFactory": image}
     path = folder / "rollout.yaml"
     path.write_text(yaml.safe_dump({"image": {"tag": "1"}, "defaults": defaults, "clusters": [cluster], **top}))
-    files = rendered(load(path))
+    files = render_overlay(load(path))
     wanted = (text for name, text in files.items() if name.parent.name == "lab" or "event-source" in name.name)
     return {each["kind"]: each for text in wanted for each in yaml.safe_load_all(text)}
 

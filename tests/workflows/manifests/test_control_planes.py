@@ -11,8 +11,8 @@ from tests.support.export.lua import health
 from tests.workflows.manifests.test_filter import control_plane, passes
 from workflows.manifests import backstop, rbac
 from workflows.manifests.admission import objects
-from workflows.manifests.admission.health import checks
-from workflows.manifests.run_defaults import site_values
+from workflows.manifests.admission.health import build_health_checks
+from workflows.manifests.run_defaults import format_site_values
 from workflows.sensor import trigger
 from workflows.site import Site
 
@@ -31,13 +31,13 @@ def provider_grants(site: Site) -> dict[str, set[str]]:
     groups = ("controlplane.cluster.x-k8s.io", "bootstrap.cluster.x-k8s.io")
     found = {
         name: {resource for rule in rules if rule.group in groups for resource in rule.resources}
-        for name, _, rules, _ in rbac.grants(site)
+        for name, _, rules, _ in rbac.list_bound_roles(site)
     }
     return {name: resources for name, resources in found.items() if resources}
 
 
 def policy(site: Site) -> dict[str, Any]:
-    return dict(objects.files(site)[objects.POLICY_FILE][0]["spec"])
+    return dict(objects.build_gate_files(site)[objects.POLICY_FILE][0]["spec"])
 
 
 def operations(site: Site) -> set[str]:
@@ -52,7 +52,7 @@ def test_kubeadm_config_grants_no_rbac_on_talos_resources() -> None:
 def test_unsupported_control_plane_provider_gets_no_rbac_rules_and_no_argo_events_trigger() -> None:
     other = site(controlPlaneProvider="other")
     assert (provider_grants(other), trigger(other)) == ({}, [])
-    assert "capi-rollout-sensor" not in {name for name, *_ in rbac.grants(other)}
+    assert "capi-rollout-sensor" not in {name for name, *_ in rbac.list_bound_roles(other)}
 
 
 def test_argo_events_watches_each_control_plane_kind_once_and_has_a_trigger_for_each() -> None:
@@ -101,7 +101,7 @@ def test_cluster_level_control_plane_service_account_overrides_top_level_one() -
 
 
 def test_remediation_is_enabled_for_a_talos_cluster_but_not_for_a_kubeadm_cluster() -> None:
-    values = site_values(site({}, KUBEADM, remediation={"enabled": True}))
+    values = format_site_values(site({}, KUBEADM, remediation={"enabled": True}))
     runs = [read_parameters({"clusterName": name, "maxRemediations": "", "siteValues": values}) for name in "ab"]
     assert [(run.control_plane_provider, run.max_remediations) for run in runs] == [("talos", 2), ("kubeadm", 0)]
 
@@ -148,7 +148,9 @@ def test_invalid_or_provider_incompatible_config_keys_are_rejected(
 def test_argo_cd_health_of_a_kubeadm_control_plane_is_derived_from_its_conditions(
     changes: dict[str, str], generation: int, status: str, held: bool
 ) -> None:
-    (script,) = (lua for kind, lua in checks(site(enforce=True, **KUBEADM)).items() if "Kubeadm" in kind.name)
+    (script,) = (
+        lua for kind, lua in build_health_checks(site(enforce=True, **KUBEADM)).items() if "Kubeadm" in kind.name
+    )
     conditions = {"RollingOut": "False", "Available": "True", "MachinesReady": "True"} | changes
     rows = [{"type": kind, "status": value, "observedGeneration": 2} for kind, value in conditions.items()]
     kcp = {

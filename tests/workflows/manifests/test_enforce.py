@@ -12,10 +12,10 @@ from guards.flags import read_parameters
 from tests.support.verify.trees import compared
 from tests.workflows.manifests.test_rbac import granted
 from workflows import export, template
-from workflows.exporter.overlay import rendered, starters
+from workflows.exporter.overlay import render_initial_kustomizations, render_overlay
 from workflows.manifests import rbac
 from workflows.manifests.admission import objects
-from workflows.manifests.run_defaults import site_values
+from workflows.manifests.run_defaults import format_site_values
 from workflows.site import Site
 
 BINDING, POLICY = "ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicy"
@@ -33,12 +33,12 @@ def workers(site: Site, *names: str, **keys: str) -> list[dict[str, Any]]:
 
 
 def gate(site: Site, kind: str) -> dict[str, Any]:
-    found = (each for documents in objects.files(site).values() for each in documents)
+    found = (each for documents in objects.build_gate_files(site).values() for each in documents)
     return {each["metadata"]["name"]: each for each in found if each["kind"] == kind}
 
 
 def run_parameters(site: Site, cluster: str) -> Any:
-    return read_parameters({"clusterName": cluster, "siteValues": site_values(site)})
+    return read_parameters({"clusterName": cluster, "siteValues": format_site_values(site)})
 
 
 @pytest.mark.parametrize(
@@ -49,14 +49,14 @@ def test_enforce_setting_turns_on_the_gate_manifests_the_run_parameter_and_the_r
     site: Site, of_site: bool, of_cluster: bool, enforced: bool
 ) -> None:
     site = with_clusters(site, {"enforce": of_cluster}, enforce=of_site)
-    assert bool(objects.files(site)) is enforced
+    assert bool(objects.build_gate_files(site)) is enforced
     assert run_parameters(site, "homelab").enforce is enforced
     assert ("rolloutpermits" in repr(rbac.build(site))) is enforced
     assert run_parameters(site, "unlisted").enforce is False
 
 
 def test_config_without_enforce_exports_no_gate_objects(watch_site: Site) -> None:
-    assert [path for path, text in rendered(watch_site).items() if "permit" in text.lower()] == []
+    assert [path for path, text in render_overlay(watch_site).items() if "permit" in text.lower()] == []
 
 
 @pytest.mark.thorough
@@ -157,7 +157,9 @@ def test_verify_lets_a_commit_change_several_worker_pools_only_if_enforce_mode_i
         cluster["controlPlane"]["version"] = version
         cluster |= {"enforce": enforce, "workers": workers(site, "a", "b", version=version)}
         changed = with_clusters(site, cluster, {"name": "neighbour"}, {"namespace": "lab"})
-        return {str(path): text for path, text in (rendered(changed) | starters(changed)).items()}
+        return {
+            str(path): text for path, text in (render_overlay(changed) | render_initial_kustomizations(changed)).items()
+        }
 
     found = compared(tmp_path, tree(before, "v1.36.1"), tree(after, "v1.36.2"))
     assert [each.rule for each in found] == ["parallel-deployments"] * errors

@@ -150,12 +150,12 @@ def test_health_message_mentions_the_gate_only_if_an_enforced_pool_has_a_pending
     assert "held" not in health(ours[kind], pool)[1]
 
 
-@pytest.mark.parametrize("listed", [0, hints.LISTED])
+@pytest.mark.parametrize("listed", [0, hints.MAX_CLUSTER_HINTS])
 @pytest.mark.parametrize("exempt", ["MachineDeployment", "TalosControlPlane"])
 def test_argo_cd_health_message_does_not_report_exempt_pool_as_held_by_the_gate(
     site: Site, exempt: str, listed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(hints, "LISTED", listed)
+    monkeypatch.setattr(hints, "MAX_CLUSTER_HINTS", listed)
     pools = {
         "MachineDeployment": at("workers-gone", DEPLOYMENTS),
         "TalosControlPlane": at("control-plane-deleting", CONTROL_PLANES),
@@ -163,7 +163,7 @@ def test_argo_cd_health_message_does_not_report_exempt_pool_as_held_by_the_gate(
     document = site.model_dump(by_alias=True)
     name = pools[exempt]["metadata"]["name"] if exempt == "MachineDeployment" else "another"
     document["clusters"][0]["exempt"] = {"controlPlane": exempt == "TalosControlPlane", "machineDeployments": [name]}
-    checks = {kind.name: lua for kind, lua in hints.checks(Site.model_validate(document)).items()}
+    checks = {kind.name: lua for kind, lua in hints.build_health_checks(Site.model_validate(document)).items()}
     for kind, pool in pools.items():
         pool["metadata"] |= {"namespace": "default", "ownerReferences": [{"kind": "Cluster", "name": "homelab"}]}
         assert ("held" in health(checks[kind], pool)[1]) == (kind != exempt)

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from guards.shared.hooks import VALUES, Phase
+from guards.shared.hooks import HOOK_INPUTS, Phase
 from tests.support.export.hooked import DRAIN, EXAMPLE, MINE, NOTIFY, by_name, written
 from workflows import Site, SiteError, export
-from workflows.exporter.hook_notes import notes
-from workflows.manifests.hook_values import SAMPLES
+from workflows.exporter.hook_notes import collect_hook_warnings
+from workflows.manifests.hook_values import SAMPLE_VALUES_BY_PHASE
 
 BEFORE, AFTER, END = "beforeMachine", "afterMachine", "afterRollout"
 OTHER = {"name": "mine", "python": "mine.py:other"}
@@ -23,7 +23,7 @@ def code(body: str, options: str = "", signature: str = "()") -> str:
 def said(folder: Path, source: str, hooks: Any = None) -> str:
     (folder / "sibling.py").touch()
     site = Site.load(written(folder, hooks or {BEFORE: [MINE]}, source))
-    return "\n".join(notes(site, by_name(site)))
+    return "\n".join(collect_hook_warnings(site, by_name(site)))
 
 
 @pytest.mark.parametrize(
@@ -53,7 +53,7 @@ def test_import_that_the_step_image_lacks_is_rejected(body: str, module: str, tm
 def test_import_only_warns_if_the_step_image_may_be_extended(name: str, tag: str, tmp_path: Path) -> None:
     image = {"name": f"registry.example.org/{name}", "tag": tag}
     site = Site.load(written(tmp_path, {BEFORE: [MINE]}, code("import paramiko"), image=image))
-    assert "imports paramiko" in "".join(notes(site, by_name(site)))
+    assert "imports paramiko" in "".join(collect_hook_warnings(site, by_name(site)))
 
 
 @pytest.mark.parametrize(("body", "name"), [("return json.dumps(1)", "json"), ("node = 'a'\nprint(nod)", "nod")])
@@ -167,7 +167,7 @@ def test_use_of_prepared_warns_if_the_before_hook_has_no_result(body: str, warns
 
 
 def test_every_value_is_set_in_some_phase() -> None:
-    assert {name for phase in Phase for name in SAMPLES[phase]} == VALUES.keys()
+    assert {name for phase in Phase for name in SAMPLE_VALUES_BY_PHASE[phase]} == HOOK_INPUTS.keys()
 
 
 @pytest.mark.thorough
@@ -264,4 +264,4 @@ def test_guards_that_cannot_read_the_cluster_get_a_warning(body, keys, warning, 
 )
 def test_guards_that_have_or_need_no_access_get_no_warning(source, keys, tmp_path):
     site = Site.load(written(tmp_path, {AFTER: [MINE | keys]}, source, serviceAccounts=["guards"]))
-    assert list(notes(site, by_name(site))) == []
+    assert list(collect_hook_warnings(site, by_name(site))) == []

@@ -15,7 +15,7 @@ import yaml
 from hera.shared import global_config
 from hera.workflows import Container, Steps, Workflow, script
 
-from guards.shared.hooks import VALUES, Phase
+from guards.shared.hooks import HOOK_INPUTS, Phase
 from tests.support.export.hooked import DRAIN, MINE, NOTIFY, by_name, named, written
 from workflows import Hook, Site, SiteError, hera_workflow_template
 from workflows.manifests import hooks
@@ -35,7 +35,7 @@ def run(template: Any, **values: str) -> subprocess.CompletedProcess[str]:
     """Run the template's script without site-packages, and therefore without Hera."""
     source = template["script"]["source"]
     assert not re.search(r"\{\{|\$\$", source)
-    encoded = base64.b64encode(json.dumps(dict.fromkeys(VALUES, "") | values).encode()).decode()
+    encoded = base64.b64encode(json.dumps(dict.fromkeys(HOOK_INPUTS, "") | values).encode()).decode()
     command = [sys.executable, "-S", "-c", source]
     return subprocess.run(command, env={"ROLLOUT_VALUES": encoded}, capture_output=True, encoding="utf-8")
 
@@ -237,7 +237,7 @@ def test_template_of_each_hook_phase_calls_its_hooks_in_configured_order(tmp_pat
 def test_container_hook_gets_every_value_as_environment_variable(tmp_path: Path) -> None:
     found = by_name(written(tmp_path, {BEFORE: [NOTIFY | {"with": {"channel": "ops"}}]}))
     env = {each["name"] for each in found["hook-before-machine-notify"]["container"]["env"]}
-    assert env == {f"ROLLOUT_{name.upper()}" for name in (*VALUES, "channel", "values")}
+    assert env == {f"ROLLOUT_{name.upper()}" for name in (*HOOK_INPUTS, "channel", "values")}
     assert {"name": "channel", "value": "ops"} in found["before-machine"]["steps"][0][0]["arguments"]["parameters"]
 
 

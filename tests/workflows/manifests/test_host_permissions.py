@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from guards.kube.access import INFRASTRUCTURE, infrastructure_kind
+from guards.kube.access import INFRA_GROUP, infrastructure_kind
 from tests.support.hosts.permissions import granted, site
 from workflows import export
 from workflows.init import text
@@ -54,6 +54,6 @@ def test_kustomize_build_of_the_install_overlay_includes_the_cluster_role_for_th
 
 @pytest.mark.parametrize(("kind", "enabled"), [("MetalMachine", True), ("Metal3Machine", True), ("DevMachine", False)])
 def test_init_enables_hosts_precondition_only_for_bare_metal_providers(kind: str, enabled: bool) -> None:
-    cluster = Cluster("default", "homelab", (infrastructure_kind(kind, INFRASTRUCTURE, "v1"),))
+    cluster = Cluster("default", "homelab", (infrastructure_kind(kind, INFRA_GROUP, "v1"),))
     written = text.site(Runs("argo"), [cluster], Image(tag="test"), bundle=False)
     assert Site.model_validate(yaml.safe_load(written)).preconditions.hosts is enabled

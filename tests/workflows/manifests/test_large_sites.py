@@ -10,14 +10,14 @@ import pytest
 import yaml
 
 from guards.flags import read_parameters
-from guards.kube.argo.applied import applied_values
+from guards.kube.argo.applied import read_installed_parameters
 from tests.support.export.fleets import fleet
 from tests.support.export.lua import health
 from workflows import template
 from workflows.exporter.files import export
-from workflows.exporter.overlay import rendered
+from workflows.exporter.overlay import render_overlay
 from workflows.manifests import settings
-from workflows.manifests.admission.health import checks
+from workflows.manifests.admission.health import build_health_checks
 from workflows.site import Site, SiteError
 
 ANNOTATIONS, VARIABLE = 256 * 1024, 128 * 1024
@@ -29,7 +29,7 @@ def compact(value: object) -> bytes:
 
 def by_kind(site: Site) -> dict[str, list[Any]]:
     found: dict[str, list[Any]] = {}
-    for text in rendered(site).values():
+    for text in render_overlay(site).values():
         for each in yaml.load_all(text, yaml.CSafeLoader):
             found.setdefault(each.get("kind", ""), []).append(each)
     return found
@@ -80,21 +80,21 @@ def test_a_cluster_gets_its_own_settings_from_its_config_map() -> None:
     site = Site.model_validate(fleet(40, spread=True))
     built, maps = template.build(site), {each["metadata"]["name"]: each for each in settings.config_maps(site)}
     last = site.clusters[-1]
-    found = read_parameters(applied_values(built, last.namespace, last.name, maps.get))
+    found = read_parameters(read_installed_parameters(built, last.namespace, last.name, maps.get))
     assert found.enforce is True
     assert found.worker_order == ("web-39", "db")
     assert found.notify_secret == "team-39"
     assert (found.workers_timeout.total_seconds(), found.max_remediations) == (99 * 60, 2)
     assert "team-" not in json.dumps(built)
 
-    lost = read_parameters(applied_values(built, last.namespace, last.name))
+    lost = read_parameters(read_installed_parameters(built, last.namespace, last.name))
     assert lost.enforce is False
     assert lost.max_remediations == 0
 
 
 def test_argo_cd_health_script_of_a_large_fleet_reads_the_cluster_name_from_the_checked_object() -> None:
     site = Site.model_validate(fleet(60, spread=True))
-    (script,) = (lua for kind, lua in checks(site).items() if kind.name == "MachineDeployment")
+    (script,) = (lua for kind, lua in build_health_checks(site).items() if kind.name == "MachineDeployment")
     status = {"conditions": [{"type": "RollingOut", "status": "True"}]}
     _, message = health(script, {"metadata": {"namespace": "n"}, "spec": {"clusterName": "c"}, "status": status})
     assert message.endswith("submit --scope workers --cluster c --cluster-namespace n --namespace argo")

@@ -2,9 +2,9 @@
 
 from typing import Any
 
-from guards.core.lease_state import LeaseState, figures
+from guards.core.lease_state import LeaseState, collect_run_metrics
 from tests.workflows.manifests.reading import VERBS, part
-from workflows.manifests.metrics import FIGURES
+from workflows.manifests.metrics import METRIC_OUTPUTS
 
 
 def metrics(template: Any, verb: str) -> list[Any]:
@@ -20,8 +20,8 @@ def test_metrics_are_emitted_only_by_the_report_step_which_is_never_retried(temp
 
 def test_report_step_has_an_output_for_each_metric_and_each_output_defaults_to_zero(template: Any) -> None:
     outputs = {row["name"]: row["valueFrom"]["default"] for row in part(template, "report")["outputs"]["parameters"]}
-    assert tuple(figures(LeaseState(), "")) == FIGURES
-    assert [outputs[name] for name in FIGURES] == ["0", "0", "0"], "Argo refuses a metric that is not a number"
+    assert tuple(collect_run_metrics(LeaseState(), "")) == METRIC_OUTPUTS
+    assert [outputs[name] for name in METRIC_OUTPUTS] == ["0", "0", "0"], "Argo refuses a metric that is not a number"
 
 
 def test_metric_labels_have_no_per_run_or_per_machine_values(template: Any) -> None:

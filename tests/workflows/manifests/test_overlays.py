@@ -10,7 +10,7 @@ import yaml
 
 from tests.support.export.kustomized import build, identity
 from workflows import export
-from workflows.exporter.overlay import ROOT, kustomizations, rendered
+from workflows.exporter.overlay import OVERLAY_ROOT, render_overlay, required_kustomizations
 from workflows.site import Site
 
 WAVE = "argocd.argoproj.io/sync-wave"
@@ -113,8 +113,8 @@ def test_ksops_generator_is_exported_only_if_secrets_are_configured(
     site: Site, rich_site: Site, rich_files: Any
 ) -> None:
     path = PurePosixPath("overlay/management/argo-workflows/kustomization.yaml")
-    assert "generators" not in kustomizations(site)[path]
-    assert kustomizations(rich_site)[path]["generators"] == ["capi-rollout-secret-generator.yaml"]
+    assert "generators" not in required_kustomizations(site)[path]
+    assert required_kustomizations(rich_site)[path]["generators"] == ["capi-rollout-secret-generator.yaml"]
     (generator,) = rich_files["argo-workflows/capi-rollout-secret-generator.yaml"]
     assert (generator["kind"], generator["files"]) == ("ksops", ["./talos.sops.yaml"])
 
@@ -169,7 +169,7 @@ def test_maintenance_windows_become_sync_windows_of_argo_cd(site: Site) -> None:
     changed = Site.model_validate(
         site.model_dump(by_alias=True) | {"windows": ["sat,sun 22:30 6h Europe/Berlin", "09:00 90m"]}
     )
-    found = yaml.safe_load(rendered(changed)[ROOT / "argo-cd/sync-windows.yaml"])
+    found = yaml.safe_load(render_overlay(changed)[OVERLAY_ROOT / "argo-cd/sync-windows.yaml"])
     every = {"kind": "allow", "applications": ["*"], "manualSync": True, "syncOverrun": True}
     assert found == {
         "spec": {
@@ -179,4 +179,4 @@ def test_maintenance_windows_become_sync_windows_of_argo_cd(site: Site) -> None:
             ]
         }
     }
-    assert ROOT / "argo-cd/sync-windows.yaml" not in rendered(site)
+    assert OVERLAY_ROOT / "argo-cd/sync-windows.yaml" not in render_overlay(site)

@@ -15,8 +15,8 @@ from tests.support.checks.config import METAL, query
 from tests.support.core.builders import old, parameters, snapshot
 from tests.support.probes.workers import Stored
 from workflows import template
-from workflows.manifests.preconditions import CLUSTER_WIDE, rules
-from workflows.plan.preconditions import probed
+from workflows.manifests.preconditions import CLUSTER_WIDE, rbac_rules_by_namespace
+from workflows.plan.preconditions import evaluate_preconditions
 from workflows.site import Site, SiteError, load
 
 
@@ -51,7 +51,7 @@ def test_config_fails_to_load_if_the_disruption_budget_precondition_uses_the_adm
 def test_rbac_allows_listing_sidero_environments_only_if_images_precondition_is_enabled(
     tmp_path: Path, images: bool
 ) -> None:
-    found = rules(loaded(tmp_path, references=True, images=images)).get(CLUSTER_WIDE, ())
+    found = rbac_rules_by_namespace(loaded(tmp_path, references=True, images=images)).get(CLUSTER_WIDE, ())
     assert any(rule.allows("list", "metal.sidero.dev", "environments") for rule in found) is images
 
 
@@ -67,5 +67,5 @@ def test_plan_reads_the_kubeconfig_secret_only_if_the_installed_workflow_templat
             return {}
 
     asked = parameters(preconditions="disruptionBudgets=reader", workflowNamespace="argo")
-    found = probed(Recording([]), asked, snapshot(old("w-1")), applied=applied).probed.outcomes
+    found = evaluate_preconditions(Recording([]), asked, snapshot(old("w-1")), applied=applied).probed.outcomes
     assert ([each.status for each in found[Probe.DISRUPTION_BUDGETS]], read) == (["unknown"], expected)

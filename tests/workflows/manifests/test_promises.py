@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from guards.exits import RETRIED_IN_A_FAILED_POD
-from guards.parameters import ASKED, KNOBS
+from guards.parameters import KNOBS, USER_PARAMETER_SPECS
 from tests.workflows.manifests.reading import DECISION, STEPS, TAG, VERBS, Template, names, part, step, steps, texts
 
 
@@ -100,7 +100,7 @@ def test_every_step_receives_every_run_parameter(template: Template) -> None:
         "workflowNamespace": "{{workflow.namespace}}",
         "workflowUid": "{{workflow.uid}}",
     }
-    asked = {knob.name: f"{{{{workflow.parameters.{knob.name}}}}}" for knob in ASKED}
+    asked = {knob.name: f"{{{{workflow.parameters.{knob.name}}}}}" for knob in USER_PARAMETER_SPECS}
     wanted = [{"name": name, "value": value} for name, value in (asked | own).items()]
     in_site_values = ("windows", "notify", "notifySecret", "enforce", "controlPlaneProvider", "workerOrder")
     in_site_values += ("exempt", "canary", "checks", "hooks", "preconditions", "waive", "deadline", "syncPeriod")
@@ -150,7 +150,7 @@ def test_workflow_arguments_match_the_parameter_specs(template: Template) -> Non
         {"name": knob.name, "description": knob.help}
         | (required if knob.default is None else {"value": knob.default})
         | ({"enum": list(knob.choices)} if knob.choices else {})
-        for knob in ASKED
+        for knob in USER_PARAMETER_SPECS
     ]
 
 

@@ -10,16 +10,16 @@ from guards.kube.access import (
     BACKSTOP_RUN_RULES,
     DRILL_RULES,
     EVENT_SOURCE_RULES,
-    INFRASTRUCTURE,
+    INFRA_GROUP,
     RUN_RULES,
     SENSOR_RULES,
     TALOS_CONFIG,
     TALOS_CONTROL_PLANE,
-    Rule,
+    RbacRule,
     backstop_rules,
     cluster_rules,
     infrastructure_kind,
-    read_only,
+    select_read_only_rules,
 )
 from workflows.site import Site
 
@@ -29,16 +29,16 @@ HOMELAB, LAB = ("capi-rollout-homelab",), ("capi-rollout-lab",)
 LEASES = (*HOMELAB, "capi-rollout.attention.homelab")
 """The names of the two Leases that runs use for the example cluster in enforce mode."""
 
-READS_PERMITS = Rule("capi-rollout.github.io", ("rolloutpermits",), ("get",))
+READS_PERMITS = RbacRule("capi-rollout.github.io", ("rolloutpermits",), ("get",))
 Access = set[tuple[str, str, str, str]]
 """A set of permissions, each (group, resource, verb, object name). An empty name means all objects."""
 
 
 def polled(machines: str) -> tuple[Any, ...]:
-    return TALOS_CONTROL_PLANE, TALOS_CONFIG, infrastructure_kind(machines, INFRASTRUCTURE, "v1")
+    return TALOS_CONTROL_PLANE, TALOS_CONFIG, infrastructure_kind(machines, INFRA_GROUP, "v1")
 
 
-def table(*rules: Rule) -> Access:
+def table(*rules: RbacRule) -> Access:
     return {
         (rule.group, resource, verb, name)
         for rule in rules
@@ -75,7 +75,7 @@ def test_example_config_grants_exactly_the_permissions_that_each_component_decla
         ("capi-rollout-event-source", "default"): table(*EVENT_SOURCE_RULES),
         ("capi-rollout-sensor", "argo"): table(*SENSOR_RULES),
         ("capi-rollout-drill", "argo"): table(*DRILL_RULES),
-        ("capi-rollout-drill", "default"): table(*read_only(cluster_rules(METAL, ())), READS_PERMITS),
+        ("capi-rollout-drill", "default"): table(*select_read_only_rules(cluster_rules(METAL, ())), READS_PERMITS),
     }
 
 
@@ -94,8 +94,8 @@ def test_config_with_remediation_and_two_cluster_namespaces_exports_exactly_the_
         ("capi-rollout-event-source", "lab"): table(*EVENT_SOURCE_RULES),
         ("capi-rollout-sensor", "argo"): table(*SENSOR_RULES),
         ("capi-rollout-drill", "argo"): table(*DRILL_RULES),
-        ("capi-rollout-drill", "default"): table(*read_only(cluster_rules(METAL, ())), READS_PERMITS),
-        ("capi-rollout-drill", "lab"): table(*read_only(cluster_rules(DEV, ()))),
+        ("capi-rollout-drill", "default"): table(*select_read_only_rules(cluster_rules(METAL, ())), READS_PERMITS),
+        ("capi-rollout-drill", "lab"): table(*select_read_only_rules(cluster_rules(DEV, ()))),
         ("capi-rollout-backstop", "argo"): table(*BACKSTOP_RUN_RULES),
         ("capi-rollout-backstop", "default"): table(*backstop_rules(polled("MetalMachine"), HOMELAB, HOMELAB)),
         ("capi-rollout-backstop", "lab"): table(*backstop_rules(polled("DevMachine"), LAB, ())),
@@ -226,10 +226,10 @@ def test_runner_is_granted_access_to_every_infrastructure_kind_of_a_cluster(site
 
 
 def test_rbac_rule_allows_only_listed_verbs_group_resources_and_names() -> None:
-    rule = Rule("g", ("a", "b"), ("get", "list"))
+    rule = RbacRule("g", ("a", "b"), ("get", "list"))
     assert rule.allows("get", "g", "b")
     assert rule.allows("list", "g", "a", "x")
     for wrong in (("put", "g", "a"), ("get", "h", "a"), ("get", "g", "c")):
         assert not rule.allows(*wrong)
-    named = Rule("g", ("a",), ("get",), ("x",))
+    named = RbacRule("g", ("a",), ("get",), ("x",))
     assert [named.allows("get", "g", "a", name) for name in ("x", "y", "")] == [True, False, False]

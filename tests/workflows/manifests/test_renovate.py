@@ -13,7 +13,7 @@ import yaml
 from tests.workflows.manifests.renovate import Dependency, bumped, found
 from workflows import export
 from workflows.exporter.files import OtherImage
-from workflows.manifests.kustomize import pin
+from workflows.manifests.kustomize import build_image_entry
 from workflows.site import Image, Site
 
 PATH = Path("overlay/management/argo-workflows/kustomization.yaml")
@@ -82,7 +82,7 @@ def test_renovate_skips_a_kustomize_image_entry_with_separate_tag_and_digest_fie
     field.
     """
     both: dict[str, Any] = {"images": [{"name": NAME, "newTag": "0.1.0", "digest": OLD}]}
-    one = {"images": [pin(Image(name=NAME, tag="0.1.0", digest=OLD))]}
+    one = {"images": [build_image_entry(Image(name=NAME, tag="0.1.0", digest=OLD))]}
 
     assert found(str(PATH), yaml.safe_dump(both)) == []
     assert [each.digest for each in found(str(PATH), yaml.safe_dump(one))] == [OLD]

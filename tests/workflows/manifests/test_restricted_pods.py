@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from workflows import sensor
-from workflows.exporter.overlay import rendered
+from workflows.exporter.overlay import render_overlay
 from workflows.site import JetStream, Site
 
 OWN = {"name": "own", "image": "example.org/tool:1", "command": ["tool"]}
@@ -38,7 +38,7 @@ def test_containers_of_runs_drills_and_the_backstop_are_restricted(site: Site, t
         "preconditions": {"talosctl": {"name": "example.org/talosctl", "tag": "v1.12.6"}},
         "hooks": {"beforeMachine": [{"name": "own", "python": f"{file}:own"}]},
     }
-    files = rendered(Site.model_validate(site.model_dump(by_alias=True, exclude_unset=True) | settings))
+    files = render_overlay(Site.model_validate(site.model_dump(by_alias=True, exclude_unset=True) | settings))
     texts = (text for text in files.values() if "\nkind: WorkflowTemplate" in text)
     names = set()
     for spec in (each["spec"] for text in texts for each in yaml.load_all(text, yaml.CSafeLoader)):

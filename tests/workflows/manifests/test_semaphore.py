@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.export.fleets import fleet
 from workflows import template
-from workflows.exporter.overlay import rendered
+from workflows.exporter.overlay import render_overlay
 from workflows.manifests import settings
 from workflows.site import Site, SiteError, load
 
@@ -41,14 +41,14 @@ def test_run_does_not_hold_the_max_concurrent_clusters_semaphore_while_it_is_sus
     assert "semaphores" not in spec["synchronization"]
     assert spec["activeDeadlineSeconds"] == 365 * 24 * 3600
 
-    ((reference,), (config_map,)) = holder["synchronization"]["semaphores"], settings.semaphore(limited)
+    ((reference,), (config_map,)) = holder["synchronization"]["semaphores"], settings.semaphore_manifests(limited)
     name, key = (reference["configMapKeyRef"][field] for field in ("name", "key"))
     assert (config_map["metadata"]["name"], config_map["data"]) == (name, {key: "3"})
 
 
 @pytest.mark.thorough
 def test_no_semaphore_is_exported_without_max_concurrent_clusters() -> None:
-    assert not [path for path, text in rendered(site()).items() if "semaphore" in text]
+    assert not [path for path, text in render_overlay(site()).items() if "semaphore" in text]
 
 
 @pytest.mark.parametrize("keys", [{"enforce": False, "maxConcurrentClusters": 2}, {"maxConcurrentClusters": 0}])

@@ -15,19 +15,19 @@ import pytest
 import yaml
 
 from guards.flags import read_parameters
-from guards.kube.argo.applied import applied_values
-from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, encode
+from guards.kube.argo.applied import read_installed_parameters
+from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, encode_checks
 from guards.shared.site_values import read_site_values
 from tests.support.export.fleets import fleet
 from workflows import template
-from workflows.exporter.overlay import ROOT, TEMPLATE_FILE, rendered
+from workflows.exporter.overlay import OVERLAY_ROOT, TEMPLATE_FILE, render_overlay
 from workflows.manifests import settings
-from workflows.manifests.run_defaults import site_values, values_by_cluster
-from workflows.manifests.settings_text import as_yaml
+from workflows.manifests.run_defaults import format_site_values, values_by_cluster
+from workflows.manifests.settings_text import format_settings
 from workflows.site import Site
 from workflows.yamls import plain
 
-FILE = ROOT / "argo-workflows" / TEMPLATE_FILE
+FILE = OVERLAY_ROOT / "argo-workflows" / TEMPLATE_FILE
 METAL = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
 POOL = {"replicas": 3, "version": "v1.35.0", "talosVersion": "v1.12", "machineTemplate": "metal"}
 POOLS = {
@@ -55,7 +55,7 @@ def inputs(exported: dict[str, Any]) -> list[dict[str, Any]]:
 
 
 def test_settings_are_exported_as_structured_yaml() -> None:
-    assert site_values(site_with(POOLS, {"windows": []}, query='up{job="a"}')) == (
+    assert format_site_values(site_with(POOLS, {"windows": []}, query='up{job="a"}')) == (
         """\
 # canary holds the keys soak and approval of the config file.
 defaults:
@@ -97,7 +97,7 @@ default/c1:
 @pytest.mark.thorough
 @pytest.mark.parametrize("clusters", [[{}], [POOLS], [{"enforce": False}, POOLS, {"soak": "10m"}, {}, POOLS]])
 def test_changing_the_soak_time_changes_one_line_of_each_workflow_template(clusters: list[dict[str, Any]]) -> None:
-    before, after = ("".join(rendered(site_with(*clusters, soak=soak)).values()) for soak in ("10m", "25m"))
+    before, after = ("".join(render_overlay(site_with(*clusters, soak=soak)).values()) for soak in ("10m", "25m"))
     changed = [line for line in difflib.unified_diff(before.splitlines(), after.splitlines(), n=0) if line[0] != "@"][
         2:
     ]
@@ -113,8 +113,8 @@ def test_workflow_template_spells_out_the_cluster_settings_once_and_reuses_them_
     separate: bool,
 ) -> None:
     site = Site.model_validate(fleet(40, spread=False)) if separate else site_with(POOLS)
-    text = rendered(site)[FILE]
-    assert settings.are_separate(site) is separate
+    text = render_overlay(site)[FILE]
+    assert settings.needs_config_maps(site) is separate
     assert plain.load(text) == template.build(site)
     assert text.count("name: siteValues") == 1
     assert text.count(": *preflight-inputs\n") == len(inputs(plain.load(text))) - 1
@@ -128,7 +128,7 @@ def test_yaml_and_legacy_json_settings_config_maps_give_same_values() -> None:
     old = {"data": {"siteValues": json.dumps({"": known[""] | known[f"{cluster.namespace}/{cluster.name}"]})}}
     assert '  canary:\n    defaults:\n      soak: "10m"\n' in new["data"]["siteValues"]
     first, second = (
-        {**applied_values(template.build(site), cluster.namespace, cluster.name, lambda _, each=each: each)}
+        {**read_installed_parameters(template.build(site), cluster.namespace, cluster.name, lambda _, each=each: each)}
         for each in (new, old)
     )
     assert first | {"siteValues": ""} == second | {"siteValues": ""}
@@ -139,7 +139,7 @@ def test_yaml_and_legacy_json_settings_config_maps_give_same_values() -> None:
 def test_settings_exported_as_yaml_give_the_same_run_parameters_as_the_older_json_format(seed: int) -> None:
     query = "up" + "".join(Random(seed).choices(AWKWARD, k=12)).replace("\0", "")
     site = site_with(POOLS, {"windows": []}, {"enforce": False}, {"parameters": {"stuckAfter": "1.5h"}}, query=query)
-    texts = inputs(plain.load(rendered(site)[FILE]))[-1]["value"], json.dumps(values_by_cluster(site))
+    texts = inputs(plain.load(render_overlay(site)[FILE]))[-1]["value"], json.dumps(values_by_cluster(site))
     for name in ("c0", "c1", "c2", "c3", "unlisted"):
         new, old = (read_parameters({"clusterName": name, "siteValues": text}) for text in texts)
         assert new == old.model_copy(update={"site_values": texts[0]})
@@ -157,13 +157,15 @@ def test_arbitrary_strings_round_trip_through_settings_yaml(seed: int) -> None:
         sources = PrometheusCheck(f"u{word()}", f"{word()}q"), ObjectCheck("v1", "Pod", "pods", word() or "x")
         hooks = {"": {"beforeMachine": [word(), word()]}, "workers/010": {"afterMachine": [word()]}}
         own = {
-            "checks": encode(Check(word() or "x", 0, source, word(), random.random() < 0.5) for source in sources),
+            "checks": encode_checks(
+                Check(word() or "x", 0, source, word(), random.random() < 0.5) for source in sources
+            ),
             "hooks": json.dumps(hooks, separators=(",", ":")),
             "windows": word(),
             "workerOrder": word(),
         }
         values = {"": {"requiredConditions": word()}, "1/010": own}
-        text = as_yaml(values)
+        text = format_settings(values)
         written = plain.dump({"value": text})
         assert written.startswith("value: |\n")
         assert "{{" not in text
@@ -176,7 +178,7 @@ def test_settings_shared_between_steps_by_a_yaml_alias_survive_kustomize_build(
     tmp_path: Path, tool: Callable[[str], str]
 ) -> None:
     site = site_with(POOLS, {}, query='up{a="{{b}}"}\n  or ${c}')
-    (tmp_path / TEMPLATE_FILE).write_text(rendered(site)[FILE])
+    (tmp_path / TEMPLATE_FILE).write_text(render_overlay(site)[FILE])
     (tmp_path / "kustomization.yaml").write_text(f"resources: [{TEMPLATE_FILE}]\n")
     built = subprocess.run([tool("kustomize"), "build", tmp_path], capture_output=True, text=True, check=True).stdout
     assert yaml.safe_load(built) == template.build(site)

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from guards.shared.hooks import Phase
-from guards.shared.semaphore import QUEUES
+from guards.shared.semaphore import QUEUE_TEMPLATES
 from tests.compat.programs import own_steps
 from tests.support.export.hooked import EXAMPLE, NOTIFY
 from tests.workflows.manifests.reading import STEPS, Template, names, part, steps
@@ -80,7 +80,7 @@ def test_max_concurrent_clusters_semaphore_is_set_on_the_queue_steps_and_not_on_
 ) -> None:
     holders = [each["name"] for each in built["spec"]["templates"] if "synchronization" in each]
     assert holders == (["queue-control-plane", "queue-workers"] if configured.max_concurrent_clusters else [])
-    assert set(holders) <= set(QUEUES)
+    assert set(holders) <= set(QUEUE_TEMPLATES)
     assert "semaphores" not in built["spec"]["synchronization"]
 
 

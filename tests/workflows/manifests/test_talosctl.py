@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from guards.shared.naming import TALOSCTL
+from guards.shared.naming import TALOSCTL_PATH
 from workflows import export, template
 from workflows.site import Site
 
@@ -54,7 +54,7 @@ def test_no_talosctl_sidecar_if_unconfigured_or_in_watch_mode_or_with_only_kubea
 
 @pytest.mark.thorough
 def test_sidecar_command_copies_the_talosctl_binary(site: Site, tool: Callable[[str], str], tmp_path: Path) -> None:
-    paths = {"/talosctl": tool("talosctl"), TALOSCTL: str(tmp_path / "copy")}
+    paths = {"/talosctl": tool("talosctl"), TALOSCTL_PATH: str(tmp_path / "copy")}
     command = sidecars(template.build(changed(site)))["preflight"]["command"]
     subprocess.run([paths.get(each, each) for each in command], check=True, env={})
     assert filecmp.cmp(*paths.values(), shallow=False)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.exits import RETRIED, Exit
+from guards.exits import RETRIED_EXIT_CODES, Exit
 from guards.parameters import Scope
 from tests.workflows.manifests.reading import DECISION, TAG, VERBS, Template, part, step
 from workflows.site import Argo, Site
@@ -53,14 +53,16 @@ def test_steps_run_according_to_the_scope_and_workers_are_skipped_if_the_control
 def test_step_is_not_retried_after_exit_code_for_success_or_permanent_failure() -> None:
     said_no = {Exit.DONE, Exit.BUG, Exit.USAGE, Exit.REFUSED, Exit.TIMED_OUT, Exit.FORBIDDEN, Exit.CONTRACT}
 
-    assert not said_no & set(RETRIED)
-    assert not {64, 65} & set(RETRIED), "Argo's executor uses these itself"
+    assert not said_no & set(RETRIED_EXIT_CODES)
+    assert not {64, 65} & set(RETRIED_EXIT_CODES), "Argo's executor uses these itself"
 
 
 def test_lost_killed_interrupted_and_unreachable_steps_are_retried() -> None:
     deleted, not_started, killed, terminated, lost = -1, 128, 137, 143, 255
 
-    assert {deleted, not_started, killed, terminated, lost, Exit.INTERRUPTED, Exit.UNREACHABLE} == set(RETRIED)
+    assert {deleted, not_started, killed, terminated, lost, Exit.INTERRUPTED, Exit.UNREACHABLE} == set(
+        RETRIED_EXIT_CODES
+    )
 
 
 # --- outputs of a run ---

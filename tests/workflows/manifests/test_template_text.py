@@ -19,12 +19,12 @@ from tests.support.export import kustomized
 from tests.support.export.hooked import DRAIN, MINE, NOTIFY, written
 from tests.workflows.manifests.reading import names, part, texts
 from workflows import Site, export, template
-from workflows.exporter.overlay import ROOT, TEMPLATE_FILE
+from workflows.exporter.overlay import OVERLAY_ROOT, TEMPLATE_FILE
 from workflows.manifests import hooks
-from workflows.manifests.captions import legend
-from workflows.manifests.template_text import as_text
+from workflows.manifests.captions import legend_lines
+from workflows.manifests.template_text import format_workflow_template
 from workflows.yamls import plain
-from workflows.yamls.reading import documents
+from workflows.yamls.reading import parse_documents
 
 CODE = """
     @script()
@@ -52,7 +52,7 @@ def built(folder: Path, given: Any = None, **more: Any) -> Any:
 
 
 def lines(folder: Path, given: Any = None, **more: Any) -> list[str]:
-    return as_text(built(folder, given, **more)).splitlines()
+    return format_workflow_template(built(folder, given, **more)).splitlines()
 
 
 @pytest.fixture(scope="module")
@@ -64,7 +64,7 @@ def everything(tmp_path_factory: pytest.TempPathFactory) -> Any:
 
 
 def test_example_has_at_most_600_lines(repository: Path) -> None:
-    assert (repository / ROOT / "argo-workflows" / TEMPLATE_FILE).read_text().count("\n") <= 600
+    assert (repository / OVERLAY_ROOT / "argo-workflows" / TEMPLATE_FILE).read_text().count("\n") <= 600
 
 
 @pytest.mark.thorough
@@ -95,27 +95,27 @@ def test_templates_are_in_the_order_of_a_run(tmp_path: Path) -> None:
 
 @pytest.mark.thorough
 def test_each_template_has_a_comment_of_its_own(everything: Any) -> None:
-    commented = dict(re.findall(r"^  # (.+)\n  - name: (.+)$", as_text(everything), re.MULTILINE))
+    commented = dict(re.findall(r"^  # (.+)\n  - name: (.+)$", format_workflow_template(everything), re.MULTILINE))
     assert list(commented.values()) == names(everything["spec"]["templates"])
 
 
 def test_legend_explains_an_oddity_only_if_the_template_has_it(everything: Any, tmp_path: Path) -> None:
     oddities = ("e30=", "parameter-is-required", "`nothing`", "machineconfig patch")
-    full, small = ("\n".join(legend(each)) for each in (everything, built(tmp_path)))
+    full, small = ("\n".join(legend_lines(each)) for each in (everything, built(tmp_path)))
     assert [each for each in oddities if each not in full] == []
     assert [each for each in oddities if each in small] == ["parameter-is-required"]
 
 
 def test_legend_does_not_explain_the_text_of_a_hook(tmp_path: Path) -> None:
     manifest = built(tmp_path)
-    expected = legend(manifest)
+    expected = legend_lines(manifest)
     manifest["spec"]["templates"][-1]["container"] = {"args": ["echo e30="]}
-    assert legend(manifest) == expected
+    assert legend_lines(manifest) == expected
 
 
 @pytest.mark.thorough
 def test_steps_and_the_code_of_a_hook_can_be_read_in_place(everything: Any) -> None:
-    text = as_text(everything)
+    text = format_workflow_template(everything)
     assert '\n            return f"Grüße an {machine}"\n' in text
     assert not re.search(r"(steps|arguments|when|continueOn): \*", text)
 
@@ -146,7 +146,9 @@ def test_further_hook_adds_at_most_80_lines_with_its_trial(further: Any, tmp_pat
 )
 @pytest.mark.thorough
 def test_changing_one_value_changes_one_line(change: Any, everything: Any, tmp_path: Path) -> None:
-    changed = difflib.unified_diff(as_text(everything).splitlines(), lines(tmp_path, HOOKS, **EVERYTHING | change), n=0)
+    changed = difflib.unified_diff(
+        format_workflow_template(everything).splitlines(), lines(tmp_path, HOOKS, **EVERYTHING | change), n=0
+    )
     assert [line[0] for line in changed if re.match("[-+] ", line)] == ["-", "+"]
 
 
@@ -175,21 +177,23 @@ VALUES = st.recursive(
 def test_any_template_parses_to_what_was_written(values: list[Any]) -> None:
     templates = [{"name": name, "data": value} for name in ("wait", "report") for value in values]
     manifest = {"spec": {"entrypoint": "wait", "templates": templates}}
-    assert json.dumps(plain.load(as_text(manifest)), sort_keys=True) == json.dumps(manifest, sort_keys=True)
+    assert json.dumps(plain.load(format_workflow_template(manifest)), sort_keys=True) == json.dumps(
+        manifest, sort_keys=True
+    )
 
 
 @pytest.mark.thorough
 def test_verify_reads_the_manifest_from_the_text(everything: Any) -> None:
-    assert next(documents(as_text(everything), TEMPLATE_FILE)).plain() == everything
+    assert next(parse_documents(format_workflow_template(everything), TEMPLATE_FILE)).to_python() == everything
 
 
 @pytest.mark.thorough
 def test_kubectl_and_argo_read_the_text(everything: Any, tool: Callable[[str], str], tmp_path: Path) -> None:
-    (file := tmp_path / TEMPLATE_FILE).write_text(as_text(everything))
+    (file := tmp_path / TEMPLATE_FILE).write_text(format_workflow_template(everything))
     command = [tool("kubectl"), "patch", "--local", "--type=merge", "--patch={}", "-o=json", "-f", str(file)]
     assert json.loads(subprocess.run(command, capture_output=True, check=True).stdout) == everything
 
-    file.write_text(as_text(built(tmp_path, {"afterMachine": [MINE, NOTIFY]}, **EVERYTHING)))
+    file.write_text(format_workflow_template(built(tmp_path, {"afterMachine": [MINE, NOTIFY]}, **EVERYTHING)))
     done = subprocess.run([tool("argo"), "lint", "--offline", "--strict", file], capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
 
@@ -200,7 +204,7 @@ def test_kustomize_replaces_each_aliased_image_and_patches_only_the_named_templa
 ) -> None:
     site = Site.load(written(tmp_path, HOOKS, CODE, **EVERYTHING))
     export(site, tmp_path)
-    file = tmp_path / ROOT / "argo-workflows/kustomization.yaml"
+    file = tmp_path / OVERLAY_ROOT / "argo-workflows/kustomization.yaml"
     place = names(everything["spec"]["templates"]).index("preflight")
     patch = [{"op": "add", "path": f"/spec/templates/{place}/priorityClassName", "value": "urgent"}]
     patches = [{"target": {"name": everything["metadata"]["name"]}, "patch": json.dumps(patch)}]
@@ -220,4 +224,4 @@ def test_kustomize_replaces_each_aliased_image_and_patches_only_the_named_templa
 def test_doctor_compares_templates_in_any_order(site: Site) -> None:
     exported = template.build(site)
     earlier = exported | {"spec": exported["spec"] | {"templates": exported["spec"]["templates"][::-1]}}
-    assert hooks.without_code(site, earlier) == hooks.without_code(site, exported)
+    assert hooks.strip_python_hooks(site, earlier) == hooks.strip_python_hooks(site, exported)

@@ -10,20 +10,20 @@ from typing import Any
 import pytest
 import yaml
 
-from guards.kube.access import READ
-from guards.shared.trials import Method, parse_trials
+from guards.kube.access import READ_VERBS
+from guards.shared.trials import TrialMethod, parse_trials
 from tests.support.export.hooked import DRAIN, MINE, NOTIFY
 from tests.support.export.trials import OWN, drill_of, site_with
 from tests.workflows.manifests.reading import names
 from workflows.manifests import rbac
-from workflows.manifests.metadata import DRILLER
+from workflows.manifests.metadata import DRILL_ACCOUNT
 from workflows.template import build
 
 METHODS = {
-    "mine": Method.IMPORTS,
-    "drain": Method.REFERENCE,
-    **dict.fromkeys(("box", "shell", "group"), Method.STARTED),
-    **dict.fromkeys(("patched", "resource", "status"), Method.OPAQUE),
+    "mine": TrialMethod.IMPORTS,
+    "drain": TrialMethod.REFERENCE,
+    **dict.fromkeys(("box", "shell", "group"), TrialMethod.STARTED),
+    **dict.fromkeys(("patched", "resource", "status"), TrialMethod.OPAQUE),
 }
 EVERY = [MINE, DRAIN | {"inputs": []}, *({"name": name, "python": f"mine.py:{name}"} for name in list(METHODS)[2:])]
 
@@ -32,7 +32,7 @@ def by_name(template: Any) -> dict[str, Any]:
     return {each["name"]: each for each in template["spec"]["templates"]}
 
 
-def methods(template: Any) -> dict[str, Method]:
+def methods(template: Any) -> dict[str, TrialMethod]:
     inputs = {each["name"]: each.get("value") for each in by_name(template)["verdict"]["inputs"]["parameters"]}
     return {trial.title.split()[-1]: trial.method for trial in parse_trials(inputs["trials"])}
 
@@ -90,10 +90,10 @@ def test_drill_has_no_lock_no_label_of_a_run_and_no_credential_that_can_destroy(
     for word in ('"synchronization"', "capi-rollout/cluster", "capi-rollout-storage-", site.remediation.talos_secret):
         assert word in runs, word
         assert word not in json.dumps(template), word
-    accounts = {each.get("serviceAccountName", DRILLER) for each in template["spec"]["templates"]}
-    assert accounts == {DRILLER, "capi-rollout-hook"}
-    rules = [rule for _, _, rules, holders in rbac.grants(site) if DRILLER in holders for rule in rules]
-    assert {rule.resources for rule in rules if set(rule.verbs) - set(READ)} == {("workflowtaskresults",)}
+    accounts = {each.get("serviceAccountName", DRILL_ACCOUNT) for each in template["spec"]["templates"]}
+    assert accounts == {DRILL_ACCOUNT, "capi-rollout-hook"}
+    rules = [rule for _, _, rules, holders in rbac.list_bound_roles(site) if DRILL_ACCOUNT in holders for rule in rules]
+    assert {rule.resources for rule in rules if set(rule.verbs) - set(READ_VERBS)} == {("workflowtaskresults",)}
 
 
 @pytest.mark.thorough

@@ -12,11 +12,11 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 from pydantic import ValidationError
 
-from guards.kube.argo.triggered import triggered_run
-from guards.shared.naming import WORKFLOW_TEMPLATE, triggered_workflow
+from guards.kube.argo.triggered import build_triggered_run
+from guards.shared.naming import WORKFLOW_TEMPLATE, triggered_workflow_name
 from tests.workflows.manifests.reading import TAG
 from workflows.manifests import events
-from workflows.sensor import WORKFLOW_NAME
+from workflows.sensor import WORKFLOW_NAME_TEMPLATE
 
 Sensor = dict[str, Any]
 UID = "2b1c5f0e-5f0c-4a3e-9a55-3d9d1f6e7a10"
@@ -83,9 +83,9 @@ WORKFLOW = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0
 def test_sensor_template_and_python_code_derive_the_same_valid_workflow_name(
     name: str, uid: str, generation: int
 ) -> None:
-    made = sprig(WORKFLOW_NAME, event(name, uid, generation))
+    made = sprig(WORKFLOW_NAME_TEMPLATE, event(name, uid, generation))
 
-    assert made == triggered_workflow(name, uid, generation)
+    assert made == triggered_workflow_name(name, uid, generation)
     assert WORKFLOW.fullmatch(made)
     assert len(made) <= 63
 
@@ -98,7 +98,7 @@ def test_triggered_workflow_name_is_unchanged_from_previous_release(name: str) -
     """A run from the previous release must keep its name, so that a duplicate gets AlreadyExists instead of running."""
     before = f"capi-{name[:30].removesuffix('-')}-{UID[:8]}-g7"
 
-    assert triggered_workflow(name, UID, 7) == before or not WORKFLOW.fullmatch(before)
+    assert triggered_workflow_name(name, UID, 7) == before or not WORKFLOW.fullmatch(before)
 
 
 def test_large_control_plane_generation_number_appears_as_a_plain_integer_in_the_workflow_name(sensor: Sensor) -> None:
@@ -165,9 +165,9 @@ def test_argo_events_sensor_and_periodic_resync_create_identical_workflows(senso
 
     made = filled(sensor["triggers"][0]["template"]["k8s"], {"body": {"metadata": metadata}})
 
-    name = triggered_workflow("homelab-control-plane", UID, 7)
+    name = triggered_workflow_name("homelab-control-plane", UID, 7)
     values = {"clusterName": "homelab", "clusterNamespace": "lab", "tcpGeneration": "7"}
-    assert made == triggered_run(name, "argo", values)
+    assert made == build_triggered_run(name, "argo", values)
 
 
 def test_trigger_creates_a_workflow_with_the_labels_and_annotations_that_the_template_defines(
@@ -176,7 +176,7 @@ def test_trigger_creates_a_workflow_with_the_labels_and_annotations_that_the_tem
     """Argo does not apply workflowMetadata to a queued Workflow, so the trigger must set the same labels and
     annotations itself.
     """
-    made = triggered_run("x", "argo", {"clusterName": "homelab", "clusterNamespace": "lab", "tcpGeneration": "7"})
+    made = build_triggered_run("x", "argo", {"clusterName": "homelab", "clusterNamespace": "lab", "tcpGeneration": "7"})
     by_argo = template["spec"]["workflowMetadata"]
     values = {"clusterName": "homelab", "clusterNamespace": "lab", "scope": "all"}
 

@@ -1,13 +1,13 @@
 """The exact name and content of the Workflow that is created for one generation of a TalosControlPlane."""
 
-from guards.kube.argo.triggered import triggered_run
-from guards.shared.naming import triggered_workflow
+from guards.kube.argo.triggered import build_triggered_run
+from guards.shared.naming import triggered_workflow_name
 
 
 def test_triggered_run_has_expected_metadata_template_reference_and_arguments() -> None:
     values = {"clusterName": "homelab", "clusterNamespace": "lab", "tcpGeneration": "7"}
 
-    assert triggered_run("capi-x", "argo", values) == {
+    assert build_triggered_run("capi-x", "argo", values) == {
         "apiVersion": "argoproj.io/v1alpha1",
         "kind": "Workflow",
         "metadata": {
@@ -41,6 +41,6 @@ def test_workflow_name_is_truncated_to_a_valid_kubernetes_name() -> None:
     """The control plane's name is cut at 30 characters, and trailing hyphens and dots are removed."""
     uid = "2b1c5f0e-5f0c-4a3e-9a55-3d9d1f6e7a10"
 
-    assert triggered_workflow("a" * 40, uid, 7) == f"capi-{'a' * 30}-2b1c5f0e-g7"
+    assert triggered_workflow_name("a" * 40, uid, 7) == f"capi-{'a' * 30}-2b1c5f0e-g7"
 
-    assert triggered_workflow(f"{'a' * 28}.-b", uid, 7) == f"capi-{'a' * 28}-2b1c5f0e-g7"
+    assert triggered_workflow_name(f"{'a' * 28}.-b", uid, 7) == f"capi-{'a' * 28}-2b1c5f0e-g7"

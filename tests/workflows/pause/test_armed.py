@@ -8,15 +8,15 @@ import pytest
 from guards.core.model import Machine, Ready, Snapshot
 from guards.core.permits import Gate, Override
 from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
-from guards.core.rollout.rules.budget import violations
+from guards.core.rollout.advance import build_poll
+from guards.core.rollout.rules.budget import find_budget_violations
 from guards.core.run_state import RunState
 from guards.kube.access import MACHINE_SET, Kind
 from guards.kube.errors import Forbidden
 from guards.kube.ports import Object
 from tests.support.core.builders import CLUSTER, after, deleting, down, machine, old, parameters, snapshot
 from tests.support.status.world import Person, reader, world
-from workflows.pause.armed import armed, to_pause
+from workflows.pause.armed import find_pools_to_pause, make_auto_brake
 
 CP, WORKERS = "homelab-cp", "homelab-workers"
 CP_ROLLING = (deleting("cp-1"), old("cp-2"), old("cp-3"))
@@ -26,14 +26,14 @@ WORKERS_VIOLATED = (down("w-1"), down("w-2"), old("w-3"))
 
 
 def polled(*snapshots: Snapshot, **given: object) -> Poll:
-    poll = advance(RunState(started_at=snapshots[0].taken_at), snapshots[0], parameters(**given))
+    poll = build_poll(RunState(started_at=snapshots[0].taken_at), snapshots[0], parameters(**given))
     for each in snapshots[1:]:
-        poll = advance(poll.run_state, each, poll.parameters)
+        poll = build_poll(poll.run_state, each, poll.parameters)
     return poll
 
 
 def paused(poll: Poll) -> list[str]:
-    return [pool.name for pool in to_pause(poll)]
+    return [pool.name for pool in find_pools_to_pause(poll)]
 
 
 @pytest.mark.parametrize(
@@ -67,7 +67,7 @@ def test_arm_brake_option_does_not_pause_pools_right_after_the_api_server_clock_
     ]
     before = snapshot(*WORKERS_ROLLING)
     during = polled(before, jumped[0])
-    assert any(violations(during))
+    assert any(find_budget_violations(during))
     assert paused(during) == []
     assert paused(polled(before, *jumped)) == [WORKERS]
 
@@ -87,7 +87,7 @@ def test_automatic_brake_pauses_nothing_if_machine_status_is_stale_or_the_cluste
     seen: Snapshot,
 ) -> None:
     poll = polled(seen)
-    assert any(violations(poll))
+    assert any(find_budget_violations(poll))
     assert paused(poll) == []
 
 
@@ -110,7 +110,7 @@ def test_arm_brake_does_not_pause_a_pool_whose_rollout_is_already_blocked_by_the
 def violated() -> Person:
     simulation = world("second-failure")
     eyes = reader(simulation)
-    while not any(violations(eyes.poll().poll)):
+    while not any(find_budget_violations(eyes.poll().poll)):
         simulation.advance(5)
     return simulation
 
@@ -120,7 +120,7 @@ def test_arm_brake_option_pauses_the_pool_and_its_machine_sets_once_two_polls_sh
     violated: Person,
 ) -> None:
     eyes, said = reader(violated), []
-    act, records = armed(violated, said.append), [violated.pool(WORKERS), *violated.all("MachineSet")]
+    act, records = make_auto_brake(violated, said.append), [violated.pool(WORKERS), *violated.all("MachineSet")]
 
     act(eyes.poll())
     assert not any(map(violated.is_paused, records))
@@ -141,7 +141,7 @@ def test_arm_brake_reports_a_rejected_pause_once_and_retries_it(
         return update(kind, namespace, body)
 
     monkeypatch.setattr(violated, "update", rejecting)
-    act = armed(violated, said.append)
+    act = make_auto_brake(violated, said.append)
     for _ in range(4):
         act(reader(violated).poll())
     assert sum("forbidden" in line for line in said) == len(violated.all("MachineSet"))
@@ -156,5 +156,5 @@ def test_arm_brake_never_pauses_a_healthy_rollout() -> None:
     simulation = world("healthy", 3)
     eyes = reader(simulation)
     for _ in range(200):
-        assert to_pause(eyes.poll().poll) == ()
+        assert find_pools_to_pause(eyes.poll().poll) == ()
         simulation.advance(10)

@@ -4,19 +4,19 @@ from collections.abc import Callable
 
 import pytest
 
-from guards.core.rollout.rules.pause_commands import pause_commands, unbraked
+from guards.core.rollout.rules.pause_commands import pause_commands, pools_not_fully_paused
 from guards.kube.access import MACHINE_DEPLOYMENT, MACHINE_SET, Kind
 from guards.kube.api import calls
 from guards.kube.errors import Forbidden
 from guards.kube.ports import Object
 from guards.shared.naming import PAUSED_ANNOTATION, UPDATE_IN_PROGRESS
 from guards.simulator import faults
-from guards.simulator.deletion import delete
+from guards.simulator.deletion import delete_machine
 from guards.simulator.deployments import create_set
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from tests.support.status.world import Person, poller, world
 from workflows.pause import pause
-from workflows.pause.command import goes_on
+from workflows.pause.command import ongoing_work_warnings
 
 
 @pytest.fixture
@@ -30,24 +30,24 @@ def rolling() -> Person:
 
 def brake(simulation: Person, sleep: Callable[[float], object] = lambda _: None) -> list[str]:
     snapshot = poller(simulation).poll()
-    return pause.pull(simulation, snapshot, unbraked(snapshot), lambda _: None, sleep)
+    return pause.pause_pools(simulation, snapshot, pools_not_fully_paused(snapshot), lambda _: None, sleep)
 
 
 def pauses(simulation: Person) -> list[pause.Pause]:
     snapshot = poller(simulation).poll()
-    return [each for pool in snapshot.pools for each in pause.pauses(simulation, snapshot, pool)]
+    return [each for pool in snapshot.pools for each in pause.read_pauses(simulation, snapshot, pool)]
 
 
 def release(simulation: Person) -> None:
     for each in pauses(simulation):
-        pause.lift(simulation, "default", each)
-    simulation.look_again()
+        pause.lift_pause(simulation, "default", each)
+    simulation.refresh_all()
 
 
 def lose_a_worker(simulation: Person) -> set[str]:
     """Delete a worker, wait an hour, and return the machines created meanwhile."""
     before = {machine.name for machine in simulation.machines()}
-    delete(simulation, simulation.machines(simulation.pool(WORKERS))[0])
+    delete_machine(simulation, simulation.machines(simulation.pool(WORKERS))[0])
     simulation.advance(3600)
     return {machine.name for machine in simulation.machines()} - before
 
@@ -65,7 +65,7 @@ def test_brake_also_pauses_a_machine_that_is_being_updated_in_place(rolling: Per
     faults.annotate(rolling, updating.name, UPDATE_IN_PROGRESS)
     assert brake(rolling) == []
     assert [each.name for each in rolling.machines() if PAUSED_ANNOTATION in each.annotations] == [updating.name]
-    assert unbraked(poller(rolling).poll()) == ()
+    assert pools_not_fully_paused(poller(rolling).poll()) == ()
     release(rolling)
     assert PAUSED_ANNOTATION not in updating.annotations
 
@@ -77,7 +77,7 @@ def test_no_machine_is_created_while_the_brake_command_has_paused_the_rollout(ro
     release(rolling)
     rolling.advance(3 * 3600)
     assert [m.available() for m in rolling.machines(rolling.pool(WORKERS))] == [True] * 3
-    assert unbraked(poller(rolling).poll()) == ()
+    assert pools_not_fully_paused(poller(rolling).poll()) == ()
 
 
 def test_manual_pause_of_a_machine_deployment_survives_the_brake_and_release_commands(
@@ -98,7 +98,7 @@ def test_pausing_the_machine_sets_is_suggested_if_a_paused_machine_deployment_is
     rolling.advance(3600)
     assert pause_commands(poller(rolling).poll()) == ()
 
-    delete(rolling, rolling.machines(rolling.pool(WORKERS))[0])
+    delete_machine(rolling, rolling.machines(rolling.pool(WORKERS))[0])
     (command,) = pause_commands(poller(rolling).poll())
     key, value = command.split(" annotate machinesets.cluster.x-k8s.io -l ")[1].split()[0].split("=")
     assert [each.labels[key] for each in rolling.all("MachineSet")] == [value, value]
@@ -107,7 +107,7 @@ def test_pausing_the_machine_sets_is_suggested_if_a_paused_machine_deployment_is
 def test_brake_pauses_a_pool_in_mid_rollout_even_if_its_old_machine_set_is_already_paused(rolling: Person) -> None:
     faults.pause(rolling, "MachineSet", rolling.all("MachineSet")[0].name)
     brake(rolling)
-    assert [bool(each.by) for each in pauses(rolling)] == [False, True, True]
+    assert [bool(each.brake_author) for each in pauses(rolling)] == [False, True, True]
 
 
 def unconfirmed(simulation: Person, monkeypatch: pytest.MonkeyPatch) -> Object:
@@ -168,7 +168,7 @@ def test_brake_command_names_the_machine_whose_deletion_continues_despite_the_pa
     while not any(machine.deleting_since for machine in poller(both).poll().machines):
         both.advance(5)
     snapshot = poller(both).poll()
-    (line,) = goes_on(snapshot, snapshot.pools)
+    (line,) = ongoing_work_warnings(snapshot, snapshot.pools)
     assert f"{CONTROL_PLANE}-2" in line
 
 
@@ -176,12 +176,12 @@ def test_release_command_undoes_the_annotation_changes_of_the_brake_command(roll
     records = [*rolling.pools(), *rolling.all("MachineSet")]
     before = [dict(each.annotations) for each in records]
     brake(rolling)
-    assert all("@" in each.by and each.by.endswith(" UTC") for each in pauses(rolling))
+    assert all("@" in each.brake_author and each.brake_author.endswith(" UTC") for each in pauses(rolling))
     release(rolling)
     assert [each.annotations for each in records] == before
 
 
-@pytest.mark.parametrize("value", ["true", "", "disk swap", f"{pause.OURS}a colleague"])
+@pytest.mark.parametrize("value", ["true", "", "disk swap", f"{pause.BRAKE_VALUE_PREFIX}a colleague"])
 def test_release_does_not_remove_a_pause_annotation_that_someone_else_has_just_changed(
     rolling: Person, value: str
 ) -> None:
@@ -190,7 +190,7 @@ def test_release_does_not_remove_a_pause_annotation_that_someone_else_has_just_c
     record.annotations[PAUSED_ANNOTATION] = value
     rolling.touch(record)
 
-    assert not pause.lift(rolling, "default", ours)
+    assert not pause.lift_pause(rolling, "default", ours)
     assert record.annotations[PAUSED_ANNOTATION] == value
 
 
@@ -207,7 +207,7 @@ def test_release_command_does_not_remove_a_pause_that_a_user_sets_concurrently(
         return update(kind, namespace, body)
 
     monkeypatch.setattr(rolling, "update", overtaken)
-    assert not pause.lift(rolling, "default", ours)
+    assert not pause.lift_pause(rolling, "default", ours)
     assert rolling.is_paused(rolling.pool(WORKERS))
 
 
@@ -222,9 +222,13 @@ def test_release_removes_brake_annotations_written_by_an_earlier_version(rolling
 @pytest.mark.parametrize(
     ("kind", "value", "marker", "managers", "by"),
     [
-        pytest.param("MachineSet", f"{pause.OURS}jo", None, ["capi-rollout"], "jo", id="ours"),
-        pytest.param("MachineSet", f"{pause.OURS}jo", None, ["kubectl-edit"], "", id="our value, copied by hand"),
-        pytest.param("MachineSet", f"{pause.OURS}jo", None, ["capi-rollout", "kubectl"], "", id="shared by apply"),
+        pytest.param("MachineSet", f"{pause.BRAKE_VALUE_PREFIX}jo", None, ["capi-rollout"], "jo", id="ours"),
+        pytest.param(
+            "MachineSet", f"{pause.BRAKE_VALUE_PREFIX}jo", None, ["kubectl-edit"], "", id="our value, copied by hand"
+        ),
+        pytest.param(
+            "MachineSet", f"{pause.BRAKE_VALUE_PREFIX}jo", None, ["capi-rollout", "kubectl"], "", id="shared by apply"
+        ),
         pytest.param("MachineDeployment", "true", None, [], "", id="by hand"),
         pytest.param("MachineDeployment", "true", "jo", ["capi-rollout"], "jo", id="earlier release"),
         pytest.param("MachineDeployment", "true", "jo", ["kubectl-annotate"], "", id="earlier, then again by hand"),
@@ -244,7 +248,7 @@ def test_annotations_and_field_managers_show_whether_the_brake_command_paused_an
         "annotations": {key: each for key, each in given.items() if each is not None},
         "managedFields": [entry("argocd", "other"), *(entry(each, PAUSED_ANNOTATION) for each in managers)],
     }
-    assert pause.braked_by({"kind": kind, "metadata": metadata}) == by
+    assert pause.read_brake_author({"kind": kind, "metadata": metadata}) == by
 
 
 def test_field_manager_constant_matches_the_api_clients_user_agent() -> None:

@@ -8,8 +8,8 @@ from guards.core.permits import Gate
 from guards.core.poll import Poll
 from guards.core.run_state import RunState
 from tests.support.core.builders import CP, NOON, WORKERS, old, parameters, pool, snapshot
-from workflows.pause.release import command, in_parallel, selected
-from workflows.terminal.console import Problem
+from workflows.pause.release import find_parallel_pools, release_pool_command, select_pools
+from workflows.terminal.console import CommandError
 
 POOLS = tuple(
     replace(each, paused=(str(each),)) for each in (pool(CP), pool(WORKERS), pool(WORKERS, name="gpu", uid="gpu"))
@@ -32,12 +32,12 @@ def test_release_command_detects_that_unpausing_several_pools_would_exceed_the_u
     released, given, gate, together
 ) -> None:
     poll = Poll(replace(BRAKED, gate=gate), RunState(started_at=NOON), parameters(**given))
-    assert in_parallel(poll, released) == together
+    assert find_parallel_pools(poll, released) == together
 
 
 def test_selecting_a_pool_requires_its_kind_if_two_pools_have_the_same_name() -> None:
     twins = snapshot(pools=(pool(CP, name="lab"), pool(WORKERS, name="lab")))
-    with pytest.raises(Problem):
-        selected(twins, ["lab"])
+    with pytest.raises(CommandError):
+        select_pools(twins, ["lab"])
     for each in twins.pools:
-        assert selected(twins, [command(twins, each).split()[-1]]) == (each,)
+        assert select_pools(twins, [release_pool_command(twins, each).split()[-1]]) == (each,)

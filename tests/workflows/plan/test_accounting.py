@@ -11,8 +11,8 @@ from tests.support.verify import topology
 from tests.support.verify.trees import CLUSTER, application, committed, flux, git, newer, written
 from workflows.plan.document import Commits, of_files
 from workflows.plan.files import read
-from workflows.plan.markdown import markdown
-from workflows.plan.screen import screen
+from workflows.plan.markdown import render_markdown
+from workflows.plan.screen import render_plan
 
 pytestmark = pytest.mark.thorough
 
@@ -306,14 +306,14 @@ def test_change_that_cannot_reach_a_machine_gets_the_all_clear(case: str, tmp_pa
 def test_all_clear_for_the_chart_of_an_application_states_its_assumption(case, tmp_path):
     plan = of_files(compare(tmp_path, *ASSUMED[case]))
     assert plan.unread == ()
-    assert f"{NONE}; 1 application chart not rendered" in next(screen(plan, 200))[0]
+    assert f"{NONE}; 1 application chart not rendered" in next(render_plan(plan, 200))[0]
 
 
 def test_plan_that_names_machines_states_the_assumption_too(tmp_path):
     before, after = ASSUMED["remote"]
     plan = of_files(compare(tmp_path, before, after | newer("workers")))
     assert plan.clusters
-    assert "1 application chart not rendered (HelmRelease flux-system/shop)" in "".join(markdown(plan))
+    assert "1 application chart not rendered (HelmRelease flux-system/shop)" in "".join(render_markdown(plan))
 
 
 def test_renamed_applier_is_one_warning_that_names_the_cluster(tmp_path: Path) -> None:
@@ -324,8 +324,8 @@ def test_renamed_applier_is_one_warning_that_names_the_cluster(tmp_path: Path) -
 
 def test_unchanged_secret_is_no_warning_of_a_rollout(tmp_path: Path) -> None:
     found = compare(tmp_path, ENCRYPTED, newer("workers", text=ENCRYPTED["lab/all.yaml"]))
-    assert found.rolled
-    assert [each for each in found.objections if each.rule == "unread"] == []
+    assert found.rollouts
+    assert [each for each in found.notices if each.rule == "unread"] == []
 
 
 def test_chart_of_the_repository_is_to_be_rendered_rather_than_listed(tmp_path: Path) -> None:
@@ -335,12 +335,12 @@ def test_chart_of_the_repository_is_to_be_rendered_rather_than_listed(tmp_path: 
 
 
 def test_listed_path_hides_no_machine_that_is_seen_to_be_replaced(tmp_path: Path) -> None:
-    assert compare(tmp_path, TREE | APP | {SETTINGS: "unrelated: [lab]"}, newer("workers")).rolled
+    assert compare(tmp_path, TREE | APP | {SETTINGS: "unrelated: [lab]"}, newer("workers")).rollouts
 
 
 def test_path_can_also_be_listed_for_one_call(tmp_path: Path) -> None:
-    assert compare(tmp_path, *UNREAD["new chart"]).unread
-    assert read(str(tmp_path), "HEAD", unrelated=("apps",)).unread == {}
+    assert compare(tmp_path, *UNREAD["new chart"]).unevaluated
+    assert read(str(tmp_path), "HEAD", unrelated=("apps",)).unevaluated == {}
 
 
 def test_each_file_has_its_own_status_and_the_text_lists_them_on_request(tmp_path: Path) -> None:
@@ -348,9 +348,9 @@ def test_each_file_has_its_own_status_and_the_text_lists_them_on_request(tmp_pat
     found = of_files(compare(tmp_path, TREE | APP, after))
     assert statuses(found) == {"apps/a*b.yaml": "unread", "apps/web.yaml": "unrelated", "lab/all.yaml": "understood"}
     for files in (False, True):
-        texts = [line for line, _ in screen(found, 200, files=files)], list(markdown(found, files=files))
+        texts = [line for line, _ in render_plan(found, 200, files=files)], list(render_markdown(found, files=files))
         assert [any("apps/web.yaml" in line for line in text) for text in texts] == [files, files]
-    assert "| apps/a\\*b.yaml | unread |" in "\n".join(markdown(found, files=True))
+    assert "| apps/a\\*b.yaml | unread |" in "\n".join(render_markdown(found, files=True))
 
 
 @pytest.mark.parametrize("commits", ["HEAD~", "HEAD~.."])

@@ -12,8 +12,8 @@ import pytest
 from tests.guards.kube.capi.test_templates import DEEP_EQUAL, differences
 from tests.support.plan.removals import commit
 from tests.support.verify.trees import CLUSTER, loaded
-from workflows.verify.edits.effect import Effect, consequences
-from workflows.verify.rules.changes import both
+from workflows.verify.edits.effect import Effect, predict_consequences
+from workflows.verify.rules.changes import pair_with_earlier
 
 CONFIG = "{generateType: controlplane, talosVersion: v1.13}"
 
@@ -22,7 +22,9 @@ CONFIG = "{generateType: controlplane, talosVersion: v1.13}"
 def test_verify_and_the_run_agree_on_whether_a_talos_configuration_has_changed(case: str, tmp_path: Path) -> None:
     have, want, _ = DEEP_EQUAL[case]
     before, after = (loaded(tmp_path, {"all.yaml": CLUSTER.replace(CONFIG, json.dumps(each))}) for each in (have, want))
-    replaced = [each.now[1].kind for each in both(after, before) if each.paths(Effect.REPLACES)]
+    replaced = [
+        each.after[1].kind for each in pair_with_earlier(after, before) if each.paths_with_effect(Effect.REPLACES)
+    ]
     assert replaced == ["TalosControlPlane"] * bool(differences(have, want))
 
 
@@ -32,8 +34,8 @@ def test_consequences_of_each_pool_are_computed_once(tmp_path: Path, monkeypatch
 
     def counted(item: Any, old: Any) -> Any:
         computed.append(item.name)
-        return consequences(item, old)
+        return predict_consequences(item, old)
 
-    monkeypatch.setattr("workflows.verify.tree.consequences", counted)
-    assert commit(tmp_path, CLUSTER.replace("v1.36.1", "v1.36.2")).rolled
+    monkeypatch.setattr("workflows.verify.tree.predict_consequences", counted)
+    assert commit(tmp_path, CLUSTER.replace("v1.36.1", "v1.36.2")).rollouts
     assert sorted(computed) == ["homelab-cp", "homelab-storage", "homelab-workers"]

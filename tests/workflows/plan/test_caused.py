@@ -8,7 +8,7 @@ from tests.support.plan.removals import Manifests, compare
 from tests.support.verify.trees import CLUSTER, committed, flux, said, written
 from workflows.plan.document import of_files
 from workflows.plan.files import read
-from workflows.plan.range_analysis import Files
+from workflows.plan.range_analysis import RangeAnalysis
 
 pytestmark = pytest.mark.thorough
 TREE = {"lab/all.yaml": CLUSTER, "by.yaml": flux("lab", "lab") + flux("web", "web"), "web/a.yaml": ""}
@@ -38,8 +38,8 @@ MISTAKES: dict[str, tuple[str, Manifests]] = {
 }
 
 
-def errors(files: Files) -> list[str]:
-    return [insight.rule for insight in files.objections if insight.level == "error"]
+def errors(files: RangeAnalysis) -> list[str]:
+    return [insight.rule for insight in files.notices if insight.level == "error"]
 
 
 @pytest.mark.parametrize("case", MISTAKES)

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from guards.core.model import Strategy
 from tests.support.core.builders import CP, WORKERS, pool, snapshot
-from workflows.plan.commit import Change, applied
+from workflows.plan.commit import PoolChange, apply_pool_changes
 
 WHY = ("version v1.35.0 → v1.35.1",)
 
@@ -17,11 +17,11 @@ def test_machines_of_a_changed_pool_are_outdated_and_no_others() -> None:
     seen = snapshot(pools=(pool(CP, version="v1.35.0"), pool(WORKERS, generation=7, version="v1.35.0")))
     changes = {"version": "v1.35.1", "strategy": Strategy("OnDelete", None, None), "skipped_checks": ("All",)}
     written = pool(WORKERS, replicas=9, uid="", generation=0, **changes)
-    after = applied(seen, [Change("homelab", "default", written, "v1.35.0", WHY)])
+    after = apply_pool_changes(seen, [PoolChange("homelab", "default", written, "v1.35.0", WHY)])
     assert after.pools == (seen.pools[0], replace(seen.pools[1], generation=8, **changes))
     assert {machine.scope for machine in after.machines if machine.outdated == WHY} == {WORKERS}
     assert [replace(machine, outdated=()) for machine in after.machines] == list(seen.machines)
 
 
 def test_commit_without_changes_leaves_the_predicted_cluster_state_unchanged() -> None:
-    assert applied(snapshot(), ()) == snapshot()
+    assert apply_pool_changes(snapshot(), ()) == snapshot()

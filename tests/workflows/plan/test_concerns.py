@@ -18,18 +18,18 @@ from tests.support.status.world import Person, parameters, reader, supervised, w
 from tests.support.talos.certificates import TALOS
 from tests.support.talos.pki import NOW
 from tests.workflows.plan.test_screens import next_roll
-from workflows.plan.ahead import certificate_ends, look_ahead
-from workflows.plan.concerns import concerns
-from workflows.plan.document import of_cluster
-from workflows.plan.preview import Ahead
+from workflows.plan.ahead import preview_run, read_certificate_expiry
+from workflows.plan.concerns import collect_plan_notices
+from workflows.plan.document import build_live_plan
+from workflows.plan.preview import RunPreview
 
 
-def ahead(simulation: Person | None = None, **changes: str) -> Ahead:
-    return look_ahead(reader(simulation or world("healthy")), parameters(**changes))
+def ahead(simulation: Person | None = None, **changes: str) -> RunPreview:
+    return preview_run(reader(simulation or world("healthy")), parameters(**changes))
 
 
-def said(found: Ahead) -> str:
-    return "\n".join(f"{each.level} {each.what} {each.impact}" for each in concerns(found))
+def said(found: RunPreview) -> str:
+    return "\n".join(f"{each.level} {each.what} {each.impact}" for each in collect_plan_notices(found))
 
 
 def of_cluster_named(name: str, namespace: str = "default") -> dict[str, Any]:
@@ -56,7 +56,7 @@ def test_self_managed_cluster_is_detected_from_node_annotations(nodes: Any, expe
 def test_plan_does_not_warn_that_a_cluster_manages_itself_if_no_machine_is_outdated() -> None:
     simulation = world("converged")
     simulation.nodes = [of_cluster_named("homelab")]
-    assert concerns(ahead(simulation)) == ()
+    assert collect_plan_notices(ahead(simulation)) == ()
 
 
 @pytest.mark.parametrize(("hours", "warned"), [(1, True), (23, True), (25, False)])
@@ -67,7 +67,7 @@ def test_warns_when_client_certificate_expires_during_rollout(hours: int, warned
     """
     found = ahead()
     ends = found.poll.snapshot.server_time + timedelta(hours=hours)
-    assert ("client certificate" in said(replace(found, credential_ends=ends))) is warned
+    assert ("client certificate" in said(replace(found, credential_expiry=ends))) is warned
 
 
 def test_client_certificate_expiry_is_none_if_the_certificate_file_is_missing_or_invalid(tmp_path: Path) -> None:
@@ -75,11 +75,11 @@ def test_client_certificate_expiry_is_none_if_the_certificate_file_is_missing_or
     certificate.
     """
     file = tmp_path / "client.crt"
-    assert certificate_ends(None) is certificate_ends(str(file)) is None
+    assert read_certificate_expiry(None) is read_certificate_expiry(str(file)) is None
     file.write_text("a token")
-    assert certificate_ends(str(file)) is None
+    assert read_certificate_expiry(str(file)) is None
     file.write_bytes(TALOS.public_bytes(Encoding.PEM))
-    assert certificate_ends(str(file)) == NOW.replace(microsecond=0)
+    assert read_certificate_expiry(str(file)) == NOW.replace(microsecond=0)
 
 
 def test_warns_about_short_node_startup_timeout_of_health_check() -> None:
@@ -100,7 +100,7 @@ def test_active_run_is_noted_but_plan_stays_feasible() -> None:
     simulation = world("healthy")
     supervised(simulation, 1)
     found = ahead(simulation)
-    assert found.result.exit == 0
+    assert found.preflight_result.exit == 0
     assert "is active" in said(found)
 
 
@@ -109,7 +109,7 @@ def test_plan_warns_that_a_run_would_poll_again_before_refusing_if_a_machines_st
     known.
     """
     found = ahead(world("too-late-nodes", 11))
-    assert found.result.exit == 3
+    assert found.preflight_result.exit == 3
     assert "Before it is refused" not in said(found)
     machines = tuple(replace(m, stale=m.name == f"{WORKERS}-2") for m in found.poll.snapshot.machines)
     poll = replace(found.poll, snapshot=replace(found.poll.snapshot, machines=machines))
@@ -121,12 +121,12 @@ def test_plan_exits_3_if_the_clusters_lease_has_an_unknown_holder() -> None:
     simulation = world("healthy")
     lease = {"metadata": {"name": lease_name("homelab"), "namespace": "default"}, "spec": {"holderIdentity": "me"}}
     simulation.create(LEASE, "default", {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", **lease})
-    found = of_cluster(ahead(simulation))
+    found = build_live_plan(ahead(simulation))
     assert (found.exit, found.insights[0].rule) == (3, "fence")
 
 
 def test_workers_only_plan_notes_that_the_workers_must_wait_for_the_control_plane() -> None:
-    found = of_cluster(ahead(scope="workers"))
+    found = build_live_plan(ahead(scope="workers"))
     assert [pool.name for pool in found.pools] == [WORKERS]
     assert "until the whole control plane" in found.insights[0].what
 
@@ -135,7 +135,7 @@ def test_plan_exits_3_with_a_single_message_if_the_cluster_is_unhealthy() -> Non
     simulation = world("converged")
     faults.power_loss(simulation, f"{WORKERS}-1")
     simulation.advance(600)
-    found = of_cluster(ahead(simulation))
+    found = build_live_plan(ahead(simulation))
     assert (found.exit, found.decision, len(found.insights)) == (3, "unhealthy", 1)
     assert found.insights[0].what.startswith("unhealthy: Cluster default/homelab: nothing is outdated but")
 

@@ -11,24 +11,24 @@ from guards.simulator.scenarios import WORKERS
 from tests.support.status.world import Person, parameters, reader
 from tests.workflows.plan.test_screens import next_roll
 from workflows.live.insight import Level
-from workflows.live.insights import insights
-from workflows.plan.ahead import look_ahead
-from workflows.plan.concerns import concerns
-from workflows.plan.preview import Ahead
-from workflows.submission.limits import limits_ahead
+from workflows.live.insights import collect_notices
+from workflows.plan.ahead import preview_run
+from workflows.plan.concerns import collect_plan_notices
+from workflows.plan.preview import RunPreview
+from workflows.submission.limits import forecast_run_limits
 from workflows.terminal.target import Target
 
 pytestmark = pytest.mark.thorough
 
 
-def warns(ahead: Ahead) -> bool:
-    return any(each.level is Level.WARNING and "argo.deadline" in each.impact for each in concerns(ahead))
+def warns(ahead: RunPreview) -> bool:
+    return any(each.level is Level.WARNING and "argo.deadline" in each.impact for each in collect_plan_notices(ahead))
 
 
 @pytest.mark.parametrize(("minutes", "expected"), [(30, True), (90, False)])
 def test_plan_warns_when_estimated_rollout_time_exceeds_the_workflow_deadline(minutes: int, expected: bool) -> None:
     """Check the deadline warning against an estimate from the previous rollout, which took about 50 minutes."""
-    ahead = look_ahead(reader(next_roll()), parameters())
+    ahead = preview_run(reader(next_roll()), parameters())
     assert warns(replace(ahead, deadline=timedelta(minutes=minutes))) is expected
 
 
@@ -59,7 +59,7 @@ def test_deadline_of_the_installed_workflow_template_takes_precedence_over_the_c
     simulation = Installed(seed=1, workers={WORKERS: 100})
     simulation.change(WORKERS, config="2")
     simulation.advance(5)
-    assert warns(look_ahead(reader(simulation), parameters(), deadline=configured)) is expected
+    assert warns(preview_run(reader(simulation), parameters(), deadline=configured)) is expected
 
 
 def test_status_and_submit_warn_too() -> None:
@@ -67,5 +67,5 @@ def test_status_and_submit_warn_too() -> None:
     asked = parameters(deadline="10m")
     live = reader(simulation)
     live.poller.observer.parameters = asked
-    assert "run-limit" in [insight.rule for insight in insights(live.poll())]
-    assert [finding.key for finding in limits_ahead(simulation, Target(asked, {}, "argo"))] == ["deadline"]
+    assert "run-limit" in [insight.rule for insight in collect_notices(live.poll())]
+    assert [finding.key for finding in forecast_run_limits(simulation, Target(asked, {}, "argo"))] == ["deadline"]

@@ -11,7 +11,7 @@ from tests.support.plan.recorded import objects
 from tests.support.plan.removals import compare
 from tests.support.verify.trees import CLUSTER
 from workflows.live.insight import Level
-from workflows.verify.edits.values import put
+from workflows.verify.edits.values import with_value
 
 pytestmark = pytest.mark.thorough
 
@@ -29,7 +29,7 @@ def lab(version="v1beta2"):
 
 
 def edit(tree, kind, path, value):
-    return tree | {kind: put(tree[kind], path, value)}
+    return tree | {kind: with_value(tree[kind], path, value)}
 
 
 def plan(folder, before, after):
@@ -45,7 +45,7 @@ def rules(found, level=Level.WARNING):
 
 
 def replaced(found):
-    return {each.pool.kind for changes in found.rolled.values() for each in changes}
+    return {each.pool.kind for changes in found.rollouts.values() for each in changes}
 
 
 @pytest.mark.parametrize(("names", "expected"), [("ab", set()), ("ba", {"KubeadmControlPlane"})])
@@ -56,7 +56,7 @@ def test_migration_replaces_the_control_plane_only_if_the_arguments_are_not_in_a
     after = edit(lab(), "KubeadmControlPlane", ARGUMENTS, [{"name": each, "value": "1"} for each in names])
     found = plan(tmp_path, before, after)
     assert replaced(found) == expected
-    assert all("sort them by name" in why for changes in found.rolled.values() for why in changes[0].why)
+    assert all("sort them by name" in why for changes in found.rollouts.values() for why in changes[0].why)
     assert not any(found.unread.values())
     assert said(found, Level.ERROR) == []
 
@@ -147,7 +147,7 @@ def test_changed_argument_is_named_and_its_value_is_not(tmp_path):
     before, after = (
         edit(lab("v1beta1"), "KubeadmControlPlane", ARGUMENTS, {"b": each, "a": "1"}) for each in ("1", "hidden")
     )
-    ((change,),) = plan(tmp_path, before, after).rolled.values()
+    ((change,),) = plan(tmp_path, before, after).rollouts.values()
     assert change.why == ("kubeadmConfigSpec.clusterConfiguration.apiServer.extraArgs.b",)
 
 
@@ -186,7 +186,7 @@ def test_value_of_a_talos_patch_is_compared_as_json(old, new, rolls, tmp_path):
     texts = (
         CLUSTER.replace(field, f"{field} configPatches: [{{op: add, path: /a, value: {each}}}],") for each in (old, new)
     )
-    assert bool(compare(tmp_path, *({"all.yaml": each} for each in texts)).rolled) is rolls
+    assert bool(compare(tmp_path, *({"all.yaml": each} for each in texts)).rollouts) is rolls
 
 
 def test_removing_rollout_after_replaces_nothing(tmp_path):
@@ -256,7 +256,7 @@ def test_new_template_gets_one_line_if_its_content_or_the_reference_was_forgotte
 
 def test_advice_on_pools_that_share_a_patch_names_no_cluster_class(tmp_path):
     def files(version):
-        tree = lab() | {"second": put(lab()["MachineDeployment"], ("metadata", "name"), "second")}
+        tree = lab() | {"second": with_value(lab()["MachineDeployment"], ("metadata", "name"), "second")}
         patch = yaml.safe_dump([{"op": "replace", "path": "/spec/template/spec/version", "value": version}])
         kustomization = {
             "resources": ["all.yaml"],

@@ -14,10 +14,10 @@ from tests.support.status.world import Person, parameters, reader
 from tests.support.verify.trees import CLUSTER, newer
 from workflows import template
 from workflows.live.mode import Mode
-from workflows.live.progress import Source, Usual, time_left
-from workflows.plan.ahead import look_ahead
-from workflows.plan.document import of_cluster, of_files
-from workflows.plan.markdown import markdown
+from workflows.live.progress import PoolTimings, Source, estimate_time_left
+from workflows.plan.ahead import preview_run
+from workflows.plan.document import build_live_plan, of_files
+from workflows.plan.markdown import render_markdown
 
 WATCHED = f"{CLUSTER}---\n{yaml.safe_dump(template.build(SITE.model_copy(update={'enforce': False})))}"
 
@@ -29,7 +29,7 @@ def test_plan_assumes_enforce_mode_only_if_the_gate_exists_both_before_and_after
 ) -> None:
     found = of_files(change(tmp_path, GATED if before else CLUSTER, newer("workers", text=GATED if after else CLUSTER)))
     assert found.clusters[0].enforced == (before and after)
-    assert ("--scope workers --watch" in "\n".join(markdown(found))) == (before and after)
+    assert ("--scope workers --watch" in "\n".join(render_markdown(found))) == (before and after)
 
 
 @pytest.mark.thorough
@@ -45,7 +45,7 @@ def test_plan_lists_pools_in_the_rollout_order_that_the_workflow_template_config
 def test_plan_suggests_submitting_a_run_for_a_commit_that_changes_only_the_workers(tmp_path: Path) -> None:
     live = replace(reader(Person(cluster="homelab", enforce=True)), mode=Mode(enforce=True))
     live.poller.observer.parameters = parameters(enforce="true")
-    plan = of_cluster(look_ahead(live, parameters(), change(tmp_path, GATED, newer("workers", "v1.35.0", GATED))))
+    plan = build_live_plan(preview_run(live, parameters(), change(tmp_path, GATED, newer("workers", "v1.35.0", GATED))))
     assert [(each.pool, each.rule) for each in plan.gate.pending] == [("homelab-workers", "")]
     assert ["--scope workers" in command for each in plan.insights for command in each.commands] == [True]
 
@@ -62,8 +62,8 @@ def test_time_estimate_adds_up_the_durations_of_pools_that_must_roll_out_one_aft
     poll = replace(
         poll, snapshot=replace(poll.snapshot, gate=gate), parameters=parameters(maxConcurrentUnavailable=budget)
     )
-    usual = Usual(Pace(turn=turn, starting=turn, machines=3), Source.LAST_ROLL)
-    assert time_left(poll, {(pool.scope, pool.name): usual for pool in poll.pools}).time == turns * turn
+    usual = PoolTimings(Pace(turn=turn, starting=turn, machines=3), Source.LAST_ROLL)
+    assert estimate_time_left(poll, {(pool.scope, pool.name): usual for pool in poll.pools}).remaining == turns * turn
 
 
 @pytest.mark.thorough
@@ -77,7 +77,7 @@ def test_missing_sync_waves_are_a_warning_in_enforce_mode_an_error_in_watch_mode
 ) -> None:
     text = text.replace("argocd.argoproj.io/sync-wave", "example.org/note")
     found = change(tmp_path, text, newer("workers", text=text))
-    assert {each.level for each in found.objections if each.rule == "waves"} == levels
+    assert {each.level for each in found.notices if each.rule == "waves"} == levels
 
 
 @pytest.mark.thorough

@@ -13,10 +13,10 @@ from tests.support.status.world import Person, parameters, reader
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, compared, newer, ruled
 from workflows import template
 from workflows.live.mode import Mode
-from workflows.plan.ahead import look_ahead
-from workflows.plan.document import of_cluster, of_files
+from workflows.plan.ahead import preview_run
+from workflows.plan.document import build_live_plan, of_files
 from workflows.site import Site
-from workflows.verify.rules.pools import pools
+from workflows.verify.rules.pools import check_pools
 
 pytestmark = pytest.mark.thorough
 
@@ -43,14 +43,14 @@ def test_verify_does_not_report_an_unsafe_strategy_or_size_in_a_pool_that_is_exe
     tmp_path: Path, exempt: dict[str, object], reported: set[str]
 ) -> None:
     text = with_template(CLUSTER.replace(*SURGE).replace("replicas: 3", "replicas: 1"), exempt)
-    assert {each.object.partition("/")[2] for each in ruled(tmp_path, {"x.yaml": text}, pools)} == reported
+    assert {each.object.partition("/")[2] for each in ruled(tmp_path, {"x.yaml": text}, check_pools)} == reported
 
 
 @pytest.mark.parametrize(("text", "level"), [(GATED, "warning"), (CLUSTER, "error")], ids=["enforce", "watch"])
 def test_verify_reports_ondelete_workers_as_a_warning_in_enforce_mode_and_an_error_in_watch_mode(
     tmp_path: Path, text: str, level: str
 ) -> None:
-    found = ruled(tmp_path, {"x.yaml": text.replace("type: RollingUpdate", "type: OnDelete")}, pools)
+    found = ruled(tmp_path, {"x.yaml": text.replace("type: RollingUpdate", "type: OnDelete")}, check_pools)
     assert {each.object.split()[0]: each.level for each in found} == {
         "MachineDeployment": level,
         "TalosControlPlane": "error",
@@ -76,8 +76,8 @@ def test_plan_reports_that_a_pool_exempt_from_the_gate_can_roll_out_without_perm
 
     mode = Mode(enforce=True, installed=parameters(exempt="workers/homelab-workers"))
     live = replace(reader(Person(cluster="homelab", enforce=True)), mode=mode)
-    live.poller.observer.parameters = mode.applied_to(parameters())
-    plan = of_cluster(look_ahead(live, parameters(), files))
+    live.poller.observer.parameters = mode.resolve_parameters(parameters())
+    plan = build_live_plan(preview_run(live, parameters(), files))
     assert (plan.exit, plan.unread, [each.exempt for each in plan.pools]) == (0, (), [True])
     assert [each.rule for each in plan.insights] == ["note"]
 

@@ -8,7 +8,7 @@ from tests.support.verify import topology
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, committed, git, newer, written
 from workflows.live.insight import Level
 from workflows.plan.files import NoPools, read
-from workflows.plan.range_analysis import Files
+from workflows.plan.range_analysis import RangeAnalysis
 
 PATCH = "machine: {install: {disk: /dev/sda}}"
 OTHER_PATCH = "machine: {install: {disk: /dev/hidden}}"
@@ -22,26 +22,26 @@ def edited(*edits: tuple[str, str], text: str = CLUSTER) -> dict[str, str]:
     return {"lab/all.yaml": text}
 
 
-def change(folder: Path, files: dict[str, str]) -> Files:
+def change(folder: Path, files: dict[str, str]) -> RangeAnalysis:
     """Commit a complete cluster, write these files on top without committing, and return the changes."""
     committed(written(folder, KUSTOMIZED))
     return read(str(written(folder, files)), "HEAD")
 
 
-def why(found: Files) -> dict[str, tuple[str, ...]]:
-    return {each.pool.name: each.why for changes in found.rolled.values() for each in changes}
+def why(found: RangeAnalysis) -> dict[str, tuple[str, ...]]:
+    return {each.pool.name: each.reasons for changes in found.rollouts.values() for each in changes}
 
 
-def errors(found: Files) -> set[str]:
-    return {each.rule for each in found.objections if each.level is Level.ERROR}
+def errors(found: RangeAnalysis) -> set[str]:
+    return {each.rule for each in found.notices if each.level is Level.ERROR}
 
 
 @pytest.mark.thorough
 def test_version_change_shows_old_and_new_version(tmp_path: Path) -> None:
     found = change(tmp_path, newer("workers"))
     assert why(found) == {"homelab-workers": ("version v1.36.1 → v1.36.2",)}
-    assert found.objections == ()
-    ((place, _),) = found.rolled.items()
+    assert found.notices == ()
+    ((place, _),) = found.rollouts.items()
     assert (place.namespace, place.cluster) == ("default", "homelab")
 
 
@@ -157,7 +157,7 @@ def test_plan_does_not_validate_a_cluster_that_the_commit_leaves_unchanged(tmp_p
     other["south/kustomization.yaml"] = KUSTOMIZED["lab/kustomization.yaml"]
     committed(written(tmp_path, KUSTOMIZED | other))
     found = read(str(written(tmp_path, newer("workers"))), "HEAD")
-    assert (list(why(found)), found.objections) == (["homelab-workers"], ())
+    assert (list(why(found)), found.notices) == (["homelab-workers"], ())
 
 
 @pytest.mark.thorough
@@ -173,8 +173,8 @@ def test_plan_command_rejects_a_minor_upgrade_that_would_deadlock_the_argo_cd_sy
     both = edited(("v1.36.1", "v1.37.0"), text=newer("storage", "v1.36.0")["lab/all.yaml"])
     committed(written(tmp_path, KUSTOMIZED | newer("storage", "v1.36.0") | {"argocd/cm.yaml": "a: 1\n"}))
     found = read(str(written(tmp_path, both)), "HEAD")
-    assert {each.rule for each in found.objections} >= {"health-override", ""}
-    (waits,) = (each.what for each in found.objections if not each.rule)
+    assert {each.rule for each in found.notices} >= {"health-override", ""}
+    (waits,) = (each.what for each in found.notices if not each.rule)
     assert waits.startswith("MachineDeployment homelab-workers: a deleted worker")
 
 
@@ -185,7 +185,7 @@ def test_plan_reports_an_error_if_the_workers_would_run_a_newer_version_than_the
     """Check that workers may not be newer than their control plane, unless an annotation skips Cluster API's preflight
     checks.
     """
-    (found,) = change(tmp_path, newer("workers", "v1.37.0")).objections[:1]
+    (found,) = change(tmp_path, newer("workers", "v1.37.0")).notices[:1]
     assert "version is v1.37.0, must not be newer than v1.36.1 of TalosControlPlane homelab-cp" in found.what
     skips = 'sync-wave: "-1"\n    machineset.cluster.x-k8s.io/skip-preflight-checks: All'
     text = newer("workers", "v1.37.0")["lab/all.yaml"].replace('sync-wave: "-1"', skips)

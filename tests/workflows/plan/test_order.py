@@ -4,20 +4,20 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.machines.order import in_order
+from guards.core.gate.machines.order import outdated_in_deletion_order
 from guards.core.model import Machine, Pool, Ready
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from tests.support.core.builders import CP, LONG_AGO, deleting, down, old, pool, snapshot
 from tests.support.core.builders import WORKERS as WORKER_SCOPE
 from tests.support.kube.recorded import make_poll
 from tests.support.status.world import poller, world
-from workflows.plan.order import is_settled
+from workflows.plan.order import is_order_predictable
 
 DAY = timedelta(days=1)
 
 
 def order(of: Pool, *machines: Machine) -> list[str]:
-    return [machine.name for machine in in_order(snapshot(*machines, pools=(of,)), of)]
+    return [machine.name for machine in outdated_in_deletion_order(snapshot(*machines, pools=(of,)), of)]
 
 
 def test_control_plane_order_is_oldest_first_then_by_name() -> None:
@@ -54,9 +54,9 @@ def test_delete_annotated_machines_go_first_then_unhealthy_workers() -> None:
 
 def test_plan_cannot_predict_the_removal_order_of_workers_from_two_old_machine_sets() -> None:
     two = old("w-1"), old("w-2", outdated=("version v1.34.0, wanted v1.35.1",))
-    assert not is_settled(pool(WORKER_SCOPE), two)
-    assert is_settled(pool(WORKER_SCOPE), two[:1])
-    assert is_settled(pool(CP), two)
+    assert not is_order_predictable(pool(WORKER_SCOPE), two)
+    assert is_order_predictable(pool(WORKER_SCOPE), two[:1])
+    assert is_order_predictable(pool(CP), two)
 
 
 @pytest.mark.parametrize(("lab", "moment"), [("kubeadm", "workers-deleting"), ("talos", "control-plane-deleting")])
@@ -79,7 +79,7 @@ def test_simulated_rollout_removes_machines_in_predicted_order() -> None:
     """
     simulation = world("thirteen")
     seen = poller(simulation).poll()
-    told = {each.name: [machine.name for machine in in_order(seen, each)] for each in seen.pools}
+    told = {each.name: [machine.name for machine in outdated_in_deletion_order(seen, each)] for each in seen.pools}
     gone: dict[str, list[str]] = {CONTROL_PLANE: [], WORKERS: []}
 
     def note() -> None:
@@ -87,7 +87,7 @@ def test_simulated_rollout_removes_machines_in_predicted_order() -> None:
             if machine.deleted and machine.name not in gone[machine.pool.name]:
                 gone[machine.pool.name].append(machine.name)
 
-    simulation.each_event.append(note)
+    simulation.event_callbacks.append(note)
     simulation.advance(4 * 3600)
     assert gone == told
     assert len(gone[WORKERS]) == 10

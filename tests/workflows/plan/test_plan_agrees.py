@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from guards.shared.rules import PRECONDITIONS
+from guards.shared.rules import PRECONDITION_RULES
 from tests.support.plan.live import Live
 from tests.support.probes.served import METAL, TALOS, Probing
 
@@ -48,7 +48,7 @@ def compared(lab: Live, **given: str) -> tuple[set[str], set[str], bool]:
     before = len(lab.grants)
     run = lab.run(40, until=lambda: lab.grants[before:], **given)
     text = " ".join(line for line in (*run.log.splitlines(), run.sentence) if "waived:" not in line)
-    return errors, set(re.findall(r"\[([a-z-]+)\]", text)) & PRECONDITIONS.keys(), bool(lab.grants[before:])
+    return errors, set(re.findall(r"\[([a-z-]+)\]", text)) & PRECONDITION_RULES.keys(), bool(lab.grants[before:])
 
 
 def test_plan_and_the_run_both_report_a_downgrade_and_a_missing_template_in_the_same_commit():

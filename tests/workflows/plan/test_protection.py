@@ -13,9 +13,9 @@ from tests.support.verify.pruning import ARGO
 from tests.support.verify.trees import CLUSTER
 from workflows.live.mode import Mode
 from workflows.plan import protection
-from workflows.plan.ahead import look_ahead
-from workflows.plan.commit import Removal
-from workflows.plan.document import Commits, Plan, of_cluster, of_files
+from workflows.plan.ahead import preview_run
+from workflows.plan.commit import PoolReduction
+from workflows.plan.document import Commits, Plan, build_live_plan, of_files
 from workflows.site.clusters import Exempt
 
 
@@ -72,7 +72,7 @@ def test_protect_setting_of_the_live_cluster_takes_precedence_over_the_one_in_gi
     live.poller.observer.parameters = parameters(enforce="true")
     files = commit(tmp_path, RENAMED + gate(), CLUSTER + gate())
     assert rejected(of_files(files)) == ["homelab-workers"]
-    assert rejected(of_cluster(look_ahead(live, parameters(), files))) == []
+    assert rejected(build_live_plan(preview_run(live, parameters(), files))) == []
 
 
 @pytest.mark.parametrize(
@@ -93,6 +93,8 @@ def test_plan_reports_a_scale_down_that_pool_protection_would_reject_unless_it_i
     pool = snapshot.pools[-1]
     overrides = (Override(pool.kind, pool.name, "alice", "test", None),) * opened
     snapshot = replace(snapshot, gate=Gate(overrides=overrides, stored=permit()))
-    removal = Removal(pool.kind, name, pool.scope, None, remaining, "", not remaining, topology=name != pool.name)
-    found = protection.of_snapshot(snapshot, [removal], ())
+    removal = PoolReduction(
+        pool.kind, name, pool.scope, None, remaining, "", not remaining, from_topology=name != pool.name
+    )
+    found = protection.predict_from_cluster(snapshot, [removal], ())
     assert [each.commands[0].split()[4] for each in found] == [pool.name] * expected

@@ -8,8 +8,8 @@ from tests.support.plan.removals import Manifests, compare, outputs
 from tests.support.verify.trees import CLUSTER, REPOSITORY, application, committed, flux, git, newer, written
 from workflows.plan.document import Commits, of_files
 from workflows.plan.files import read
-from workflows.plan.repeats import REASONS, reasons
-from workflows.plan.screen import screen
+from workflows.plan.repeats import MAX_REASONS, truncate_reasons
+from workflows.plan.screen import render_plan
 
 TREE = {"lab/all.yaml": CLUSTER, "by.yaml": flux("lab", "lab") + flux("web", "web"), "web/a.yaml": ""}
 BUMP = newer("workers")
@@ -96,7 +96,11 @@ def test_old_problem_is_reported_only_if_a_rollout_needs_its_applier(
 ) -> None:
     assert rules(of_files(compare(tmp_path / "bump", TREE | more, BUMP))) == [expected]
     notes = compare(tmp_path / "notes", TREE | more, {"README.md": "Notes\n"})
-    assert (notes.objections, notes.unread, ["capi-rollout verify" in each for each in notes.notes]) == ((), {}, [True])
+    assert (notes.notices, notes.unevaluated, ["capi-rollout verify" in each for each in notes.notes]) == (
+        (),
+        {},
+        [True],
+    )
 
 
 @pytest.mark.thorough
@@ -161,7 +165,7 @@ def test_version_bump_beside_many_charts_fits_on_one_screen(tmp_path: Path) -> N
         "apps.yaml": "".join(flux(name, name) for name in names)
     }
     files = compare(tmp_path, TREE | apps, BUMP)
-    assert len([*screen(of_files(files), 100), *files.notes]) <= 24
+    assert len([*render_plan(of_files(files), 100), *files.notes]) <= 24
 
 
 @pytest.mark.thorough
@@ -185,7 +189,7 @@ def test_uncommitted_manifests_are_named_if_the_range_leaves_them_out(
 
 def test_long_list_of_changed_fields_is_cut() -> None:
     why = [f"commands[{number}]" for number in range(40)]
-    assert (len(reasons(why)), reasons(why[:REASONS])) == (REASONS, why[:REASONS])
+    assert (len(truncate_reasons(why)), truncate_reasons(why[:MAX_REASONS])) == (MAX_REASONS, why[:MAX_REASONS])
 
 
 @pytest.mark.thorough

@@ -23,10 +23,10 @@ from tests.support.status.world import parameters, reader, world
 from tests.support.verify import topology
 from tests.support.verify.pruning import ARGO, FLUX, RENAMED
 from tests.support.verify.trees import CLUSTER, newer
-from workflows.plan.ahead import look_ahead
-from workflows.plan.document import Commits, Plan, of_cluster, of_files
-from workflows.plan.range_analysis import Files
-from workflows.plan.screen import headline, names
+from workflows.plan.ahead import preview_run
+from workflows.plan.document import Commits, Plan, build_live_plan, of_files
+from workflows.plan.range_analysis import RangeAnalysis
+from workflows.plan.screen import format_headline, format_names
 
 POOLS = {"homelab-cp": 3, "homelab-storage": 3, "homelab-workers": 4}
 RKE2 = CLUSTER.replace("TalosControlPlane", "RKE2ControlPlane")
@@ -52,7 +52,7 @@ def test_plan_counts_machines_that_commit_deletes_per_pool(
     after: str, expected: dict[str, int], code: int, tmp_path: Path
 ) -> None:
     found = of_files(commit(tmp_path, after))
-    assert (deleted(found), found.exit, names(found).split()) == (expected, code, list(expected))
+    assert (deleted(found), found.exit, format_names(found).split()) == (expected, code, list(expected))
 
 
 @pytest.mark.thorough
@@ -158,7 +158,7 @@ def test_plan_lists_a_change_that_it_cannot_evaluate(case: str, tmp_path: Path) 
 def test_plan_does_not_warn_about_unsupported_manifests_that_the_commit_leaves_unchanged(
     case: str, tmp_path: Path
 ) -> None:
-    assert compare(tmp_path, UNREAD[case][0], {"README.md": "Notes\n"}).unread == {}
+    assert compare(tmp_path, UNREAD[case][0], {"README.md": "Notes\n"}).unevaluated == {}
 
 
 @pytest.mark.thorough
@@ -176,9 +176,9 @@ def test_plan_predicts_no_rollout_if_a_commit_only_moves_the_control_plane_to_a_
 
     old = manifest("v1alpha3", "{infrastructureTemplate: {kind: M, name: a}}")
     new = manifest("v1beta1", "{machineTemplate: {spec: {infrastructureRef: {kind: M, name: a}}}}")
-    assert commit(tmp_path / "same", new, old).rolled == {}
-    assert commit(tmp_path / "name", new.replace("name: a", "name: b"), old).rolled
-    assert commit(tmp_path / "kind", new.replace("kind: M", "kind: N"), old).rolled
+    assert commit(tmp_path / "same", new, old).rollouts == {}
+    assert commit(tmp_path / "name", new.replace("name: a", "name: b"), old).rollouts
+    assert commit(tmp_path / "kind", new.replace("kind: M", "kind: N"), old).rollouts
 
 
 def skips(found: Plan | Commits) -> bool:
@@ -210,18 +210,18 @@ def test_plan_rejects_skipping_a_minor_version_unless_the_cluster_class_chains_u
 def test_live_control_plane_must_not_skip_minor_version(version: str, expected: bool) -> None:
     simulation = world("converged")
     simulation.change(CONTROL_PLANE, version=version)
-    assert skips(of_cluster(look_ahead(reader(simulation), parameters()))) is expected
+    assert skips(build_live_plan(preview_run(reader(simulation), parameters()))) is expected
 
 
 def test_plan_of_a_live_cluster_reports_the_machines_that_a_scale_down_deletes() -> None:
     simulation = world("converged")
     simulation.change(WORKERS, replicas=1)
-    assert deleted(of_cluster(look_ahead(reader(simulation), parameters()))) == {"homelab-workers": 2}
+    assert deleted(build_live_plan(preview_run(reader(simulation), parameters()))) == {"homelab-workers": 2}
 
 
-def live(files: Files) -> Plan:
+def live(files: RangeAnalysis) -> Plan:
     """Return the plan of these changes for a live cluster with three workers, where the manifests have four."""
-    return of_cluster(look_ahead(reader(world("converged")), parameters(), files))
+    return build_live_plan(preview_run(reader(world("converged")), parameters(), files))
 
 
 @pytest.mark.thorough
@@ -235,7 +235,7 @@ def test_plan_uses_the_live_replica_count_to_report_how_many_machines_a_commit_d
 @pytest.mark.thorough
 def test_machine_that_a_commit_deletes_is_not_also_counted_as_replaced(tmp_path: Path) -> None:
     after = newer("workers", "v1.35.0")["lab/all.yaml"].replace("replicas: 4", "replicas: 1")
-    assert ": 1 machine to replace, 2 machines to delete" in headline(live(commit(tmp_path, after)))
+    assert ": 1 machine to replace, 2 machines to delete" in format_headline(live(commit(tmp_path, after)))
 
 
 @pytest.mark.thorough

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from guards.core.rollout.rules.strategy import strategy_of
+from guards.core.rollout.rules.strategy import check_pool_strategy
 from guards.judge.successor import BLANK_POOL
 from tests.support.plan.removals import AUTOSCALED, NONE, Manifests, commit, compare, control_plane, deleted, outputs
 from tests.support.verify import topology
@@ -15,7 +15,7 @@ from tests.support.verify.trees import CLUSTER, application, committed, flux, ne
 from tests.workflows.plan.test_files import errors, why
 from workflows.plan.document import of_files
 from workflows.plan.files import read
-from workflows.plan.screen import headline
+from workflows.plan.screen import format_headline
 
 pytestmark = pytest.mark.thorough
 
@@ -50,7 +50,7 @@ def test_cluster_class_pools_are_validated_by_the_same_rules_as_explicitly_defin
 def test_cluster_class_version_upgrade_is_feasible_with_its_pools_replaced_in_sequence(tmp_path: Path) -> None:
     older = topology.TREE | topology.changed("lab.yaml", "v1.36.1", "v1.35.9")
     found = of_files(compare(tmp_path, older, topology.TREE))
-    assert (headline(found.clusters[0]).partition(";")[0], found.insights) == (
+    assert (format_headline(found.clusters[0]).partition(";")[0], found.insights) == (
         "feasible: 5 machines to replace in 3 pools, in the order below",
         (),
     )
@@ -108,7 +108,7 @@ def test_autoscaled_pool_is_checked_for_max_surge_even_with_zero_or_absent_repli
 
 def test_nonzero_max_surge_is_only_a_warning_for_a_pool_with_zero_replicas(tmp_path: Path) -> None:
     assert levels(tmp_path, {"all.yaml": EMPTY}, "max-surge") == ["warning"]
-    assert [any(strategy_of(replace(BLANK_POOL, replicas=number))) for number in (0, 1)] == [False, True]
+    assert [any(check_pool_strategy(replace(BLANK_POOL, replicas=number))) for number in (0, 1)] == [False, True]
 
 
 def machines(*names: str, version: str = "v1.36.1", disk: str = "sda") -> str:
@@ -169,7 +169,7 @@ def test_helm_chart_is_planned_from_its_rendered_output_only_if_a_helm_binary_is
     folder = committed(written(tmp_path / "tree", CHART))
     committed(written(folder, {"chart/templates/all.yaml": newer("workers")["lab/all.yaml"]}))
     rendered, unrendered = of_files(read(str(folder), commits, str(helm))), of_files(read(str(folder), commits))
-    assert (headline(rendered.clusters[0]).partition(";")[0], rendered.unread) == (
+    assert (format_headline(rendered.clusters[0]).partition(";")[0], rendered.unread) == (
         "feasible: 4 machines to replace",
         (),
     )

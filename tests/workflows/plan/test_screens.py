@@ -15,10 +15,10 @@ from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from tests.support.status.ended import ended
 from tests.support.status.screens import watched
 from tests.support.status.world import Person, parameters, reader, world
-from workflows.plan.ahead import look_ahead
-from workflows.plan.document import Plan, of_cluster
-from workflows.plan.markdown import markdown
-from workflows.plan.screen import screen
+from workflows.plan.ahead import preview_run
+from workflows.plan.document import Plan, build_live_plan
+from workflows.plan.markdown import render_markdown
+from workflows.plan.screen import render_plan
 
 GOLDEN = Path(__file__).parent / "golden"
 UPDATE = os.environ.get("UPDATE_GOLDEN") == "1"
@@ -50,14 +50,20 @@ SITUATIONS: dict[str, Callable[[], Person]] = {
 
 
 def planned(simulation: Person, **changes: str) -> Plan:
-    return of_cluster(look_ahead(reader(simulation), parameters(**changes)))
+    return build_live_plan(preview_run(reader(simulation), parameters(**changes)))
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", SITUATIONS)
 def test_plan_output_matches_golden_file(name: str) -> None:
     plan = planned(SITUATIONS[name]())
-    lines = [*(line for line, _ in screen(plan, 80)), "", f"exit {plan.exit}, as Markdown:", *markdown(plan), ""]
+    lines = [
+        *(line for line, _ in render_plan(plan, 80)),
+        "",
+        f"exit {plan.exit}, as Markdown:",
+        *render_markdown(plan),
+        "",
+    ]
     text = "\n".join(lines)
     path = GOLDEN / f"{name}.txt"
     if UPDATE:
@@ -68,5 +74,5 @@ def test_plan_output_matches_golden_file(name: str) -> None:
 
 @pytest.mark.parametrize("width", [60, 80, 140])
 def test_plan_output_fits_the_screen_width_except_for_kubectl_commands(width: int) -> None:
-    lines = [line for line, _ in screen(planned(world("refusal", 3)), width)]
+    lines = [line for line, _ in render_plan(planned(world("refusal", 3)), width)]
     assert [line for line in lines if len(line) > width and not line.startswith("    kubectl ")] == []

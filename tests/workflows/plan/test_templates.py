@@ -14,7 +14,7 @@ from tests.support.verify.trees import CLUSTER, flux, newer, written
 from tests.workflows.plan.test_files import errors
 from workflows import template
 from workflows.plan.document import of_files
-from workflows.plan.screen import headline
+from workflows.plan.screen import format_headline
 from workflows.site import load
 
 pytestmark = pytest.mark.thorough
@@ -61,7 +61,7 @@ def test_template_that_is_managed_outside_the_repository_is_reported_as_not_chec
     tree: Manifests, tmp_path: Path
 ) -> None:
     found = of_files(compare(tmp_path, tree, pointed("workers")))
-    assert headline(found.clusters[0]).startswith(
+    assert format_headline(found.clusters[0]).startswith(
         "feasible: 4 machines to replace; not checked: MetalMachineTemplate default/homelabx, "
     )
 
@@ -98,7 +98,7 @@ def test_plan_reports_an_existing_typo_in_a_template_name_only_if_the_commit_tri
     tmp_path: Path,
 ) -> None:
     before = INSIDE | pointed("workers")
-    assert compare(tmp_path / "idle", before, {"README.md": "Notes\n"}).objections == ()
+    assert compare(tmp_path / "idle", before, {"README.md": "Notes\n"}).notices == ()
     assert errors(compare(tmp_path / "rolls", before, newer("workers", text=before["lab/all.yaml"]))) == {
         "missing-template"
     }

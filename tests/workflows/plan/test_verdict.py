@@ -12,8 +12,8 @@ from tests.support.verify.pruning import ARGO, FLUX, RENAMED
 from tests.support.verify.trees import CLUSTER, newer, report
 from tests.workflows.plan.rendered import parts
 from workflows.plan.document import Commits, of_files
-from workflows.plan.screen import about, headline
-from workflows.verify.edits.values import put
+from workflows.plan.screen import describe_pool_rollout, format_headline
+from workflows.verify.edits.values import with_value
 
 pytestmark = pytest.mark.thorough
 
@@ -87,15 +87,15 @@ def test_removing_a_host_is_not_feasible_if_it_must_be_in_use(had, left, by, lev
 def test_powering_off_a_host_counts_like_removing_it(had: int, spec: dict, code: int, tmp_path: Path) -> None:
     *others, last = hosts(had)
     last["spec"] |= spec
-    found = metal(tmp_path, [*others, last], [*others, put(last, ("spec", "online"), False)])
+    found = metal(tmp_path, [*others, last], [*others, with_value(last, ("spec", "online"), False)])
     assert (found.exit, found.hosts) == (code, (f"BareMetalHost default/host-{had - 1}",))
 
 
 def selected(*roles: str) -> list:
     """Return a cluster whose six machines need hosts with the role `lab`, and a host for each role."""
     selector = ("spec", "template", "spec", "hostSelector"), {"matchLabels": {"role": "lab"}}
-    cluster = [put(each, *selector) if "Metal3" in each["kind"] else each for each in hosts(0)]
-    return cluster + [put(parts.host(n), ("metadata", "labels"), {"role": role}) for n, role in enumerate(roles)]
+    cluster = [with_value(each, *selector) if "Metal3" in each["kind"] else each for each in hosts(0)]
+    return cluster + [with_value(parts.host(n), ("metadata", "labels"), {"role": role}) for n, role in enumerate(roles)]
 
 
 @pytest.mark.parametrize(("first", "last", "code"), [("spare", "lab", 3), ("lab", "spare", 0)])
@@ -113,7 +113,9 @@ def test_only_the_hosts_that_a_pool_selects_count(first: str, last: str, code: i
 def test_host_selector_compares_numbers(operator: str, limit: str, spare: str, code: int, tmp_path: Path) -> None:
     path = "spec", "template", "spec", "hostSelector"
     selector = {"matchExpressions": [{"key": "role", "operator": operator, "values": [limit]}]}
-    before = [put(item, path, selector) if "Metal3" in item["kind"] else item for item in selected(spare, *["16"] * 6)]
+    before = [
+        with_value(item, path, selector) if "Metal3" in item["kind"] else item for item in selected(spare, *["16"] * 6)
+    ]
     assert metal(tmp_path, before, before[:-1]).exit == code
 
 
@@ -137,7 +139,7 @@ def test_servers_of_sidero_are_counted_in_any_namespace(tmp_path: Path) -> None:
 @pytest.mark.parametrize(("reuse", "by", "expected"), [(True, FLUX, ["warning"]), (False, FLUX, []), (True, KEEPS, [])])
 def test_template_with_node_reuse_must_outlast_the_rollout(reuse, by, expected, tmp_path) -> None:
     before = yaml.safe_dump_all(
-        put(each, ("spec", "nodeReuse"), reuse) if "Metal3" in each["kind"] else each for each in hosts(0)
+        with_value(each, ("spec", "nodeReuse"), reuse) if "Metal3" in each["kind"] else each for each in hosts(0)
     )
     after = before.replace(
         "Metal3MachineTemplate\nmetadata:\n  name: lab", "Metal3MachineTemplate\nmetadata:\n  name: b"
@@ -154,7 +156,7 @@ def test_rollout_onto_a_named_server_gets_a_warning_about_its_wipe(field, expect
     objects = []
     for item in yaml.safe_load_all(CLUSTER):
         is_template = item["kind"] == "MetalMachineTemplate"
-        objects.append(put(item, ("spec", "template", "spec"), {field: {"name": "s1"}}) if is_template else item)
+        objects.append(with_value(item, ("spec", "template", "spec"), {field: {"name": "s1"}}) if is_template else item)
     before = yaml.safe_dump_all(objects)
     for item in objects:
         if (item["kind"], item["metadata"]["name"]) == ("MachineDeployment", "homelab-workers"):
@@ -168,7 +170,7 @@ def test_old_fault_counts_only_for_the_pool_that_has_it(tmp_path: Path) -> None:
     faulty = CLUSTER.replace("machine: {install:", "machin: {install:")  # in the template of the workers
     assert of_files(commit(tmp_path / "a", newer("workers", "v1.36.0", faulty)["lab/all.yaml"], faulty)).exit == 3
     files = commit(tmp_path / "b", newer("cp", text=faulty)["lab/all.yaml"], faulty)
-    assert (files.objections, sum("capi-rollout verify" in each for each in files.notes)) == ((), 1)
+    assert (files.notices, sum("capi-rollout verify" in each for each in files.notes)) == ((), 1)
 
 
 def test_commit_that_breaks_the_order_of_sync_waves_is_still_refused(tmp_path: Path) -> None:
@@ -189,13 +191,15 @@ def test_commit_that_breaks_the_order_of_sync_waves_is_still_refused(tmp_path: P
 def test_summary_follows_the_strategy(pool: int, strategy: object, said: str, not_said: str, tmp_path: Path) -> None:
     before, after = parts.cluster("lab"), parts.cluster("lab")
     for each, version in ((before, "v1.34.2"), (after, "v1.34.3")):
-        each[pool] = put(parts.cluster("lab", version)[pool], ("spec", "rollout"), strategy and {"strategy": strategy})
+        each[pool] = with_value(
+            parts.cluster("lab", version)[pool], ("spec", "rollout"), strategy and {"strategy": strategy}
+        )
     (plan,) = metal(tmp_path, before, after).clusters
-    assert said in about(plan.pools[0])
-    assert not_said not in about(plan.pools[0])
-    assert ("to replace" in headline(plan)) is (strategy != {"type": "OnDelete"})
+    assert said in describe_pool_rollout(plan.pools[0])
+    assert not_said not in describe_pool_rollout(plan.pools[0])
+    assert ("to replace" in format_headline(plan)) is (strategy != {"type": "OnDelete"})
 
 
 def test_feasible_says_what_was_not_checked(tmp_path: Path) -> None:
     (plan,) = of_files(commit(tmp_path, newer("workers")["lab/all.yaml"])).clusters
-    assert headline(plan).startswith("feasible: 4 machines to replace; not checked: ")
+    assert format_headline(plan).startswith("feasible: 4 machines to replace; not checked: ")

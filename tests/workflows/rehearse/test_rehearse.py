@@ -10,14 +10,14 @@ from typer.testing import CliRunner
 
 from guards.exits import Exit
 from guards.simulator.catalogue import FAULTS
-from guards.simulator.wire_machines import CANARY
+from guards.simulator.wire_machines import FAKE_ADMIN_CREDENTIAL
 from tests.support.cli.fakeapi import kubeconfig
 from tests.support.cli.fixtures import Run
 from tests.support.cli.simulated import TEMPLATE, Cluster
 from workflows.cli import app
 from workflows.rehearse.blueprint import Blueprint
-from workflows.rehearse.brief import table
-from workflows.rehearse.slots import Frame, Slot
+from workflows.rehearse.brief import render_table
+from workflows.rehearse.slots import Frame, ServerSlot
 
 SNAPSHOT = {
     "cluster": "prod",
@@ -42,7 +42,9 @@ def written(folder: Path, document: dict[str, Any]) -> Path:
 
 
 def test_columns_line_up_with_short_names():
-    (heading, _), (row, _) = table(Frame(600, (Slot("workers", "w-1", "w-2", down_at=60, since=600),)), 100)
+    (heading, _), (row, _) = render_table(
+        Frame(600, (ServerSlot("workers", "w-1", "w-2", down_at=60, since=600),)), 100
+    )
     assert row.index("w-2") == heading.index("REPLACED BY")
     assert row.index("0:01") == heading.index("DOWN AT")
 
@@ -201,7 +203,7 @@ def test_rehearsal_in_enforce_mode_rolls_out_machine_deployments_in_the_snapshot
 
 
 def test_rehearsal_snapshot_keeps_the_clusters_enforce_mode_and_worker_order() -> None:
-    saved = Blueprint.model_validate(SNAPSHOT).with_values({"enforce": "true", "workerOrder": "one"})
+    saved = Blueprint.model_validate(SNAPSHOT).with_run_parameters({"enforce": "true", "workerOrder": "one"})
     assert saved.enforce is True
     assert [pool.name for pool in saved.workers] == ["one", "cpu", "gpu"]
     assert saved.parameters == {}
@@ -269,7 +271,7 @@ def test_snapshot_of_live_cluster_omits_secrets_and_replays_identically(
     assert found["enforce"] is True
     assert found["parameters"] == {"workersTimeout": "50m", "controlPlaneTimeout": "40m"}
     assert not any("/secrets" in asked for asked in cluster.seen)
-    assert not any(secret in text for secret in (CANARY, "10.90.", "homelab-workers-1"))
+    assert not any(secret in text for secret in (FAKE_ADMIN_CREDENTIAL, "10.90.", "homelab-workers-1"))
     again = run("rehearse", "--snapshot", "own.yaml", "--only", "homelab-workers")
     assert again.stdout.splitlines()[:-1] == result.stdout.splitlines()[:-1], "the same without the cluster"
 

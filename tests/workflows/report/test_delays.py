@@ -4,23 +4,23 @@ from datetime import datetime
 
 import pytest
 
-from guards.core.history import Event, MachineChanged, PermitChanged, ReplacementChanged, Reported, State
+from guards.core.history import Event, FindingReported, MachineChanged, MachineState, PermitChanged, ReplacementChanged
 from tests.support.core.builders import after
-from workflows.report.delays import delays
+from workflows.report.delays import find_delays
 from workflows.report.record import Delay
-from workflows.report.slots import slots
+from workflows.report.slots import build_slots
 
 
 def at(minute: float) -> datetime:
     return after(0) + (after(60) - after(0)) * minute
 
 
-def held(minute: float, rule: str) -> Reported:
-    return Reported(at(minute), rule, f"held by {rule}; next: a command that is out of date")
+def held(minute: float, rule: str) -> FindingReported:
+    return FindingReported(at(minute), rule, f"held by {rule}; next: a command that is out of date")
 
 
-def away(since: float, until: float | None, state: State = State.DOWN) -> list[Event]:
-    back = [MachineChanged(at(until), "w-1", State.READY, "workers")] if until else []
+def away(since: float, until: float | None, state: MachineState = MachineState.DOWN) -> list[Event]:
+    back = [MachineChanged(at(until), "w-1", MachineState.READY, "workers")] if until else []
     return [MachineChanged(at(since), "w-1", state, "workers"), *back]
 
 
@@ -31,7 +31,7 @@ def period(since: float, until: float, rule: str = "") -> Delay:
 def found(*events: Event, queued: tuple[Delay, ...] = (), hooks: tuple[Delay, ...] = ()) -> list[Delay]:
     """Return the delays of a run of one hour."""
     ordered = sorted(events, key=lambda each: each.at)
-    return list(delays(ordered, slots(ordered, at(60)), (at(0), at(60)), queued=queued, hooks=hooks))
+    return list(find_delays(ordered, build_slots(ordered, at(60)), (at(0), at(60)), queued=queued, hooks=hooks))
 
 
 def periods(found: list[Delay]) -> list[Delay]:

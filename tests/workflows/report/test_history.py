@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from guards.core.history import Dropped, Event, MachineChanged, Started, State
+from guards.core.history import Event, EventsDropped, MachineChanged, MachineState, StepStarted
 from guards.kube.access import WORKFLOW
 from guards.output import event_log
 from guards.output.journal import Journal
@@ -19,11 +19,11 @@ from tests.support.driver import Killed
 from tests.support.status.ended import ended, finish
 from tests.support.status.world import RUN, Person, parameters, reader, world
 from workflows.live.run import read_run
-from workflows.report.compose import compose
+from workflows.report.compose import build_report
 from workflows.report.record import Report
-from workflows.report.remains import Remains, remains
-from workflows.report.slots import slots
-from workflows.status.runs import runs_of
+from workflows.report.remains import FinishedRunData, fetch_finished_run
+from workflows.report.slots import build_slots
+from workflows.status.runs import list_runs
 
 Workflow = dict[str, Any]
 PAIRS = [("1", "4"), ("2", "5"), ("3", "6")]
@@ -42,11 +42,11 @@ def stored(simulation: Person) -> Workflow:
 
 def later(workflow: Workflow) -> Report:
     """Return the report after the run's Machines and Lease are gone."""
-    return compose(Remains(workflow, reader(world("converged")).poll(), (), ()))
+    return build_report(FinishedRunData(workflow, reader(world("converged")).poll(), (), ()))
 
 
 def pairs(found: Report) -> list[tuple[str, str]]:
-    return [(slot.was[-1:], slot.now[-1:]) for slot in found.slots if slot.is_replaced]
+    return [(slot.original_machine[-1:], slot.latest_machine[-1:]) for slot in found.slots if slot.is_replaced]
 
 
 def counts(simulation: Person) -> set[object]:
@@ -54,7 +54,10 @@ def counts(simulation: Person) -> set[object]:
 
     For `report`, this includes its number of rows, and its count after the Machines and Lease are gone.
     """
-    found, (listed,) = compose(remains(reader(simulation))), runs_of(simulation, RUN_NAMESPACE, parameters())
+    found, (listed,) = (
+        build_report(fetch_finished_run(reader(simulation))),
+        list_runs(simulation, RUN_NAMESPACE, parameters()),
+    )
     hook = next(node for node in stored(simulation)["status"]["nodes"].values() if node["templateName"] == "report")
     metric = next(int(row["value"]) for row in hook["outputs"]["parameters"] if row["name"] == "replaced")
     return {listed.replaced, found.replaced, later(stored(simulation)).replaced, len(pairs(found)), metric}
@@ -97,7 +100,7 @@ def test_report_counts_all_replaced_machines_although_a_killed_pod_lost_its_even
     simulation.once(lambda: simulation.machine(f"{WORKERS}-6") is not None, kill)
     found = later(stored(finish(simulation, tmp_path)))
     assert pairs(found) == [("1", "4"), ("", "5"), ("", "6")]
-    assert timedelta(minutes=5) < found.slots[0].down < timedelta(minutes=12)
+    assert timedelta(minutes=5) < found.slots[0].downtime < timedelta(minutes=12)
     assert [each.partition(":")[0] for each in found.missing] == ["workers"]
     assert counts(simulation) == {3}
 
@@ -106,7 +109,7 @@ def test_report_counts_all_replaced_machines_although_a_killed_pod_lost_its_even
 def test_number_of_replaced_machines_stays_correct_when_the_event_log_overflows(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setitem(event_log.SHARES, MachineChanged.type, 0.2)
+    monkeypatch.setitem(event_log.SHARES_BY_EVENT_TYPE, MachineChanged.type, 0.2)
     simulation = finish(rolling(), tmp_path)
     assert later(stored(simulation)).missing
     assert counts(simulation) == {3}
@@ -171,33 +174,44 @@ def test_report_of_an_enforce_mode_run_lists_the_permits_that_it_granted(tmp_pat
 # -- pairing
 
 
-def change(second: int, machine: str, state: State) -> MachineChanged:
+def change(second: int, machine: str, state: MachineState) -> MachineChanged:
     """Return a state change of a worker whose pool is the first letter of its name."""
     return MachineChanged(after(second), machine, state, "workers", machine[0])
 
 
-def paired(*events: Event) -> list[tuple[str, str, State]]:
-    return [(slot.was, slot.now, slot.spans[-1].state) for slot in slots(events, after(3600))]
+def paired(*events: Event) -> list[tuple[str, str, MachineState]]:
+    return [
+        (slot.original_machine, slot.latest_machine, slot.spans[-1].state) for slot in build_slots(events, after(3600))
+    ]
 
 
 def test_report_pairs_a_deleted_machine_only_with_a_new_machine_of_the_same_pool() -> None:
-    found = paired(change(0, "a-1", State.ABSENT), change(1, "b-1", State.ABSENT), change(2, "b-2", State.STARTING))
-    assert found == [("a-1", "a-1", State.ABSENT), ("b-1", "b-2", State.STARTING)]
+    found = paired(
+        change(0, "a-1", MachineState.ABSENT),
+        change(1, "b-1", MachineState.ABSENT),
+        change(2, "b-2", MachineState.STARTING),
+    )
+    assert found == [("a-1", "a-1", MachineState.ABSENT), ("b-1", "b-2", MachineState.STARTING)]
 
 
 def test_report_does_not_pair_a_new_and_a_deleting_machine_that_both_existed_when_the_run_began() -> None:
-    found = paired(Started(after(0)), change(0, "a-2", State.DELETING), change(0, "a-4", State.STARTING))
-    assert found == [("a-2", "a-2", State.DELETING), ("", "a-4", State.STARTING)]
+    found = paired(
+        StepStarted(after(0)), change(0, "a-2", MachineState.DELETING), change(0, "a-4", MachineState.STARTING)
+    )
+    assert found == [("a-2", "a-2", MachineState.DELETING), ("", "a-4", MachineState.STARTING)]
 
 
 def test_report_treats_a_machine_as_no_longer_down_or_deleting_after_the_step_restarts() -> None:
-    found = paired(change(0, "a-1", State.DELETING), change(0, "a-2", State.DOWN), Started(after(9)))
-    assert found == [("a-1", "a-1", State.ABSENT), ("a-2", "a-2", State.READY)]
+    found = paired(change(0, "a-1", MachineState.DELETING), change(0, "a-2", MachineState.DOWN), StepStarted(after(9)))
+    assert found == [("a-1", "a-1", MachineState.ABSENT), ("a-2", "a-2", MachineState.READY)]
 
 
 def test_report_does_not_pair_a_deleted_machine_with_a_new_one_across_a_gap_in_the_event_log() -> None:
-    gap = Dropped(after(5), "machine", 30)
+    gap = EventsDropped(after(5), "machine", 30)
     found = paired(
-        change(0, "a-1", State.ABSENT), gap, change(8, "a-9", State.ABSENT), change(9, "a-19", State.STARTING)
+        change(0, "a-1", MachineState.ABSENT),
+        gap,
+        change(8, "a-9", MachineState.ABSENT),
+        change(9, "a-19", MachineState.STARTING),
     )
-    assert found == [("a-1", "a-1", State.UNSEEN), ("a-9", "a-19", State.STARTING)]
+    assert found == [("a-1", "a-1", MachineState.UNSEEN), ("a-9", "a-19", MachineState.STARTING)]

@@ -14,20 +14,20 @@ from typing import Any
 
 import pytest
 
-from guards.core.history import MachineChanged, State
+from guards.core.history import MachineChanged, MachineState
 from guards.core.lease_state import Action, LeaseState, RemediationRecord
-from guards.core.lease_state import State as Known
+from guards.core.lease_state import ActionState as Known
 from guards.kube.access import EVENT, LEASE
 from guards.kube.errors import Forbidden
 from tests.support.status.ended import ended
 from tests.support.status.world import RUN, Person, node, put, reader, run, world
-from workflows.report.compose import compose
-from workflows.report.markdown import markdown
-from workflows.report.page import page
+from workflows.report.compose import build_report
+from workflows.report.markdown import render_markdown
+from workflows.report.page import render_page
 from workflows.report.record import Report, Slot
-from workflows.report.remains import NothingLeft, Remains, remains
-from workflows.report.slots import slots
-from workflows.report.text import lines
+from workflows.report.remains import FinishedRunData, NoFinishedRun, fetch_finished_run
+from workflows.report.slots import build_slots
+from workflows.report.text import render_text
 
 GOLDEN = Path(__file__).parent / "golden"
 UPDATE = os.environ.get("UPDATE_GOLDEN") == "1"
@@ -36,14 +36,14 @@ NASTY = '</text><script>alert("1")</script>&|`*'
 
 
 def report(simulation: Person, name: str = "") -> Report:
-    return compose(remains(reader(simulation), name))
+    return build_report(fetch_finished_run(reader(simulation), name))
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("scenario", ["healthy", "second-failure", "stuck-drain", "thirteen", "blind"])
 def test_text_and_markdown_reports_match_golden_file(scenario: str, tmp_path: Path) -> None:
     found = report(ended(scenario, tmp_path))
-    text = "\n".join([*lines(found), "", "markdown:", *markdown(found), ""])
+    text = "\n".join([*render_text(found), "", "markdown:", *render_markdown(found), ""])
     path = GOLDEN / f"report-{scenario}.txt"
     if UPDATE:
         path.write_text(text, encoding="utf-8")
@@ -62,7 +62,7 @@ def finished(**outputs: str) -> dict[str, Any]:
 def of(workflow: dict[str, Any]) -> Report:
     """Return the report of the workflow as a run that started in the last minutes of a year."""
     metadata = workflow["metadata"] | {"uid": "u-1", "creationTimestamp": "2025-12-31T23:57:00Z"}
-    return compose(Remains(workflow | {"metadata": metadata}, reader(world("converged")).poll(), (), ()))
+    return build_report(FinishedRunData(workflow | {"metadata": metadata}, reader(world("converged")).poll(), (), ()))
 
 
 def test_log_timestamps_without_a_year_get_the_right_year_when_a_run_spans_new_year() -> None:
@@ -85,14 +85,14 @@ def test_report_timeline_includes_the_runs_remediation_actions_and_kubernetes_wa
         simulation.create(EVENT, "default", event(name, kind, by, simulation.now()))
     of_another = event("d", "Warning", "kubelet", simulation.now())
     simulation.create(EVENT, "default", of_another | {"regarding": of_another["regarding"] | {"name": "another"}})
-    left = remains(reader(simulation))
+    left = fetch_finished_run(reader(simulation))
     act = RemediationRecord(
         Action.REBOOT, "w-1", "m-1", simulation.now(), uid, "p-1", 2, Known.PROVEN, why="stuck for 30m"
     )
     left = replace(
         left, situation=replace(left.situation, lease_state=LeaseState(acts=(act, replace(act, run="another"))))
     )
-    assert [mark.what.partition(" at ")[0] for mark in compose(left).marks] == ["reboot of w-1", "w-1: Because: a"]
+    assert [mark.what.partition(" at ")[0] for mark in build_report(left).marks] == ["reboot of w-1", "w-1: Because: a"]
 
 
 def event(name: str, kind: str, by: str, at: datetime) -> dict[str, Any]:
@@ -128,10 +128,10 @@ def test_report_notes_missing_data_if_reading_the_lease_and_events_is_forbidden(
 
 def test_report_fails_with_a_suggested_command_if_the_workflow_is_missing_or_still_running() -> None:
     simulation = world("converged")
-    with pytest.raises(NothingLeft, match=r"homelab.* Next: capi-rollout"):
+    with pytest.raises(NoFinishedRun, match=r"homelab.* Next: capi-rollout"):
         report(simulation)
     put(simulation, run("Running", node("workers", "Running")))
-    with pytest.raises(NothingLeft, match=rf"run {RUN} .* Next: capi-rollout watch"):
+    with pytest.raises(NoFinishedRun, match=rf"run {RUN} .* Next: capi-rollout watch"):
         report(simulation, RUN)
 
 
@@ -139,7 +139,7 @@ def test_report_fails_with_a_suggested_command_if_the_workflow_is_missing_or_sti
 def test_status_message_of_deleted_workflow_is_read_from_lease(tmp_path: Path) -> None:
     simulation = ended("second-failure", tmp_path)
     simulation.drop_workflow(RUN)
-    with pytest.raises(NothingLeft, match=rf"{RUN} ended at .* with exit code 3: workers: 2 machines are not Ready"):
+    with pytest.raises(NoFinishedRun, match=rf"{RUN} ended at .* with exit code 3: workers: 2 machines are not Ready"):
         report(simulation, RUN)
 
 
@@ -147,9 +147,9 @@ def test_report_lines_fit_the_terminal_width_except_for_kubectl_commands() -> No
     brake = {"reason": "3 down [G2].", "commands": ("kubectl annotate this x=true", "kubectl annotate that x=true")}
     found = of(finished(timeline="12-31 23:59:00 workers: 2/3 available, deleting 1 (w-1), notReady 0 (none)"))
     found = found.model_copy(update={"run": found.run.model_copy(update=brake)})
-    wide = [line.strip() for line in lines(found, 30) if len(line) > 30]
+    wide = [line.strip() for line in render_text(found, 30) if len(line) > 30]
     assert wide == ["kubectl annotate this x=true", "kubectl annotate that x=true"]
-    assert "longest for: deleting, 5m" in "".join(lines(found, 30)), "and nothing is cut off"
+    assert "longest for: deleting, 5m" in "".join(render_text(found, 30)), "and nothing is cut off"
 
 
 # -- the HTML page
@@ -170,7 +170,9 @@ class Tags(HTMLParser):
 def hostile() -> Report:
     """Return a report with an injection payload in every field that third parties can write."""
     found = of(finished(summary=NASTY, timeline=f"12-31 23:59:00 {NASTY} [G6]\n{NASTY}"))
-    spans = slots([MachineChanged(NOON, "w-1", State.DELETING, "workers")], NOON + timedelta(hours=1))[0].spans
+    spans = build_slots([MachineChanged(NOON, "w-1", MachineState.DELETING, "workers")], NOON + timedelta(hours=1))[
+        0
+    ].spans
     named = Slot(
         scope=NASTY, spans=tuple(span.model_copy(update={"machine": NASTY, "waits_for": NASTY}) for span in spans)
     )
@@ -179,7 +181,7 @@ def hostile() -> Report:
 
 
 def test_untrusted_text_is_escaped_in_html_report() -> None:
-    text = page(hostile())
+    text = render_page(hostile())
     tags = Tags(text)
     assert "script" not in tags.found
     assert text.count("&lt;script&gt;") >= 8
@@ -188,15 +190,15 @@ def test_untrusted_text_is_escaped_in_html_report() -> None:
 
 
 def test_untrusted_text_is_escaped_in_markdown_report() -> None:
-    text = "\n".join(markdown(hostile()))
+    text = "\n".join(render_markdown(hostile()))
     assert not re.search(r"(?<!\\)[<>*]", text)
     rows = [line for line in text.splitlines() if line.startswith("| ")]
     assert {len(re.findall(r"(?<!\\)\|", row)) for row in rows} == {7}
 
 
 def test_html_timeline_draws_a_visible_bar_for_a_machine_that_went_down_at_the_very_end() -> None:
-    last = slots([MachineChanged(NOON, "w-1", State.DOWN, "workers")], NOON)
-    text = page(hostile().model_copy(update={"slots": last}))
+    last = build_slots([MachineChanged(NOON, "w-1", MachineState.DOWN, "workers")], NOON)
+    text = render_page(hostile().model_copy(update={"slots": last}))
     assert '<i class="down" style="left:100.0%;width:0.00%"' in text
     assert ".track i.down { min-width: 8px; }" in text
     assert "<thead>" in text, "the heading of the table is on each printed page"

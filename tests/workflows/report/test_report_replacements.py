@@ -13,8 +13,8 @@ from guards.simulator.scenarios import WORKERS
 from tests.support.core.builders import after
 from tests.support.status.ended import finish
 from tests.workflows.report.test_history import later, rolling, stored
-from workflows.report.replacements import replacements
-from workflows.report.text import lines
+from workflows.report.replacements import reconstruct_replacements
+from workflows.report.text import render_text
 
 OPENED = ReplacementChanged(after(1), True, "w-1", "workers/w", "permit")
 CLOSED = replace(OPENED, at=after(2), open=False, successor="w-4")
@@ -24,7 +24,9 @@ RECORD = Replacement(name="w-1", pool="workers/w", cause=Cause.PERMIT, opened_at
 @pytest.mark.thorough
 def test_report_shows_each_machine_replacement_as_finished_only_after_its_soak_time(tmp_path: Path) -> None:
     found = later(stored(finish(rolling(enforce=True), tmp_path, enforce="true", canary='{"": {"soak": "5m"}}')))
-    assert [(each.name, each.successor) for each in found.replacements] == [(s.was, s.now) for s in found.slots]
+    assert [(each.name, each.successor) for each in found.replacements] == [
+        (s.original_machine, s.latest_machine) for s in found.slots
+    ]
     for each, slot in zip(found.replacements, found.slots, strict=True):
         assert each.opened_at <= slot.spans[0].since
         assert (each.closed_at - slot.spans[-1].since).total_seconds() >= 295
@@ -35,12 +37,12 @@ def test_report_shows_each_machine_replacement_as_finished_only_after_its_soak_t
 @pytest.mark.thorough
 def test_report_of_a_failed_run_lists_its_unfinished_machine_replacements(tmp_path: Path) -> None:
     simulation = rolling(enforce=True)
-    faults.hook(simulation, f"{WORKERS}-1")
+    faults.add_stuck_hook(simulation, f"{WORKERS}-1")
     found = later(stored(finish(simulation, tmp_path, enforce="true", workersTimeout="10m")))
     assert [(each.name, each.closed_at, each.left_open) for each in found.replacements] == [
         (f"{WORKERS}-1", None, True)
     ]
-    assert f"left open: replacement of {WORKERS}-1" in list(lines(found))[-1]
+    assert f"left open: replacement of {WORKERS}-1" in list(render_text(found))[-1]
 
 
 @pytest.mark.parametrize(
@@ -59,5 +61,5 @@ def test_report_of_a_failed_run_lists_its_unfinished_machine_replacements(tmp_pa
 def test_report_lists_a_machine_replacement_even_if_its_start_or_end_event_is_missing(
     past: History, records: tuple[Replacement, ...], failed: bool, expected: list
 ) -> None:
-    found = replacements(past, Records(records), after(5), failed=failed)
+    found = reconstruct_replacements(past, Records(records), after(5), failed=failed)
     assert [(each.opened_at, each.closed_at, each.left_open) for each in found] == expected

@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from guards.flags import read_parameters
-from guards.kube.argo.applied import applied_values
+from guards.kube.argo.applied import read_installed_parameters
 from guards.kube.argo.suspensions import can_suspend
 from guards.parameters import Parameters
-from guards.shared.canary import of_pool
+from guards.shared.canary import canary_settings_for
 from workflows.site import SiteError, load
 from workflows.template import build
 
@@ -39,7 +39,7 @@ def written(folder: Path, **keys: str) -> Path:
 
 
 def received(template: dict[str, Any]) -> Parameters:
-    return read_parameters({**applied_values(template, "default", "lab")})
+    return read_parameters({**read_installed_parameters(template, "default", "lab")})
 
 
 @pytest.mark.parametrize("key", ["soak: 10m", "approval: {afterFirstMachine: true}"])
@@ -62,10 +62,12 @@ def test_pool_setting_overrides_cluster_and_cluster_overrides_top_level(tmp_path
     path = written(tmp_path, site=site, cluster="soak: 10m", pool="soak: 0s, approval: {afterFirstMachine: false}")
     template = build(path)
     canary = received(template).canary
-    pools = [of_pool(canary, *pool) for pool in (("control-plane", "cp"), ("workers", "a"), ("workers", "b"))]
+    pools = [
+        canary_settings_for(canary, *pool) for pool in (("control-plane", "cp"), ("workers", "a"), ("workers", "b"))
+    ]
     ten = timedelta(minutes=10)
     assert [(each.soak, each.after_first_machine) for each in pools] == [(ten, True), (ten, True), (0 * ten, False)]
-    assert of_pool(canary).before_workers
+    assert canary_settings_for(canary).before_workers
     suspends = {each["name"]: each["suspend"] for each in template["spec"]["templates"] if "suspend" in each}
     assert suspends["wait-for-approval"]["duration"].endswith("released == inputs.parameters.id ? '0s' : ''}}")
     assert can_suspend({"status": {"storedWorkflowTemplateSpec": template["spec"]}})

@@ -6,12 +6,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from guards.kube.argo.applied import applied_values
-from guards.shared.check_specs import SECRETS_FOLDER, Check, decode
+from guards.kube.argo.applied import read_installed_parameters
+from guards.shared.check_specs import SECRETS_FOLDER, Check, decode_checks
 from tests.support.checks.config import METAL, POOL, query
 from workflows import template
 from workflows.manifests import rbac
-from workflows.manifests.checks import ROLE
+from workflows.manifests.checks import ROLE_NAME
 from workflows.site import Site, SiteError, load
 
 
@@ -153,8 +153,8 @@ def test_secrets_of_health_checks_are_mounted_only_in_the_control_plane_and_work
         workers=[POOL | {"name": "db", "checks": [query("pool")]}],
     )
     exported = template.build(site)
-    values = applied_values(exported, "default", "homelab")
-    checks = decode(values["checks"])
+    values = read_installed_parameters(exported, "default", "homelab")
+    checks = decode_checks(values["checks"])
     assert [(each.name, each.pool, each.stable_seconds) for each in checks] == [
         ("site", "", 60),
         ("cluster", "", 300),
@@ -163,7 +163,7 @@ def test_secrets_of_health_checks_are_mounted_only_in_the_control_plane_and_work
     ]
     assert checks[0].source.expression == text
     assert "{{" not in values["siteValues"]
-    assert "checks" not in applied_values(exported, "other", "watched")
+    assert "checks" not in read_installed_parameters(exported, "other", "watched")
     assert site.waits
 
     steps = {each["name"]: each["script"]["volumeMounts"] for each in exported["spec"]["templates"] if "script" in each}
@@ -187,7 +187,9 @@ def test_only_management_cluster_checks_add_rbac_and_it_is_read_only(tmp_path: P
 
 def received(folder: Path, *checks: dict) -> tuple[Check, ...]:
     """Return the checks as a step decodes them from the exported WorkflowTemplate."""
-    return decode(applied_values(template.build(loaded(folder, *checks)), "default", "homelab")["checks"])
+    return decode_checks(
+        read_installed_parameters(template.build(loaded(folder, *checks)), "default", "homelab")["checks"]
+    )
 
 
 def test_skip_for_repair_option_of_a_check_is_passed_to_the_workflow_step(tmp_path: Path) -> None:
@@ -198,7 +200,7 @@ def test_skip_for_repair_option_of_a_check_is_passed_to_the_workflow_step(tmp_pa
 def test_parsing_a_health_check_fails_if_its_skip_for_repair_option_is_not_a_boolean() -> None:
     row = {"name": "a", "stable_seconds": 0, "source": {"url": "u", "query": "q"}, "skip_for_repair": "false"}
     with pytest.raises(ValueError, match="skip_for_repair of check a"):
-        decode(json.dumps([row]))
+        decode_checks(json.dumps([row]))
 
 
 def test_tenant_option_of_a_prometheus_check_is_passed_to_the_workflow_step(tmp_path: Path) -> None:
@@ -214,7 +216,7 @@ def test_allow_empty_option_of_a_check_is_passed_to_the_workflow_step(tmp_path: 
 def test_health_check_with_allow_empty_may_read_only_the_namespace_object_that_it_targets(tmp_path: Path) -> None:
     checks = objects("a", cluster="management", allowEmpty=True, namespace="ops")
     site = loaded(tmp_path, checks, objects("b", cluster="management", allowEmpty=True))
-    roles = [each for each in rbac.build(site) if (each["kind"], each["metadata"]["name"]) == ("Role", ROLE)]
+    roles = [each for each in rbac.build(site) if (each["kind"], each["metadata"]["name"]) == ("Role", ROLE_NAME)]
     listed = {"apiGroups": ["ceph.rook.io"], "resources": ["cephclusters"], "verbs": ["list"]}
     assert {each["metadata"]["namespace"]: each["rules"] for each in roles} == {
         "default": [listed],

@@ -6,12 +6,12 @@ from typing import Any
 import pytest
 import yaml
 
-from guards.shared.hooks import Phase, hooks_of, parse_hooks
+from guards.shared.hooks import Phase, parse_hooks, select_hook_names
 from tests.support.export.hooked import DRAIN, MINE, NOTIFY, named, written
 from workflows import Hook, Site, SiteError, export
-from workflows.exporter.overlay import rendered
+from workflows.exporter.overlay import render_overlay
 from workflows.manifests import hooks, metadata, rbac
-from workflows.rehearse.blueprint import of_site
+from workflows.rehearse.blueprint import blueprint_from_site
 from workflows.site.clusters import Exempt
 from workflows.site.hooks import RESERVED_ACCOUNTS
 
@@ -27,8 +27,8 @@ def test_top_level_cluster_and_pool_hooks_accumulate(tmp_path: Path) -> None:
     site = Site.load(path)
     text = site.own_parameters(site.clusters[0])["hooks"]
     assert names(site) == ["z", "y", "x"]
-    assert hooks_of(text, Phase.BEFORE_MACHINE, ["workers/homelab-workers"]) == ("z", "y", "x")
-    assert hooks_of(text, Phase.BEFORE_MACHINE, ["control-plane"]) == ("z", "y")
+    assert select_hook_names(text, Phase.BEFORE_MACHINE, ["workers/homelab-workers"]) == ("z", "y", "x")
+    assert select_hook_names(text, Phase.BEFORE_MACHINE, ["control-plane"]) == ("z", "y")
     assert site.waits
 
 
@@ -45,13 +45,13 @@ def test_config_is_invalid_if_two_pools_list_the_same_hooks_in_contradictory_ord
 
 @pytest.mark.thorough
 def test_config_without_hooks_exports_no_hook_templates_or_fields(site: Site, tmp_path: Path) -> None:
-    assert (hooks.templates(site), hooks.workflow_fields(site)) == ([], {})
-    assert rendered(Site.load(written(tmp_path, {BEFORE: []}))) == rendered(site)
+    assert (hooks.build_templates(site), hooks.workflow_fields(site)) == ([], {})
+    assert render_overlay(Site.load(written(tmp_path, {BEFORE: []}))) == render_overlay(site)
 
 
 @pytest.mark.thorough
 def test_hooks_do_not_change_exported_cluster_api_objects(site: Site, tmp_path: Path) -> None:
-    before, after = rendered(site), rendered(Site.load(written(tmp_path, pool={BEFORE: [NOTIFY]})))
+    before, after = render_overlay(site), render_overlay(Site.load(written(tmp_path, pool={BEFORE: [NOTIFY]})))
     assert {path.parent.name for path in after if after[path] != before[path]} == {"argo-workflows", "capi-rollout"}
 
 
@@ -71,7 +71,7 @@ def test_hooks_do_not_change_exported_cluster_api_objects(site: Site, tmp_path: 
         (MINE | {"timeout": "15"}, "write 15s, 15m or 15h"),
         (MINE | {"timeout": "0s"}, "10s to 24h"),
         (MINE | {"retries": -1}, "0 or more"),
-        (MINE | {"serviceAccountName": metadata.RUNNER}, "belongs to the orchestrator"),
+        (MINE | {"serviceAccountName": metadata.RUNNER_ACCOUNT}, "belongs to the orchestrator"),
         (DRAIN | {"serviceAccountName": "ops"}, "set it in the referenced template"),
         (DRAIN | {"inputs": ["mashine"]}, "machine"),
         (NOTIFY | {"container": {"image": "a", "env": [{"name": "A"}]}}, "value and valueFrom"),
@@ -104,7 +104,7 @@ def test_config_fails_to_load_if_hooks_are_set_outside_enforce_mode_or_share_a_n
 
 def test_service_accounts_that_hooks_may_not_use_are_exactly_those_of_the_orchestrator(rich_site: Site) -> None:
     rich_site = rich_site.model_copy(update={"service_accounts": ("submitter",)})
-    assert {account for *_, holders in rbac.grants(rich_site) for account in holders} == RESERVED_ACCOUNTS
+    assert {account for *_, holders in rbac.list_bound_roles(rich_site) for account in holders} == RESERVED_ACCOUNTS
 
 
 def test_service_accounts_of_hooks_get_access_to_workflowtaskresults_and_nothing_else(
@@ -114,7 +114,7 @@ def test_service_accounts_of_hooks_get_access_to_workflowtaskresults_and_nothing
     created = {each["metadata"]["name"] for each in rbac.build(site) if each["kind"] == "ServiceAccount"}
     assert created - RESERVED_ACCOUNTS == {"capi-rollout-hook"}
     for account in ("rook", "capi-rollout-hook"):
-        rules = [rule for _, _, rules, holders in rbac.grants(site) if account in holders for rule in rules]
+        rules = [rule for _, _, rules, holders in rbac.list_bound_roles(site) if account in holders for rule in rules]
         assert [rule.resources for rule in rules] == [("workflowtaskresults",)]
 
 
@@ -181,9 +181,9 @@ def test_pool_config_needs_only_a_name_if_the_clusters_manifests_are_not_generat
     assert set(parse_hooks(parameters["hooks"])) == {"control-plane", "workers/storage"}
     assert "workers/storage" in parameters["canary"]
     assert "workerOrder" not in parameters
-    assert rendered(site).keys() == rendered(own_manifests(tmp_path, workers=[{"name": "a"}])).keys()
-    assert not any("kind: MachineDeployment\nmetadata" in text for text in rendered(site).values())
-    assert of_site(site, site.clusters[0])[1] == ("3 control-plane machines", "3 machines in storage")
+    assert render_overlay(site).keys() == render_overlay(own_manifests(tmp_path, workers=[{"name": "a"}])).keys()
+    assert not any("kind: MachineDeployment\nmetadata" in text for text in render_overlay(site).values())
+    assert blueprint_from_site(site, site.clusters[0])[1] == ("3 control-plane machines", "3 machines in storage")
 
 
 def test_pool_version_and_replicas_are_required_if_export_generates_the_clusters_manifests(tmp_path: Path) -> None:
@@ -199,7 +199,7 @@ def test_config_is_invalid_if_an_after_machine_hook_needs_the_result_of_a_missin
     pool = {"name": "storage", "hooks": {BEFORE: [DRAIN]}}
     after = {"afterMachine": [DRAIN | {"inputs": ["prepared"]}]}
     with pytest.raises(SiteError, match="any unlisted pool of cluster lab has no beforeMachine hook"):
-        hooks.templates(own_manifests(tmp_path, after, workers=[pool], exempt={"controlPlane": True}))
+        hooks.build_templates(own_manifests(tmp_path, after, workers=[pool], exempt={"controlPlane": True}))
 
 
 @pytest.mark.thorough

@@ -5,13 +5,13 @@ from pathlib import Path
 import pytest
 
 from guards.flags import read_parameters
-from guards.kube.argo.applied import applied_values
+from guards.kube.argo.applied import read_installed_parameters
 from guards.parameters import Parameters
 from guards.shared.naming import HOSTS_FOLDER, TALOS_FOLDER
 from tests.support.hosts.permissions import granted
 from workflows.manifests import hooks
 from workflows.site import Site, SiteError, load
-from workflows.template import build, of_drills
+from workflows.template import build, build_drill_template
 
 REBOOT = "hosts: {rebootFreed: true}"
 SIDERO = "{name: lab, infrastructure: {version: v1alpha3, machines: MetalMachine, templates: MetalMachineTemplate}}"
@@ -25,7 +25,7 @@ def site(folder: Path, *keys: str, enforce: str = "true", clusters: str = SIDERO
 
 
 def parameters(config: Site, cluster: str = "lab") -> Parameters:
-    return read_parameters({**applied_values(build(config), "default", cluster)})
+    return read_parameters({**read_installed_parameters(build(config), "default", cluster)})
 
 
 def with_credential(template: dict, secret: str = "capi-rollout-talos") -> set[str]:
@@ -74,7 +74,7 @@ def test_steps_and_drill_mount_the_configured_secret(tmp_path):
     config = site(tmp_path, REBOOT, "remediation: {talosSecret: own}")
     assert with_credential(build(config), "own") >= {"preflight", "control-plane", "workers"}
     assert "report" not in with_credential(build(config), "own")
-    assert with_credential(of_drills(config, hooks.templates(config)), "own")
+    assert with_credential(build_drill_template(config, hooks.build_templates(config)), "own")
 
 
 def test_setting_does_not_enable_remediation_even_with_max_remediations(tmp_path):

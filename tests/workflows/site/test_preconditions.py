@@ -2,10 +2,10 @@
 
 import pytest
 
-from guards.shared.workload_access import KUBECONFIGS
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from tests.workflows.site.test_canary import received, written
-from workflows.manifests.checks import secrets
-from workflows.manifests.rbac import grants
+from workflows.manifests.checks import required_secrets
+from workflows.manifests.rbac import list_bound_roles
 from workflows.site import SiteError, load
 from workflows.site.strict import held_pools
 from workflows.template import build
@@ -14,7 +14,7 @@ ENFORCE = "enforce: true\n"
 
 
 def granted(folder, keys: str) -> set[tuple]:
-    return {(name, rule) for name, _, rules, _ in grants(load(written(folder, site=keys))) for rule in rules}
+    return {(name, rule) for name, _, rules, _ in list_bound_roles(load(written(folder, site=keys))) for rule in rules}
 
 
 def test_config_without_preconditions_enables_none_and_grants_no_access_to_templates_or_secrets(tmp_path):
@@ -64,7 +64,10 @@ def test_invalid_waiver_gives_an_error_that_shows_its_line_and_lists_the_rules_t
 )
 def test_the_volume_preconditions_get_the_read_only_kubeconfig_and_no_role(tmp_path, key, probes):
     site = load(written(tmp_path, site=ENFORCE + key))
-    assert (received(build(site)).preconditions, secrets(site, include_checks=False)) == (probes, [KUBECONFIGS])
+    assert (received(build(site)).preconditions, required_secrets(site, include_checks=False)) == (
+        probes,
+        [KUBECONFIGS_SECRET],
+    )
     assert "templates" not in repr(granted(tmp_path, ENFORCE + key) - granted(tmp_path, ENFORCE))
 
 

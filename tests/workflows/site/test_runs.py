@@ -11,7 +11,7 @@ from guards.flags import read_parameters
 from workflows import template
 from workflows.manifests import backstop
 from workflows.site import SiteError, load
-from workflows.terminal.options import target
+from workflows.terminal.options import load_target
 
 RUNS = """
 parameters:
@@ -66,13 +66,13 @@ def test_cli_does_not_copy_run_parameters_from_the_config_file_into_the_workflow
 ) -> None:
     path = written(RUNS)
 
-    planned, asked = target(path, None, {}), target(path, None, {"workersTimeout": "2h"})
+    planned, asked = load_target(path, None, {}), load_target(path, None, {"workersTimeout": "2h"})
 
     assert (planned.parameters.workers_timeout, asked.parameters.workers_timeout) == (
         timedelta(hours=3),
         timedelta(hours=2),
     )
-    assert planned.given.keys() == {"clusterName", "clusterNamespace"}
+    assert planned.arguments.keys() == {"clusterName", "clusterNamespace"}
 
 
 def test_cluster_can_override_run_parameters(written: Any, repository: Path) -> None:
@@ -94,7 +94,9 @@ def test_cluster_can_override_run_parameters(written: Any, repository: Path) -> 
         given = {**told, "clusterNamespace": "default", "workersTimeout": ""}
         hours = [read_parameters(_filled(given, name)).workers_timeout for name in ("homelab", "another")]
         assert hours == [timedelta(hours=4), timedelta(hours=3)], step["name"]
-    hours = [target(path, None, {"clusterName": name}).parameters.workers_timeout for name in ("homelab", "another")]
+    hours = [
+        load_target(path, None, {"clusterName": name}).parameters.workers_timeout for name in ("homelab", "another")
+    ]
     assert hours == [timedelta(hours=4), timedelta(hours=3)]
 
 

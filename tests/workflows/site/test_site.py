@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 import yaml
 
-from guards.kube.access import pluralized
+from guards.kube.access import pluralize_kind
 from workflows.site import Site, SiteError, load, schema
-from workflows.site.forms import FORMS
+from workflows.site.forms import PATTERN_DESCRIPTIONS
 
 
 @pytest.fixture
@@ -192,7 +192,7 @@ def test_config_validation_accepts_api_groups_that_start_with_infrastructure(gro
     [("MetalMachine", "metalmachines"), ("Proxy", "proxies"), ("Ray", "rays"), ("Glass", "glasses"), ("Box", "boxes")],
 )
 def test_api_resource_name_is_the_lowercase_plural_of_the_kind(kind: str, resource: str) -> None:
-    assert pluralized(kind) == resource
+    assert pluralize_kind(kind) == resource
 
 
 def test_infrastructure_key_in_the_config_accepts_a_single_entry_in_place_of_a_list(repository: Path) -> None:
@@ -276,7 +276,7 @@ def test_every_schema_constraint_has_an_error_message() -> None:
     """
     found = list(constraints(json.loads(schema())))
 
-    assert {value for key, value in found if key == "pattern"} == set(FORMS)
+    assert {value for key, value in found if key == "pattern"} == set(PATTERN_DESCRIPTIONS)
     assert {key for key, _ in found} & {"minLength", "maxLength", "minItems", "exclusiveMinimum", "const"} == set()
     assert {value for key, value in found if key == "type"} == {
         "string",

@@ -6,19 +6,19 @@ import pytest
 import yaml
 
 from guards.flags import read_parameters
-from guards.shared.check_specs import decode
-from guards.shared.hooks import Phase, hooks_of
+from guards.shared.check_specs import decode_checks
+from guards.shared.hooks import Phase, select_hook_names
 from guards.shared.storage import Disks, Entry, StorageKind, parse_storage
-from guards.shared.workload_access import KUBECONFIGS, storage_secret
-from guards.storage.profile import patience, profile_of
+from guards.shared.workload_access import KUBECONFIGS_SECRET, storage_secret_name
+from guards.storage.profile import profile_of, retry_timeout_seconds
 from tests.support.export.hooked import EXAMPLE, NOTIFY, by_name
 from tests.support.plan.enforced import planned
 from workflows import Site, SiteError, Storage
 from workflows.manifests import checks
-from workflows.manifests.run_defaults import site_values
-from workflows.plan.markdown import markdown
-from workflows.plan.screen import screen
-from workflows.site.storage_expansion import entries_of
+from workflows.manifests.run_defaults import format_site_values
+from workflows.plan.markdown import render_markdown
+from workflows.plan.screen import render_plan
+from workflows.site.storage_expansion import cluster_storage_entries
 
 ROOK, POSTGRES = {"kind": "rook", "disks": "wiped"}, {"kind": "cloudnativepg", "disks": "wiped"}
 EVERY = [{"kind": str(kind), "disks": str(disks)} for kind in StorageKind for disks in Disks]
@@ -61,14 +61,14 @@ def test_mistake_is_explained(tmp_path: Path, changes: dict, error: str) -> None
 def test_entry_of_a_cluster_replaces_the_one_for_the_same_namespace_and_watch_mode_gets_none() -> None:
     own = [ROOK | {"disks": "kept", "grace": "1m"}, ROOK | {"namespace": "second"}]
     site = site_with(ROOK, clusters=({}, {"storage": own}, {"enforce": False}))
-    assert [entries_of(site, each) for each in site.clusters] == [
+    assert [cluster_storage_entries(site, each) for each in site.clusters] == [
         (Entry(StorageKind.ROOK, Disks.WIPED, "rook-ceph", 300),),
         (Entry(StorageKind.ROOK, Disks.KEPT, "rook-ceph", 60), Entry(StorageKind.ROOK, Disks.WIPED, "second", 300)),
         (),
     ]
     assert site.own_parameters(site.clusters[2]) == {}
     assert [hook.name for hook in site.hooks_in(Phase.AFTER_MACHINE)] == ["storage-rook", "storage-rook-second"]
-    ends = [hooks_of(site.own_parameters(each)["hooks"], Phase.AFTER_ROLLOUT, ()) for each in site.enforced]
+    ends = [select_hook_names(site.own_parameters(each)["hooks"], Phase.AFTER_ROLLOUT, ()) for each in site.enforced]
     assert ends == [(), ("storage-rook",)]
 
 
@@ -85,26 +85,26 @@ def test_long_namespaces_give_distinct_names_that_fit_a_hook() -> None:
 @pytest.mark.parametrize("given", EVERY, ids=lambda each: "-".join(each.values()))
 def test_run_gets_the_entry_with_its_checks_steps_and_waivers_from_the_exported_settings(given: dict) -> None:
     site = site_with(given)
-    (entry,) = entries_of(site, site.clusters[0])
-    profile, run = profile_of(entry), read_parameters({"clusterName": "c0", "siteValues": site_values(site)})
+    (entry,) = cluster_storage_entries(site, site.clusters[0])
+    profile, run = profile_of(entry), read_parameters({"clusterName": "c0", "siteValues": format_site_values(site)})
     assert (parse_storage(run.storage), run.waive) == ((entry,), profile.waivers)
-    assert [(each.name, each.source) for each in decode(run.checks)] == [
+    assert [(each.name, each.source) for each in decode_checks(run.checks)] == [
         (f"{entry.name}/{each.name}", each.source) for each in profile.checks
     ]
-    assert [phase for phase in Phase if hooks_of(run.hooks, phase, ["control-plane"])] == list(profile.steps)
-    assert checks.secrets(site) == [KUBECONFIGS]
+    assert [phase for phase in Phase if select_hook_names(run.hooks, phase, ["control-plane"])] == list(profile.steps)
+    assert checks.required_secrets(site) == [KUBECONFIGS_SECRET]
 
 
 @pytest.mark.parametrize("given", EVERY, ids=lambda each: "-".join(each.values()))
 def test_only_a_step_that_changes_something_gets_that_kubeconfig_and_it_is_verified_beforehand(given: dict) -> None:
     site = site_with(given)
-    (entry,) = entries_of(site, site.clusters[0])
-    profile, templates, changer = profile_of(entry), by_name(site), storage_secret(entry.kind)
+    (entry,) = cluster_storage_entries(site, site.clusters[0])
+    profile, templates, changer = profile_of(entry), by_name(site), storage_secret_name(entry.kind)
     for phase, step in profile.steps.items():
         template = templates[phase.template_of(entry.name)]
-        assert secrets_of(template, template["container"]) == {KUBECONFIGS, *([changer] if step.changes else [])}
+        assert secrets_of(template, template["container"]) == {KUBECONFIGS_SECRET, *([changer] if step.changes else [])}
         assert template["container"]["image"] == site.image.reference
-        assert template["activeDeadlineSeconds"] > patience(entry, phase)
+        assert template["activeDeadlineSeconds"] > retry_timeout_seconds(entry, phase)
         assert all(each["secret"]["optional"] for each in template["volumes"] if "secret" in each)
     before = templates[Phase.BEFORE_MACHINE.template_of(entry.name)]
     containers = (before["container"], *before.get("initContainers", ()))
@@ -121,7 +121,11 @@ def test_storage_steps_follow_the_users_hooks_and_leave_them_their_only_result()
 @pytest.mark.thorough
 def test_plan_shows_the_expansion_in_every_form(tmp_path: Path) -> None:
     found = planned(tmp_path, storage=[ROOK])
-    forms = found.model_dump_json(), " ".join(markdown(found)), " ".join(line for line, _ in screen(found, 999))
+    forms = (
+        found.model_dump_json(),
+        " ".join(render_markdown(found)),
+        " ".join(line for line, _ in render_plan(found, 999)),
+    )
     tested = profile_of(Entry(StorageKind.ROOK, Disks.WIPED, "rook-ceph")).tested
     for text in (
         f"storage-rook: namespace rook-ceph, disks wiped, copies are discarded after 5m; {tested}",

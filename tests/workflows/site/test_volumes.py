@@ -4,10 +4,10 @@ import pytest
 import yaml
 
 from guards.shared.site_values import read_site_values
-from guards.shared.volumes import Data, Declaration, parse_volumes
+from guards.shared.volumes import Data, VolumeDeclaration, parse_volumes
 from tests.support.connect.sites import cluster, config
-from workflows.exporter.volume_notes import doubtful_volumes
-from workflows.manifests.settings_text import as_yaml
+from workflows.exporter.volume_notes import external_volume_warnings
+from workflows.manifests.settings_text import format_settings
 from workflows.site import SiteError, load
 
 NFS = {"driver": "nfs", "data": "external"}
@@ -29,9 +29,9 @@ def test_all_volumes_turns_the_probe_on(tmp_path):
 def test_a_clusters_lines_reach_only_its_own_runs_and_replace_the_top_level_ones(tmp_path):
     lines = [NFS | {"data": "disposable"}, {"storageClass": "", "data": "external"}]
     site = loaded(tmp_path, volumes=[NFS], clusters=[cluster(volumes=lines), cluster() | {"name": "lab"}])
-    exported = read_site_values(as_yaml({listed.name: site.own_parameters(listed) for listed in site.clusters}))
-    assert parse_volumes(exported["lab"]["volumes"]) == (Declaration("nfs", None, Data.EXTERNAL),)
-    expected = Declaration("nfs", None, Data.DISPOSABLE), Declaration(None, "", Data.EXTERNAL)
+    exported = read_site_values(format_settings({listed.name: site.own_parameters(listed) for listed in site.clusters}))
+    assert parse_volumes(exported["lab"]["volumes"]) == (VolumeDeclaration("nfs", None, Data.EXTERNAL),)
+    expected = VolumeDeclaration("nfs", None, Data.DISPOSABLE), VolumeDeclaration(None, "", Data.EXTERNAL)
     assert parse_volumes(exported["homelab"]["volumes"]) == expected
 
 
@@ -61,4 +61,4 @@ def test_a_line_that_would_protect_nothing_is_an_error(tmp_path, keys, named):
 
 def test_an_external_ceph_behind_rook_gets_no_warning(tmp_path):
     site = loaded(tmp_path, volumes=[NFS | {"driver": "rook-ceph.rbd.csi.ceph.com"}])
-    assert list(doubtful_volumes(site)) == []
+    assert list(external_volume_warnings(site)) == []

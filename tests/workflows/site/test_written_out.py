@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 import yaml
 
-from workflows.site.shorthand import written_out
-from workflows.yamls.reading import documents
+from workflows.site.shorthand import expand_shorthands
+from workflows.yamls.reading import parse_documents
 
 TIME = {"machine": {"time": {"disabled": True}}}
 INSTALL = {"machine": {"install": {"disk": "/dev/sda"}}}
@@ -15,9 +15,9 @@ INSTALL = {"machine": {"install": {"disk": "/dev/sda"}}}
 
 def read(text: str, folder: Path) -> tuple[Any, list[str]]:
     """Expand the config text. Return it as data with patches as strings, and the patch errors."""
-    (root,) = documents(text, "f")
+    (root,) = parse_documents(text, "f")
     mistakes: list[str] = []
-    return written_out(root, folder, mistakes).plain(), mistakes
+    return expand_shorthands(root, folder, mistakes).to_python(), mistakes
 
 
 def patches(pool: Any) -> list[Any]:

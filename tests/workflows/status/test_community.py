@@ -5,12 +5,12 @@ from pathlib import Path
 import pytest
 
 from tests.support.status.world import reader, world
-from workflows.live.document import document
-from workflows.rehearse.blueprint import of_site
+from workflows.live.document import build_status
+from workflows.rehearse.blueprint import blueprint_from_site
 from workflows.rehearse.own import Settings, commit_play
 from workflows.rehearse.play import perform
 from workflows.site import load
-from workflows.status.explain import explanation
+from workflows.status.explain import explain_situation
 
 
 @pytest.mark.parametrize(("rule", "cause"), [("quorum-hold", "1 healthy members of 2"), ("unserved-hook", "provider")])
@@ -18,11 +18,11 @@ def test_status_warns_if_etcd_quorum_or_an_unhandled_pre_terminate_hook_blocks_a
     rule: str, cause: str
 ) -> None:
     now = reader(world(rule, 10)).poll()
-    (insight,) = (each for each in document(now).insights if each.rule == rule)
+    (insight,) = (each for each in build_status(now).insights if each.rule == rule)
     assert insight.level == "warning"
     assert "homelab-cp-1" in insight.what
     assert cause in insight.what
-    text, commands = explanation(now)
+    text, commands = explain_situation(now)
     assert text.startswith("homelab-cp-1 ")
     assert f"[{rule}]" in text
     assert insight.commands == commands[:1]
@@ -32,7 +32,7 @@ def test_status_warns_if_etcd_quorum_or_an_unhandled_pre_terminate_hook_blocks_a
 @pytest.mark.parametrize("provider", ["talos", "talos-community"])
 def test_rehearsal_uses_the_configured_control_plane_provider(provider: str) -> None:
     site = load(Path(__file__).parents[3] / "rollout.yaml").model_copy(update={"control_plane_provider": provider})
-    blueprint, _ = of_site(site, site.clusters[0])
+    blueprint, _ = blueprint_from_site(site, site.clusters[0])
     rehearsal = perform(commit_play(blueprint, [], blueprint.control_plane.name, Settings({}, 0, "v1beta2"), []))
     assert rehearsal.enforce is True
     assert rehearsal.exit == 0

@@ -13,10 +13,10 @@ from guards.kube.errors import Forbidden
 from guards.simulator import faults
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.support.status.world import RUN, node, put, reader, run, world
-from workflows.live.document import Status, document
-from workflows.status.follow import changes, follow
-from workflows.status.watching import followed
-from workflows.terminal.console import Stream
+from workflows.live.document import Status, build_status
+from workflows.status.follow import describe_changes, follow_run
+from workflows.status.watching import watch_run
+from workflows.terminal.console import StreamFormat
 
 ROLLED = run("Succeeded", node("workers", "Succeeded", summary="3 of 3 are up to date"), node("report", "Succeeded"))
 BREACH = run("Failed", node("report", "Failed", "main: Error (exit code 3): w-1 and w-2 are down"))
@@ -34,7 +34,7 @@ def test_follow_returns_the_exit_code_of_the_finished_run(last: dict[str, object
     put(simulation, run("Running", node("workers", "Running"), tcpGeneration="2"))
     simulation.at(60, lambda: end(simulation, last))
     shown: list[Status] = []
-    assert follow(reader(simulation), shown.append).exit is code
+    assert follow_run(reader(simulation), shown.append).exit is code
     runs = [status.run for status in shown if status.run is not None]
     assert runs[0].by_change
     assert [run.exit for run in runs] == [None] * (len(shown) - 1) + [int(code)]
@@ -43,14 +43,14 @@ def test_follow_returns_the_exit_code_of_the_finished_run(last: dict[str, object
 def test_follow_ignores_a_run_that_had_already_ended() -> None:
     simulation = world("converged")
     put(simulation, ROLLED)
-    assert follow(reader(simulation), lambda _: None, timedelta(minutes=1)).exit is Exit.CLI_TIMEOUT
+    assert follow_run(reader(simulation), lambda _: None, timedelta(minutes=1)).exit is Exit.CLI_TIMEOUT
 
 
 def test_follow_reports_a_stop_if_the_workflow_is_deleted() -> None:
     simulation = world("converged")
     put(simulation, run("Running"))
     simulation.at(60, lambda: simulation.drop_workflow(RUN))
-    found: Result = follow(reader(simulation), lambda _: None)
+    found: Result = follow_run(reader(simulation), lambda _: None)
     assert found.exit is Exit.BUG
     assert found.is_stop
 
@@ -69,7 +69,7 @@ def test_status_says_that_runs_could_not_be_read_if_listing_workflows_is_forbidd
     monkeypatch.setattr(simulation, "list", refuse)
     now = reader(simulation).poll()
     assert now.run is None
-    assert now.unread == (f"the runs in namespace {RUN_NAMESPACE}: workflows.argoproj.io is forbidden",)
+    assert now.read_errors == (f"the runs in namespace {RUN_NAMESPACE}: workflows.argoproj.io is forbidden",)
 
 
 @pytest.mark.thorough
@@ -77,8 +77,8 @@ def test_every_machine_change_is_printed_once() -> None:
     simulation = world("healthy")
     eyes, told, before = reader(simulation), [], None
     while simulation.engine.seconds < 600:
-        now = document(eyes.poll())
-        told += list(changes(before, now))
+        now = build_status(eyes.poll())
+        told += list(describe_changes(before, now))
         before = now
         eyes.poller.wait(timedelta(seconds=30))
     of_the_first = [line for line in told if line.startswith("homelab-cp-1 ")]
@@ -96,17 +96,17 @@ def test_cli_is_throttled_after_too_many_api_requests_and_rollout_progress_lifts
     simulation = world("healthy", 3)
     eyes = reader(simulation)
     eyes.watch()
-    (limit,) = eyes.limits
+    (limit,) = eyes.rate_limiters
     for _ in range(30):
         eyes.poll()
-    assert limit.owed() == 0
+    assert limit.seconds_until_allowed() == 0
     for _ in range(2_000):
-        limit.count()
+        limit.record_request()
     eyes.poll()
-    assert limit.owed() > 900
+    assert limit.seconds_until_allowed() > 900
     simulation.advance(600)
     eyes.poll()
-    assert limit.owed() == 0
+    assert limit.seconds_until_allowed() == 0
 
 
 @pytest.mark.parametrize(("workflow", "notices"), [(ROLLED, 1), (run("Running"), 0)])
@@ -116,7 +116,7 @@ def test_follow_mode_prints_one_notice_that_it_is_waiting_for_a_run_if_none_is_a
     simulation = world("converged")
     put(simulation, workflow)
     seen: list[None] = []
-    follow(reader(simulation), lambda _: None, timedelta(seconds=30), idle=lambda: seen.append(None))
+    follow_run(reader(simulation), lambda _: None, timedelta(seconds=30), idle=lambda: seen.append(None))
     assert len(seen) == notices
 
 
@@ -124,7 +124,9 @@ FAILURE = "w-1 and w-2 are down"
 ENDING = run("Running", node("workers", "Failed", f"main: Error (exit code 3): {FAILURE}"))
 
 
-def watch_until(seconds: int, workflow: dict[str, object], *down: str, form: Stream = Stream.TABLE) -> tuple[str, str]:
+def watch_until(
+    seconds: int, workflow: dict[str, object], *down: str, form: StreamFormat = StreamFormat.TABLE
+) -> tuple[str, str]:
     """Return the progress and the last lines that `watch` prints if the Workflow takes this long to fail."""
     simulation = world("converged")
     for machine in down:
@@ -133,7 +135,7 @@ def watch_until(seconds: int, workflow: dict[str, object], *down: str, form: Str
     put(simulation, workflow)
     simulation.at(simulation.engine.seconds + seconds, lambda: end(simulation, BREACH))
     progress = StringIO()
-    _, last_lines = followed(simulation, reader(simulation), Console(file=progress), form=form)
+    _, last_lines = watch_run(simulation, reader(simulation), Console(file=progress), form=form)
     return progress.getvalue(), "\n".join(last_lines)
 
 
@@ -159,8 +161,8 @@ def test_lost_quorum_is_logged_at_once_while_the_run_ends() -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("form", [Stream.TABLE, Stream.WIDE])
-def test_watch_does_not_advise_watch_after_a_lost_pod(form: Stream) -> None:
+@pytest.mark.parametrize("form", [StreamFormat.TABLE, StreamFormat.WIDE])
+def test_watch_does_not_advise_watch_after_a_lost_pod(form: StreamFormat) -> None:
     workflow = run("Running")
     retry = node("workers", "Running") | {"type": "Retry"}
     workflow["status"]["nodes"] = {"retry": retry, "pod": node("workers", "Error")}

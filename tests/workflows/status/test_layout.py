@@ -7,10 +7,10 @@ from rich.console import Console
 from rich.text import Text
 
 from tests.support.status.world import reader, world
-from workflows.live.document import document
-from workflows.status.show import shown
-from workflows.terminal.console import say
-from workflows.terminal.layout import table
+from workflows.live.document import build_status
+from workflows.status.show import status_display
+from workflows.terminal.console import print_message
+from workflows.terminal.layout import format_table_rows
 
 ROWS = [("NAME", "USUALLY", "FOR", "WAITS FOR"), ("w-1", "", "4m", "a pod to leave"), ("w-2", "", "", "")]
 
@@ -21,14 +21,18 @@ class Terminal(io.StringIO):
 
 
 def test_table_column_that_is_too_wide_for_the_terminal_moves_below_its_row() -> None:
-    assert list(table(ROWS, 25)) == [["NAME  FOR  WAITS FOR"], ["w-1   4m   a pod to leave"], ["w-2"]]
-    assert list(table(ROWS, 24)) == [["NAME  FOR"], ["w-1   4m", "  waits for: a pod to", "  leave"], ["w-2"]]
+    assert list(format_table_rows(ROWS, 25)) == [["NAME  FOR  WAITS FOR"], ["w-1   4m   a pod to leave"], ["w-2"]]
+    assert list(format_table_rows(ROWS, 24)) == [
+        ["NAME  FOR"],
+        ["w-1   4m", "  waits for: a pod to", "  leave"],
+        ["w-2"],
+    ]
 
 
 @pytest.mark.parametrize("width", [60, 80, 140])
 def test_pause_command_can_be_copied_from_live_screen_at_any_width(width: int) -> None:
-    status, out = document(reader(world("too-late-nodes", 11)).poll()), Terminal()
-    with shown(Console(file=out, width=width, height=50, _environ={})) as show:
+    status, out = build_status(reader(world("too-late-nodes", 11)).poll()), Terminal()
+    with status_display(Console(file=out, width=width, height=50, _environ={})) as show:
         show(status)
     pasted = Text.from_ansi(out.getvalue()).plain.replace("\\\n", "")
     (brake,) = status.insights[0].commands
@@ -39,6 +43,6 @@ def test_pause_command_can_be_copied_from_live_screen_at_any_width(width: int) -
 def test_message_printed_during_live_display_is_preserved() -> None:
     """A message printed during the live display, such as `watch --arm-brake` reporting a pause, stays in the output."""
     out = Terminal()
-    with shown(Console(file=out, width=80, height=50, _environ={})):
-        say("brake: paused")
+    with status_display(Console(file=out, width=80, height=50, _environ={})):
+        print_message("brake: paused")
     assert "brake: paused\n" in out.getvalue()

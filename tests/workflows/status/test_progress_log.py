@@ -10,9 +10,9 @@ import pytest
 
 from guards.core.verdict import Finding, Result
 from guards.exits import Exit
-from guards.shared.remedies import Remedy, safe
+from guards.shared.remedies import Remedy, safe_remedy
 from tests.workflows.status.watching import SECRET, Watched
-from workflows.status.ending import ending
+from workflows.status.ending import format_ending
 
 GOLDEN = Path(__file__).with_name("golden")
 MOST_LINES = 30 - 1
@@ -105,11 +105,11 @@ def test_blocked_drain_is_printed_once_with_its_cause() -> None:
 def test_ending_has_the_brake_first_each_further_cause_on_a_line_and_no_risky_command() -> None:
     remedies = (
         Remedy("wipe w-1", "kubectl delete machines.cluster.x-k8s.io w-1"),
-        safe("repair w-1", "kubectl describe machines.cluster.x-k8s.io w-1"),
+        safe_remedy("repair w-1", "kubectl describe machines.cluster.x-k8s.io w-1"),
     )
     causes = Finding("G2", "2 are down; 1 allowed", "workers", remedies=remedies), Finding("", "\x1b[2Jw-2 is off")
     result = Result(Exit.REFUSED, "", commands=("kubectl annotate",), causes=causes)
-    assert ending(result, None, "capi-rollout explain") == [
+    assert format_ending(result, None, "capi-rollout explain") == [
         "exit 3: workers: 2 are down [G2]",
         "",
         "What to do:",

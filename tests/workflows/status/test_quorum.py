@@ -6,12 +6,12 @@ import pytest
 
 from guards.core.lease_state import LeaseState
 from guards.core.model import Machine, Ready
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
 from tests.support.core import builders
 from tests.support.core.builders import CLUSTER, CP, NOON, WORKERS, after, deleting, pool, snapshot, stale, starting
 from workflows.live.situation import Situation
-from workflows.status.explain import explanation
+from workflows.status.explain import explain_situation
 
 NO_ETCD = "EtcdMemberHealthy: Failed to connect to etcd: failed to get etcd status: context deadline exceeded"
 
@@ -74,8 +74,8 @@ def explained(case: str) -> tuple[str, tuple[str, ...]]:
     cluster = replace(CLUSTER, remote_connection=Ready.TRUE if reachable else Ready.FALSE)
     control_plane = pool(CP, replicas=replicas, etcd_healthy=case.startswith("healthy etcd"))
     seen = snapshot(*machines, pools=(control_plane, pool(WORKERS)), cluster=cluster)
-    poll = advance(RunState(started_at=NOON), seen, builders.parameters())
-    return explanation(Situation(poll, LeaseState(), None, None, "argo", (), ()))
+    poll = build_poll(RunState(started_at=NOON), seen, builders.parameters())
+    return explain_situation(Situation(poll, LeaseState(), None, None, "argo", (), ()))
 
 
 @pytest.mark.parametrize("case", CASES)

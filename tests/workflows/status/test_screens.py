@@ -14,15 +14,15 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from guards.simulator import Simulation
-from guards.simulator.scenarios import CONTROL_PLANE, WORKERS, commit
+from guards.simulator.scenarios import CONTROL_PLANE, WORKERS, upgrade_all_pools
 from tests.support.status.ended import ended
 from tests.support.status.screens import SCHEMA, watched
 from tests.support.status.world import RUN, node, put, reader, run, supervised, world
-from workflows.live.document import document, in_order_of_age
+from workflows.live.document import build_status, sort_versions
 from workflows.live.insight import cluster_command
-from workflows.live.screen import screen
+from workflows.live.screen import render_status
 from workflows.live.situation import Situation
-from workflows.status.explain import explanation
+from workflows.status.explain import explain_situation
 
 GOLDEN = Path(__file__).parent / "golden"
 UPDATE = os.environ.get("UPDATE_GOLDEN") == "1"
@@ -81,15 +81,15 @@ SITUATIONS: dict[str, Callable[[], Simulation]] = {
 
 
 def printed(now: Situation) -> str:
-    lines = [line for line, _ in screen(document(now), 80)]
-    return "\n".join([*lines, "", "explain:", explanation(now).text, ""])
+    lines = [line for line, _ in render_status(build_status(now), 80)]
+    return "\n".join([*lines, "", "explain:", explain_situation(now).text, ""])
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", SITUATIONS)
 def test_status_screen_matches_golden_file_and_json_matches_schema(name: str) -> None:
     now = reader(SITUATIONS[name]()).poll()
-    SCHEMA.validate(document(now).model_dump(mode="json", by_alias=True))
+    SCHEMA.validate(build_status(now).model_dump(mode="json", by_alias=True))
     text = printed(now)
     path = GOLDEN / f"{name}.txt"
     if UPDATE:
@@ -104,7 +104,7 @@ def held_up(seconds: float) -> Situation:
     The most recently Ready control-plane machine has been Ready for `seconds`.
     """
     simulation = with_run("converged", 0, run("Running", node("control-plane", "Running")))
-    commit(simulation)
+    upgrade_all_pools(simulation)
     now = reader(simulation).poll()
     seen = now.poll.snapshot
     last = replace(seen.machines[0], ready_since=seen.server_time - timedelta(seconds=seconds))
@@ -119,8 +119,8 @@ def test_explain_mentions_once_that_the_control_plane_provider_waits_for_etcd() 
     """The etcd problem is not mentioned for 30 s after a machine becomes Ready, as the provider has yet to see it in
     etcd.
     """
-    assert "provider" not in explanation(held_up(30))[0]
-    paragraph, commands = explanation(held_up(300))
+    assert "provider" not in explain_situation(held_up(30))[0]
+    paragraph, commands = explain_situation(held_up(300))
     assert paragraph.count(NO_LEADER) == 1
     assert "replaces no machine" in paragraph
     assert commands == (
@@ -134,9 +134,9 @@ def test_explain_command_mentions_a_version_skew_that_blocks_a_machine_set_only_
     simulation.change(WORKERS, version="v1.36.0")
     simulation.advance(600)
     now = reader(simulation).poll()
-    paragraph, _ = explanation(now)
+    paragraph, _ = explain_situation(now)
     assert paragraph.count("version skew policy") == 1
-    (insight,) = (each for each in document(now).insights if "version skew policy" in each.what)
+    (insight,) = (each for each in build_status(now).insights if "version skew policy" in each.what)
     assert insight.level == "warning"
     assert insight.commands == (f"kubectl -n default describe machinedeployments.cluster.x-k8s.io {WORKERS}",)
 
@@ -144,30 +144,30 @@ def test_explain_command_mentions_a_version_skew_that_blocks_a_machine_set_only_
 def test_explain_omits_the_unhealthy_etcd_warning_while_a_control_plane_machine_is_missing() -> None:
     now = held_up(300)
     short = replace(now.poll.snapshot, machines=now.poll.snapshot.machines[1:])
-    assert "provider" not in explanation(replace(now, poll=replace(now.poll, snapshot=short)))[0]
+    assert "provider" not in explain_situation(replace(now, poll=replace(now.poll, snapshot=short)))[0]
 
 
 def test_explain_reports_what_a_queued_run_waits_for_even_if_the_cluster_is_up_to_date() -> None:
     second = run("Pending", message=LOCK)
     second["metadata"]["name"] = "second"
     simulation = with_run("converged", 0, second)
-    text, commands = explanation(reader(simulation).poll())
+    text, commands = explain_situation(reader(simulation).poll())
     assert text.splitlines()[0] == "Run second has not started yet."
     assert LOCK.partition(". ")[0] in text
     assert commands == ()
     put(simulation, run("Running", node("workers", "Running")))
-    assert "Queued behind capi-homelab-x7k2p: second" in explanation(reader(simulation).poll()).text
+    assert "Queued behind capi-homelab-x7k2p: second" in explain_situation(reader(simulation).poll()).text
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("width", [60, 80, 140])
 def test_every_output_line_fits_the_terminal_width_except_kubectl_commands(width: int) -> None:
-    lines = list(screen(document(reader(SITUATIONS["breach"]()).poll()), width))
+    lines = list(render_status(build_status(reader(SITUATIONS["breach"]()).poll()), width))
     assert [line for line, _ in lines if len(line) > width and not line.startswith("    kubectl ")] == []
 
 
 def test_kubernetes_versions_are_listed_in_numeric_order_without_duplicates() -> None:
-    assert in_order_of_age(["v1.10.0", "v1.9.10", "", "v1.9.9", "v1.10.0"]) == ("v1.9.9", "v1.9.10", "v1.10.0")
+    assert sort_versions(["v1.10.0", "v1.9.10", "", "v1.9.9", "v1.10.0"]) == ("v1.9.9", "v1.9.10", "v1.10.0")
 
 
 def test_suggested_command_includes_non_default_cluster_namespace() -> None:

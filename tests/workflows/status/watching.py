@@ -7,7 +7,7 @@ from threading import Semaphore
 from unittest.mock import patch
 
 from guards.kube.access import WORKFLOW
-from guards.shared.check_specs import encode
+from guards.shared.check_specs import encode_checks
 from tests.meta.docs.failed_rollout import POOL, Homelab, Run
 from tests.rollouts.replicated.terminal import Client, Output
 from tests.support.hooks.argo import AFTER, BEFORE
@@ -63,7 +63,7 @@ class Watcher(Client):
             return self.__getattr__("list")(kind, namespace, labels, read)
         return [read(_pod(node)) for node in self._cluster.runs[-1].nodes.values() if "id" in node]
 
-    def raw(self, path: str) -> bytes:
+    def get_raw(self, path: str) -> bytes:
         node = self._cluster.runs[-1].nodes[path.split("/")[-2].removeprefix("pod-")]
         assert node["type"] == "Pod"
         assert node["phase"] == "Failed"
@@ -85,7 +85,7 @@ class Watched(Homelab):
         cluster.hooks, cluster.has_rounds = {"": {BEFORE: ["prepare"], AFTER: ["purge"]}}, True
         cluster.checks.clear()
         cluster.check(lambda: self.check_passes(), name="ceph")
-        own = {"hooks": json.dumps(cluster.hooks), "checks": encode([*cluster.checks])}
+        own = {"hooks": json.dumps(cluster.hooks), "checks": encode_checks([*cluster.checks])}
         cluster.installed = lambda: installed | own | parameters
         cluster.hook_succeeds = lambda call: True
         self.terminal.client = Watcher(self)

@@ -17,7 +17,7 @@ import pytest
 from guards.exits import Exit
 from guards.kube.access import Kind
 from guards.kube.errors import Unreachable
-from guards.runner.follower import Follower, result_of
+from guards.runner.follower import Follower, read_run_result
 from tests.support.cli.fakeapi import WORKFLOWS, FakeApi, kubeconfig, not_found, status
 from tests.support.cli.fixtures import ROOT, Run
 
@@ -54,7 +54,7 @@ BREACH = state("Failed", f"main: Error (exit code 3): {SENTENCE}", PREFLIGHT, FA
 def test_exit_code_is_read_from_the_report_pod_and_not_from_the_argo_retry_node_above_it(order: int) -> None:
     stopped = "Stopped with strategy 'Stop'"
     nodes = [FAILED_REPORT, node("report", "Failed", stopped) | {"type": "Retry"}][::order]
-    result = result_of({"status": state("Failed", stopped, PREFLIGHT, *nodes)})
+    result = read_run_result({"status": state("Failed", stopped, PREFLIGHT, *nodes)})
     assert result is not None
     assert (result.exit, result.sentence) == (3, SENTENCE)
 
@@ -188,7 +188,7 @@ class Outage:
 @pytest.mark.parametrize(("minutes", "code"), [(14, Exit.DONE), (16, Exit.UNREACHABLE)])
 def test_waiting_for_a_run_tolerates_an_api_outage_of_up_to_15_minutes(minutes: int, code: Exit) -> None:
     outage: Any = Outage(timedelta(minutes=minutes))
-    assert Follower(outage, outage, "argo", NAME, "u-1").to_the_end(None).exit is code
+    assert Follower(outage, outage, "argo", NAME, "u-1").wait_for_result(None).exit is code
 
 
 @pytest.mark.thorough
@@ -216,4 +216,4 @@ def test_ctrl_c_exits_130_and_leaves_the_run_running(api: FakeApi, folder: Path)
 def test_successful_report_of_a_stopped_run_counts_only_if_the_stop_came_during_after_rollout_hooks(step, code) -> None:
     suspend = {"displayName": step, "type": "Suspend", "phase": "Failed"}
     stopped = state("Failed", "Stopped with strategy 'Stop'", PREFLIGHT, ROLLED, suspend, node("report", "Succeeded"))
-    assert result_of({"metadata": {"name": NAME}, "status": stopped}).exit is code
+    assert read_run_result({"metadata": {"name": NAME}, "status": stopped}).exit is code

@@ -16,7 +16,7 @@ from tests.support.cli.fakeapi import TEMPLATE, WORKFLOWS, FakeApi, kubeconfig, 
 from tests.support.cli.fixtures import ROOT, Run
 from tests.workflows.submission.test_follow import BREACH, DONE, NAME, PENDING, SENTENCE, state
 from workflows import MaybeSubmitted, RunError, RunResult, Site, StillRunning, hera_workflow, submit, wait
-from workflows.submission.argo_server import service_from
+from workflows.submission.argo_server import service_from_environment
 
 TOKEN = "s3cret-t0ken"
 SITE = Site.load(ROOT / "rollout.yaml")
@@ -225,11 +225,11 @@ def test_invalid_argo_environment_variable_is_rejected_without_leaking_the_token
 
 
 def test_tls_is_verified_unless_turned_off() -> None:
-    default = service_from({"ARGO_SERVER": "argo.example:443", "ARGO_TOKEN": "Bearer v2:x\n"})
+    default = service_from_environment({"ARGO_SERVER": "argo.example:443", "ARGO_TOKEN": "Bearer v2:x\n"})
     assert default.host == "https://argo.example:443/"
     assert default.verify_ssl is True
     assert default.token == "Bearer v2:x"
-    assert not service_from({"ARGO_SERVER": "argo.example", "ARGO_INSECURE_SKIP_VERIFY": "true"}).verify_ssl
+    assert not service_from_environment({"ARGO_SERVER": "argo.example", "ARGO_INSECURE_SKIP_VERIFY": "true"}).verify_ssl
 
 
 @pytest.mark.thorough
@@ -239,7 +239,7 @@ def test_waiting_for_a_run_fails_with_exit_code_69_if_argo_server_hangs(
     submit(SITE)
     released = threading.Event()
     argo.on_look = released.wait
-    monkeypatch.setattr("workflows.submission.argo_server.TIMEOUT", 0.05)
+    monkeypatch.setattr("workflows.submission.argo_server.REQUEST_TIMEOUT_SECONDS", 0.05)
     with pytest.raises(RunError) as caught:
         wait(NAME)
     released.set()

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.verify.topology import item
 from tests.support.verify.trees import ruled
-from workflows.verify.rules.groups import misspelt
+from workflows.verify.rules.groups import check_spelling
 
 CORE, PLANE = "cluster.x-k8s.io", "controlplane.cluster.x-k8s.io"
 OLD, NEW = "{infrastructureTemplate: {name: a}}", "{machineTemplate: {spec: {infrastructureRef: {name: a}}}}"
@@ -34,5 +34,5 @@ WORKERS = "{template: {spec: {infrastructureRef: {%s: a}}}}"
 def test_verify_reports_a_misspelt_kind_and_a_field_that_belongs_to_another_api_version(
     version: str, kind: str, spec: str, wrong: bool, tmp_path: Path
 ) -> None:
-    found = ruled(tmp_path, {"a.yaml": item(version, kind, "a", spec)}, misspelt)
+    found = ruled(tmp_path, {"a.yaml": item(version, kind, "a", spec)}, check_spelling)
     assert [(each.rule, each.level) for each in found] == [("malformed", "error")] * wrong

@@ -7,7 +7,7 @@ import pytest
 from tests.support.verify.trees import REPOSITORY, line_at, loaded, unfolded
 from tests.workflows.verify.test_generators import POOL, THING
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Finding
+from workflows.verify.findings import VerifyFinding
 from workflows.verify.tree import Tree
 
 LAB = {
@@ -28,7 +28,7 @@ def tree_of(
 
 
 def application(tree: Tree) -> Applier:
-    (found,) = [each for each in tree.appliers if each.by]
+    (found,) = [each for each in tree.appliers if each.manifest]
     return found
 
 
@@ -51,8 +51,8 @@ def test_destination_of_an_argo_cd_application_sets_the_namespace_and_cluster_of
     destination: str, namespace: str, realm: str, tmp_path: Path
 ) -> None:
     found = application(tree_of(tmp_path, f"source: {{path: lab}}, destination: {{{destination}}}", LAB))
-    assert (found.label, found.namespace, found.realm.strip()) == ("Application lab", namespace, realm)
-    assert (str(found.by), found.engine, found.sign) == ("Application argocd/lab", "Argo CD", "")
+    assert (found.label, found.namespace, found.destination.strip()) == ("Application lab", namespace, realm)
+    assert (str(found.manifest), found.engine, found.instance_id) == ("Application argocd/lab", "Argo CD", "")
 
 
 @pytest.mark.parametrize(
@@ -92,7 +92,7 @@ def test_applications_sharing_a_folder_each_use_their_own_directory_options(tmp_
         for number, each in enumerate(options)
     )
     appliers = loaded(tmp_path, LAB | {"lab/a.yaml": POOL, "by.yaml": text}).appliers
-    found = [(files_of(each, tmp_path), len(each.problems)) for each in appliers if each.by]
+    found = [(files_of(each, tmp_path), len(each.problems)) for each in appliers if each.manifest]
     assert found == [("a.yaml b.yml deep/c.yaml", 0), ("a.yaml", 0), ("a.yaml", 1), ("a.yaml", 1)]
 
 
@@ -139,8 +139,8 @@ def test_verify_finds_an_argo_cd_applications_files_through_source_sources_or_so
 ) -> None:
     tree = tree_of(tmp_path, spec, LAB)
     assert files_of(application(tree), tmp_path) == expected
-    assert [each.what for each in tree.elsewhere] == elsewhere
-    assert all("argocd app manifests lab" in each.next for each in tree.elsewhere)
+    assert [each.description for each in tree.external_sources] == elsewhere
+    assert all("argocd app manifests lab" in each.next_command for each in tree.external_sources)
 
 
 @pytest.mark.parametrize(
@@ -164,7 +164,7 @@ def test_verify_reports_a_missing_source_path_only_if_the_application_deploys_th
     }
     tree = tree_of(tmp_path, f"source: {{{source}}}", LAB | more | {"docs/x.txt": ""}, (REPOSITORY,))
     assert [each.rule for each in application(tree).problems] == rules
-    assert [each.what for each in tree.elsewhere] == elsewhere
+    assert [each.description for each in tree.external_sources] == elsewhere
 
 
 def test_object_from_the_last_source_is_used_if_two_sources_of_an_application_define_the_same_object(
@@ -188,7 +188,7 @@ SAID: dict[str, tuple[str, dict[str, str], list[str]]] = {
 }  # fmt: skip
 
 
-def shown(found: list[Finding], folder: Path) -> list[str]:
+def shown(found: list[VerifyFinding], folder: Path) -> list[str]:
     texts = [f"{each.rule} {each.place.path} {each.text}".replace(f"{folder}/", "") for each in found]
     return [each.removesuffix(", and verify does not follow it") for each in texts]
 
@@ -240,11 +240,11 @@ def test_each_problem_in_an_applications_source_is_reported_at_its_yaml_line(
     source: str, line: str, tmp_path: Path
 ) -> None:
     tree = tree_of(tmp_path, f"source: {{{source}}}", MACHINES, (REPOSITORY,))
-    places = [each.place for each in application(tree).problems] + [each.at.place for each in tree.elsewhere]
+    places = [each.place for each in application(tree).problems] + [each.node.place for each in tree.external_sources]
     assert list(map(line_at, places)) == [line]
 
 
 def test_application_name_that_looks_like_a_flag_is_kept_out_of_suggested_command(tmp_path: Path) -> None:
     text = "apiVersion: argoproj.io/v1alpha1\nkind: Application\nmetadata: {name: --x}\nspec: {source: {chart: x}}\n"
-    (found,) = loaded(tmp_path, {"by.yaml": text}).elsewhere
-    assert "argocd app manifests APPLICATION >" in found.next
+    (found,) = loaded(tmp_path, {"by.yaml": text}).external_sources
+    assert "argocd app manifests APPLICATION >" in found.next_command

@@ -54,7 +54,7 @@ def test_application_set_template_sets_the_name_folder_and_destination_of_each_a
 ) -> None:
     generator, template, expected = TEMPLATES[case]
     applications = made(tree_of(tmp_path, generator, template))
-    shown = [(each.label.removeprefix("Application "), each.folder, *each.realm.split()) for each in applications]
+    shown = [(each.label.removeprefix("Application "), each.folder, *each.destination.split()) for each in applications]
     assert [" ".join(each).replace(f"{tmp_path}/", "") for each in shown] == expected
 
 
@@ -88,9 +88,9 @@ def test_unresolved_template_variable_is_an_error_only_if_the_application_deploy
 def test_generated_application_is_attributed_to_the_file_of_its_applicationset(tmp_path: Path) -> None:
     template = f"{{metadata: {{namespace: argocd}}, spec: {{source: {source()}}}}}"
     (application,) = made(tree_of(tmp_path, "{clusters: {}}", template))
-    assert application.by
-    assert (str(application.by), application.by.group) == ("Application argocd/all", "argoproj.io")
-    assert (application.sign, application.by.path) == ("all", f"{tmp_path}/argocd/set.yaml")
+    assert application.manifest
+    assert (str(application.manifest), application.manifest.group) == ("Application argocd/all", "argoproj.io")
+    assert (application.instance_id, application.manifest.path) == ("all", f"{tmp_path}/argocd/set.yaml")
 
 
 PATCHED = """

@@ -71,7 +71,7 @@ def test_error_is_downgraded_to_a_warning_in_a_file_that_no_argo_cd_application_
     assert said(tmp_path) == {("control-plane-size", "warning")}
     found = report(tmp_path)
     assert "nothing in this tree applies it" in found.findings[0].text
-    assert found.unreached > 0
+    assert found.undeployed_objects > 0
     assert found.objects > 0
 
 

@@ -19,7 +19,7 @@ from tests.workflows.verify.test_appliers import set_of
 from workflows.cli import app
 from workflows.verify import deadline, files
 from workflows.verify.appliers import argocd, arrivals, parameters
-from workflows.verify.deadline import at_most
+from workflows.verify.deadline import limit_resources
 from workflows.verify.kustomize import generators, operations
 
 CHART = {"chart/Chart.yaml": "name: lab\n", "chart/templates/x.yaml": "{{ x }}\n"}
@@ -39,25 +39,43 @@ COPIES = "".join(f"    - {{op: copy, from: /spec, path: /spec/a{i}}}\n" for i in
 DOUBLING = f"resources: [all.yaml]\npatches:\n- target: {{kind: Cluster}}\n  patch: |\n{COPIES}"
 BRACES = application(more="    directory: {include: '{a,b}{a,b}{a,b}'}\n")
 MANY: dict[str, tuple[object, str, int, dict[str, str], str]] = {
-    "values": (reading, "VALUES", 500, {"x.yaml": f"a: [{'1, ' * 600}]\n"}, "500 values"),
-    "values-of-files": (reading, "VALUES", 500, {f"{i}.yaml": f"a: [{'1, ' * 90}]\n" for i in range(9)}, "500 values"),
+    "values": (reading, "MAX_YAML_VALUES", 500, {"x.yaml": f"a: [{'1, ' * 600}]\n"}, "500 values"),
+    "values-of-files": (
+        reading,
+        "MAX_YAML_VALUES",
+        500,
+        {f"{i}.yaml": f"a: [{'1, ' * 90}]\n" for i in range(9)},
+        "500 values",
+    ),
     "values-of-aliases": (
-        *(reading, "VALUES", 500),
+        *(reading, "MAX_YAML_VALUES", 500),
         {"x.yaml": f"a: &a [{'1, ' * 50}]\nb: [{'*a, ' * 20}]\n---\na: 1\n"},
         "500 values",
     ),
-    "folders": (files, "DEEPEST", 50, {f"{'d/' * 60}x.yaml": "a: 1\n"}, "50 nested folders"),
+    "folders": (files, "MAX_FOLDER_DEPTH", 50, {f"{'d/' * 60}x.yaml": "a: 1\n"}, "50 nested folders"),
     "appliers": (
-        *(arrivals, "MOST", 20),
+        *(arrivals, "MAX_APPLIERS", 20),
         {f"a/{i}.yaml": application(f"a{i}", "path: a") for i in range(30)},
         "20 Applications, Kustomizations and HelmReleases",
     ),
-    "copies": (operations, "COPIED", 50, KUSTOMIZED | {"lab/kustomization.yaml": DOUBLING}, "50 values that one"),
-    "objects": (generators, "MOST", 3, KUSTOMIZED, "3 objects in one build"),
-    "braces": (argocd, "CHOICES", 7, {"lab/all.yaml": CLUSTER, "by.yaml": BRACES}, "7 choices in one pattern"),
-    "set": (parameters, "MOST", 50, {"s.yaml": set_of(listed(60), "path: lab")}, "50 Applications in one"),
+    "copies": (
+        operations,
+        "MAX_COPIED_VALUES",
+        50,
+        KUSTOMIZED | {"lab/kustomization.yaml": DOUBLING},
+        "50 values that one",
+    ),
+    "objects": (generators, "MAX_OBJECTS", 3, KUSTOMIZED, "3 objects in one build"),
+    "braces": (
+        argocd,
+        "MAX_GLOB_EXPANSIONS",
+        7,
+        {"lab/all.yaml": CLUSTER, "by.yaml": BRACES},
+        "7 choices in one pattern",
+    ),
+    "set": (parameters, "MAX_APPLICATIONS", 50, {"s.yaml": set_of(listed(60), "path: lab")}, "50 Applications in one"),
     "matrix": (
-        *(parameters, "MOST", 50),
+        *(parameters, "MAX_APPLICATIONS", 50),
         {"s.yaml": set_of(f"matrix: {{generators: [{{{listed(40)}}}, {{{listed(40)}}}]}}", "path: lab")},
         "50 Applications in one",
     ),
@@ -84,23 +102,25 @@ def test_verify_exits_2_at_its_time_limit(monkeypatch: pytest.MonkeyPatch, tmp_p
 
     def at_once(seconds: int) -> Any:
         seen.append(seconds)
-        return at_most(1)
+        return limit_resources(1)
 
-    monkeypatch.setattr("workflows.verify.deadline.at_most", at_once)
-    monkeypatch.setattr("workflows.verify.judge.judge", lambda *_: [each for each in iter(int, 1) if each])  # for ever
+    monkeypatch.setattr("workflows.verify.deadline.limit_resources", at_once)
+    monkeypatch.setattr(
+        "workflows.verify.judge.verify_folder", lambda *_: [each for each in iter(int, 1) if each]
+    )  # for ever
     code, said_ = run(tmp_path, monkeypatch)
     assert code == 2
-    assert seen == [deadline.SECONDS]
+    assert seen == [deadline.VERIFY_TIMEOUT_SECONDS]
     assert "more than 1 seconds of work" in said_
 
 
 LARGE = """
 import resource
 from workflows.verify import deadline
-deadline.MEMORY = 64
+deadline.MEMORY_LIMIT_MIB = 64
 before, held = resource.getrlimit(resource.RLIMIT_DATA), bytes(2**28)
 try:
-    with deadline.at_most(deadline.SECONDS):
+    with deadline.limit_resources(deadline.VERIFY_TIMEOUT_SECONDS):
         print(len(bytes(2**25)))
         bytes(2**27)
 except deadline.TooMany as error:
@@ -113,7 +133,7 @@ The bytes are never written, so they use no RAM.
 
 
 @pytest.mark.thorough
-@pytest.mark.skipif(not deadline.USED.exists(), reason="only Linux says how much is used")
+@pytest.mark.skipif(not deadline.STATM_PATH.exists(), reason="only Linux says how much is used")
 def test_verify_sets_its_memory_limit_on_top_of_the_memory_that_the_process_already_uses() -> None:
     printed = subprocess.check_output([sys.executable, "-c", LARGE], text=True, cwd=Path(__file__).parents[3])
     assert printed == f"{2**25}\n64 MiB of memory True\n"
@@ -124,7 +144,7 @@ def test_verify_sets_no_memory_limit_on_its_process_while_other_threads_are_runn
 ) -> None:
     monkeypatch.setattr("threading.active_count", lambda: 2)
     before = resource.getrlimit(resource.RLIMIT_DATA)
-    with at_most(deadline.SECONDS):
+    with limit_resources(deadline.VERIFY_TIMEOUT_SECONDS):
         assert resource.getrlimit(resource.RLIMIT_DATA) == before
 
 

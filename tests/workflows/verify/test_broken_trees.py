@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from tests.support.verify.layout import LAYOUTS
-from workflows.verify.judge import judge
+from workflows.verify.judge import verify_folder
 from workflows.verify.settings import BadSettings
 
 ODD: list[Any] = [
@@ -67,8 +67,8 @@ def broken(seed: int, folder: Path) -> Path:
 @pytest.mark.thorough
 def test_randomly_damaged_tree_does_not_crash_verify(seed: int, tmp_path: Path) -> None:
     with suppress(BadSettings):  # a reported error, not a crash
-        found = judge(str(broken(seed, tmp_path)))
-        assert found.files + found.left_out > 0
+        found = verify_folder(str(broken(seed, tmp_path)))
+        assert found.files + found.excluded_files > 0
 
 
 @pytest.mark.deep

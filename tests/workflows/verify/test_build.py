@@ -4,47 +4,52 @@ for each problem.
 
 import pytest
 
-from workflows.verify.findings import Finding, Level, verify_what
+from workflows.verify.findings import Level, VerifyFinding, build_and_verify_command
 from workflows.verify.kustomize.build import Build
-from workflows.verify.kustomize.merge import Absent, NoFit
-from workflows.verify.kustomize.transforms import Move
+from workflows.verify.kustomize.merge import KustomizeError, MissingTarget
+from workflows.verify.kustomize.transforms import NamespaceMove
 from workflows.verify.objects import Object
-from workflows.yamls.located import Node, Place, written
+from workflows.yamls.located import Node, SourceLocation, to_node
 
 FILE = "lab/kustomization.yaml"
-HERE = Place(FILE, 3)
-POOL = Object(written({"kind": "Pool", "metadata": {"name": "x"}}, HERE))
+HERE = SourceLocation(FILE, 3)
+POOL = Object(to_node({"kind": "Pool", "metadata": {"name": "x"}}, HERE))
 
 
 def part(name: str) -> Build:
     """Return a sample `Build` for the folder `name`, with one entry in each of its collections."""
     build = Build(
-        name, [POOL], [Object(POOL.root)], [Move(POOL, Node("lab", HERE))], folders={name}, files={f"{name}/x.yaml"}
+        name,
+        [POOL],
+        [Object(POOL.root)],
+        [NamespaceMove(POOL, Node("lab", HERE))],
+        folders={name},
+        files={f"{name}/x.yaml"},
     )
-    build.stop(Place(f"{name}/x.yaml", 1), "is empty")
+    build.add_error(SourceLocation(f"{name}/x.yaml", 1), "is empty")
     return build
 
 
 def test_errors_in_a_kustomize_base_are_reported_once_even_if_the_base_is_included_twice() -> None:
     """Two kustomizations include the same base, and a third includes both of them."""
     base, left, right, whole = (part(name) for name in ("base", "left", "right", "whole"))
-    left.add(base)
-    right.add(base)
-    whole.add(left)
-    whole.add(right)
+    left.merge_details(base)
+    right.merge_details(base)
+    whole.merge_details(left)
+    whole.merge_details(right)
     assert [each.place.path for each in whole.problems] == [
         f"{name}/x.yaml" for name in ("whole", "left", "base", "right")
     ]
-    assert [len(each) for each in (whole.moves, whole.generators, whole.objects)] == [4, 4, 1]
+    assert [len(each) for each in (whole.namespace_moves, whole.generators, whole.objects)] == [4, 4, 1]
     assert whole.folders == {"base", "left", "right", "whole"}
     assert whole.files == {f"{name}/x.yaml" for name in whole.folders}
 
 
 @pytest.mark.parametrize("partial", [(True, False), (False, True), (False, False), (True, True)])
 def test_build_is_marked_incomplete_if_any_included_build_is_incomplete(partial: tuple[bool, bool]) -> None:
-    whole, other = (Build("x", partial=each) for each in partial)
-    whole.add(other)
-    assert whole.partial is any(partial)
+    whole, other = (Build("x", is_partial=each) for each in partial)
+    whole.merge_details(other)
+    assert whole.is_partial is any(partial)
 
 
 @pytest.mark.parametrize(
@@ -52,43 +57,45 @@ def test_build_is_marked_incomplete_if_any_included_build_is_incomplete(partial:
     [
         (HERE, "", "kustomize build lab"),
         (HERE, "helm template lab", f"${{EDITOR:-vi}} +3 {FILE}"),
-        (Place("apps/lab.yaml", 9), "", "${EDITOR:-vi} +9 apps/lab.yaml"),
-        (Place("apps/lab.yaml", 9), "helm template lab", "${EDITOR:-vi} +9 apps/lab.yaml"),
+        (SourceLocation("apps/lab.yaml", 9), "", "${EDITOR:-vi} +9 apps/lab.yaml"),
+        (SourceLocation("apps/lab.yaml", 9), "helm template lab", "${EDITOR:-vi} +9 apps/lab.yaml"),
     ],
 )
-def test_build_error_suggests_kustomize_build_or_an_editor_command(place: Place, prints: str, command: str) -> None:
-    build = Build("lab", files={FILE}, prints=prints)
-    build.stop(place, "is empty")
-    assert build.problems == [Finding("build", Level.ERROR, place, place.path, "is empty", command)]
+def test_build_error_suggests_kustomize_build_or_an_editor_command(
+    place: SourceLocation, prints: str, command: str
+) -> None:
+    build = Build("lab", files={FILE}, build_command=prints)
+    build.add_error(place, "is empty")
+    assert build.problems == [VerifyFinding("build", Level.ERROR, place, place.path, "is empty", command)]
 
 
 @pytest.mark.parametrize("prints", ["", "helm template lab"])
 @pytest.mark.parametrize("level", Level)
 def test_finding_for_unverifiable_content_suggests_a_command_to_render_and_verify_it(level: Level, prints: str) -> None:
-    """An `unread` warning means that external objects were not loaded, so it marks the build as
+    """An `add_unsupported` warning means that external objects were not loaded, so it marks the build as
     incomplete (`partial`).
     """
-    build = Build("lab", prints=prints)
-    build.unread(HERE, "is a chart", level)
-    command = verify_what(prints or "kustomize build lab")
-    assert build.problems == [Finding("unread", level, HERE, FILE, "is a chart", command)]
-    assert build.partial is (level is Level.WARNING)
-    build.unread(HERE, "may change it")
-    assert (build.problems[1].level, build.partial) == (Level.ERROR, level is Level.WARNING)
+    build = Build("lab", build_command=prints)
+    build.add_unsupported(HERE, "is a chart", level)
+    command = build_and_verify_command(prints or "kustomize build lab")
+    assert build.problems == [VerifyFinding("unread", level, HERE, FILE, "is a chart", command)]
+    assert build.is_partial is (level is Level.WARNING)
+    build.add_unsupported(HERE, "may change it")
+    assert (build.problems[1].level, build.is_partial) == (Level.ERROR, level is Level.WARNING)
 
 
 @pytest.mark.parametrize(
     ("partial", "error", "said"),
     [
-        (False, Absent("there is no Pool x"), ["there is no Pool x", "the patch: there is no Pool x"]),
-        (True, Absent("there is no Pool x"), []),
-        (True, NoFit("two objects"), ["two objects", "the patch: two objects"]),
+        (False, MissingTarget("there is no Pool x"), ["there is no Pool x", "the patch: there is no Pool x"]),
+        (True, MissingTarget("there is no Pool x"), []),
+        (True, KustomizeError("two objects"), ["two objects", "the patch: two objects"]),
     ],
 )
 def test_missing_patch_target_is_not_reported_if_some_of_the_builds_sources_were_not_read(
-    partial: bool, error: NoFit, said: list[str]
+    partial: bool, error: KustomizeError, said: list[str]
 ) -> None:
-    build = Build("lab", partial=partial)
-    build.misfit(HERE, error)
-    build.misfit(HERE, error, "the patch: ")
+    build = Build("lab", is_partial=partial)
+    build.add_kustomize_error(HERE, error)
+    build.add_kustomize_error(HERE, error, "the patch: ")
     assert [(each.place, each.text) for each in build.problems] == [(HERE, text) for text in said]

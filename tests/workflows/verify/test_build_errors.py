@@ -8,7 +8,7 @@ from tests.support.verify.trees import built
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.verify.files import Worktree
 from workflows.verify.kustomize.build import Build
-from workflows.verify.kustomize.reader import Reader, contains
+from workflows.verify.kustomize.reader import Reader, folder_contains
 from workflows.verify.sources import Sources
 
 POOL = "apiVersion: g.io/v1\nkind: Pool\nmetadata: {name: x}\n"
@@ -111,9 +111,9 @@ def test_kustomization_may_list_a_file_by_absolute_path_but_not_a_folder(tmp_pat
 def test_path_counts_as_inside_a_folder_only_if_it_is_that_folder_or_below_it(
     folder: str, path: str, inside: bool
 ) -> None:
-    assert contains(folder, path) is inside
+    assert folder_contains(folder, path) is inside
 
 
 def test_empty_env_file_of_a_kustomize_generator_gives_empty_text(tmp_path: Path) -> None:
     (tmp_path / "a.env").touch()
-    assert Reader(Sources(Worktree()), restricted=True).text(str(tmp_path), "a.env") == ""
+    assert Reader(Sources(Worktree()), restricted=True).read_text(str(tmp_path), "a.env") == ""

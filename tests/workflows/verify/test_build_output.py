@@ -14,7 +14,7 @@ from workflows.verify.files import Worktree
 from workflows.verify.findings import Level
 from workflows.verify.kustomize.builder import Builder
 from workflows.verify.sources import Sources
-from workflows.yamls.reading import documents
+from workflows.yamls.reading import parse_documents
 
 
 def pool(name: str = "x", **metadata: Any) -> dict[str, Any]:
@@ -114,7 +114,7 @@ def test_kustomization_builds_the_same_objects_as_kustomize(case: str, tmp_path:
 def test_application_overrides_are_merged_into_the_kustomization(tmp_path: Path) -> None:
     """When an Application overrides a kustomization, lists are appended, mappings merged, and other values replaced."""
     own = f"patches: [{LABEL.format('x')}]\ncommonAnnotations: {{a: own, b: own}}\nnamespace: own\n"
-    (more,) = documents(
+    (more,) = parse_documents(
         "patches: [{target: {kind: Pool}, patch: '- {op: add, path: /metadata/labels/b, value: more}'}]\n"
         "commonAnnotations: {a: more}\nnamespace: more\nnameSuffix: -more\n",
         "app.yaml",
@@ -126,14 +126,14 @@ def test_application_overrides_are_merged_into_the_kustomization(tmp_path: Path)
     build = builder.build(str(tmp_path), more.value, command="argocd app manifests lab")
     metadata = {"labels": {"a": "patch", "b": "more"}, "annotations": {"a": "more", "b": "own"}}
     assert [item.plain for item in build.objects] == [pool("x-more", namespace="more", **metadata)]
-    assert build.prints == "argocd app manifests lab"
+    assert build.build_command == "argocd app manifests lab"
     assert [item.plain for item in builder.build(str(tmp_path)).objects] == [alone]
 
 
 def test_transforming_a_build_leaves_the_original_objects_unchanged(tmp_path: Path) -> None:
     build = built(tmp_path, {"kustomization.yaml": "resources: [x.yaml]", "x.yaml": POOL})
-    (content,) = documents("namePrefix: a-\nreplicas: [{name: x}]", "app.yaml")
-    made = Builder(Sources(Worktree())).transformed(build, content)
+    (content,) = parse_documents("namePrefix: a-\nreplicas: [{name: x}]", "app.yaml")
+    made = Builder(Sources(Worktree())).apply_transformers(build, content)
     assert [[item.name for item in each.objects] for each in (build, made)] == [["x"], ["a-x"]]
     assert [len(each.problems) for each in (build, made)] == [0, 1]
 

@@ -9,7 +9,7 @@ import yaml
 
 from tests.support.verify.layout import LAYOUTS
 from workflows.verify.files import Worktree
-from workflows.verify.findings import Finding
+from workflows.verify.findings import VerifyFinding
 from workflows.verify.kustomize.builder import Builder
 from workflows.verify.objects import Object
 from workflows.verify.sources import Sources
@@ -29,7 +29,7 @@ KUSTOMIZED = [
 ]
 
 
-def built(folder: Path) -> tuple[list[Object], list[Finding]]:
+def built(folder: Path) -> tuple[list[Object], list[VerifyFinding]]:
     build = Builder(Sources(Worktree())).build(str(folder))
     return build.objects, build.problems
 

@@ -9,15 +9,15 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import written
-from workflows.terminal.console import Problem
-from workflows.terminal.helm import with_helm
+from workflows.terminal.console import CommandError
+from workflows.terminal.helm import find_helm
 from workflows.verify import charts
 from workflows.verify.charts import Charts, Release
-from workflows.verify.findings import Finding
+from workflows.verify.findings import VerifyFinding
 from workflows.verify.kustomize.build import Build
-from workflows.yamls.located import Node, Place
+from workflows.yamls.located import Node, SourceLocation
 
-AT = Node({}, Place("apps/lab.yaml", 7))
+AT = Node({}, SourceLocation("apps/lab.yaml", 7))
 RELEASE = Release("lab", "", (), AT)
 
 
@@ -28,7 +28,7 @@ def build(folder: Path, does: str, release: Release | None = RELEASE) -> Build:
     return Charts(["chart/Chart.yaml"], str(helm), str(folder)).build(f"{folder}/chart", release)
 
 
-def told(each: Finding) -> tuple[str, str, Place, str]:
+def told(each: VerifyFinding) -> tuple[str, str, SourceLocation, str]:
     return each.rule, str(each.level), each.place, each.next
 
 
@@ -93,17 +93,17 @@ def test_objects_rendered_by_helm_are_reported_at_line_1_of_their_chart_template
     """
     found = build(tmp_path, MANIFESTS)
     chart = f"{tmp_path}/chart"
-    a, b = (Place(f"{chart}/{path}", 1) for path in ("templates/a.yaml", "charts/y/templates/b.yaml"))
+    a, b = (SourceLocation(f"{chart}/{path}", 1) for path in ("templates/a.yaml", "charts/y/templates/b.yaml"))
     assert [(str(each), each.root.place) for each in found.objects] == [
         ("ConfigMap a", a),
         ("Secret b", b),
-        ("Service c", Place(AT.place.path, 1)),
+        ("Service c", SourceLocation(AT.place.path, 1)),
     ]
     assert found.objects[0].place("data", "list", 0, "deep") == a
     assert found.objects[0].plain["data"] == {"list": [{"deep": "x"}]}
     bad = f"{chart}/templates/bad.yaml"
     (problem,) = found.problems
-    assert told(problem) == ("not-yaml", "error", Place(bad, 1), f"${{EDITOR:-vi}} +1 {bad}")
+    assert told(problem) == ("not-yaml", "error", SourceLocation(bad, 1), f"${{EDITOR:-vi}} +1 {bad}")
     assert problem.object == bad
     assert "'a' is given twice" in problem.text
     assert found.files == {f"{chart}/Chart.yaml", a.path, b.path, AT.place.path, bad}
@@ -132,7 +132,7 @@ def test_helm_render_failure_is_a_warning_if_the_chart_is_undeployed_or_lacks_a_
     A deployed chart must render.
     """
     found = build(tmp_path, does, release)
-    place = AT.place if release else Place(f"{tmp_path}/chart/Chart.yaml", 1)
+    place = AT.place if release else SourceLocation(f"{tmp_path}/chart/Chart.yaml", 1)
     (problem,) = found.problems
     level = "warning" if rule == "unread" else "error"
     assert told(problem) == (rule, level, place, f"{command} {tmp_path}/chart")
@@ -143,10 +143,10 @@ def test_helm_render_failure_is_a_warning_if_the_chart_is_undeployed_or_lacks_a_
 
 @pytest.mark.thorough
 def test_helm_output_size_and_run_time_are_limited(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(charts, "MOST", 100)
+    monkeypatch.setattr(charts, "MAX_OUTPUT_CHARS", 100)
     assert build(tmp_path, "printf %0100d").problems == []
     found = build(tmp_path, "printf %0101d").problems
-    monkeypatch.setattr(charts, "SECONDS", 0.1)
+    monkeypatch.setattr(charts, "HELM_TIMEOUT_SECONDS", 0.1)
     found += build(tmp_path, "exec tail -f /dev/null").problems
     assert [each.text.rpartition("cannot be rendered: ")[2] for each in found] == [
         "its output exceeds the size limit",
@@ -162,10 +162,13 @@ def test_helm_output_with_invalid_utf8_is_still_parsed(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("release", "rendered", "place"),
-    [(RELEASE, "helm template lab chart", AT.place), (None, "helm template chart", Place("chart/Chart.yaml", 1))],
+    [
+        (RELEASE, "helm template lab chart", AT.place),
+        (None, "helm template chart", SourceLocation("chart/Chart.yaml", 1)),
+    ],
 )
 def test_if_helm_is_not_available_a_chart_gets_a_warning_with_the_command_to_render_and_verify_it(
-    release: Release | None, rendered: str, place: Place
+    release: Release | None, rendered: str, place: SourceLocation
 ) -> None:
     found = Charts(["chart/Chart.yaml"], None, ".").build("chart", release)
     verified = f'built=$(mktemp -d) && {rendered} > "$built/all.yaml" && capi-rollout verify "$built"'
@@ -176,35 +179,35 @@ def test_if_helm_is_not_available_a_chart_gets_a_warning_with_the_command_to_ren
 
 def test_one_warning_covers_all_unrendered_helm_charts_that_nothing_deploys(tmp_path: Path) -> None:
     known = Charts([], None, ".")
-    (alone,) = known.alone(["a"])
+    (alone,) = known.build_unused(["a"])
     assert (alone.folder, alone.problems[0].place.path) == ("a", "a/Chart.yaml")
-    (several,) = known.alone(["a", "b"])
+    (several,) = known.build_unused(["a", "b"])
     (said,) = several.problems
     assert (several.folder, said.object) == ("a", "a/Chart.yaml")
-    assert told(said) == ("unread", "warning", Place("a/Chart.yaml", 1), "capi-rollout verify . --helm")
+    assert told(said) == ("unread", "warning", SourceLocation("a/Chart.yaml", 1), "capi-rollout verify . --helm")
     assert "2 charts are not rendered (a, b)" in said.text
-    with_a_program = Charts([], "/nowhere/true", str(tmp_path)).alone
+    with_a_program = Charts([], "/nowhere/true", str(tmp_path)).build_unused
     assert with_a_program([]) == []
 
 
 def test_helm_subchart_is_treated_as_part_of_its_parent_chart_and_not_as_a_separate_chart() -> None:
     known = Charts(["a/Chart.yaml", "a/charts/b/Chart.yaml", "ab/Chart.yaml", "c/values.yaml"], None, ".")
     assert known.folders == {"a", "ab"}
-    assert [known.of(path) for path in ("a", "a/x.yaml", "ab/x.yaml", "abc/x.yaml", "c/values.yaml")] == [
+    assert [known.find_chart(path) for path in ("a", "a/x.yaml", "ab/x.yaml", "abc/x.yaml", "c/values.yaml")] == [
         *("a", "a", "ab"),
         *(None, None),
     ]
     templates = ["a/templates/x.yaml", "a/charts/b/templates/x.yaml", "a/templates", "a/x.yaml", "c/templates/x.yaml"]
     assert [known.is_template(path) for path in templates] == [True, True, False, False, False]
-    assert Charts(["Chart.yaml"], None, ".").of("crds/y.yaml") == "."
+    assert Charts(["Chart.yaml"], None, ".").find_chart("crds/y.yaml") == "."
 
 
 def test_helm_is_required_on_path_only_if_rendering_is_requested(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
-    assert with_helm(False) is None
-    with pytest.raises(Problem, match="helm is not on PATH"):
-        with_helm(True)
+    assert find_helm(False) is None
+    with pytest.raises(CommandError, match="helm is not on PATH"):
+        find_helm(True)
     written(tmp_path, {"helm": ""}).joinpath("helm").chmod(0o755)
-    assert with_helm(True) == f"{tmp_path}/helm"
+    assert find_helm(True) == f"{tmp_path}/helm"

@@ -10,7 +10,7 @@ import pytest
 from tests.support.plan.removals import NONE, compare, outputs
 from tests.support.verify.trees import written
 from workflows.plan.document import of_files
-from workflows.verify.judge import judge
+from workflows.verify.judge import verify_folder
 
 GROUP = "controlplane.cluster.x-k8s.io"
 MACHINES = "{apiGroup: infrastructure.cluster.x-k8s.io, kind: Metal3MachineTemplate, name: metal}"
@@ -53,7 +53,7 @@ EACH = pytest.mark.parametrize("text", [KUBEADM, OLD_KUBEADM, COMMUNITY], ids=["
 
 
 def rules(folder: Path, text: str) -> set[str]:
-    return {each.rule for each in judge(str(written(folder, {"all.yaml": text}))).findings}
+    return {each.rule for each in verify_folder(str(written(folder, {"all.yaml": text}))).findings}
 
 
 @EACH
@@ -78,7 +78,7 @@ def test_v1beta1_fields_in_a_v1beta2_kubeadm_control_plane_are_reported_as_malfo
 
 def test_unsupported_control_plane_kind_is_reported_as_not_verified(tmp_path: Path) -> None:
     text = KUBEADM.replace("KubeadmControlPlane", "RKE2ControlPlane").replace("maxSurge: 0", "maxSurge: 1")
-    (found,) = judge(str(written(tmp_path, {"all.yaml": text}))).findings
+    (found,) = verify_folder(str(written(tmp_path, {"all.yaml": text}))).findings
     assert (found.rule, found.object) == ("unread", "RKE2ControlPlane cp")
 
 
@@ -104,8 +104,8 @@ def test_plan_names_the_changed_field_that_causes_machines_to_be_replaced(
     text: str, old: str, new: str, field: str, tmp_path: Path
 ) -> None:
     found = compare(tmp_path, {"all.yaml": text}, {"all.yaml": text.replace(old, new)})
-    ((change,),) = found.rolled.values()
-    assert [why.split()[0] for why in change.why] == [field]
+    ((change,),) = found.rollouts.values()
+    assert [why.split()[0] for why in change.reasons] == [field]
 
 
 @pytest.mark.thorough
@@ -135,4 +135,4 @@ def test_plan_says_that_it_cannot_predict_a_rollout_if_that_depends_on_machines_
 @pytest.mark.thorough
 def test_kubeadm_may_not_skip_a_minor_version(tmp_path: Path) -> None:
     found = compare(tmp_path, {"all.yaml": KUBEADM}, {"all.yaml": KUBEADM.replace("v1.35.0", "v1.37.0")})
-    assert [each.level for each in found.objections if "v1.37.0" in each.what] == ["error"]
+    assert [each.level for each in found.notices if "v1.37.0" in each.what] == ["error"]

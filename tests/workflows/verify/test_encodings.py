@@ -7,7 +7,7 @@ import pytest
 from tests.support.verify.trees import CLUSTER, committed, flux, report, said, written
 from workflows.plan.files import read
 from workflows.verify import files
-from workflows.yamls.reading import LEVELS
+from workflows.yamls.reading import MAX_YAML_DEPTH
 
 TREE = {
     "flux.yaml": flux("lab", "./lab", ", postBuild: {substituteFrom: [{kind: ConfigMap, name: values}]}"),
@@ -27,13 +27,13 @@ def test_crlf_and_byte_order_mark_do_not_change_findings(mark: str, newline: str
     written(tmp_path, {path: mark + text.replace("\n", newline) for path, text in TREE.items()})
     assert ([each.rule for each in expected], report(tmp_path).findings) == (["max-surge"], expected)
     found = read(str(tmp_path), "HEAD")
-    assert (found.rolled, found.removed) == ({}, {})
+    assert (found.rollouts, found.removals) == ({}, {})
     # Flux may read its ignore file differently now, and with it the file that it ignores.
-    assert [each.rule for each in found.objections] == ["unread"] * 2
-    assert not any(name in each.what for each in found.objections for name in ("all.yaml", "values.env", "flux.yaml"))
+    assert [each.rule for each in found.notices] == ["unread"] * 2
+    assert not any(name in each.what for each in found.notices for name in ("all.yaml", "values.env", "flux.yaml"))
 
 
-@pytest.mark.parametrize(("levels", "refused"), [(LEVELS, False), (LEVELS + 1, True), (100_000, True)])
+@pytest.mark.parametrize(("levels", "refused"), [(MAX_YAML_DEPTH, False), (MAX_YAML_DEPTH + 1, True), (100_000, True)])
 def test_yaml_nested_deeper_than_the_limit_is_reported_as_invalid(levels: int, refused: bool, tmp_path: Path) -> None:
     found = said(written(tmp_path, {"a.yaml": "[" * levels + "]" * levels}))
     assert found == ({("not-yaml", "error")} if refused else set())
@@ -43,10 +43,10 @@ def test_yaml_nested_deeper_than_the_limit_is_reported_as_invalid(levels: int, r
 def test_file_size_limit_also_applies_to_files_read_from_git_commits(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(files, "LARGEST", len(CLUSTER))
+    monkeypatch.setattr(files, "MAX_FILE_BYTES", len(CLUSTER))
     committed(written(tmp_path, {"all.yaml": CLUSTER}))
     committed(written(tmp_path, {"large.yaml": "#" * (len(CLUSTER) + 1)}))
-    assert [each.rule for each in read(str(tmp_path), "HEAD~1..").objections] == ["not-yaml"]
+    assert [each.rule for each in read(str(tmp_path), "HEAD~1..").notices] == ["not-yaml"]
 
 
 @pytest.mark.parametrize(("text", "cause"), [("a:\n\tb: 1\n", "a tab"), ("a:\xa01\nb: 2\n", "U+00A0")])

@@ -16,7 +16,7 @@ from workflows.verify.files import Worktree
 from workflows.verify.kustomize import fallback, private_copy, program
 from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.builder import Builder
-from workflows.verify.kustomize.private_copy import NotCopied, PrivateCopy
+from workflows.verify.kustomize.private_copy import CopyError, PrivateCopy
 from workflows.verify.sources import Sources
 
 POOL = "apiVersion: cluster.x-k8s.io/v1beta2\nkind: MachineDeployment\nmetadata: {name: w}\nspec:\n  replicas: 3\n  version: old\n"
@@ -50,7 +50,7 @@ PLACES = [
 
 def copied(folder: Path, files: dict[str, str], *, restricted: bool = False) -> PrivateCopy:
     copy = PrivateCopy(Sources(Worktree(str(folder))), restricted=restricted)
-    copy.add(str(written(folder, files)))
+    copy.add_kustomization(str(written(folder, files)))
     return copy
 
 
@@ -63,7 +63,7 @@ def test_no_file_outside_the_tree_is_handed_over_by_any_field_of_a_base(place: s
         "kustomization.yaml": "resources: [base]",
         "base/kustomization.yaml": place.replace("PATH", path.format(outside=outside)),
     }
-    with pytest.raises(NotCopied):
+    with pytest.raises(CopyError):
         copied(tmp_path / "tree", files)
 
 
@@ -98,13 +98,13 @@ def test_copy_has_no_path_of_the_tree_and_nothing_that_runs_a_program(tmp_path: 
     ],
 )
 def test_rewriting_hides_no_error_and_admits_no_plugin(files: dict[str, str], tmp_path: Path) -> None:
-    with pytest.raises(NotCopied):
+    with pytest.raises(CopyError):
         copied(tmp_path, files, restricted=True)
 
 
 def test_size_of_the_copy_is_limited(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(private_copy, "MOST", len(POOL))
-    with pytest.raises(NotCopied):
+    monkeypatch.setattr(private_copy, "MAX_COPY_CHARS", len(POOL))
+    with pytest.raises(CopyError):
         copied(tmp_path, {"kustomization.yaml": "resources: [w.yaml]", "w.yaml": POOL})
 
 
@@ -123,19 +123,19 @@ def test_program_is_never_taken_from_the_tree(tmp_path: Path, monkeypatch: pytes
     monkeypatch.setenv(
         "PATH", os.pathsep.join(["relative", *(f"{tmp_path}/{each}" for each in ("tree/bin", "linked", "bin"))])
     )
-    monkeypatch.delenv(program.SWITCH)
-    assert program.installed("tree") == ()
+    monkeypatch.delenv(program.OFF_SWITCH_VARIABLE)
+    assert program.find_build_command("tree") == ()
     kubectl = script(tmp_path / "bin/kubectl")
-    assert program.installed("tree") == (kubectl, "kustomize")
+    assert program.find_build_command("tree") == (kubectl, "kustomize")
     kustomize = script(tmp_path / "bin/kustomize")
-    assert program.installed("tree") == (kustomize, "build")
-    monkeypatch.setenv(program.SWITCH, "off")
-    assert program.installed("tree") is None
+    assert program.find_build_command("tree") == (kustomize, "build")
+    monkeypatch.setenv(program.OFF_SWITCH_VARIABLE, "off")
+    assert program.find_build_command("tree") is None
 
 
 def test_program_gets_neither_our_environment_nor_git(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TOKEN", "hunter2")
-    assert program.run([script(tmp_path / "k", 'command -v git; echo "[$TOKEN]"')], {}, "k0") == "[]\n"
+    assert program.run_build([script(tmp_path / "k", 'command -v git; echo "[$TOKEN]"')], {}, "k0") == "[]\n"
 
 
 def test_kuberlr_finds_what_it_has_downloaded_and_has_no_mirror(
@@ -143,20 +143,20 @@ def test_kuberlr_finds_what_it_has_downloaded_and_has_no_mirror(
 ) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
     kuberlr = [script(tmp_path / "kubectl", 'echo "$KUBERLR_KUBEMIRRORURL ${KUBERLR_SYSTEMPATH-unset}"')]
-    assert program.run(kuberlr, {}, "k0") == "none: unset\n"
+    assert program.run_build(kuberlr, {}, "k0") == "none: unset\n"
     (tmp_path / ".kuberlr/linux-amd64").mkdir(parents=True)
     (tmp_path / ".kuberlr/linux-amd64/kubectl1.36.3").touch()
-    assert program.run(kuberlr, {}, "k0") == f"none: {tmp_path}/.kuberlr/linux-amd64\n"
+    assert program.run_build(kuberlr, {}, "k0") == f"none: {tmp_path}/.kuberlr/linux-amd64\n"
 
 
 @pytest.mark.parametrize("text", [f"exec {shutil.which('sleep')} 20", "echo 123456789", "echo hunter2 >&2; exit 1"])
 def test_time_and_output_are_limited_and_errors_are_not_quoted(
     text: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(program, "SECONDS", 0.2)
-    monkeypatch.setattr(program, "MOST", 5)
-    with pytest.raises(program.Failed) as raised:
-        program.run([script(tmp_path / "k", text)], {}, "k0")
+    monkeypatch.setattr(program, "BUILD_TIMEOUT_SECONDS", 0.2)
+    monkeypatch.setattr(program, "MAX_OUTPUT_BYTES", 5)
+    with pytest.raises(program.BuildFailed) as raised:
+        program.run_build([script(tmp_path / "k", text)], {}, "k0")
     assert "hunter2" not in str(raised.value)
 
 
@@ -169,7 +169,7 @@ def test_without_a_program_the_error_stays_and_names_what_to_install(tmp_path: P
     (found,) = build(tmp_path, REPLACING, []).problems
     assert found.rule == "unread"
     assert str(found.level) == "error"
-    assert fallback.INSTALL in found.text
+    assert fallback.INSTALL_HINT in found.text
 
 
 def test_program_is_not_run_for_a_build_without_errors(tmp_path: Path) -> None:
@@ -231,7 +231,7 @@ class TestWithKustomize:
     def test_plan_sees_a_version_from_replacements(
         self, version: str, expected: set[str], real: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.delenv(program.SWITCH)
+        monkeypatch.delenv(program.OFF_SWITCH_VARIABLE)
         monkeypatch.setenv("PATH", os.path.dirname(real[0]), prepend=os.pathsep)
         text = REPLACING.replace("w.yaml", "all.yaml").replace("MachineDeployment", "TalosControlPlane")
         before = {

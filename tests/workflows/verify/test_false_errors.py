@@ -86,5 +86,5 @@ def test_each_clusterctl_template_is_verified_independently_of_the_others(other:
     control_plane = "---\n".join(each for each in whole.split("---\n") if "\nkind: MachineDeployment\n" not in each)
     files = {"north/template.yaml": control_plane.replace("sync-wave: '0'", "sync-wave: '-9'"), other: whole}
     found = report(written(tmp_path, files))
-    assert found.unreached > 0
+    assert found.undeployed_objects > 0
     assert [each for each in found.findings if each.rule == "waves"] == []

@@ -2,9 +2,9 @@
 
 import pytest
 
-from guards.judge.talos.patches import faults
-from guards.talos.versions import minor
-from workflows.yamls.reading import documents
+from guards.judge.talos.patches import find_patch_faults
+from guards.talos.versions import parse_minor_version
+from workflows.yamls.reading import parse_documents
 
 SECTIONS = "version, debug, persist, machine, cluster"
 EMPTIED = "removes the generated configuration, so no machine could boot"
@@ -13,8 +13,8 @@ HALF = "a Talos document needs both apiVersion and kind; this patch has only one
 
 
 def said(text: str, talos: str = "v1.13") -> list[tuple[int, str]]:
-    (document,) = documents(text, "f")
-    return [(node.place.line, fault) for node, fault in faults(document, talos)]
+    (document,) = parse_documents(text, "f")
+    return [(node.place.line, fault) for node, fault in find_patch_faults(document, talos)]
 
 
 @pytest.mark.parametrize(
@@ -80,4 +80,4 @@ def test_unknown_fields_are_not_reported_for_a_newer_talos_version(talos: str, k
     ("version", "parts"), [("v1.13", (1, 13)), ("1.13.9", (1, 13)), ("v10.2-rc.1", (10, 2)), ("latest", None), ("", None)]
 )  # fmt: skip
 def test_major_and_minor_are_parsed_from_talos_version(version: str, parts: tuple[int, int] | None) -> None:
-    assert minor(version) == parts
+    assert parse_minor_version(version) == parts

@@ -35,8 +35,8 @@ def test_target_namespace_and_kubeconfig_fields_determine_where_a_flux_kustomiza
     path: str, more: str, namespace: str, realm: str, tmp_path: Path
 ) -> None:
     (found,) = made(loaded(tmp_path, LAB | {"by.yaml": flux("x", path, more)}))
-    assert (found.label, found.namespace, found.realm.strip()) == ("Kustomization x", namespace, realm)
-    assert (str(found.by), found.engine) == ("Kustomization flux-system/x", "Flux")
+    assert (found.label, found.namespace, found.destination.strip()) == ("Kustomization x", namespace, realm)
+    assert (str(found.manifest), found.engine) == ("Kustomization flux-system/x", "Flux")
 
 
 OURS: dict[str, tuple[str, str, bool]] = {
@@ -84,7 +84,7 @@ def test_verify_infers_from_name_path_or_url_whether_a_flux_source_is_the_reposi
     tree = loaded(tmp_path, LAB | {"by/x.yaml": by, "by/more.yaml": more})
     found = next(each for each in made(tree) if each.label == "Kustomization x")
     assert bool(found.builds) is ours
-    assert any(each.by.name == "x" for each in tree.elsewhere) is not ours
+    assert any(each.owner.name == "x" for each in tree.external_sources) is not ours
 
 
 @pytest.mark.parametrize(
@@ -129,8 +129,11 @@ def test_missing_flux_path_is_an_error_only_if_the_source_is_a_branch_of_this_re
     by, problems, elsewhere = ELSEWHERE[case]
     tree = loaded(tmp_path, LAB | {"by.yaml": by}, [REPOSITORY])
     assert shown(made(tree)[0].problems, tmp_path) == problems
-    assert [each.what for each in tree.elsewhere] == elsewhere[:1]
-    assert all(each.next.removeprefix("built=$(mktemp -d) && ").startswith(elsewhere[1]) for each in tree.elsewhere)
+    assert [each.description for each in tree.external_sources] == elsewhere[:1]
+    assert all(
+        each.next_command.removeprefix("built=$(mktemp -d) && ").startswith(elsewhere[1])
+        for each in tree.external_sources
+    )
 
 
 @pytest.mark.parametrize("at", ["lab/", ""])
@@ -181,7 +184,7 @@ def test_flux_kustomization_applies_its_name_prefix_suffix_patches_components_an
     (item,) = found.objects
     marks = [item.label("l"), mark.value if (mark := item.annotation("a")) else ""]
     spec = item.root.at("spec")
-    shown_ = [str(item).removeprefix("Cluster "), *([str(spec.plain())] if spec else []), *filter(None, marks)]
+    shown_ = [str(item).removeprefix("Cluster "), *([str(spec.to_python())] if spec else []), *filter(None, marks)]
     assert (" ".join(shown_), found.problems) == (expected, [])
 
 
@@ -228,5 +231,5 @@ def test_missing_source_or_path_of_a_flux_kustomization_is_reported_at_its_line(
     more: str, line: str, tmp_path: Path
 ) -> None:
     tree = loaded(tmp_path, {"by.yaml": unfolded(flux("x", "./gone") + more)}, [REPOSITORY])
-    places = [each.place for each in made(tree)[0].problems] + [each.at.place for each in tree.elsewhere]
+    places = [each.place for each in made(tree)[0].problems] + [each.node.place for each in tree.external_sources]
     assert list(map(line_at, places)) == [line]

@@ -3,15 +3,18 @@
 import pytest
 
 from workflows.verify import kustomization_form
-from workflows.yamls.reading import documents
+from workflows.yamls.reading import parse_documents
 
 V1BETA1, V1ALPHA1 = "kustomize.config.k8s.io/v1beta1", "kustomize.config.k8s.io/v1alpha1"
 LONG = "7" * 70
 
 
 def problems(text: str) -> list[tuple[int, str]]:
-    (content,) = documents(text, "kustomization.yaml")
-    return [(place.line, said) for place, said in kustomization_form.problems(kustomization_form.normal(content))]
+    (content,) = parse_documents(text, "kustomization.yaml")
+    return [
+        (place.line, said)
+        for place, said in kustomization_form.find_violations(kustomization_form.normalize_keys(content))
+    ]
 
 
 @pytest.mark.parametrize(
@@ -33,8 +36,12 @@ def test_kustomization_that_kustomize_accepts_has_no_problems(text: str) -> None
 
 
 def test_kustomization_keys_are_case_insensitive() -> None:
-    (content,) = documents("NAMEPREFIX: a\nResources: [{X: 1}]\nMine: 1", "kustomization.yaml")
-    assert kustomization_form.normal(content).plain() == {"namePrefix": "a", "resources": [{"X": 1}], "Mine": 1}
+    (content,) = parse_documents("NAMEPREFIX: a\nResources: [{X: 1}]\nMine: 1", "kustomization.yaml")
+    assert kustomization_form.normalize_keys(content).to_python() == {
+        "namePrefix": "a",
+        "resources": [{"X": 1}],
+        "Mine": 1,
+    }
 
 
 @pytest.mark.parametrize(

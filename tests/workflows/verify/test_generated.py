@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, committed, newer, report, written
 from workflows.plan.files import read
-from workflows.yamls.header import EARLIER_HEADER, HEADER
+from workflows.yamls.header import GENERATED_HEADER, LEGACY_GENERATED_HEADER
 
 SURGING = CLUSTER.replace("maxSurge: 0", "maxSurge: 1")
 HERE = "${EDITOR:-vi} rollout.yaml && capi-rollout export"
@@ -21,13 +21,13 @@ def commands(files: dict[str, str]) -> set[str]:
     return {each.next for each in report(written(Path(), KUSTOMIZED | files)).findings if each.rule == "max-surge"}
 
 
-@pytest.mark.parametrize("header", [HEADER, EARLIER_HEADER])
+@pytest.mark.parametrize("header", [GENERATED_HEADER, LEGACY_GENERATED_HEADER])
 def test_verify_suggests_editing_the_config_file_instead_of_a_generated_one(header: str) -> None:
     assert commands({"lab/all.yaml": header + SURGING}) == {HERE}
 
 
 def test_the_nearest_config_file_is_suggested() -> None:
-    found = commands({"lab/all.yaml": HEADER + SURGING, "lab/rollout.yaml": "", "rollout.yaml": ""})
+    found = commands({"lab/all.yaml": GENERATED_HEADER + SURGING, "lab/rollout.yaml": "", "rollout.yaml": ""})
     assert found == {"${EDITOR:-vi} lab/rollout.yaml && capi-rollout export --site lab/rollout.yaml"}
 
 
@@ -37,6 +37,6 @@ def test_a_file_of_your_own_is_still_opened() -> None:
 
 @pytest.mark.thorough
 def test_plan_suggests_the_config_file_too() -> None:
-    committed(written(Path(), KUSTOMIZED | {"lab/all.yaml": HEADER + CLUSTER, "rollout.yaml": ""}))
-    written(Path(), newer("cp", text=HEADER + SURGING))
-    assert {each.commands for each in read(".", "HEAD").objections if each.rule == "max-surge"} == {(HERE,)}
+    committed(written(Path(), KUSTOMIZED | {"lab/all.yaml": GENERATED_HEADER + CLUSTER, "rollout.yaml": ""}))
+    written(Path(), newer("cp", text=GENERATED_HEADER + SURGING))
+    assert {each.commands for each in read(".", "HEAD").notices if each.rule == "max-surge"} == {(HERE,)}

@@ -9,9 +9,9 @@ import pytest
 
 from tests.support.verify.trees import REPOSITORY, loaded
 from workflows.verify.appliers.model import Applier
-from workflows.verify.appliers.parameters import bounded
+from workflows.verify.appliers.parameters import check_application_limit
 from workflows.verify.tree import Tree
-from workflows.yamls.reading import TooMany
+from workflows.yamls.reading import YamlLimitExceeded
 
 THING = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: x}\n"
 POOL = "apiVersion: cluster.x-k8s.io/v1beta2\nkind: Cluster\nmetadata: {name: x}\n"
@@ -39,7 +39,7 @@ def tree_of(
 
 
 def made(tree: Tree) -> list[Applier]:
-    return [each for each in tree.appliers if each.by]
+    return [each for each in tree.appliers if each.manifest]
 
 
 def named(folder: Path, generator: str, name: str) -> list[str]:
@@ -150,9 +150,9 @@ def test_application_set_generator_selector_treats_generated_parameters_as_label
 
 
 def test_applicationset_is_limited_to_5000_applications() -> None:
-    bounded(range(5_000))
-    with pytest.raises(TooMany, match="5,000 Applications"):
-        bounded(range(5_001))
+    check_application_limit(range(5_000))
+    with pytest.raises(YamlLimitExceeded, match="5,000 Applications"):
+        check_application_limit(range(5_001))
 
 
 @pytest.mark.parametrize(

@@ -62,7 +62,7 @@ def test_verify_compares_a_merge_commit_with_the_base_branch_even_in_a_shallow_c
     clone = tmp_path / "ci"
     git(clone, "fetch", "-q", "--depth", "1", "origin", "main:refs/remotes/origin/main")
     found = report(clone, since="origin/main")
-    assert (found.unseen, found.findings) == ("", ())
+    assert (found.comparison_error, found.findings) == ("", ())
     written(clone, {"lab/all.yaml": OTHER_DISK})
     assert ("immutable", "error") in said(clone, since="origin/main")
 
@@ -140,7 +140,7 @@ def test_verify_does_not_follow_a_git_core_worktree_setting_that_points_outside_
     git(tree, "config", "core.worktree", "/")
     (tree / "x.yaml").symlink_to("/etc/passwd")
     found = report(tree)
-    assert "core.worktree" in found.unseen
+    assert "core.worktree" in found.comparison_error
     assert next(each.text for each in found.findings if each.place.path.endswith("x.yaml")).startswith("cannot be read")
 
 
@@ -213,8 +213,8 @@ def test_suggested_fetch_brings_base_commit_into_single_branch_clone(since: str,
     git(origin, "switch", "-qc", "change")
     committed(written(origin, {"more.yaml": "a: 1\n"}))
     git(tmp_path, "clone", "-q", "--depth=1", f"file://{origin}", "clone")
-    git(tmp_path / "clone", *report(tmp_path / "clone", since=since).fetch.split()[1:])
-    assert report(tmp_path / "clone", since=since).unseen == ""
+    git(tmp_path / "clone", *report(tmp_path / "clone", since=since).fetch_command.split()[1:])
+    assert report(tmp_path / "clone", since=since).comparison_error == ""
 
 
 @pytest.mark.thorough

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import CLUSTER, line_of, ruled
-from workflows.verify.rules.health_checks import health_checks
+from workflows.verify.rules.health_checks import check_startup_timeouts
 
 CHECK = """
 ---
@@ -31,7 +31,7 @@ spec:
 def test_node_startup_timeout_under_20_minutes_gives_a_warning(
     version: str, spec: str, line: str, minutes: float, tmp_path: Path
 ) -> None:
-    (found,) = ruled(tmp_path, {"x.yaml": CLUSTER + CHECK.format(version, spec)}, health_checks)
+    (found,) = ruled(tmp_path, {"x.yaml": CLUSTER + CHECK.format(version, spec)}, check_startup_timeouts)
     assert found.rule == "health-check"
     assert str(found.level) == "warning"
     assert f"{minutes} min" in found.text
@@ -51,7 +51,7 @@ def test_node_startup_timeout_under_20_minutes_gives_a_warning(
 def test_verify_accepts_a_machine_health_check_whose_node_startup_timeout_is_long_or_disabled(
     version: str, spec: str, tmp_path: Path
 ) -> None:
-    assert ruled(tmp_path, {"x.yaml": CLUSTER + CHECK.format(version, spec)}, health_checks) == []
+    assert ruled(tmp_path, {"x.yaml": CLUSTER + CHECK.format(version, spec)}, check_startup_timeouts) == []
 
 
 @pytest.mark.parametrize(
@@ -62,6 +62,6 @@ def test_verify_accepts_a_machine_health_check_whose_node_startup_timeout_is_lon
     ],
 )
 def test_malformed_health_check_field_is_reported_at_its_line(spec: str, text: str, tmp_path: Path) -> None:
-    (found,) = ruled(tmp_path, {"x.yaml": CLUSTER + CHECK.format("v1beta1", spec)}, health_checks)
+    (found,) = ruled(tmp_path, {"x.yaml": CLUSTER + CHECK.format("v1beta1", spec)}, check_startup_timeouts)
     assert (found.rule, str(found.level), found.object) == ("malformed", "error", "MachineHealthCheck default/more")
     assert (line_of(found), found.text) == (f"  {spec}", text)

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.verify.trees import CLUSTER, flux, line_of, part, report, ruled, told, written
 from tests.workflows.verify.test_order import CONTROL_PLANE, HEAD, STEP, WORKERS, waves
-from workflows.verify.rules.health import health
+from workflows.verify.rules.health import check_sync_deadlock
 
 WAIT = ", wait: true"
 CHECKS = ", healthChecks: [{kind: Deployment}, {kind: MachineDeployment}]"
@@ -36,7 +36,7 @@ def test_verify_fails_if_flux_waits_for_healthy_workers_before_it_applies_the_co
 @pytest.mark.parametrize("field", ["wait: true", "healthChecks: [{kind: MachineDeployment}]"])
 def test_error_about_flux_waiting_for_workers_points_to_the_line_that_makes_it_wait(field: str, tmp_path: Path) -> None:
     steps = STEP.format("a", field) + STEP.format("b", "dependsOn: [{name: a}]")
-    found = ruled(tmp_path, {"a/x.yaml": HEAD, "b/x.yaml": CONTROL_PLANE, "by.yaml": steps}, health)
+    found = ruled(tmp_path, {"a/x.yaml": HEAD, "b/x.yaml": CONTROL_PLANE, "by.yaml": steps}, check_sync_deadlock)
     assert {(each.object, line_of(each)) for each in found} == {("Kustomization a", f"  {field}")}
 
 
@@ -48,7 +48,7 @@ def test_argo_cd_health_override_is_needed_only_if_workers_sync_in_a_wave_before
     Without argocd-cm in the repository, the finding is a warning with a command to inspect that ConfigMap.
     """
     for workers, control_plane, count in (('"1"', '"1"', 0), ('"0"', '"0"', 0), ('"0"', '"1"', 2)):
-        assert len(ruled(tmp_path, {"x.yaml": waves('"-1"', workers, control_plane)}, health)) == count
+        assert len(ruled(tmp_path, {"x.yaml": waves('"-1"', workers, control_plane)}, check_sync_deadlock)) == count
     written(tmp_path, {"x.yaml": CLUSTER})
     found = [each for each in report(tmp_path).findings if each.rule == "health-override"]
     assert [(str(each.level), each.next.partition(" -o")[0]) for each in found] == [
@@ -94,7 +94,7 @@ PATCH = "kubectl -n argocd patch configmap argocd-cm --patch-file overlay/manage
 def test_verify_reports_an_argocd_cm_that_does_not_always_rate_machine_deployments_as_healthy(
     settings: str, of: str, line: str, tmp_path: Path
 ) -> None:
-    found = ruled(tmp_path, {"x.yaml": CLUSTER, "cm.yaml": settings}, health)
+    found = ruled(tmp_path, {"x.yaml": CLUSTER, "cm.yaml": settings}, check_sync_deadlock)
     assert {each.object for each in found if "storage" not in each.object} == {of} - {""}
     assert all(line_of(each).startswith(line) for each in found)
     assert {each.next for each in found} <= {PATCH} or of == WORKERS
@@ -111,7 +111,7 @@ def test_verify_reads_argo_cd_health_checks_in_the_legacy_format_and_in_the_argo
     settings: str, kind: str, line: str, tmp_path: Path
 ) -> None:
     def told(kind: str, health_: str) -> set[str]:
-        found = ruled(tmp_path, {"x.yaml": CLUSTER, "cm.yaml": settings.format(kind, health_)}, health)
+        found = ruled(tmp_path, {"x.yaml": CLUSTER, "cm.yaml": settings.format(kind, health_)}, check_sync_deadlock)
         return {line_of(each) for each in found}
 
     assert told(kind, "Healthy") == set()
@@ -124,7 +124,7 @@ def test_argocd_cm_is_validated_after_its_patches_are_applied(written_: str, pat
     patch = ARGO_CD.replace("Healthy", patched).removeprefix("---\n")
     files = {"x.yaml": CLUSTER, "argo/cm.yaml": ARGO_CD.replace("Healthy", written_), "argo/patch.txt": patch}
     files["argo/kustomization.yaml"] = "resources: [cm.yaml]\npatches: [{path: patch.txt}]\n"
-    assert bool(ruled(tmp_path, files, health)) is (patched == "Progressing")
+    assert bool(ruled(tmp_path, files, check_sync_deadlock)) is (patched == "Progressing")
 
 
 ITS_OWN = "cluster.x-k8s.io/MachineDeployment: {health.lua: return Healthy}"
@@ -145,5 +145,5 @@ def test_most_specific_health_check_applies_if_several_legacy_argo_cd_customizat
 ) -> None:
     settings = OLD.format("argoproj.io/Application", other) + f"    {entry}\n"
     head = ARGO_CD.partition("data:")[0]
-    found = ruled(tmp_path, {"x.yaml": CLUSTER, "cm.yaml": head + settings}, health)
+    found = ruled(tmp_path, {"x.yaml": CLUSTER, "cm.yaml": head + settings}, check_sync_deadlock)
     assert len(found) == expected

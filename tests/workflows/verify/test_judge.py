@@ -41,14 +41,14 @@ def test_mistake_in_a_kustomize_base_that_two_overlays_share_is_reported_only_on
 
 def test_report_counts_files_objects_and_unapplied_objects(tmp_path: Path) -> None:
     found = report(written(tmp_path, KUSTOMIZED | SAMPLE | {"by.yaml": application()}))
-    assert (found.files, found.objects, found.unreached, found.left_out) == (5, 7, 7, 0)
+    assert (found.files, found.objects, found.undeployed_objects, found.excluded_files) == (5, 7, 7, 0)
 
 
 @pytest.mark.thorough
 def test_verify_report_gives_the_reason_if_it_could_not_compare_the_files_with_a_git_commit(tmp_path: Path) -> None:
     def compared(since: str = "HEAD") -> tuple[str, str, bool]:
         found = report(tmp_path, since=since)
-        return found.unseen, found.fetch, found.same
+        return found.comparison_error, found.fetch_command, found.is_unchanged
 
     written(tmp_path, KUSTOMIZED)
     assert compared() == (f"{tmp_path} is not in a git repository", "", False)

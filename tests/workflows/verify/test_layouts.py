@@ -10,8 +10,8 @@ from _pytest.mark import ParameterSet
 
 from tests.support.verify.layout import LAYOUTS
 from tests.support.verify.trees import committed
-from workflows.verify.findings import RULES, Finding
-from workflows.verify.judge import NOBODY, judge
+from workflows.verify.findings import RULES, VerifyFinding
+from workflows.verify.judge import NOT_APPLIED_SUFFIX, verify_folder
 
 OF_ANY_LAYOUT = {"minor-skip", "downgrade", "version-skew", "missing-image", "removed-flag", "provider-version"}
 """These read the same objects as `talos-version`. tests/guards/judge covers them."""
@@ -33,9 +33,9 @@ def twins() -> Iterator[ParameterSet]:
             yield pytest.param(name, twin, id=f"{name}-{twin}", marks=marks)
 
 
-def found(folder: Path, monkeypatch: pytest.MonkeyPatch, where: str = ".") -> tuple[Finding, ...]:
+def found(folder: Path, monkeypatch: pytest.MonkeyPatch, where: str = ".") -> tuple[VerifyFinding, ...]:
     monkeypatch.chdir(folder)
-    return judge(where).findings
+    return verify_folder(where).findings
 
 
 @pytest.mark.parametrize("name", LAYOUTS)
@@ -118,5 +118,5 @@ def test_each_deliberately_broken_example_repository_is_reported_at_the_broken_l
     if rule == "health-override" and name in SELF_MANAGED:
         command = EDIT
     assert [each.next for each in new if not each.next.startswith(command)] == []
-    levels = {str(each.level) for each in new if not each.text.endswith(NOBODY)}
+    levels = {str(each.level) for each in new if not each.text.endswith(NOT_APPLIED_SUFFIX)}
     assert levels <= {"warning" if twin in WARNINGS else "error"} or rule == "not-yaml"

@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
-from workflows.verify.objects import Object, objects_in, same_namespace
-from workflows.yamls.located import Place, written
-from workflows.yamls.reading import documents
+from workflows.verify.objects import Object, may_be_same_namespace, objects_in
+from workflows.yamls.located import SourceLocation, to_node
+from workflows.yamls.reading import parse_documents
 
 TEXT = """\
 apiVersion: cluster.x-k8s.io/v1beta2
@@ -21,7 +21,7 @@ metadata:
 
 
 def an_object(text: str = TEXT) -> Object:
-    (document,) = documents(text, "w.yaml")
+    (document,) = parse_documents(text, "w.yaml")
     return Object(document)
 
 
@@ -37,14 +37,14 @@ def test_kind_matches_only_within_its_api_group() -> None:
     ours, other = an_object(), an_object(TEXT.replace("cluster.x-k8s.io", "example.org"))
     assert [item.is_a(MACHINE_DEPLOYMENT) for item in (ours, other)] == [True, False]
     assert [item.is_a(CLUSTER) for item in (ours, other)] == [False, False]
-    assert [item.judged for item in (ours, other)] == [True, False]
+    assert [item.is_checked_kind for item in (ours, other)] == [True, False]
 
 
 def test_parsed_manifest_gives_its_labels_and_the_line_number_of_each_annotation() -> None:
     item = an_object()
     assert [item.label(key) for key in ("a", "b")] == ["1", ""]
     assert [node and (node.value, node.place.line) for node in map(item.annotation, "ab")] == [None, ("2", 7)]
-    assert item.place("metadata", "annotations", "c") == Place("w.yaml", 6)
+    assert item.place("metadata", "annotations", "c") == SourceLocation("w.yaml", 6)
 
 
 def test_renamed_manifest_object_records_the_names_that_it_had_before() -> None:
@@ -54,8 +54,8 @@ def test_renamed_manifest_object_records_the_names_that_it_had_before() -> None:
     )
     item = an_object()
     for root in names:
-        item = item.changed(root)
-    assert (item.root, item.names) == (names[-1], (("", "w"), ("", "x")))
+        item = item.with_root(root)
+    assert (item.root, item.former_names) == (names[-1], (("", "w"), ("", "x")))
 
 
 POOL = {"apiVersion": "g.io/v1", "kind": "Pool"}
@@ -74,11 +74,11 @@ POOL = {"apiVersion": "g.io/v1", "kind": "Pool"}
     ],
 )  # fmt: skip
 def test_list_object_is_expanded_to_its_items(document: dict[str, Any], kinds: list[str]) -> None:
-    assert [item.kind for item in objects_in(written(document, Place("x.yaml", 1)))] == kinds
+    assert [item.kind for item in objects_in(to_node(document, SourceLocation("x.yaml", 1)))] == kinds
 
 
 @pytest.mark.parametrize(("one", "other", "same"), [("a", "a", True), ("a", "b", False), ("", "a", True)])
 def test_empty_namespace_counts_as_equal_to_any_namespace_when_objects_are_compared(
     one: str, other: str, same: bool
 ) -> None:
-    assert same_namespace(one, other) is same_namespace(other, one) is same
+    assert may_be_same_namespace(one, other) is may_be_same_namespace(other, one) is same

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import line_of, part, report, ruled, told, written
-from workflows.verify.rules.argo import lock, md_upsert
+from workflows.verify.rules.argo import check_mutex, check_worker_triggers
 
 OURS = part("orchestrator")
 MUTEX = OURS.partition("    mutexes:")[2].partition("---")[0]
@@ -47,7 +47,7 @@ def test_missing_or_misconfigured_argo_mutex_in_the_workflow_template_is_reporte
     old: str, new: str, line: str, text: str, tmp_path: Path
 ) -> None:
     assert old in OURS
-    (found,) = ruled(tmp_path, {"argo.yaml": OURS.replace(old, new)}, lock)
+    (found,) = ruled(tmp_path, {"argo.yaml": OURS.replace(old, new)}, check_mutex)
     assert found.object == "WorkflowTemplate argo/capi-rollout-orchestrator"
     assert (line_of(found)[: len(line)], found.text[: len(text)]) == (line, text)
     assert found.next == "capi-rollout export"
@@ -89,7 +89,9 @@ def test_sensor_is_matched_to_the_event_source_of_its_own_cluster(tmp_path: Path
     """
     both = {"north": OURS, "south": OURS.replace("resource: taloscontrolplanes", "resource: machinedeployments")}
     files = {f"{side}/argo.yaml": text for side, text in both.items()}
-    assert {each.place.path for each in ruled(tmp_path, files, md_upsert)} == {f"{tmp_path}/south/argo.yaml"}
+    assert {each.place.path for each in ruled(tmp_path, files, check_worker_triggers)} == {
+        f"{tmp_path}/south/argo.yaml"
+    }
 
 
 @pytest.mark.parametrize(
@@ -102,6 +104,6 @@ def test_sensor_is_matched_to_the_event_source_of_its_own_cluster(tmp_path: Path
 def test_obsolete_md_upsert_event_in_an_event_source_or_sensor_is_reported_at_its_line(
     old: str, new: str, kind: str, tmp_path: Path
 ) -> None:
-    (found,) = ruled(tmp_path, {"argo.yaml": OURS.replace(old, new)}, md_upsert)
+    (found,) = ruled(tmp_path, {"argo.yaml": OURS.replace(old, new)}, check_worker_triggers)
     assert (found.object, found.next) == (f"{kind} argo/capi-rollout", "capi-rollout export")
     assert "md-upsert" in line_of(found)

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import CLUSTER, SETTINGS, application, flux, line_of, part, ruled, texts, told, written
-from workflows.verify.rules.waves import waves as order
+from workflows.verify.rules.waves import check_apply_order as order
 
 HEAD, _, CONTROL_PLANE = CLUSTER.rpartition("---\n")
 WORKERS = "MachineDeployment default/homelab-workers"

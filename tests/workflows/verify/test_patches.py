@@ -4,13 +4,13 @@ from typing import Any
 
 import pytest
 
-from workflows.verify.kustomize.merge import NoFit, merged
-from workflows.verify.kustomize.operations import operated
-from workflows.verify.kustomize.selectors import selects
+from workflows.verify.kustomize.merge import KustomizeError, strategic_merge
+from workflows.verify.kustomize.operations import apply_operations
+from workflows.verify.kustomize.selectors import matches_target
 from workflows.verify.objects import Object
-from workflows.yamls.located import Node, Place, written
+from workflows.yamls.located import Node, SourceLocation, to_node
 
-HERE, THERE = Place("f", 1), Place("p", 7)
+HERE, THERE = SourceLocation("f", 1), SourceLocation("p", 7)
 DOCUMENT = {"a": [1, {"b": 2}, 3], "c": {"d": None, "~1": 4}, "e": True}
 
 
@@ -40,7 +40,7 @@ DOCUMENT = {"a": [1, {"b": 2}, 3], "c": {"d": None, "~1": 4}, "e": True}
 def test_json_patch_operation_gives_the_same_result_as_kustomize(
     operation: dict[str, Any], changed: dict[str, Any]
 ) -> None:
-    assert operated(written(DOCUMENT, HERE), written([operation], THERE)).plain() == DOCUMENT | changed
+    assert apply_operations(to_node(DOCUMENT, HERE), to_node([operation], THERE)).to_python() == DOCUMENT | changed
 
 
 @pytest.mark.parametrize(
@@ -66,13 +66,13 @@ def test_json_patch_operation_gives_the_same_result_as_kustomize(
 def test_invalid_json_patch_operation_raises_an_error_that_says_what_is_wrong(
     operation: dict[str, Any], why: str
 ) -> None:
-    with pytest.raises(NoFit, match=why):
-        operated(written(DOCUMENT, HERE), written([operation], THERE))
+    with pytest.raises(KustomizeError, match=why):
+        apply_operations(to_node(DOCUMENT, HERE), to_node([operation], THERE))
 
 
 def test_patched_value_gets_the_patchs_file_and_line_while_unpatched_values_keep_their_own() -> None:
-    after = operated(written(DOCUMENT, HERE), written([{"op": "add", "path": "/a/1/b", "value": 5}], THERE))
-    assert [after.nearest(*path)[0].place for path in ((), ("a", 1), ("a", 1, "b"), ("c",))] == [
+    after = apply_operations(to_node(DOCUMENT, HERE), to_node([{"op": "add", "path": "/a/1/b", "value": 5}], THERE))
+    assert [after.find_nearest(*path)[0].place for path in ((), ("a", 1), ("a", 1, "b"), ("c",))] == [
         HERE,
         HERE,
         THERE,
@@ -96,8 +96,8 @@ def test_patched_value_gets_the_patchs_file_and_line_while_unpatched_values_keep
     ],
 )
 def test_merge_patch_gives_the_same_result_as_kustomize(patch: dict[str, Any], result: dict[str, Any] | None) -> None:
-    found = merged(written({"a": {"x": 1}}, HERE), written(patch, THERE))
-    assert (found.plain() if found else None) == result
+    found = strategic_merge(to_node({"a": {"x": 1}}, HERE), to_node(patch, THERE))
+    assert (found.to_python() if found else None) == result
 
 
 @pytest.mark.parametrize(
@@ -115,9 +115,9 @@ def test_number_or_boolean_that_a_merge_patch_writes_over_a_quoted_value_becomes
     style: str, new: Any, value: Any, quoted: bool
 ) -> None:
     """As in kustomize, a number merged into a quoted value becomes a string."""
-    found = merged(Node("old", HERE, style), Node(new, THERE))
+    found = strategic_merge(Node("old", HERE, style), Node(new, THERE))
     assert found is not None
-    assert (found.value, found.quoted, found.place) == (value, quoted, THERE)
+    assert (found.value, found.is_quoted, found.place) == (value, quoted, THERE)
 
 
 @pytest.mark.parametrize(
@@ -132,15 +132,15 @@ def test_number_or_boolean_that_a_merge_patch_writes_over_a_quoted_value_becomes
 def test_merge_patch_fails_if_it_changes_a_fields_type_such_as_from_a_list_to_a_scalar(
     below: Any, patch: Any, why: str
 ) -> None:
-    with pytest.raises(NoFit, match=why):
-        merged(written(below, HERE), written(patch, THERE))
-    found = merged(Node(None, HERE), written(patch, THERE))
+    with pytest.raises(KustomizeError, match=why):
+        strategic_merge(to_node(below, HERE), to_node(patch, THERE))
+    found = strategic_merge(Node(None, HERE), to_node(patch, THERE))
     assert found is not None
-    assert found.plain() == patch
+    assert found.to_python() == patch
 
 
 ITEM = Object(
-    written(
+    to_node(
         {
             "apiVersion": "g.io/v1",
             "kind": "Pool",
@@ -188,7 +188,7 @@ def test_kustomize_patch_target_matches_objects_by_kind_name_namespace_labels_an
     target: dict[str, str], meant: bool
 ) -> None:
     """A target also matches the name and namespace that an object had before a kustomization changed them."""
-    assert selects(written(target, THERE), ITEM) is meant
+    assert matches_target(to_node(target, THERE), ITEM) is meant
 
 
 @pytest.mark.parametrize(("namespace", "meant"), [("", True), ("default", False), ("_non_namespaceable_", True)])
@@ -197,7 +197,7 @@ def test_patch_that_targets_the_default_namespace_does_not_select_a_cluster_scop
 ) -> None:
     """kustomize gives such objects the placeholder namespace `_non_namespaceable_`, which patterns can match."""
     role = {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": {"name": "r"}}
-    assert selects(written({"namespace": namespace}, THERE), Object(written(role, HERE))) is meant
+    assert matches_target(to_node({"namespace": namespace}, THERE), Object(to_node(role, HERE))) is meant
 
 
 @pytest.mark.parametrize(
@@ -213,5 +213,5 @@ def test_patch_that_targets_the_default_namespace_does_not_select_a_cluster_scop
 def test_patch_target_with_an_invalid_selector_or_an_invalid_or_unsafe_regex_raises_an_error(
     target: dict[str, str], why: str
 ) -> None:
-    with pytest.raises(NoFit, match=why):
-        selects(written(target, THERE), ITEM)
+    with pytest.raises(KustomizeError, match=why):
+        matches_target(to_node(target, THERE), ITEM)

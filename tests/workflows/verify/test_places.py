@@ -14,19 +14,21 @@ from tests.support.verify.trees import (
     said,
     written,
 )
-from workflows.verify.appliers.places import Places, address
+from workflows.verify.appliers.places import RepoPaths, normalize_repo_url
 
 
 def test_repository_path_resolves_when_verifying_root_subfolder_or_parent(tmp_path: Path) -> None:
     paths = [f"{tmp_path}/gitops/clusters/a/x.yaml"]
     top = str(tmp_path / "gitops")
-    assert Places(top, paths, top, ()).find("clusters/a") == f"{top}/clusters/a"
-    assert Places(f"{top}/clusters", paths, None, ()).find("./clusters/a/") == f"{top}/clusters/a"
-    assert Places(str(tmp_path), paths, None, ()).find("clusters/a") == f"{top}/clusters/a"
-    assert Places(top, paths, top, ()).find("a/b") is None
-    assert Places(top, paths, top, ()).matching("clusters/*") == [("clusters/a", f"{top}/clusters/a")]
-    assert Places(top, paths, top, ()).path_of(paths[0], "**/x.yaml") == "clusters/a/x.yaml"
-    assert Places(f"{top}/clusters/a", paths, None, ()).path_of(paths[0], "./clusters/a/x*") == "clusters/a/x.yaml"
+    assert RepoPaths(top, paths, top, ()).find_folder("clusters/a") == f"{top}/clusters/a"
+    assert RepoPaths(f"{top}/clusters", paths, None, ()).find_folder("./clusters/a/") == f"{top}/clusters/a"
+    assert RepoPaths(str(tmp_path), paths, None, ()).find_folder("clusters/a") == f"{top}/clusters/a"
+    assert RepoPaths(top, paths, top, ()).find_folder("a/b") is None
+    assert RepoPaths(top, paths, top, ()).match_folders("clusters/*") == [("clusters/a", f"{top}/clusters/a")]
+    assert RepoPaths(top, paths, top, ()).match_file(paths[0], "**/x.yaml") == "clusters/a/x.yaml"
+    assert (
+        RepoPaths(f"{top}/clusters/a", paths, None, ()).match_file(paths[0], "./clusters/a/x*") == "clusters/a/x.yaml"
+    )
 
 
 def test_repository_path_resolves_to_the_only_local_folder_whose_path_ends_with_it(tmp_path: Path) -> None:
@@ -34,33 +36,33 @@ def test_repository_path_resolves_to_the_only_local_folder_whose_path_ends_with_
     deeper.
     """
     paths = [f"{tmp_path}/{each}/x.yaml" for each in ("in/a/lab", "in/b/lab", "in/b/deep")]
-    places = Places(f"{tmp_path}/", paths, None, ())
-    assert [places.find(each) for each in ("lab", "a/lab", "deep/", "eep", "gone")] == [
+    places = RepoPaths(f"{tmp_path}/", paths, None, ())
+    assert [places.find_folder(each) for each in ("lab", "a/lab", "deep/", "eep", "gone")] == [
         *(None, f"{tmp_path}/in/a/lab", f"{tmp_path}/in/b/deep", None, None),
     ]
-    assert (places.find("."), places.find("in")) == (str(tmp_path), f"{tmp_path}/in")
-    assert Places(str(tmp_path), [], None, ()).find(".") is None, "there is nothing in it"
+    assert (places.find_folder("."), places.find_folder("in")) == (str(tmp_path), f"{tmp_path}/in")
+    assert RepoPaths(str(tmp_path), [], None, ()).find_folder(".") is None, "there is nothing in it"
 
 
 def test_verify_follows_a_symlink_when_it_looks_up_a_folder_in_the_repository(tmp_path: Path) -> None:
     (tmp_path / "real").mkdir()
     (tmp_path / "lab").symlink_to("real")
-    assert Places(str(tmp_path), [f"{tmp_path}/real/x.yaml"], None, ()).find("lab") == f"{tmp_path}/real"
+    assert RepoPaths(str(tmp_path), [f"{tmp_path}/real/x.yaml"], None, ()).find_folder("lab") == f"{tmp_path}/real"
 
 
 def test_looking_up_a_file_in_the_repository_returns_none_if_its_folder_does_not_exist(tmp_path: Path) -> None:
-    places = Places(str(tmp_path), [f"{tmp_path}/values/x.yaml"], str(tmp_path), ())
-    assert places.file("./values/any.yaml") == f"{tmp_path}/values/any.yaml"
-    assert places.file("top.yaml") == f"{tmp_path}/top.yaml"
-    assert places.file("gone/x.yaml") is None
+    places = RepoPaths(str(tmp_path), [f"{tmp_path}/values/x.yaml"], str(tmp_path), ())
+    assert places.find_file("./values/any.yaml") == f"{tmp_path}/values/any.yaml"
+    assert places.find_file("top.yaml") == f"{tmp_path}/top.yaml"
+    assert places.find_file("gone/x.yaml") is None
 
 
 def test_path_is_not_reported_as_missing_if_the_repository_root_is_unknown(tmp_path: Path) -> None:
     (tmp_path / "docs").mkdir()
     (tmp_path / "broken").symlink_to("gone")
-    known, unknown = (Places(str(tmp_path), [], top, ()) for top in (str(tmp_path), None))
-    assert [known.lacks(each) for each in ("docs", "broken", "gone")] == [False, False, True]
-    assert not unknown.lacks("gone")
+    known, unknown = (RepoPaths(str(tmp_path), [], top, ()) for top in (str(tmp_path), None))
+    assert [known.is_missing(each) for each in ("docs", "broken", "gone")] == [False, False, True]
+    assert not unknown.is_missing("gone")
 
 
 @pytest.mark.parametrize(
@@ -81,9 +83,9 @@ def test_generator_wildcard_matches_one_segment_for_folders_and_any_depth_for_fi
 ) -> None:
     """File patterns match across folders because Argo CD passes them to git."""
     paths = ["a", "aXb", "a/b", "b/c", "a/b/c", "a" * 250]
-    places = Places("/r", [f"/r/{each}/x" for each in paths], "/r", ())
-    assert [path for path, _ in places.matching(pattern)] == sorted(folders)
-    assert [each for each in paths if places.path_of(f"/r/{each}", pattern)] == files
+    places = RepoPaths("/r", [f"/r/{each}/x" for each in paths], "/r", ())
+    assert [path for path, _ in places.match_folders(pattern)] == sorted(folders)
+    assert [each for each in paths if places.match_file(f"/r/{each}", pattern)] == files
 
 
 SOURCE = (
@@ -120,5 +122,5 @@ def test_url_variants_of_one_repository_normalize_to_one_address() -> None:
         "https://example.org:8443/o/r.git/",
         "example.org:o/r",
     )
-    assert {address(each) for each in same} == {"example.org/o/r"}
-    assert address("https://example.org/8/r@2") == "example.org/8/r@2"
+    assert {normalize_repo_url(each) for each in same} == {"example.org/o/r"}
+    assert normalize_repo_url("https://example.org/8/r@2") == "example.org/8/r@2"

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import CLUSTER, line_of, part, ruled
-from workflows.verify.rules.pools import pools
+from workflows.verify.rules.pools import check_pools
 
 WORKERS = "MachineDeployment default/homelab-workers"
 STORAGE = "MachineDeployment default/homelab-storage"
@@ -31,14 +31,14 @@ CONTROL_PLANE = "TalosControlPlane default/homelab-cp"
 def test_invalid_strategy_or_size_of_a_pool_is_reported_at_its_field(
     name: str, old: str, new: str, rule: str, of: str, tmp_path: Path
 ) -> None:
-    (found,) = ruled(tmp_path, {"x.yaml": part(name).replace('"33%"', "1").replace(old, new)}, pools)
+    (found,) = ruled(tmp_path, {"x.yaml": part(name).replace('"33%"', "1").replace(old, new)}, check_pools)
     assert (found.rule, str(found.level), found.object) == (rule, "error", of)
     assert line_of(found).strip() == new.splitlines()[-1].strip()
 
 
 def test_a_pool_of_workers_may_have_one_machine(tmp_path: Path) -> None:
     """Only the control plane needs three machines, for etcd."""
-    assert ruled(tmp_path, {"x.yaml": CLUSTER.replace("replicas: 4", "replicas: 1")}, pools) == []
+    assert ruled(tmp_path, {"x.yaml": CLUSTER.replace("replicas: 4", "replicas: 1")}, check_pools) == []
 
 
 OF_A_CLASS = """\
@@ -103,7 +103,7 @@ def test_finding_for_a_cluster_class_pool_points_at_the_line_that_sets_the_wrong
     old: str, new: str, of: str, line: str, tmp_path: Path
 ) -> None:
     assert old in OF_A_CLASS
-    found = ruled(tmp_path, {"x.yaml": OF_A_CLASS.replace(old, new)}, pools)
+    found = ruled(tmp_path, {"x.yaml": OF_A_CLASS.replace(old, new)}, check_pools)
     assert {each.object for each in found} == {of} - {""}
     assert all(line in line_of(each) for each in found)
 
@@ -111,8 +111,8 @@ def test_finding_for_a_cluster_class_pool_points_at_the_line_that_sets_the_wrong
 def test_cluster_class_in_another_namespace_is_not_used(tmp_path: Path) -> None:
     text = OF_A_CLASS.replace(f"metal, {OWN}", "surging, name: own")
     head = "kind: ClusterClass\nmetadata: {name: talos, namespace: "
-    assert [each.rule for each in ruled(tmp_path, {"x.yaml": text}, pools)] == ["max-surge"]
-    assert ruled(tmp_path, {"x.yaml": text.replace(f"{head}default", f"{head}aside")}, pools) == []
+    assert [each.rule for each in ruled(tmp_path, {"x.yaml": text}, check_pools)] == ["max-surge"]
+    assert ruled(tmp_path, {"x.yaml": text.replace(f"{head}default", f"{head}aside")}, check_pools) == []
 
 
 def test_pool_without_replicas_uses_the_autoscaler_minimum_size(tmp_path: Path) -> None:
@@ -121,6 +121,6 @@ def test_pool_without_replicas_uses_the_autoscaler_minimum_size(tmp_path: Path) 
     )
     before, _, after = part("storage").partition("  annotations:\n")
     scaled = f"{before}  annotations:\n{limits}{after}".replace("33%", "34%")
-    assert ruled(tmp_path, {"x.yaml": scaled}, pools) == []
-    (found,) = ruled(tmp_path, {"x.yaml": scaled.replace("  replicas: 3\n", "")}, pools)
+    assert ruled(tmp_path, {"x.yaml": scaled}, check_pools) == []
+    (found,) = ruled(tmp_path, {"x.yaml": scaled.replace("  replicas: 3\n", "")}, check_pools)
     assert found.text.startswith("maxUnavailable is '34%' = 2 of 6, must be 1")

@@ -13,7 +13,7 @@ from tests.support.verify.trees import (
 from workflows.verify.appliers.substitution import Variables
 from workflows.verify.objects import Object
 from workflows.yamls.located import Node
-from workflows.yamls.reading import documents
+from workflows.yamls.reading import parse_documents
 
 
 @pytest.mark.parametrize(
@@ -37,7 +37,7 @@ def test_objects_are_validated_after_variable_substitution(
 
 
 def test_flux_post_build_variables_are_parsed_as_literal_strings() -> None:
-    (node,) = documents(flux("x", "lab", ", postBuild: {substitute: {A: MiXed, B: true, C: null, D: ''}}"), "f")
+    (node,) = parse_documents(flux("x", "lab", ", postBuild: {substitute: {A: MiXed, B: true, C: null, D: ''}}"), "f")
     assert Variables(node).values == {"A": "MiXed", "B": "true", "C": "", "D": ""}
 
 
@@ -82,10 +82,10 @@ GIVEN = """spec: {postBuild: {substitute: {A: MiXed, L: mixed, B: true, N: "a\\n
 
 @pytest.mark.parametrize("text", SUBSTITUTED)
 def test_variable_expression_gives_the_same_result_as_flux_envsubst(text: str) -> None:
-    (node,) = documents(GIVEN, "f")
+    (node,) = parse_documents(GIVEN, "f")
     variables = Variables(node)
     item = Object(Node({"a": Node(text, node.place)}, node.place))
-    assert (variables.put_into(item).plain, variables.broken) == ({"a": SUBSTITUTED[text]}, [])
+    assert (variables.substitute(item).plain, variables.invalid_nodes) == ({"a": SUBSTITUTED[text]}, [])
 
 
 @pytest.mark.parametrize("text", ["${A-x}", "${A.b}", "${{ x }}", "${ A}", "${A", "${}", "${A[0]}", "${!A}", "${A:}"])
@@ -99,18 +99,22 @@ def test_invalid_variable_syntax_is_a_build_error_only_with_substitution_enabled
 
 
 def test_variables_from_an_unreadable_secret_are_left_unsubstituted_and_marked_as_unknown() -> None:
-    (entry,) = documents("{kind: Secret, name: s}", "f")
-    (known,) = documents("spec: {postBuild: {substitute: {A: x}}}", "f")
-    (pool, other) = documents(
+    (entry,) = parse_documents("{kind: Secret, name: s}", "f")
+    (known,) = parse_documents("spec: {postBuild: {substitute: {A: x}}}", "f")
+    (pool, other) = parse_documents(
         "{apiVersion: cluster.x-k8s.io/v1beta2, kind: Cluster, a: '${A}${B}', b: '${C:=5}', c: '${D/x/y}'}\n---\n"
         "{apiVersion: v1, kind: Secret, a: '${E}'}\n",
         "f",
     )
     variables = Variables(known, [(entry, Object(entry))])
-    plain = variables.put_into(Object(pool)).plain
+    plain = variables.substitute(Object(pool)).plain
     assert (plain["a"], plain["b"], plain["c"]) == ("x${B}", 5, "${D/x/y}")
-    assert variables.put_into(Object(other)).plain["a"] == "${E}"
-    assert (variables.unknown, variables.guessed, variables.broken) == (["Secret s"], {"B", "C", "D"}, [])
+    assert variables.substitute(Object(other)).plain["a"] == "${E}"
+    assert (variables.unreadable_sources, variables.uncertain_names, variables.invalid_nodes) == (
+        ["Secret s"],
+        {"B", "C", "D"},
+        [],
+    )
 
 
 @pytest.mark.parametrize(
@@ -124,33 +128,35 @@ def test_variables_from_an_unreadable_secret_are_left_unsubstituted_and_marked_a
     ],
 )
 def test_substitution_can_be_disabled_by_label_or_annotation(metadata: str, variables: str, expected: str) -> None:
-    (by, item) = documents(
+    (by, item) = parse_documents(
         f"spec: {{postBuild: {{substitute: {variables}}}}}\n---\n{{kind: X, metadata: {metadata}, a: '${{A}}', b: 1}}\n",
         "f",
     )
-    found = Variables(by).put_into(Object(item, (("n", "old"),)))
-    assert (found.plain["a"], found.plain["b"], found.names) == (expected, 1, (("n", "old"),))
+    found = Variables(by).substitute(Object(item, (("n", "old"),)))
+    assert (found.plain["a"], found.plain["b"], found.former_names) == (expected, 1, (("n", "old"),))
 
 
 def test_block_scalar_keeps_its_style_and_line_after_substitution() -> None:
     """Block scalars keep their line numbers because Talos patches are written that way, and findings in them need a
     line.
     """
-    by, item = documents("spec: {postBuild: {substitute: {A: b}}}\n---\nkind: X\na: |\n  x: ${A}\n", "f")
-    node = Variables(by).put_into(Object(item)).root.at("a")
+    by, item = parse_documents("spec: {postBuild: {substitute: {A: b}}}\n---\nkind: X\na: |\n  x: ${A}\n", "f")
+    node = Variables(by).substitute(Object(item)).root.at("a")
     assert node
     assert node.value == "x: b\n"
-    assert node.block is True
+    assert node.is_block is True
     assert node.place.line == 4
 
 
 def test_inline_substitute_overrides_substitute_from() -> None:
-    (by,) = documents("spec: {postBuild: {substitute: {A: own}}}", "f")
+    (by,) = parse_documents("spec: {postBuild: {substitute: {A: own}}}", "f")
     sources = [
-        *documents("{kind: ConfigMap, data: {A: first, B: first}}\n---\n{kind: ConfigMap, data: {B: second}}", "f")
+        *parse_documents(
+            "{kind: ConfigMap, data: {A: first, B: first}}\n---\n{kind: ConfigMap, data: {B: second}}", "f"
+        )
     ]
     assert Variables(by, [(each, Object(each)) for each in sources]).values == {"A": "own", "B": "second"}
-    assert Variables(by, [(sources[0], None)]).unknown == ["ConfigMap "]
+    assert Variables(by, [(sources[0], None)]).unreadable_sources == ["ConfigMap "]
 
 
 @pytest.mark.parametrize(

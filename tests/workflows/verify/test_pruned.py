@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.verify.pruning import ARGO, FLUX, RENAMED
 from tests.support.verify.trees import CLUSTER, application, compared, line_of
-from workflows.verify.rules.pruned import DELETED, OWNED
+from workflows.verify.rules.pruned import OWNED_CLAUSE, PRUNED_CLAUSE
 
 MARK = "  annotations:\n    "
 
@@ -19,7 +19,9 @@ def said(folder: Path, by: str, before: str, after: str) -> list[tuple[str, str,
     return [(str(each.level), line_of(each).strip(), each.text) for each in found]
 
 
-@pytest.mark.parametrize(("by", "line", "effect"), [(ARGO, "prune: true", OWNED), (FLUX, "prune: true}", DELETED)])
+@pytest.mark.parametrize(
+    ("by", "line", "effect"), [(ARGO, "prune: true", OWNED_CLAUSE), (FLUX, "prune: true}", PRUNED_CLAUSE)]
+)
 def test_renaming_a_pool_gives_a_warning_about_what_flux_or_argo_cd_will_do_with_the_old_pool(
     by: str, line: str, effect: str, tmp_path: Path
 ) -> None:

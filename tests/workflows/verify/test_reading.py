@@ -4,23 +4,23 @@ from pathlib import Path
 
 import pytest
 
-from workflows.verify.judge import judge
+from workflows.verify.judge import verify_folder
 from workflows.yamls.located import Node
-from workflows.yamls.reading import documents
+from workflows.yamls.reading import parse_documents
 
 
 def one(text: str) -> Node:
-    (found,) = documents(text, "f")
+    (found,) = parse_documents(text, "f")
     return found
 
 
 def test_empty_yaml_documents_are_skipped_and_line_numbers_count_from_the_start_of_the_file() -> None:
-    assert [each.place.line for each in documents("---\n---\na: 1\n---\n# x\n---\nb: 1\n", "f")] == [3, 7]
+    assert [each.place.line for each in parse_documents("---\n---\na: 1\n---\n# x\n---\nb: 1\n", "f")] == [3, 7]
 
 
 def test_anchors_and_merge_keys_are_resolved_and_dates_stay_strings() -> None:
     node = one("a: &x {b: 1, c: 2}\nd: {<<: *x, c: 3}\ne: 2026-01-01\n1: yes\n")
-    assert node.plain() == {"a": {"b": 1, "c": 2}, "d": {"b": 1, "c": 3}, "e": "2026-01-01", "1": True}
+    assert node.to_python() == {"a": {"b": 1, "c": 2}, "d": {"b": 1, "c": 3}, "e": "2026-01-01", "1": True}
 
 
 @pytest.mark.parametrize(
@@ -41,7 +41,7 @@ def test_anchors_and_merge_keys_are_resolved_and_dates_stay_strings() -> None:
 @pytest.mark.parametrize("name", ["x.yaml", "kustomization.yaml"])
 def test_arbitrary_file_content_does_not_crash_verify(name: str, content: bytes, rule: str, tmp_path: Path) -> None:
     (tmp_path / name).write_bytes(content)
-    rules = {each.rule for each in judge(str(tmp_path)).findings}
+    rules = {each.rule for each in verify_folder(str(tmp_path)).findings}
     assert rule in rules | {""} or name == "kustomization.yaml"
 
 
@@ -57,7 +57,7 @@ def test_arbitrary_file_content_does_not_crash_verify(name: str, content: bytes,
 def test_nul_character_in_a_kustomization_path_is_reported_as_a_build_error(text: str, tmp_path: Path) -> None:
     """A NUL in a path must give a finding and not a crash, although the operating system and Python reject it."""
     (tmp_path / "kustomization.yaml").write_text(text)
-    (found,) = judge(str(tmp_path)).findings
+    (found,) = verify_folder(str(tmp_path)).findings
     assert found.rule == "build"
     assert "a\N{SYMBOL FOR NULL}b" in found.text
 
@@ -71,7 +71,7 @@ JSON = (
 def test_json_manifests_are_read_and_other_json_files_are_skipped(text: str, tmp_path: Path) -> None:
     (tmp_path / "w.json").write_text(text, newline="")
     (tmp_path / "tsconfig.json").write_text("{ // a comment\n}")
-    report = judge(str(tmp_path))
+    report = verify_folder(str(tmp_path))
     assert (report.objects, report.files) == (1, 1)
     assert {each.rule for each in report.findings} == {"max-surge", "max-unavailable"}
 
@@ -93,6 +93,6 @@ def test_invalid_yaml_in_a_template_file_is_a_warning_but_an_error_if_a_kustomiz
 ) -> None:
     """Unrendered Ansible, helmfile or clusterctl templates are tolerated, but kustomize fails if it has to read one."""
     (tmp_path / "x.yaml").write_text(text)
-    assert [(each.rule, str(each.level)) for each in judge(str(tmp_path)).findings] == [("not-yaml", level)]
+    assert [(each.rule, str(each.level)) for each in verify_folder(str(tmp_path)).findings] == [("not-yaml", level)]
     (tmp_path / "kustomization.yaml").write_text("resources: [x.yaml]\n")
-    assert "error" in {str(each.level) for each in judge(str(tmp_path)).findings}
+    assert "error" in {str(each.level) for each in verify_folder(str(tmp_path)).findings}

@@ -17,9 +17,9 @@ from hypothesis import strategies as st
 from tests.workflows.verify import machines
 from tests.workflows.verify.random_trees import tree, write
 from workflows.verify.files import Worktree
-from workflows.verify.findings import Finding, Level
-from workflows.verify.judge import judge
-from workflows.verify.kustomization_form import FORM
+from workflows.verify.findings import Level, VerifyFinding
+from workflows.verify.judge import verify_folder
+from workflows.verify.kustomization_form import KUSTOMIZATION_SCHEMA
 from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.builder import Builder
 from workflows.verify.sources import Sources
@@ -42,7 +42,7 @@ def real(program: Callable[[str], str], folder: Path) -> list[dict[str, Any]] | 
     return list(yaml.load_all(done.stdout, yaml.CSafeLoader)) if done.returncode == 0 else done.stderr
 
 
-def read(folder: Path) -> tuple[Build, list[Finding]]:
+def read(folder: Path) -> tuple[Build, list[VerifyFinding]]:
     sources = Sources(Worktree())
     build = Builder(sources).build(str(folder))
     problems = [*build.problems, *(each for several in sources.problems.values() for each in several)]
@@ -86,7 +86,7 @@ def test_kustomization_schema_has_the_same_keys_as_kustomize_source(go_module: C
     struct = re.search(r"type Kustomization struct \{(.*?)\n\}", (types / "kustomization.go").read_text(), re.DOTALL)
     assert struct is not None
     keys = set(re.findall(r'json:"(\w+)[,"]', struct[1]))
-    assert keys | {"apiVersion", "kind"} == FORM.keys()
+    assert keys | {"apiVersion", "kind"} == KUSTOMIZATION_SCHEMA.keys()
 
 
 def test_findings_for_sources_equal_findings_for_kustomize_output(
@@ -112,7 +112,9 @@ def judged_alike(seed: int, program: Callable[[str], str], tmp_path_factory: pyt
     folder = write(machines.tree(seed), root) / "overlay"
     theirs = real(program, folder)
     if isinstance(theirs, str):
-        assert {"build", "not-yaml"} & {each.rule for each in judge(str(root)).findings}, f"seed {seed}: {theirs}"
+        assert {"build", "not-yaml"} & {each.rule for each in verify_folder(str(root)).findings}, (
+            f"seed {seed}: {theirs}"
+        )
         return
     built = tmp_path_factory.mktemp("built")
     (built / "all.yaml").write_text(yaml.safe_dump_all(theirs))
@@ -122,7 +124,7 @@ def judged_alike(seed: int, program: Callable[[str], str], tmp_path_factory: pyt
 def said(folder: Path) -> list[tuple[str, str, str, str]]:
     """Return `verify`'s findings for the folder, without locations and without the rules about files and builds."""
     names = {"build", "unread", "namespace", "not-yaml", "plaintext-secret", "unlisted"}
-    found = [each for each in judge(str(folder)).findings if each.rule not in names]
+    found = [each for each in verify_folder(str(folder)).findings if each.rule not in names]
     return sorted((each.rule, str(each.level), each.object, _placeless(each.text)) for each in found)
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import CLUSTER, application, loaded, report, ruled, told, written
-from workflows.verify.rules.references import cluster_of, references
+from workflows.verify.rules.references import check_references, declared_cluster_name
 
 WORKERS, CONTROL_PLANE = "MachineDeployment default/homelab-workers", "TalosControlPlane default/homelab-cp"
 INFRASTRUCTURE = (
@@ -25,7 +25,7 @@ INFRASTRUCTURE = (
     ],
 )  # fmt: skip
 def test_reference_to_missing_object_is_an_error(old: str, new: str, of: str, missing: str, tmp_path: Path) -> None:
-    (found,) = ruled(tmp_path, {"x.yaml": CLUSTER.replace(old, new)}, references)
+    (found,) = ruled(tmp_path, {"x.yaml": CLUSTER.replace(old, new)}, check_references)
     assert found.rule == "reference"
     assert str(found.level) == "error"
     assert found.object == of
@@ -87,7 +87,7 @@ def test_dangling_reference_lists_at_most_four_alternatives(tmp_path: Path) -> N
         "apiVersion: infrastructure.cluster.x-k8s.io/v1alpha3\nkind: MetalMachineTemplate\nmetadata: {{name: {0}}}\n"
     )
     files = {"x.yaml": CLUSTER.replace(INFRASTRUCTURE, INFRASTRUCTURE.replace("name: homelab", "name: x"))}
-    (found,) = ruled(tmp_path, files | {f"{name}.yaml": template.format(name) for name in "abcde"}, references)
+    (found,) = ruled(tmp_path, files | {f"{name}.yaml": template.format(name) for name in "abcde"}, check_references)
     listed = ", ".join(f"MetalMachineTemplate {name}" for name in "abcd")
     assert found.text.endswith(f"; the tree has {listed} and 2 more")
 
@@ -101,5 +101,5 @@ def test_cluster_of_an_object_comes_from_spec_cluster_name_or_else_from_its_clus
     spec: str, label: str, name: str, tmp_path: Path
 ) -> None:
     text = f"kind: X\napiVersion: x/v1\nmetadata: {{labels: {{cluster.x-k8s.io/cluster-name: {label}}}}}\nspec: {{{spec}}}\n"
-    (item,) = loaded(tmp_path, {"x.yaml": text}).written
-    assert cluster_of(item) == name
+    (item,) = loaded(tmp_path, {"x.yaml": text}).raw_objects
+    assert declared_cluster_name(item) == name

@@ -93,8 +93,8 @@ def test_helm_release_passes_name_namespace_and_values_to_helm(
     more = VALUES.format("ConfigMap") + "---\n" + VALUES.format("Secret")
     tree = released(tmp_path, OWN + options, helm, more)
     assert told(helm) == expected
-    assert [each.what for each in tree.elsewhere] == elsewhere
-    assert all("helm -n flux-system get manifest lab >" in each.next for each in tree.elsewhere)
+    assert [each.description for each in tree.external_sources] == elsewhere
+    assert all("helm -n flux-system get manifest lab >" in each.next_command for each in tree.external_sources)
 
 
 def test_verify_applies_the_post_renderers_target_namespace_and_kubeconfig_of_a_helm_release(
@@ -104,7 +104,7 @@ def test_verify_applies_the_post_renderers_target_namespace_and_kubeconfig_of_a_
     more = f"}}}}, {renderers}, targetNamespace: n, kubeConfig: {{secretRef: {{name: north}}}}"
     (found,) = made(released(tmp_path, OWN + more, helm))
     assert [each.name for each in found.objects] == ["a-made-b"]
-    assert (found.label, found.engine, found.namespace, found.realm.strip()) == (
+    assert (found.label, found.engine, found.namespace, found.destination.strip()) == (
         *("HelmRelease lab", "Flux, with Helm", "n", "flux-system/north"),
     )
 
@@ -127,9 +127,9 @@ def test_helm_chart_from_outside_the_repository_is_recorded_as_external_and_not_
 ) -> None:
     sources = repository("other", "https://example.org/x") + repository("flux-system", REPOSITORY)
     tree = released(tmp_path, spec, helm, sources, "''")
-    assert [(each.builds, str(each.by)) for each in made(tree)] == [([], "HelmRelease lab")]
-    assert [each.what for each in tree.elsewhere] == [what]
-    assert "helm -n NAMESPACE get manifest lab >" in tree.elsewhere[0].next
+    assert [(each.builds, str(each.manifest)) for each in made(tree)] == [([], "HelmRelease lab")]
+    assert [each.description for each in tree.external_sources] == [what]
+    assert "helm -n NAMESPACE get manifest lab >" in tree.external_sources[0].next_command
     assert not tree.charts.used
 
 
@@ -147,6 +147,6 @@ def test_helm_chart_or_values_from_outside_the_repository_are_reported_at_the_li
     head = "apiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {name: --x}\n"
     (found,) = loaded(
         tmp_path / "tree", CHART | {"by.yaml": unfolded(f"{head}spec: {{{spec}}}\n")}, helm=helm
-    ).elsewhere
-    assert line_at(found.at.place) == line
-    assert "helm -n NAMESPACE get manifest RELEASE >" in found.next
+    ).external_sources
+    assert line_at(found.node.place) == line
+    assert "helm -n NAMESPACE get manifest RELEASE >" in found.next_command

@@ -6,37 +6,51 @@ from typing import Any
 
 import pytest
 
-from workflows.verify.findings import RULES, Finding, Level, finding, warning
-from workflows.verify.form import Form
+from workflows.verify.findings import RULES, Level, VerifyFinding, make_error, make_warning
+from workflows.verify.form import ReportFormat
 from workflows.verify.judge import Report
-from workflows.verify.render import SARIF_SCHEMA, rendered, summary
-from workflows.yamls.located import Place
+from workflows.verify.render import SARIF_SCHEMA, format_summary, render_report
+from workflows.yamls.located import SourceLocation
 
-WRONG = finding(
-    "lock", "Sensor s", Place("50%, a:b\udcff.yaml", 3), "takes\nno lock", next="kubectl get sensors.argoproj.io"
+WRONG = make_error(
+    "lock",
+    "Sensor s",
+    SourceLocation("50%, a:b\udcff.yaml", 3),
+    "takes\nno lock",
+    next="kubectl get sensors.argoproj.io",
 )
-ODD = warning("unread", "lab/X.yaml", Place("lab/X.yaml", 1), "lab/X.yaml is not read")
-REPORT = Report((WRONG, ODD), files=1, objects=2, unseen="no git", fetch="git fetch", unreached=1, left_out=3)
+ODD = make_warning("unread", "lab/X.yaml", SourceLocation("lab/X.yaml", 1), "lab/X.yaml is not read")
+REPORT = Report(
+    (WRONG, ODD),
+    files=1,
+    objects=2,
+    comparison_error="no git",
+    fetch_command="git fetch",
+    undeployed_objects=1,
+    excluded_files=3,
+)
 
 
 @pytest.mark.parametrize("command", [{}, {"next": "kubectl get sensors.argoproj.io"}])
 def test_warning_and_error_findings_have_the_same_fields_except_for_the_level(command: dict[str, str]) -> None:
-    about = ("lock", "Sensor s", Place("x.yaml", 3), "takes no lock")
-    assert warning(*about, **command) == replace(finding(*about, **command), level=Level.WARNING)
+    about = ("lock", "Sensor s", SourceLocation("x.yaml", 3), "takes no lock")
+    assert make_warning(*about, **command) == replace(make_error(*about, **command), level=Level.WARNING)
 
 
 def test_finding_without_its_own_fix_command_suggests_opening_the_file_at_its_line_in_an_editor() -> None:
-    found = finding("lock", "Sensor s", Place("-x.yaml", 3), "takes no lock")
-    assert found == Finding("lock", Level.ERROR, found.place, "Sensor s", found.text, "${EDITOR:-vi} +3 ./-x.yaml")
+    found = make_error("lock", "Sensor s", SourceLocation("-x.yaml", 3), "takes no lock")
+    assert found == VerifyFinding(
+        "lock", Level.ERROR, found.place, "Sensor s", found.text, "${EDITOR:-vi} +3 ./-x.yaml"
+    )
     assert (
-        finding("lock", "Sensor s", found.place, "", next="kubectl get sensors.argoproj.io").next
+        make_error("lock", "Sensor s", found.place, "", next="kubectl get sensors.argoproj.io").next
         == "kubectl get sensors.argoproj.io"
     )
     assert (ODD.sentence, WRONG.sentence) == ("lab/X.yaml is not read", "Sensor s: takes\nno lock")
 
 
 def test_table_output_prints_three_lines_for_each_finding() -> None:
-    assert rendered(REPORT, Form.TABLE).splitlines() == [
+    assert render_report(REPORT, ReportFormat.TABLE).splitlines() == [
         r"✖ 50%, a:b\udcff.yaml:3  lock",
         r"  Sensor s: takes\nno lock",
         "  next: kubectl get sensors.argoproj.io",
@@ -53,10 +67,13 @@ COMMANDS = [
 
 
 def test_github_output_has_one_annotation_for_each_finding() -> None:
-    assert rendered(REPORT, Form.GITHUB).split("\n") == COMMANDS
+    assert render_report(REPORT, ReportFormat.GITHUB).split("\n") == COMMANDS
     missing = "::error title=since::changes were not verified: 100%25 gone"
-    assert rendered(REPORT, Form.GITHUB, "100% gone").split("\n") == [*COMMANDS, f"{missing}. Next: git fetch"]
-    assert rendered(Report((), 0, 0), Form.GITHUB, "100% gone") == missing
+    assert render_report(REPORT, ReportFormat.GITHUB, "100% gone").split("\n") == [
+        *COMMANDS,
+        f"{missing}. Next: git fetch",
+    ]
+    assert render_report(Report((), 0, 0), ReportFormat.GITHUB, "100% gone") == missing
 
 
 def test_json_format_has_every_field_of_the_report() -> None:
@@ -69,7 +86,7 @@ def test_json_format_has_every_field_of_the_report() -> None:
         **{"errors": 1, "warnings": 1, "files": 1, "objects": 2, "unreached": 1, "leftOut": 3},
         "changesUnseen": "no git",
     }
-    assert rendered(REPORT, Form.JSON) == json.dumps(expected, indent=2)
+    assert render_report(REPORT, ReportFormat.JSON) == json.dumps(expected, indent=2)
 
 
 def result(rule: str, level: str, text: str, uri: str, line: int) -> dict[str, Any]:
@@ -95,13 +112,13 @@ def test_sarif_has_every_rule_and_every_finding(missing: str) -> None:
         ],
     }
     expected = {"$schema": SARIF_SCHEMA, "version": "2.1.0", "runs": [run]}
-    assert rendered(REPORT, Form.SARIF, missing) == json.dumps(expected, indent=2)
+    assert render_report(REPORT, ReportFormat.SARIF, missing) == json.dumps(expected, indent=2)
 
 
 def test_summary_line_counts_findings_unapplied_objects_and_excluded_files() -> None:
     more = "1 object not applied, 3 files excluded"
-    assert summary(REPORT) == f"1 error, 1 warning in 2 objects of 1 file, {more}"
+    assert format_summary(REPORT) == f"1 error, 1 warning in 2 objects of 1 file, {more}"
     assert (
-        summary(Report((), 0, 1, elsewhere=2))
+        format_summary(Report((), 0, 1, omitted_findings=2))
         == "0 errors, 0 warnings in 1 object of 0 files, 2 findings in other files"
     )

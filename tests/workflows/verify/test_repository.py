@@ -10,7 +10,7 @@ import pytest
 from tests.support.verify.trees import committed, git, written
 from workflows.verify import git as asked
 from workflows.verify.commits import Commit
-from workflows.verify.files import Unreadable
+from workflows.verify.files import UnreadableFile
 from workflows.verify.git import NoCommit, Repository
 
 Opened = Callable[[Path | str], Repository]
@@ -50,13 +50,13 @@ def test_files_of_a_git_commit_can_be_listed_and_read_like_files_in_the_working_
     commit = Commit(opened("tree"), "HEAD")
     lab = ["lab/all.yaml", "lab/link.yaml", "lab/x/y.yml"]
     top = ["a\tb\n.yaml", *lab, "latin.yaml", "vendor/same.yaml", "vendor/v/w.yaml", ODD]
-    assert list(commit.under("tree")) == [f"tree/{name}" for name in top]
-    assert list(commit.under("tree/lab/x/..")) == [f"tree/{name}" for name in lab]
-    assert list(commit.under("tree/.config")) == ["tree/.config/x.yaml"]
+    assert list(commit.list_files("tree")) == [f"tree/{name}" for name in top]
+    assert list(commit.list_files("tree/lab/x/..")) == [f"tree/{name}" for name in lab]
+    assert list(commit.list_files("tree/.config")) == ["tree/.config/x.yaml"]
     read = ["lab/all.yaml", "lab/x/y.yml", "vendor/v/w.yaml", "lab/link.yaml", "new.yaml"]
-    assert [commit.text(f"tree/{name}") for name in read] == ["a: 1\n", "b: ü\n", "a: 1\n", "", None]
-    with pytest.raises(Unreadable, match="not UTF-8 text"):
-        commit.text("tree/latin.yaml")
+    assert [commit.read_text(f"tree/{name}") for name in read] == ["a: 1\n", "b: ü\n", "a: 1\n", "", None]
+    with pytest.raises(UnreadableFile, match="not UTF-8 text"):
+        commit.read_text("tree/latin.yaml")
     same = [name for name in (*top, "new.yaml") if commit.is_same(f"tree/{name}")]
     assert same == [name for name in top if name not in ("lab/all.yaml", "vendor/v/w.yaml")]
 
@@ -86,11 +86,11 @@ def test_file_counts_as_part_of_the_repository_unless_git_ignores_it(
     monkeypatch.chdir(tree / "lab")
     known = opened(".")
     paths = ("all.yaml", "../new.yaml", "..", "../built", "../built/x/y.yaml", "z.log.yaml")
-    assert [known.holds(path) for path in paths] == [True, True, True, False, False, False]
-    assert [known.holds_open(path) for path in paths] == [True, True, True, False, False, False]
-    assert [known.inside(path) for path in ("..", ".", "../../vendored/x")] == [".", "lab", "../vendored/x"]
-    assert known.untracked()
-    assert not opened(tree.parent / "vendored").untracked()
+    assert [known.is_trackable(path) for path in paths] == [True, True, True, False, False, False]
+    assert [known.stores_plaintext(path) for path in paths] == [True, True, True, False, False, False]
+    assert [known.relative_path(path) for path in ("..", ".", "../../vendored/x")] == [".", "lab", "../vendored/x"]
+    assert known.list_untracked_files()
+    assert not opened(tree.parent / "vendored").list_untracked_files()
 
 
 @pytest.mark.thorough
@@ -118,7 +118,7 @@ def test_missing_commit_is_reported_with_fetch_command(
     for each in remotes:
         git(tmp_path, "remote", "add", each, "https://git.example.org/lab.git")
     with pytest.raises(NoCommit, match=f"^there is no commit {name} in this repository$") as caught:
-        opened(tmp_path).commit(name)
+        opened(tmp_path).resolve_commit(name)
     assert caught.value.fetch == fetch
 
 
@@ -133,9 +133,9 @@ def test_branch_is_compared_with_its_merge_base(opened: Opened, tmp_path: Path) 
     other = git(tmp_path, "commit-tree", "-p", began, "-m", "other", "HEAD^{tree}").strip()
     git(tmp_path, "commit", "-q", "--allow-empty", "-m", "x", "-m", f"parent {other}")
     known = opened(tmp_path)
-    assert [known.common(each) for each in (began, other)] == [began, began]
+    assert [known.find_merge_base(each) for each in (began, other)] == [began, began]
     alone = git(tmp_path, "commit-tree", "-m", "alone", "HEAD^{tree}").strip()
-    assert known.common(alone) == alone
+    assert known.find_merge_base(alone) == alone
 
 
 def test_verify_keeps_git_settings_from_environment_variables_when_it_adds_its_own(
@@ -151,17 +151,17 @@ def test_verify_keeps_git_settings_from_environment_variables_when_it_adds_its_o
     for key, value in {"COUNT": "1", "KEY_0": "safe.directory", "VALUE_0": str(tree)}.items():
         monkeypatch.setenv(f"GIT_CONFIG_{key}", value)
     written(tree, {"x.yaml": "a: 2\n", "new.yaml": ""})
-    assert opened(tree).changed("HEAD") == {"x.yaml"}
+    assert opened(tree).list_changed_files("HEAD") == {"x.yaml"}
 
 
 def test_git_failure_is_reported_as_a_one_line_error(tree: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(NoCommit, match=r"^git branch: fatal: .*gone"):
-        asked.git(str(tree), "branch", "-m", "gone", "new")
+        asked.git_output(str(tree), "branch", "-m", "gone", "new")
     with pytest.raises(NoCommit, match=r"^git config: no\.such$"):
-        asked.git(str(tree), "config", "--get", "no.such")
+        asked.git_output(str(tree), "config", "--get", "no.such")
     monkeypatch.setenv("PATH", str(tree))
     with pytest.raises(NoCommit, match="git is not on PATH"):
-        asked.git(str(tree), "status")
+        asked.git_output(str(tree), "status")
 
 
 def test_corrupt_git_object_raises_without_leaking_gits_stderr(
@@ -197,8 +197,8 @@ def test_committed_folder_is_extracted_to_disk_only_if_it_has_changed(tmp_path: 
     written(committed(tree), {"chart/templates/a.tpl": "new", "chart/charts/b.tgz": "fetched"})
     with closing(Repository(str(tree))) as repository:
         commit = Commit(repository, "HEAD")
-        assert commit.on_disk(f"{tree}/same", f"{tmp_path}/to") == f"{tree}/same"
-        to = Path(commit.on_disk(f"{tree}/chart", f"{tmp_path}/to"))
+        assert commit.materialize(f"{tree}/same", f"{tmp_path}/to") == f"{tree}/same"
+        to = Path(commit.materialize(f"{tree}/chart", f"{tmp_path}/to"))
     found = {str(each.relative_to(to)): each.read_text() for each in to.rglob("*") if each.is_file()}
     assert found == {"templates/a.tpl": "old", "link": "linked", "charts/b.tgz": "fetched"}
 
@@ -212,5 +212,5 @@ def test_paths_in_a_forged_commit_cannot_escape_the_extraction_folder(
         forged = dict.fromkeys(("a", "../up", f"{tmp_path}/absolute"), repository.tree("HEAD")["a"])
         monkeypatch.setattr(repository, "tree", lambda commit: forged)
         monkeypatch.chdir(tree)
-        Commit(repository, "HEAD").on_disk(".", f"{tmp_path}/to")
+        Commit(repository, "HEAD").materialize(".", f"{tmp_path}/to")
     assert sorted(os.listdir(tmp_path)) == ["to", "tree"]

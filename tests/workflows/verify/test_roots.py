@@ -11,9 +11,9 @@ from tests.workflows.verify.test_generators import THING, made
 from workflows.verify.appliers import arrivals
 from workflows.verify.objects import Object
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Place
-from workflows.yamls.located import written as node
-from workflows.yamls.reading import TooMany
+from workflows.yamls.located import SourceLocation
+from workflows.yamls.located import to_node as node
+from workflows.yamls.reading import YamlLimitExceeded
 
 
 @pytest.mark.parametrize(
@@ -34,7 +34,7 @@ from workflows.yamls.reading import TooMany
 def test_only_application_applicationset_flux_kustomization_and_helm_release_count_as_deploying_kinds(
     version: str, kind: str, expected: bool
 ) -> None:
-    assert arrivals.is_applier(Object(node({"apiVersion": version, "kind": kind}, Place("f", 1)))) is expected
+    assert arrivals.is_applier(Object(node({"apiVersion": version, "kind": kind}, SourceLocation("f", 1)))) is expected
 
 
 def found(tree: Tree, folder: Path) -> list[str]:
@@ -42,11 +42,11 @@ def found(tree: Tree, folder: Path) -> list[str]:
     ancestor's folder.
     """
     return sorted(
-        " ".join([each.by.name, *each.realm.split(), "<", each.home])
+        " ".join([each.manifest.name, *each.destination.split(), "<", each.root_folder])
         .replace(f"{folder}/", "")
         .replace(str(folder), ".")
         for each in made(tree)
-        if each.by
+        if each.manifest
     )
 
 
@@ -115,7 +115,10 @@ def test_external_helm_chart_that_two_clusters_share_is_listed_only_once_as_unve
     files["base/kustomization.yaml"] = "resources: [x.yaml]\n"
     files |= {f"clusters/{each}/kustomization.yaml": "resources: [../../base]\n" for each in "ab"}
     tree = loaded(tmp_path, files)
-    assert [(each.by.name, each.what) for each in tree.elsewhere] == [("x", "chart c"), ("y", "chart c")]
+    assert [(each.owner.name, each.description) for each in tree.external_sources] == [
+        ("x", "chart c"),
+        ("y", "chart c"),
+    ]
     assert len(made(tree)) == 4
 
 
@@ -199,14 +202,14 @@ def test_flux_variables_come_from_the_config_map_in_the_same_overlay_as_the_flux
     for cluster in "ab":
         patch = f"{{target: {{kind: ConfigMap}}, patch: '- {{op: replace, path: /data/A, value: {cluster}}}'}}"
         files[f"clusters/{cluster}/kustomization.yaml"] = f"resources: [../../base]\npatches: [{patch}]\n"
-    values = {each.home[-1]: each.objects[0].root.text("data", "a") for each in made(loaded(tmp_path, files))}
+    values = {each.root_folder[-1]: each.objects[0].root.text("data", "a") for each in made(loaded(tmp_path, files))}
     assert values == {"a": "a", "b": "b"}
 
 
 def test_loading_a_repository_with_too_many_applications_or_kustomizations_raises_an_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(arrivals, "MOST", 2)
+    monkeypatch.setattr(arrivals, "MAX_APPLIERS", 2)
     assert len(made(loaded(tmp_path, {"a.yaml": flux("a", "./lab") + flux("b", "./lab"), "lab/a.yaml": THING}))) == 2
-    with pytest.raises(TooMany, match=r"^2 Applications, Kustomizations and HelmReleases$"):
+    with pytest.raises(YamlLimitExceeded, match=r"^2 Applications, Kustomizations and HelmReleases$"):
         loaded(tmp_path, {"c.yaml": flux("c", "./lab")})

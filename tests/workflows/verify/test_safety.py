@@ -12,8 +12,8 @@ from typer.testing import CliRunner
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, committed, report, said, texts, written
 from workflows.cli import app
 from workflows.verify import shell
-from workflows.verify.findings import Finding
-from workflows.yamls.reading import NotYaml, documents
+from workflows.verify.findings import VerifyFinding
+from workflows.yamls.reading import InvalidYaml, parse_documents
 
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\nstringData: {a: hunter2}\n"
 PRIVATE = "apiVersion: v1\nkind: Secret\nmetadata: {name: private}\nstringData: {a: b}\n"
@@ -28,9 +28,9 @@ def bomb(levels: int = 9) -> str:
 
 def test_parsing_a_yaml_alias_bomb_raises_an_error() -> None:
     """The test's alias bomb is small enough that the test would fail, not hang, if the expansion limit were missing."""
-    with pytest.raises(NotYaml):
-        list(documents(bomb(6), "f"))
-    assert len(list(documents(bomb(4), "f"))) == 1
+    with pytest.raises(InvalidYaml):
+        list(parse_documents(bomb(6), "f"))
+    assert len(list(parse_documents(bomb(4), "f"))) == 1
 
 
 @pytest.mark.parametrize(
@@ -127,7 +127,7 @@ def test_suggested_commands_are_safe_to_paste_despite_hostile_names(
         _is_given(each, out.read_bytes(), hostile)
 
 
-def _is_given(each: Finding, given: bytes, folder: Path) -> None:
+def _is_given(each: VerifyFinding, given: bytes, folder: Path) -> None:
     """Assert that the command for a plaintext Secret received the finding's file as a safe argument."""
     if each.rule == "plaintext-secret":
         path = given.removesuffix(b"\n\0").partition(b"--in-place\n")[2]
@@ -137,14 +137,14 @@ def _is_given(each: Finding, given: bytes, folder: Path) -> None:
 
 @pytest.mark.parametrize("name", ["x", "x y", "it's", "$(x)", "a\nb", "a\\b\tc", "\x1b[31m", "ü", os.fsdecode(b"\xff")])
 def test_quoted_word_round_trips_through_bash(name: str) -> None:
-    done = subprocess.run(["bash", "-c", f"printf %s {shell.word(name)}"], capture_output=True, check=True)
+    done = subprocess.run(["bash", "-c", f"printf %s {shell.quote_word(name)}"], capture_output=True, check=True)
     assert os.fsdecode(done.stdout) == name
-    assert "\n" not in shell.word(name)
+    assert "\n" not in shell.quote_word(name)
 
 
 @pytest.mark.parametrize("text", ["--all", "x;y", "a b", "", "-", "x" * 300])
 def test_name_that_is_unsafe_in_a_shell_command_is_replaced_by_a_placeholder(text: str) -> None:
-    assert shell.name(text, "NAME") == "NAME"
+    assert shell.name_or_placeholder(text, "NAME") == "NAME"
 
 
 @pytest.mark.parametrize("pattern", ["(a+)+b", "(a|aa)*b", "a*a*a*a*a*b", r"(a)\1"])

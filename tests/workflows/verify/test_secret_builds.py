@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.verify.trees import application, flux, line_of, part, ruled
 from workflows.verify.findings import Level
-from workflows.verify.rules.secrets import build
+from workflows.verify.rules.secrets import check_decryption
 
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\nstringData: {a: 'ENC[x]'}\nsops: {mac: 'ENC[y]'}\n"
 KSOPS = (
@@ -90,7 +90,7 @@ Told = tuple[str, str, str, str]
 def test_verify_reports_an_encrypted_secret_that_argo_cd_or_flux_would_apply_without_decrypting_it(
     files: dict[str, str], expected: list[Told], tmp_path: Path
 ) -> None:
-    found = ruled(tmp_path, files, build)
+    found = ruled(tmp_path, files, check_decryption)
     assert {each.rule for each in found} <= {"secret-build"}
     for each, (of, level, line, text) in zip(found, expected, strict=True):
         assert (each.object, str(each.level)) == (of, level)
@@ -113,7 +113,7 @@ def test_verify_reports_that_argo_cd_lacks_the_kustomize_build_options_that_ksop
 
     The suggested command shows whether they are generated.
     """
-    found = ruled(tmp_path, LISTED | {"cm.yaml": f"{options}\n"}, build)
+    found = ruled(tmp_path, LISTED | {"cm.yaml": f"{options}\n"}, check_decryption)
     assert [(each.object, each.level, line_of(each)) for each in found] == ([expected] if expected else [])
     command = f"kustomize build --enable-alpha-plugins --enable-exec {tmp_path}/lab | grep -A3 'kind: Secret'"
     assert {each.next for each in found} <= {command}
@@ -123,4 +123,4 @@ def test_verify_requires_no_kustomize_plugin_flags_if_a_ksops_generator_lacks_th
     tmp_path: Path,
 ) -> None:
     plain = LISTED["lab/g.yaml"].replace("config.kubernetes.io/function", "note")
-    assert ruled(tmp_path, LISTED | {"lab/g.yaml": plain}, build) == []
+    assert ruled(tmp_path, LISTED | {"lab/g.yaml": plain}, check_decryption) == []

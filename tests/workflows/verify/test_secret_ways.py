@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import KUSTOMIZED, loaded, report, ruled, written
-from workflows.verify.rules.plaintext import plaintext
+from workflows.verify.rules.plaintext import check_plaintext_secrets
 
 PLAIN = "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\nstringData: {a: hunter2}\n"
 EMPTY = PLAIN.partition("stringData")[0]
@@ -71,13 +71,13 @@ def test_plaintext_secret_is_reported_at_its_line_with_command_to_fix_it(
     files: dict[str, str], of: str, line: int, next: str, tmp_path: Path
 ) -> None:
     """A value added by a patch cannot be encrypted in place, so the command opens its line in an editor."""
-    (found,) = ruled(tmp_path, files, plaintext)
+    (found,) = ruled(tmp_path, files, check_plaintext_secrets)
     assert (found.rule, str(found.level), found.object, found.place.line) == ("plaintext-secret", "error", of, line)
     assert found.next == next.format(tmp_path)
     assert "hunter" not in found.text
     closed = loaded(tmp_path, {})
-    closed.is_open = lambda path: False  # git ignores it, or writes it encrypted
-    assert list(plaintext(closed)) == []
+    closed.is_plaintext = lambda path: False  # git ignores it, or writes it encrypted
+    assert list(check_plaintext_secrets(closed)) == []
 
 
 OF_ARGO_CD = "options: {labels: {argocd.argoproj.io/secret-type: cluster}}"
@@ -104,9 +104,9 @@ def test_plaintext_secret_is_detected_in_the_files_envs_and_literals_of_a_kustom
 ) -> None:
     """A base64 secret that ends with `=` must not be mistaken for a variable with an empty value."""
     files = {"kustomization.yaml": f"secretGenerator: [{{name: s, {entry}}}]\n", "file": text}
-    assert len(ruled(tmp_path, files, plaintext)) == secret
+    assert len(ruled(tmp_path, files, check_plaintext_secrets)) == secret
 
 
 def test_plaintext_secret_is_found_in_a_kustomize_base_outside_the_verified_folder(tmp_path: Path) -> None:
     written(tmp_path / "base", {"kustomization.yaml": "secretGenerator: [{name: s, files: [key]}]\n", "key": "hunter2"})
-    assert len(ruled(tmp_path / "lab", {"kustomization.yaml": "resources: [../base]\n"}, plaintext)) == 1
+    assert len(ruled(tmp_path / "lab", {"kustomization.yaml": "resources: [../base]\n"}, check_plaintext_secrets)) == 1

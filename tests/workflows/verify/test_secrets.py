@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import KUSTOMIZED, committed, report, said, written
-from workflows.verify.rules.plaintext import OPEN_TO_ARGO_CD
+from workflows.verify.rules.plaintext import ARGO_CD_HARMLESS_KEYS
 
 FOUND = {("plaintext-secret", "error")}
 STILL = {("secret-build", "warning")}
@@ -72,7 +72,7 @@ def test_verify_reports_plaintext_secrets_but_not_placeholders_public_keys_or_en
     assert said(written(tmp_path, KUSTOMIZED | {"s.yaml": text})) == expected
 
 
-@pytest.mark.parametrize("key", sorted(OPEN_TO_ARGO_CD))
+@pytest.mark.parametrize("key", sorted(ARGO_CD_HARMLESS_KEYS))
 def test_non_sensitive_keys_of_argo_cd_secrets_are_not_reported(key: str, tmp_path: Path) -> None:
     assert key in KEYS
     assert said(written(tmp_path, KUSTOMIZED | {"s.yaml": secret(key, "x", "repository")})) == set()

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import line_of, ruled
-from workflows.verify.rules.literals import secrets_in
-from workflows.verify.rules.plaintext import RESOURCE_SET, plaintext
+from workflows.verify.rules.literals import find_literal_secrets
+from workflows.verify.rules.plaintext import RESOURCE_SET_TYPE, check_plaintext_secrets
 
 MAP = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\ndata: {a: b}\n"
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\n"
@@ -28,11 +28,11 @@ stringData:
 @pytest.mark.parametrize(
     ("type_", "held", "count"),
     [
-        (RESOURCE_SET, f"{MAP}---\n{SECRET}", 0),
-        (RESOURCE_SET, f"{MAP}---\n{SECRET}stringData: {{a: hunter2}}", 1),
-        (RESOURCE_SET, f"{MAP}---\npassword: hunter2", 1),
-        (RESOURCE_SET, "[hunter2", 1),
-        (RESOURCE_SET, "#hunter2", 1),
+        (RESOURCE_SET_TYPE, f"{MAP}---\n{SECRET}", 0),
+        (RESOURCE_SET_TYPE, f"{MAP}---\n{SECRET}stringData: {{a: hunter2}}", 1),
+        (RESOURCE_SET_TYPE, f"{MAP}---\npassword: hunter2", 1),
+        (RESOURCE_SET_TYPE, "[hunter2", 1),
+        (RESOURCE_SET_TYPE, "#hunter2", 1),
         ("Opaque", MAP, 1),
     ],
 )
@@ -41,13 +41,13 @@ def test_cluster_resource_set_secret_may_be_unencrypted_if_its_manifests_hold_no
 ) -> None:
     written = {"s.yaml": f"{SECRET}type: {type_}\nstringData: {{a: {json.dumps(held)}}}\n"}
     generated = {"kustomization.yaml": f"secretGenerator: [{{name: s, type: {type_}, files: [a]}}]\n", "a": held}
-    assert len(ruled(tmp_path / "written", written, plaintext)) == count
-    assert len(ruled(tmp_path / "generated", generated, plaintext)) == count
+    assert len(ruled(tmp_path / "written", written, check_plaintext_secrets)) == count
+    assert len(ruled(tmp_path / "generated", generated, check_plaintext_secrets)) == count
 
 
 def test_each_file_of_a_cluster_resource_set_secret_is_checked_for_plaintext_separately(tmp_path: Path) -> None:
-    generator = f"secretGenerator: [{{name: s, type: {RESOURCE_SET}, files: [a, b]}}]\n"
-    (found,) = ruled(tmp_path, {"kustomization.yaml": generator, "a": MAP, "b": "hunter2"}, plaintext)
+    generator = f"secretGenerator: [{{name: s, type: {RESOURCE_SET_TYPE}, files: [a, b]}}]\n"
+    (found,) = ruled(tmp_path, {"kustomization.yaml": generator, "a": MAP, "b": "hunter2"}, check_plaintext_secrets)
     assert found.text.startswith("b ")
 
 
@@ -66,7 +66,7 @@ def test_each_file_of_a_cluster_resource_set_secret_is_checked_for_plaintext_sep
 )
 def test_literal_secret_in_a_chart_template_is_reported(entries: str, is_open: bool, tmp_path: Path) -> None:
     files = {"c/Chart.yaml": "name: c\n", "c/templates/s.yaml": MAP + TEMPLATE + entries + "\n{{- end }}"}
-    found = ruled(tmp_path, files, plaintext)
+    found = ruled(tmp_path, files, check_plaintext_secrets)
     assert ["hunter2" in line_of(each) for each in found] == [True] * is_open
     assert "hunter2" not in str(found)
 
@@ -95,7 +95,7 @@ data:
 
 @pytest.mark.parametrize("line_end", ["\n", "\r\n"])
 def test_secret_in_a_helm_template_is_parsed_with_its_hard_coded_values_and_correct_line_numbers(line_end: str) -> None:
-    (secret,) = secrets_in(THIRD.replace("\n", line_end), "a.yaml")
-    assert secret.root.plain()["metadata"]["labels"] == {"tier": None, "team": "ops"}
-    assert secret.root.plain()["data"] == {"password": "hunter2"}
+    (secret,) = find_literal_secrets(THIRD.replace("\n", line_end), "a.yaml")
+    assert secret.root.to_python()["metadata"]["labels"] == {"tier": None, "team": "ops"}
+    assert secret.root.to_python()["data"] == {"password": "hunter2"}
     assert (secret.place("data").line, secret.place("data", "password").line) == (17, 19)

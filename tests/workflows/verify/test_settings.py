@@ -9,7 +9,7 @@ from typer.testing import CliRunner
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, said, written
 from workflows.cli import app
 from workflows.verify.files import Worktree
-from workflows.verify.settings import settings
+from workflows.verify.settings import read_settings
 
 BROKEN = CLUSTER.replace("homelab", "sample").replace("replicas: 3\n  version", "replicas: 1\n  version")
 FILE = ".capi-rollout-verify.yaml"
@@ -43,8 +43,8 @@ def test_verify_skips_files_excluded_in_its_settings_file_without_needing_the_ex
     ("text", "patterns"), [("", ()), ("# nothing\n", ()), ("{}\n", ()), ("exclude: [a, b/c]\n", ("a", "b/c"))]
 )
 def test_empty_or_missing_settings_file_excludes_nothing(text: str, patterns: tuple[str, ...], tmp_path: Path) -> None:
-    assert settings(Worktree(), str(written(tmp_path, {FILE: text}))).exclude == patterns
-    assert settings(Worktree(), f"{tmp_path}/gone") == ((), ())
+    assert read_settings(Worktree(), str(written(tmp_path, {FILE: text}))).exclude == patterns
+    assert read_settings(Worktree(), f"{tmp_path}/gone") == ((), ())
 
 
 def test_excluded_file_is_still_read_if_a_kustomization_uses_it(tmp_path: Path) -> None:

@@ -110,7 +110,11 @@ def test_folder_shared_by_two_clusters_is_applied_once_to_each(tmp_path: Path) -
     files = {f"clusters/{side}/all.yaml": CLUSTER for side in SIDES} | SHARED | roots("argo")
     files |= {f"roots/{side}-more.yaml": application(f"{side}-more", "path: shared") for side in SIDES}
     assert not twice(written(tmp_path, files))
-    realms = {each.label.removeprefix("Application "): each.realm for each in loaded(tmp_path, {}).appliers if each.by}
+    realms = {
+        each.label.removeprefix("Application "): each.destination
+        for each in loaded(tmp_path, {}).appliers
+        if each.manifest
+    }
     assert realms["north"] == realms["north-more"] == " "
     assert realms["south"] == realms["south-more"] == f"{tmp_path}/roots/south-more.yaml "
     written(tmp_path, {"roots/third.yaml": application("third", "path: shared")})
@@ -127,7 +131,7 @@ def test_suspended_flux_kustomization_is_not_mistaken_for_a_second_management_cl
         "roots/b.yaml": flux("b", "./clusters/south"),
     }
     tree = loaded(tmp_path, files | by)
-    assert {each.realm for each in tree.appliers if each.by} == {" "}
+    assert {each.destination for each in tree.appliers if each.manifest} == {" "}
 
 
 def test_adding_a_second_cluster_causes_no_immutable_field_findings_for_the_first(tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ import pytest
 from tests.support.verify.trees import written
 from workflows.verify.files import Worktree
 from workflows.verify.sources import Sources
-from workflows.yamls.located import Node, Place
+from workflows.yamls.located import Node, SourceLocation
 
 MANIFEST = "apiVersion: g.io/v1\nkind: Pool\nmetadata: {name: x}\n"
 
@@ -51,16 +51,16 @@ def test_inline_patch_error_has_the_line_number_of_the_enclosing_file(
     style: str, text: str, line: int, level: str
 ) -> None:
     sources = Sources(Worktree())
-    assert sources.inline(Node(text, Place("kustomization.yaml", 7), style)) == []
+    assert sources.parse_inline(Node(text, SourceLocation("kustomization.yaml", 7), style)) == []
     assert [each[:2] for each in problems(sources)] == [(line, level)]
 
 
 def test_objects_and_inline_documents_keep_their_line_numbers(tmp_path: Path) -> None:
     sources = Sources(Worktree())
     path = f"{written(tmp_path, {'x.yaml': f'---{chr(10)}{MANIFEST}'})}/x.yaml"
-    assert [(item.name, item.place("metadata")) for item in sources.objects(path)] == [("x", Place(path, 4))]
-    (found,) = sources.inline(Node("a:\n  b: 1\n", Place("kustomization.yaml", 7), "|"))
-    assert found.nearest("a", "b")[0].place == Place("kustomization.yaml", 9)
+    assert [(item.name, item.place("metadata")) for item in sources.objects(path)] == [("x", SourceLocation(path, 4))]
+    (found,) = sources.parse_inline(Node("a:\n  b: 1\n", SourceLocation("kustomization.yaml", 7), "|"))
+    assert found.find_nearest("a", "b")[0].place == SourceLocation("kustomization.yaml", 9)
 
 
 def test_unreadable_json_file_is_treated_as_a_manifest_and_reported(tmp_path: Path) -> None:
@@ -78,12 +78,12 @@ def test_json_file_indented_with_tabs_is_parsed(tmp_path: Path) -> None:
     """A JSON file indented with tabs must be parsed: YAML forbids such indentation, but Argo CD accepts it."""
     written(tmp_path, {"x.json": '\t{\n\t\t"a": 1\n\t}\n'})
     (found,) = Sources(Worktree()).documents(f"{tmp_path}/x.json") or []
-    assert found.plain() == {"a": 1}
+    assert found.to_python() == {"a": 1}
 
 
 def test_excessive_nesting_is_reported_at_the_line_where_it_begins() -> None:
     sources = Sources(Worktree())
-    sources.inline(Node("[" * 900 + "]" * 900, Place("x.yaml", 7), "|"))
+    sources.parse_inline(Node("[" * 900 + "]" * 900, SourceLocation("x.yaml", 7), "|"))
     assert problems(sources) == [(8, "error", "is nested too deeply, at most 200 levels are read")]
 
 
@@ -104,10 +104,10 @@ def test_kustomization_files_of_a_folder_are_found_under_every_valid_name(
     """A file named kustomization.yaml that holds a Flux Kustomization is a resource, not a kustomize file."""
     sources = Sources(Worktree())
     seen = sources.kustomizations(str(written(tmp_path, files)))
-    assert {Path(path).name: content.plain() for path, content in seen.items()} == found
+    assert {Path(path).name: content.to_python() for path, content in seen.items()} == found
     assert {content.place.line for content in seen.values()} <= {1}
     first = sources.kustomization(str(tmp_path))
-    assert (first and first.plain()) == next(iter(found.values()), None)
+    assert (first and first.to_python()) == next(iter(found.values()), None)
 
 
 def test_yaml_files_and_json_files_with_kubernetes_objects_count_as_manifests_but_jsonnet_does_not(
@@ -115,4 +115,4 @@ def test_yaml_files_and_json_files_with_kubernetes_objects_count_as_manifests_bu
 ) -> None:
     files = {"a.yaml": "a: 1", "b.json": MANIFEST, "package.json": "{}", "c.jsonnet": MANIFEST}
     paths = [str(written(tmp_path, files) / name) for name in files]
-    assert Sources(Worktree()).manifests(paths) == paths[:2]
+    assert Sources(Worktree()).select_manifests(paths) == paths[:2]

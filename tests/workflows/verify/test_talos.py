@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from guards.judge.talos.releases import FIELDS, TESTED
-from guards.judge.talos_versions import SUPPORTED
+from guards.judge.talos.releases import SECTION_FIELDS, TESTED_TALOS
+from guards.judge.talos_versions import KUBERNETES_RANGE_BY_TALOS
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, application, report, said, written
 
 V1BETA1 = """
@@ -127,7 +127,7 @@ def test_unknown_config_field_is_allowed_for_a_newer_talos_version(tmp_path: Pat
 @pytest.mark.cluster("tools")
 def test_known_config_fields_match_the_talos_source(go_module: Callable[[str], Path]) -> None:
     types = go_module("github.com/siderolabs/talos/pkg/machinery@v1.13.9") / "config/types/v1alpha1/v1alpha1_types.go"
-    for name, fields in FIELDS.items():
+    for name, fields in SECTION_FIELDS.items():
         struct = re.search(
             rf"^type {name.title()}Config struct \{{(.*?)^\}}", types.read_text(), re.DOTALL | re.MULTILINE
         )
@@ -147,7 +147,9 @@ def test_version_compatibility_table_matches_the_talos_source(go_module: Callabl
         ]
         low, high = (int(each[1]) for each in limits if each)
         found[1, int(file.stem.removeprefix("talos1"))] = (1, low), (1, high)
-    assert found == {talos: kubernetes for talos, kubernetes in SUPPORTED.items() if talos <= TESTED}
+    assert found == {
+        talos: kubernetes for talos, kubernetes in KUBERNETES_RANGE_BY_TALOS.items() if talos <= TESTED_TALOS
+    }
 
 
 @pytest.mark.parametrize(

@@ -7,8 +7,8 @@ import pytest
 
 from tests.support.verify.trees import CLUSTER, application, line_of, report, ruled
 from tests.workflows.verify.test_talos import patched, tree
-from workflows.verify.rules.successors import rules as patches
-from workflows.verify.rules.successors import rules as versions
+from workflows.verify.rules.successors import check_successors as patches
+from workflows.verify.rules.successors import check_successors as versions
 
 KINDS = ("kind: TalosConfigTemplate\nmetadata", "kind: MachineDeployment\nmetadata")
 

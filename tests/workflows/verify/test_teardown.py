@@ -12,9 +12,9 @@ from tests.support.verify.trees import CLUSTER, REPOSITORY, application, committ
 from workflows.manifests.admission import objects
 from workflows.plan.document import of_files
 from workflows.plan.files import read
-from workflows.verify.appliers.pruning import Fate, fate
-from workflows.verify.findings import Finding
-from workflows.verify.judge import OF_A_CHANGE
+from workflows.verify.appliers.pruning import PruneOutcome, predict_pruning
+from workflows.verify.findings import VerifyFinding
+from workflows.verify.judge import CHANGE_RULES
 
 Files = dict[str, str | None]
 """Text by path. None deletes the file."""
@@ -50,7 +50,7 @@ def marked(annotation: str) -> Files:
 def gate(protect: object = "strict", file: str = "", leave_out: str = "\0") -> str:
     """Return the exported permit and policies of the cluster, or one of these files."""
     cluster = SITE.clusters[0].model_copy(update={"protect": protect, "namespace": "lab"})
-    files = objects.files(SITE.model_copy(update={"clusters": (cluster,)}))
+    files = objects.build_gate_files(SITE.model_copy(update={"clusters": (cluster,)}))
     found = (each for name in ([file] if file else [objects.PERMITS_FILE, objects.POLICY_FILE]) for each in files[name])
     return yaml.safe_dump_all(each for each in found if leave_out not in each["metadata"]["name"])
 
@@ -65,10 +65,10 @@ def change(folder: Path, files: Files) -> dict[str, str]:
     return {path: text for path, text in files.items() if text is not None}
 
 
-def found(folder: Path, before: Files, after: Files) -> list[Finding]:
+def found(folder: Path, before: Files, after: Files) -> list[VerifyFinding]:
     was = loaded(folder, change(folder, BASE | before))
     now = loaded(folder, change(folder, after))
-    return [each for rule in OF_A_CHANGE for each in rule(now, was, "HEAD") if each.rule == "teardown"]
+    return [each for rule in CHANGE_RULES for each in rule(now, was, "HEAD") if each.rule == "teardown"]
 
 
 def levels(folder: Path, before: Files, after: Files) -> list[str]:
@@ -152,12 +152,12 @@ def test_dropped_namespace_is_an_error_if_it_has_machines_and_would_be_deleted(
 
 
 @pytest.mark.parametrize(
-    ("annotation", "expected"), [("a: b", Fate.DELETED), ("helm.sh/resource-policy: keep", Fate.KEPT)]
+    ("annotation", "expected"), [("a: b", PruneOutcome.DELETED), ("helm.sh/resource-policy: keep", PruneOutcome.KEPT)]
 )
-def test_helm_release_deletes_what_is_not_annotated(tmp_path: Path, annotation: str, expected: Fate) -> None:
+def test_helm_release_deletes_what_is_not_annotated(tmp_path: Path, annotation: str, expected: PruneOutcome) -> None:
     release = "apiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {name: lab}\n"
-    by, item = loaded(tmp_path, {"all.yaml": f"{release}---\n{namespace(annotations=annotation)}"}).written
-    assert fate(item, by, by) == fate(item, by, None) == expected
+    by, item = loaded(tmp_path, {"all.yaml": f"{release}---\n{namespace(annotations=annotation)}"}).raw_objects
+    assert predict_pruning(item, by, by) == predict_pruning(item, by, None) == expected
 
 
 @pytest.mark.parametrize(("by", "after"), [(FLUX, GONE), (ARGO, GONE), (CASCADING, {BY: None}), (None, GONE)])

@@ -7,13 +7,13 @@ import pytest
 
 from tests.support.verify.topology import CLASS, CLUSTER, OLD_CLASS, TEMPLATES, TREE, changed, config, inline
 from tests.support.verify.trees import compared, line_of, ruled, said, written
-from workflows.verify.findings import Finding
-from workflows.verify.rules.appliers import unread
-from workflows.verify.rules.health_checks import health_checks
-from workflows.verify.rules.pools import pools
-from workflows.verify.rules.references import references
-from workflows.verify.rules.successors import rules as patches
-from workflows.verify.rules.successors import rules as versions
+from workflows.verify.findings import VerifyFinding
+from workflows.verify.rules.appliers import check_cluster_classes
+from workflows.verify.rules.health_checks import check_startup_timeouts
+from workflows.verify.rules.pools import check_pools
+from workflows.verify.rules.references import check_references
+from workflows.verify.rules.successors import check_successors as patches
+from workflows.verify.rules.successors import check_successors as versions
 
 
 def test_complete_cluster_class_gives_no_findings(tmp_path: Path) -> None:
@@ -24,7 +24,7 @@ def test_complete_cluster_class_gives_no_findings(tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", TEMPLATES)
 def test_missing_template_of_a_cluster_class_is_reported(name: str, tmp_path: Path) -> None:
     tree = {path: text for path, text in TREE.items() if path != f"{name}.yaml"}
-    found = ruled(tmp_path, tree, references)
+    found = ruled(tmp_path, tree, check_references)
     level = "error" if name in ("cp", "config") else "warning"  # infrastructure templates may be kept elsewhere
     assert {(str(each.level), each.object) for each in found} == {(level, "ClusterClass default/metal")}
     assert all(f"name: {name}" in line_of(each) for each in found)
@@ -34,7 +34,7 @@ def test_missing_template_of_a_cluster_class_is_reported(name: str, tmp_path: Pa
 @pytest.mark.parametrize("name", ["cp", "config", "machines"])
 def test_missing_template_of_a_v1beta1_cluster_class_is_reported(name: str, tmp_path: Path) -> None:
     tree = {path: text for path, text in TREE.items() if path != f"{name}.yaml"} | {"class.yaml": OLD_CLASS}
-    (found,) = ruled(tmp_path, tree, references)
+    (found,) = ruled(tmp_path, tree, check_references)
     assert f"name: {name}" in line_of(found)
 
 
@@ -58,7 +58,7 @@ MATCHES = "definitions: [{{selector: {{matchResources: {{{0}}}}}}}]"
 def test_verify_warns_that_it_cannot_fully_check_a_cluster_whose_cluster_class_is_missing_or_has_patches(
     change: dict[str, str], why: str, tmp_path: Path
 ) -> None:
-    found = ruled(tmp_path, TREE | change, unread)
+    found = ruled(tmp_path, TREE | change, check_cluster_classes)
     assert [(str(each.level), each.object, each.next) for each in found] == [
         ("warning", "Cluster default/lab", "capi-rollout plan --cluster lab")
     ] * bool(why)
@@ -69,25 +69,25 @@ def test_verify_warns_that_it_cannot_fully_check_a_cluster_whose_cluster_class_i
 def test_verify_finds_a_cluster_class_and_its_templates_in_another_namespace_than_the_cluster(tmp_path: Path) -> None:
     away = {path: text.replace("namespace: default", "namespace: classes") for path, text in TREE.items()}
     away["lab.yaml"] = CLUSTER
-    assert {each.rule for each in ruled(tmp_path, away, unread)} == {"unread"}
+    assert {each.rule for each in ruled(tmp_path, away, check_cluster_classes)} == {"unread"}
     for way, version in (("classRef: {name: metal, namespace: classes}", "v1beta2"), ("class: metal\n    classNamespace: classes", "v1beta1")):  # fmt: skip
         text = CLUSTER.replace("classRef: {name: metal}", way).replace("v1beta2", version)
-        assert ruled(tmp_path, away | {"lab.yaml": text}, unread) == []
+        assert ruled(tmp_path, away | {"lab.yaml": text}, check_cluster_classes) == []
         surging = away["cp.yaml"].replace("maxSurge: 0", "maxSurge: 1")
-        assert len(ruled(tmp_path, {"lab.yaml": text, "cp.yaml": surging}, pools)) == 1
+        assert len(ruled(tmp_path, {"lab.yaml": text, "cp.yaml": surging}, check_pools)) == 1
         written(tmp_path, away)
 
 
 def test_rollout_settings_of_a_cluster_replace_those_of_its_cluster_class_without_merging(tmp_path: Path) -> None:
     """If the Cluster sets only `rollout.after`, the class's strategy is dropped too, and the pool surges."""
     dated = changed("lab.yaml", "class: small\n      - name: two", "class: small\n        rollout: {after: '2026-01-01T00:00:00Z'}\n      - name: two")  # fmt: skip
-    found = ruled(tmp_path, TREE | dated, pools)
+    found = ruled(tmp_path, TREE | dated, check_pools)
     assert {each.rule for each in found} == {"max-surge", "max-unavailable"}
     assert {(each.object, line_of(each).strip()[:8]) for each in found} == {
         ("MachineDeployment default/lab-one", "rollout:")
     }
     empty = changed("lab.yaml", "class: small\n      - name: two", "class: small\n        rollout: {}\n      - name: two")  # fmt: skip
-    assert ruled(tmp_path, empty, pools) == []
+    assert ruled(tmp_path, empty, check_pools) == []
 
 
 SHORT = "checks: {nodeStartupTimeoutSeconds: 600}"
@@ -116,7 +116,7 @@ def test_verify_warns_about_a_short_node_startup_timeout_in_a_cluster_class_or_c
 ) -> None:
     files = changed("class.yaml", OF_CLASS, f"{OF_CLASS}      {of_class}\n" if of_class else OF_CLASS)
     files |= changed("lab.yaml", OF_POOL, f"{OF_POOL}        {of_pool}\n" if of_pool else OF_POOL)
-    found = ruled(tmp_path, TREE | files, health_checks)
+    found = ruled(tmp_path, TREE | files, check_startup_timeouts)
     assert sorted(each.object for each in found) == [f"MachineHealthCheck default/{name}" for name in expected]
     assert {(each.rule, str(each.level)) for each in found} <= {("health-check", "warning")}
     assert all("healthCheck:" in line_of(each) for each in found)
@@ -125,10 +125,10 @@ def test_verify_warns_about_a_short_node_startup_timeout_in_a_cluster_class_or_c
 def test_v1beta1_machine_health_check_fields_are_validated(tmp_path: Path) -> None:
     check = "      machineHealthCheck: {nodeStartupTimeout: 10m}\n"
     files = {"class.yaml": OLD_CLASS.replace(OF_CLASS, OF_CLASS + check)}
-    assert len(ruled(tmp_path, TREE | files, health_checks)) == 2
+    assert len(ruled(tmp_path, TREE | files, check_startup_timeouts)) == 2
     old = CLUSTER.replace("classRef: {name: metal}", "class: metal").replace("v1beta2", "v1beta1")
     off = old.replace(OF_POOL, f"{OF_POOL}        machineHealthCheck: {{enable: false}}\n")
-    assert len(ruled(tmp_path, {"lab.yaml": off}, health_checks)) == 1
+    assert len(ruled(tmp_path, {"lab.yaml": off}, check_startup_timeouts)) == 1
 
 
 def test_verify_skips_a_control_plane_health_check_that_cluster_api_would_not_create(
@@ -136,13 +136,13 @@ def test_verify_skips_a_control_plane_health_check_that_cluster_api_would_not_cr
 ) -> None:
     check = f"  controlPlane:\n    healthCheck: {{{SHORT}}}\n"
     files = changed("class.yaml", "  controlPlane:\n", check)
-    (found,) = ruled(tmp_path, TREE | files, health_checks)
+    (found,) = ruled(tmp_path, TREE | files, check_startup_timeouts)
     assert found.object == "MachineHealthCheck default/lab-control-plane"
     own = changed("lab.yaml", "      replicas: 3\n", f"      replicas: 3\n      healthCheck: {{{LONG}}}\n")
-    assert ruled(tmp_path, own, health_checks) == []
+    assert ruled(tmp_path, own, check_startup_timeouts) == []
     written(tmp_path, {"lab.yaml": CLUSTER})
     alone = files["class.yaml"].replace("machineInfrastructure:", "other:")
-    assert ruled(tmp_path, {"class.yaml": alone}, health_checks) == []
+    assert ruled(tmp_path, {"class.yaml": alone}, check_startup_timeouts) == []
 
 
 def test_verify_reports_a_template_whose_talos_version_does_not_support_the_kubernetes_version(tmp_path: Path) -> None:
@@ -160,7 +160,7 @@ def test_invalid_talos_patch_in_a_control_plane_template_is_reported(tmp_path: P
     assert [each.rule for each in ruled(tmp_path, TREE | wrong, patches)] == ["talos-patch"]
 
 
-def rolled(folder: Path, before: dict[str, str], after: dict[str, str]) -> Iterator[Finding]:
+def rolled(folder: Path, before: dict[str, str], after: dict[str, str]) -> Iterator[VerifyFinding]:
     found = compared(folder, TREE | before, after)
     return (each for each in found if each.rule == "parallel-deployments")
 

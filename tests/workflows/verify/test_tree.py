@@ -7,18 +7,18 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import application, flux, written
-from workflows.verify.appliers.argo_cds import settings_of
+from workflows.verify.appliers.argo_cds import find_setting_nodes
 from workflows.verify.appliers.model import Applier, Engine
 from workflows.verify.charts import Charts
 from workflows.verify.files import Worktree
 from workflows.verify.kustomize.build import Build
-from workflows.verify.loading import load
+from workflows.verify.loading import load_tree
 from workflows.verify.objects import Object
 from workflows.verify.sources import Sources
 from workflows.verify.tree import Tree, folders_above
-from workflows.yamls.located import Place
-from workflows.yamls.located import written as node
-from workflows.yamls.reading import documents
+from workflows.yamls.located import SourceLocation
+from workflows.yamls.located import to_node as node
+from workflows.yamls.reading import parse_documents
 
 
 def pool(name: str) -> str:
@@ -52,11 +52,11 @@ and its files.
 @pytest.fixture
 def loaded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[dict[str, str]], Tree]:
     monkeypatch.chdir(tmp_path)
-    return lambda files: load(Sources(Worktree()), str(written(Path("."), files)), None, set(), None)
+    return lambda files: load_tree(Sources(Worktree()), str(written(Path("."), files)), None, set(), None)
 
 
 def rows(tree: Tree) -> list[Row]:
-    return [(each.label, each.reached, [item.name for item in each.objects], each.files) for each in tree.appliers]
+    return [(each.label, each.is_deployed, [item.name for item in each.objects], each.files) for each in tree.appliers]
 
 
 def unnamed(reached: bool) -> list[Row]:
@@ -81,9 +81,9 @@ def test_verify_assumes_that_every_folder_is_deployed_if_no_application_deploys_
         ("kustomization lab", True, ["w", "b"], LAB),
         *unnamed(reached=True),
     ]
-    assert tree.kustomized == {"apps", "base", "component", "lab", "other"}
+    assert tree.kustomize_folders == {"apps", "base", "component", "lab", "other"}
     assert set(tree.paths) == FILES.keys() - {"charts/c/templates/a.yaml", "samples/package.json"}
-    assert [tree.governed(path) for path in ("lab/more/unlisted.yaml", "samples/s.yaml")] == [True, False]
+    assert [tree.is_under_kustomization(path) for path in ("lab/more/unlisted.yaml", "samples/s.yaml")] == [True, False]
 
 
 def test_folder_that_no_argo_cd_application_refers_to_counts_as_not_deployed(
@@ -97,8 +97,11 @@ def test_folder_that_no_argo_cd_application_refers_to_counts_as_not_deployed(
         ("kustomization apps", True, ["lab"], set(begins)),
         *unnamed(reached=False),
     ]
-    parts = tree.of(reached=True), tree.of(reached=False)
-    assert [(each.reached, len(each.subjects), len(each.appliers)) for each in parts] == [(True, 2, 6), (False, 4, 6)]
+    parts = tree.select_appliers(reached=True), tree.select_appliers(reached=False)
+    assert [(each.checks_deployed, len(each.checked_appliers), len(each.appliers)) for each in parts] == [
+        (True, 2, 6),
+        (False, 4, 6),
+    ]
 
 
 def test_file_in_a_subfolder_is_not_loaded_if_the_top_level_kustomization_does_not_list_it(
@@ -106,7 +109,7 @@ def test_file_in_a_subfolder_is_not_loaded_if_the_top_level_kustomization_does_n
 ) -> None:
     tree = loaded({"kustomization.yaml": "resources: [w.yaml]\n", "w.yaml": pool("w"), "x/unlisted.yaml": pool("x")})
     assert rows(tree) == [("kustomization .", True, ["w"], {"kustomization.yaml", "w.yaml"})]
-    assert tree.governed("x/unlisted.yaml")
+    assert tree.is_under_kustomization("x/unlisted.yaml")
 
 
 def test_kustomization_cycle_is_reported_once(loaded: Callable[[dict[str, str]], Tree]) -> None:
@@ -155,7 +158,7 @@ def test_folders_above_lists_parents_up_to_the_top_of_the_tree(path: str, top: s
 
 def test_argo_cd_setting_is_found_at_any_depth_in_a_multi_document_yaml_file() -> None:
     text = "configs: {cm: {a: 1}}\n---\n- patch: [{a: 2}]\n- a: {a: 3}\n---\nb: a\n"
-    found = [each.plain() for each in settings_of(list(documents(text, "values.yaml")), "a")]
+    found = [each.to_python() for each in find_setting_nodes(list(parse_documents(text, "values.yaml")), "a")]
     assert found == [1, 2, {"a": 3}, 3]
 
 
@@ -163,28 +166,30 @@ def test_reference_by_name_prefers_an_object_that_is_deployed_together_with_the_
     """An object that nothing deploys can satisfy only references from other objects that nothing deploys."""
 
     def applier(name: str, *kinds: str, reached: bool = True) -> Applier:
-        items = [Object(node({"kind": kind, "metadata": {"name": "x"}}, Place(name, 1))) for kind in kinds]
-        return Applier(name, Engine.UNKNOWN, [Build(name, items)], reached=reached)
+        items = [Object(node({"kind": kind, "metadata": {"name": "x"}}, SourceLocation(name, 1))) for kind in kinds]
+        return Applier(name, Engine.UNKNOWN, [Build(name, items)], is_deployed=reached)
 
     one, two, sample = applier("one", "A", "B"), applier("two", "B", "C"), applier("sample", "D", reached=False)
     appliers = [one, two, sample]
     tree = Tree(".", [], [], Sources(Worktree()), set(), Charts([], None, "."), set(), appliers)
 
     def meant(by: Applier, kind: str) -> list[str]:
-        return [each.label for each, _ in tree.meant(by, "x", lambda item: item.kind == kind)]
+        return [each.label for each, _ in tree.resolve_reference(by, "x", lambda item: item.kind == kind)]
 
     assert [[meant(by, kind) for kind in "ABCD"] for by in appliers] == [
         [["one"], ["one"], ["two"], []],
         [["one"], ["two"], ["two"], []],
         [["one"], ["one", "two"], ["two"], ["sample"]],
     ]
-    assert tree.meant(one, "y", lambda _: True) == []
+    assert tree.resolve_reference(one, "y", lambda _: True) == []
 
 
 def test_reference_by_name_resolves_to_the_object_in_the_same_cluster_if_several_clusters_have_one() -> None:
-    item = Object(node({"kind": "A", "metadata": {"name": "x"}}, Place("f", 1)))
-    north, south = (Applier(realm, Engine.UNKNOWN, [Build(realm, [item])], realm=realm) for realm in ("n", "s"))
-    beside, third = (Applier(realm, Engine.UNKNOWN, [], realm=realm) for realm in ("s", "t"))
+    item = Object(node({"kind": "A", "metadata": {"name": "x"}}, SourceLocation("f", 1)))
+    north, south = (Applier(realm, Engine.UNKNOWN, [Build(realm, [item])], destination=realm) for realm in ("n", "s"))
+    beside, third = (Applier(realm, Engine.UNKNOWN, [], destination=realm) for realm in ("s", "t"))
     tree = Tree(".", [], [], Sources(Worktree()), set(), Charts([], None, "."), set(), [north, south, beside, third])
-    meant = {each: [by.realm for by, _ in tree.meant(each, "x", lambda _: True)] for each in tree.appliers}
+    meant = {
+        each: [by.destination for by, _ in tree.resolve_reference(each, "x", lambda _: True)] for each in tree.appliers
+    }
     assert list(meant.values()) == [["n"], ["s"], ["s"], ["n", "s"]]

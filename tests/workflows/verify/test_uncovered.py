@@ -8,7 +8,7 @@ from tests.support.plan.removals import compare
 from tests.support.verify import topology
 from tests.support.verify.trees import CLUSTER, flux, line_of, report, written
 from workflows.plan.document import of_files
-from workflows.yamls.header import HEADER
+from workflows.yamls.header import GENERATED_HEADER
 
 TREE = {"lab/all.yaml": CLUSTER, "by.yaml": flux("lab", "lab")}
 MISSPELT = TREE | {"rollout.yaml": "clusters:\n- name: home-lab\n"}
@@ -48,7 +48,7 @@ def test_cluster_that_nothing_applies_needs_no_entry(tmp_path: Path) -> None:
     assert found(tmp_path, TREE | files) == []
 
 
-@pytest.mark.parametrize(("header", "count"), [(HEADER, 1), ("", 0)])
+@pytest.mark.parametrize(("header", "count"), [(GENERATED_HEADER, 1), ("", 0)])
 def test_only_a_handwritten_pool_shows_that_the_named_cluster_exists(header: str, count: int, tmp_path: Path) -> None:
     pool = topology.item("cluster.x-k8s.io/v1beta2", "MachineDeployment", "w", "{clusterName: home-lab}")
     assert len(found(tmp_path, MISSPELT | {"lab/pool.yaml": header + pool})) == count

@@ -11,8 +11,8 @@ from tests.support.verify.trees import loaded
 from tests.workflows.verify.test_generators import POOL, THING
 from workflows.verify.appliers.model import Applier, Engine
 from workflows.verify.objects import Object
-from workflows.yamls.located import Place
-from workflows.yamls.located import written as node
+from workflows.yamls.located import SourceLocation
+from workflows.yamls.located import to_node as node
 
 OTHER = POOL.replace("name: x", "name: y")
 TREES: dict[str, tuple[dict[str, str], dict[str, str]]] = {
@@ -61,6 +61,7 @@ def test_object_without_namespace_gets_the_destination_namespace_of_its_applicat
     applier = Applier("x", Engine.ARGO_CD, [], namespace="there")
     head = {"apiVersion": "apps/v1", "kind": "X"}
     items = [
-        Object(node(head | {"metadata": {"name": "a"} | more}, Place("f", 1))) for more in ({}, {"namespace": "own"})
+        Object(node(head | {"metadata": {"name": "a"} | more}, SourceLocation("f", 1)))
+        for more in ({}, {"namespace": "own"})
     ]
-    assert [applier.key(each) for each in items] == [("apps", "X", "there", "a"), ("apps", "X", "own", "a")]
+    assert [applier.object_key(each) for each in items] == [("apps", "X", "there", "a"), ("apps", "X", "own", "a")]

@@ -84,4 +84,4 @@ def test_remote_resource_gives_a_warning_and_marks_the_build_as_incomplete(base:
     build = built(tmp_path, FILES | {"kustomization.yaml": f"resources:\n- x.yaml\n- {base}"})
     found = [(each.rule, str(each.level), each.place.line, each.text) for each in build.problems]
     assert found == [("unread", "warning", 3, f"{base} is not on this disk; its objects are not verified")]
-    assert build.partial
+    assert build.is_partial

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from workflows.yamls.located import Node, Place, written
-from workflows.yamls.reading import documents, plain_value
+from workflows.yamls.located import Node, SourceLocation, to_node
+from workflows.yamls.reading import parse_documents, parse_plain_scalar
 
 VALUES: dict[str, Any] = {
     **{"": None, "~": None, "Null": None, "yes": True, "On": True, "TRUE": True, "no": False, "OFF": False},
@@ -20,16 +20,16 @@ VALUES: dict[str, Any] = {
 @pytest.mark.parametrize("text", VALUES)
 def test_unquoted_yaml_scalar_is_parsed_as_null_boolean_number_or_string_depending_on_its_form(text: str) -> None:
     """Dates and base-60 numbers stay strings, as they do in Kubernetes."""
-    found = plain_value(text)
+    found = parse_plain_scalar(text)
     assert (found, type(found)) == (VALUES[text], type(VALUES[text]))
 
 
 def test_dot_nan_is_parsed_as_float_nan() -> None:
-    assert math.isnan(plain_value(".nan"))
+    assert math.isnan(parse_plain_scalar(".nan"))
 
 
-HERE = Place("f", 7)
-NODE = written({"a": {"b": ["x", None, {"c": 1}]}, "empty": {}, "none": None}, HERE)
+HERE = SourceLocation("f", 7)
+NODE = to_node({"a": {"b": ["x", None, {"c": 1}]}, "empty": {}, "none": None}, HERE)
 
 
 def test_lookup_of_absent_or_wrongly_typed_value_returns_empty() -> None:
@@ -37,7 +37,7 @@ def test_lookup_of_absent_or_wrongly_typed_value_returns_empty() -> None:
     assert NODE.text("a", "b", 2, "c") == "1"
     assert [NODE.text(*path) for path in (("a",), ("a", "b"), ("none",), ("z",), ("a", "b", 1))] == [""] * 5
     assert [NODE.at(*path) for path in (("a", "b", 3), ("a", "b", -1), ("a", "b", "x"), ("none",))] == [None] * 4
-    assert NODE.nearest("a", "b", 0, 0) == (NODE.at("a", "b", 0), (0,)), "the letters of a text are no values"
+    assert NODE.find_nearest("a", "b", 0, 0) == (NODE.at("a", "b", 0), (0,)), "the letters of a text are no values"
     assert [len(NODE.items(*path)) for path in (("a", "b"), ("a",), ("z",))] == [3, 0, 0]
     assert [list(NODE.entries(*path)) for path in ((), ("a",), ("a", "b"), ("z",))] == [
         ["a", "empty", "none"],
@@ -48,33 +48,33 @@ def test_lookup_of_absent_or_wrongly_typed_value_returns_empty() -> None:
 
 
 def test_yaml_nodes_built_from_python_data_all_get_the_given_file_and_line() -> None:
-    node = written({"a": [1, {"b": "x"}], "c": None}, HERE)
-    assert node.plain() == {"a": [1, {"b": "x"}], "c": None}
+    node = to_node({"a": [1, {"b": "x"}], "c": None}, HERE)
+    assert node.to_python() == {"a": [1, {"b": "x"}], "c": None}
     inner = node.at("a", 1, "b")
     assert inner
     assert {node.place, node.entries()["c"].place, inner.place} == {HERE}
 
 
 def test_looking_up_a_missing_yaml_path_returns_the_deepest_existing_node_and_the_remaining_keys() -> None:
-    found, rest = NODE.nearest("a", "b", 2, "d", "e")
-    assert (found.plain(), rest) == ({"c": 1}, ("d", "e"))
-    assert NODE.nearest("a", "b", 0)[1] == ()
+    found, rest = NODE.find_nearest("a", "b", 2, "d", "e")
+    assert (found.to_python(), rest) == ({"c": 1}, ("d", "e"))
+    assert NODE.find_nearest("a", "b", 0)[1] == ()
 
 
 def test_transforming_the_scalars_of_a_yaml_tree_reuses_its_unchanged_nodes() -> None:
     def louder(node: Node) -> Node:
         return Node("X", node.place) if node.value == "x" else node
 
-    changed = NODE.scalars(louder)
-    assert changed.plain() == {"a": {"b": ["X", None, {"c": 1}]}, "empty": {}, "none": None}
+    changed = NODE.map_scalars(louder)
+    assert changed.to_python() == {"a": {"b": ["X", None, {"c": 1}]}, "empty": {}, "none": None}
     assert changed.place == HERE
     assert changed.at("empty") is NODE.at("empty")
-    assert changed.scalars(louder) is changed
+    assert changed.map_scalars(louder) is changed
     changed_list, old_list = changed.items("a", "b"), NODE.items("a", "b")
     assert [new is old for new, old in zip(changed_list, old_list, strict=True)] == [False, True, True]
 
 
 def test_scalar_records_whether_it_is_quoted_or_a_block() -> None:
-    (node,) = documents("a: 'x'\nb: \"x\"\nc: x\nd: |\n  x\ne: >\n  x\n", "f")
-    styles = [(each.quoted, each.block) for each in node.entries().values()]
+    (node,) = parse_documents("a: 'x'\nb: \"x\"\nc: x\nd: |\n  x\ne: >\n  x\n", "f")
+    styles = [(each.is_quoted, each.is_block) for each in node.entries().values()]
     assert styles == [(True, False), (True, False), (False, False), (False, True), (False, True)]

@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.verify.layout import LAYOUTS
 from tests.support.verify.trees import written
-from workflows.verify.judge import judge
+from workflows.verify.judge import verify_folder
 
 KEY = "resource.customizations.health.cluster.x-k8s.io_MachineDeployment"
 WITH_KEY = f"argocd-cm, namespace: argocd}}\ndata:\n  {KEY}"
@@ -55,7 +55,7 @@ def test_verify_reports_harmful_edits_to_a_valid_repository_but_not_harmless_one
         text = file.read_text() if file.exists() else ""
         assert old in text
         file.write_text(text.replace(old, new) if old else text + new)
-    findings = judge(".").findings
+    findings = verify_folder(".").findings
     assert {(each.rule, str(each.level)) for each in findings} >= expected, findings
     assert bool(expected) == bool(findings), findings
 
@@ -96,13 +96,13 @@ def test_topology_pool_uses_strategy_of_cluster_or_else_of_its_class(
 ) -> None:
     pool, above = own and SURGE[version].format(own), inherited and SURGE[of_class].format(inherited)
     text = CLASSY.format(version, CLASS[version], pool, of_class, above)
-    found = judge(str(written(tmp_path, {"c.yaml": text}))).findings
+    found = verify_folder(str(written(tmp_path, {"c.yaml": text}))).findings
     surging = {("max-surge", "error"), ("max-unavailable", "error")}  # with a surge, absent means none unavailable
     assert {(each.rule, str(each.level)) for each in found} == (surging if wrong else set())
     known = text.replace(
         "class: metal, name", "class: other, name"
     )  # nothing is known about a class that is not in the tree
-    rules = {each.rule for each in judge(str(written(tmp_path, {"c.yaml": known}))).findings}
+    rules = {each.rule for each in verify_folder(str(written(tmp_path, {"c.yaml": known}))).findings}
     assert rules == {"unread", *(["max-surge", "max-unavailable"] if own == "1" else [])}
 
 
@@ -142,5 +142,5 @@ def test_verify_checks_the_size_and_rollout_strategy_of_a_control_plane_defined_
     replicas: object, reference: str, kind: tuple[str, str], strategy: str, expected: set[str], tmp_path: Path
 ) -> None:
     text = CLASSY_CONTROL_PLANE.format(replicas, reference, *kind, strategy)
-    rules = {each.rule for each in judge(str(written(tmp_path, {"c.yaml": text}))).findings}
+    rules = {each.rule for each in verify_folder(str(written(tmp_path, {"c.yaml": text}))).findings}
     assert rules == expected

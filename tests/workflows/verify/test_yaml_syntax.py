@@ -6,18 +6,18 @@ import pytest
 
 from guards.shared import yaml_reading as reading
 from workflows.yamls.located import Node
-from workflows.yamls.reading import Budget, NotYaml, TooMany, documents
+from workflows.yamls.reading import InvalidYaml, ValueQuota, YamlLimitExceeded, parse_documents
 
 
 def one(text: str, before: int = 0) -> Node:
-    (found,) = documents(text, "f", before)
+    (found,) = parse_documents(text, "f", before)
     return found
 
 
 def refused(text: str, before: int = 0) -> tuple[int, str]:
     """Assert that the text is rejected, and return the line and the reason."""
-    with pytest.raises(NotYaml) as caught:
-        list(documents(text, "f", before))
+    with pytest.raises(InvalidYaml) as caught:
+        list(parse_documents(text, "f", before))
     assert caught.value.place.path == "f"
     return caught.value.place.line, str(caught.value)
 
@@ -41,7 +41,7 @@ def refused(text: str, before: int = 0) -> tuple[int, str]:
     ],
 )
 def test_standard_tag_sets_the_type_and_unknown_tag_gives_a_string(text: str, value: Any) -> None:
-    found = one(f"a: {text}").plain()["a"]
+    found = one(f"a: {text}").to_python()["a"]
     assert (found, type(found)) == (value, type(value))
 
 
@@ -60,7 +60,7 @@ def test_line_number_of_a_yaml_value_is_that_of_its_key_or_list_item() -> None:
     """The `before` argument offsets all line numbers, as is needed for a patch embedded in a manifest."""
     node = one("a:\n  'x'\nb:\n- 1\n-\n  - 2\nc: &c\n  d: 1\ne:\n  *c\n", before=10)
     paths: list[tuple[str | int, ...]] = [("a",), ("b",), ("b", 0), ("b", 1), ("b", 1, 0), ("c", "d"), ("e",)]
-    found = [node.nearest(*path)[0].place.line for path in paths]
+    found = [node.find_nearest(*path)[0].place.line for path in paths]
     assert found == [11, 13, 14, 16, 16, 18, 19]
     assert node.place.line == 11
 
@@ -84,7 +84,7 @@ def test_yaml_alias_has_the_same_quoting_style_as_its_anchor() -> None:
     ],
 )
 def test_alias_keys_and_merge_keys_are_resolved(text: str, value: Any) -> None:
-    found = one(text).plain()
+    found = one(text).to_python()
     assert found.get("c", found) == value
 
 
@@ -117,24 +117,24 @@ MANY = "a: &x [1, 2]\nb: *x\nc: *x\n"
 
 @pytest.mark.parametrize(("left", "read"), [(20, 2), (19, 1), (10, 1), (9, 0)])
 def test_yaml_aliases_count_with_their_expanded_size_towards_the_total_size_limit(left: int, read: int) -> None:
-    budget = Budget()
-    budget.left = left
-    found = documents("---\n".join([MANY] * 3), "f", budget=budget)
+    budget = ValueQuota()
+    budget.remaining = left
+    found = parse_documents("---\n".join([MANY] * 3), "f", budget=budget)
     for _ in range(read):
         next(found)
-    with pytest.raises(TooMany, match=r"^3,000,000 values$"):
+    with pytest.raises(YamlLimitExceeded, match=r"^3,000,000 values$"):
         next(found)
-    assert budget.left == left - 10 * read
+    assert budget.remaining == left - 10 * read
 
 
 @pytest.mark.parametrize(("text", "values"), [("a: 1", 2), ("&x a: 1\nb: *x", 3), ("a: &x [k]\nb: &y k\n*y : 1", 6)])
 def test_expanded_aliases_count_towards_the_limit_on_the_number_of_yaml_values(text: str, values: int) -> None:
-    budget = Budget()
-    assert len(list(documents(text, "f", budget=budget))) == 1
-    assert budget.left == reading.VALUES - values
+    budget = ValueQuota()
+    assert len(list(parse_documents(text, "f", budget=budget))) == 1
+    assert budget.remaining == reading.MAX_YAML_VALUES - values
 
 
 def test_alias_expansion_is_limited_per_document(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(reading, "ALIASED", 6)
-    assert one(MANY).plain()["c"] == [1, 2]
+    monkeypatch.setattr(reading, "MAX_ALIASED_VALUES", 6)
+    assert one(MANY).to_python()["c"] == [1, 2]
     assert refused(f"{MANY}d: &y 1\ne: *y\n") == (5, "aliases that stand for more than 6 values")

@@ -5,12 +5,12 @@ from typing import Annotated
 import pytest
 from pydantic import Field, ValidationError, field_validator
 
-from workflows.site.forms import DNS_LABEL, FORMS, Name, Part
-from workflows.yamls.mistakes import mistakes
-from workflows.yamls.reading import documents
+from workflows.site.forms import DNS_LABEL, PATTERN_DESCRIPTIONS, ConfigSection, Name
+from workflows.yamls.mistakes import format_validation_errors
+from workflows.yamls.reading import parse_documents
 
 
-class Pool(Part):
+class Pool(ConfigSection):
     pool_name: Name
     replicas: Annotated[int, Field(ge=1, le=9)] = 1
     paused: bool = False
@@ -24,20 +24,20 @@ class Pool(Part):
         return given
 
 
-class Cluster(Part):
+class Cluster(ConfigSection):
     pools: tuple[Pool, ...] = Field(default=(), strict=False)
     control_plane: Pool | None = None
 
 
-class File(Part):
+class File(ConfigSection):
     clusters: tuple[Cluster, ...] = Field(default=(), strict=False)
 
 
 def told(text: str) -> list[str]:
-    (root,) = documents(text, "f")
+    (root,) = parse_documents(text, "f")
     with pytest.raises(ValidationError) as caught:
-        File.model_validate(root.plain())
-    return mistakes(root, File, caught.value, FORMS)
+        File.model_validate(root.to_python())
+    return format_validation_errors(root, File, caught.value, PATTERN_DESCRIPTIONS)
 
 
 POOL = "clusters:\n- pools:\n  - poolName: a\n    "
@@ -53,7 +53,7 @@ POOL = "clusters:\n- pools:\n  - poolName: a\n    "
         ("clusters:\n- {}\n- controlPlane: {}", "f:3: clusters[1].controlPlane.poolName: missing"),
         (
             "clusters:\n- controlPlane:\n    poolName: Ab",
-            f"f:3: clusters[0].controlPlane.poolName: seen 'Ab', expected {FORMS[DNS_LABEL]}",
+            f"f:3: clusters[0].controlPlane.poolName: seen 'Ab', expected {PATTERN_DESCRIPTIONS[DNS_LABEL]}",
         ),
         (
             "clusters:\n- controlPlane:\n    poolName: a\n    x: 1",

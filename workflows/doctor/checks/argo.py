@@ -9,21 +9,21 @@ from typing import NamedTuple
 
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.errors import KubeError
-from guards.kube.fields import describe, items, label, mapping, whole
+from guards.kube.fields import describe_object, get_dict, get_int, get_label, get_list
 from guards.kube.ports import Object
 from guards.shared.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE
-from workflows.doctor.checks.installed import GRANT
-from workflows.doctor.checks.programs import ARGO_RELEASES, release, running
-from workflows.doctor.controllers import IMAGE, Controller, config_map_of, managed_namespace
-from workflows.doctor.expected import trigger_parts
-from workflows.doctor.facts import Facts
+from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
+from workflows.doctor.checks.programs import ARGO_RELEASES, check_release, find_deployments
+from workflows.doctor.controllers import CONTROLLER_IMAGE, ArgoController, config_map_of, managed_namespace
+from workflows.doctor.expected import trigger_objects
+from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import CONFIG_MAP, CRON_WORKFLOW, SENSOR
-from workflows.doctor.rows import Mark, Row, bad, good, unknown
-from workflows.holding.deployments import dotted, version_of
-from workflows.manifests.metadata import BACKSTOP
-from workflows.submission.workflow import APPLY
+from workflows.doctor.rows import ResultRow, Severity, failure_row, good, warning_row
+from workflows.holding.deployments import format_version, read_image_version
+from workflows.manifests.metadata import BACKSTOP_NAME
+from workflows.submission.workflow import APPLY_COMMAND
 
-EXPORT = "capi-rollout export"
+EXPORT_COMMAND = "capi-rollout export"
 
 
 class _WorkflowSource(NamedTuple):
@@ -35,56 +35,59 @@ class _WorkflowSource(NamedTuple):
     apply_command: str
 
 
-def controller(facts: Facts) -> Iterator[Row]:
+def check_controller(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check the version and readiness of the controller that is responsible for the runs."""
-    served_version = facts.version(WORKFLOW)
-    deployments = [candidate.deployment for candidate in responsible(facts)]
-    if running(facts, IMAGE) and not deployments:
+    served_version = facts.served_version(WORKFLOW)
+    deployments = [candidate.deployment for candidate in find_responsible_controllers(facts)]
+    if find_deployments(facts, CONTROLLER_IMAGE) and not deployments:
         yield _report_no_controller(facts)
         return
 
-    row = release(deployments, IMAGE, served_version)
-    ready_names = [describe(deployment) for deployment in deployments if _is_ready(deployment)]
-    if row.mark is Mark.GOOD and len(ready_names) > 1:
-        row = unknown(f"{' and '.join(ready_names)} all pick up the runs; separate controllers do not share mutexes")
+    row = check_release(deployments, CONTROLLER_IMAGE, served_version)
+    ready_names = [describe_object(deployment) for deployment in deployments if _is_ready(deployment)]
+    if row.mark is Severity.GOOD and len(ready_names) > 1:
+        row = warning_row(
+            f"{' and '.join(ready_names)} all pick up the runs; separate controllers do not share mutexes"
+        )
 
     # The warning about an untested release replaces a pass, but hides no other problem.
     warnings = list(_warn_if_untested(deployments[0])) if deployments else []
-    if row.mark is not Mark.GOOD or not warnings:
+    if row.mark is not Severity.GOOD or not warnings:
         yield row
     yield from warnings
 
 
-def _report_no_controller(facts: Facts) -> Row:
+def _report_no_controller(facts: DoctorFacts) -> ResultRow:
     """Return the failure that says why each running controller ignores the runs."""
     argo = facts.site.argo
     run_settings = f"argo.namespace {argo.namespace} and {_describe_instance(argo.instance_id, 'argo.instanceID')}"
     reasons = [
-        f"{describe(deployment)} {_why_it_ignores_runs(facts, deployment)}" for deployment in running(facts, IMAGE)
+        f"{describe_object(deployment)} {_why_it_ignores_runs(facts, deployment)}"
+        for deployment in find_deployments(facts, CONTROLLER_IMAGE)
     ]
     message = f"no controller picks up runs with {run_settings}: {'; '.join(reasons)}"
-    return bad(message, f"edit argo in rollout.yaml, then {EXPORT}")
+    return failure_row(message, f"edit argo in rollout.yaml, then {EXPORT_COMMAND}")
 
 
-def _warn_if_untested(deployment: Object) -> Iterator[Row]:
+def _warn_if_untested(deployment: Object) -> Iterator[ResultRow]:
     """Warn about a later minor release, which may change how Argo runs steps."""
-    version = version_of(deployment, IMAGE)
+    version = read_image_version(deployment, CONTROLLER_IMAGE)
     tested = ARGO_RELEASES[-1][:2]
     if version and version[:2] > tested:
-        message = f"{describe(deployment)} runs {dotted(version)}, but the newest tested release is {dotted(tested)}"
-        yield unknown(
+        message = f"{describe_object(deployment)} runs {format_version(version)}, but the newest tested release is {format_version(tested)}"
+        yield warning_row(
             f"{message}; upgrade capi-rollout, or first roll a cluster that you can spare", "capi-rollout drill"
         )
 
 
-def responsible(facts: Facts) -> list[Controller]:
+def find_responsible_controllers(facts: DoctorFacts) -> list[ArgoController]:
     """Return the workflow controllers that pick up the runs, ready ones first.
 
     Raises KubeError if none is found and some controller's settings could not be read.
     """
     controllers = []
     errors = []
-    for deployment in sorted(running(facts, IMAGE), key=_is_ready, reverse=True):
+    for deployment in sorted(find_deployments(facts, CONTROLLER_IMAGE), key=_is_ready, reverse=True):
         try:
             if not _why_it_ignores_runs(facts, deployment):
                 controllers.append(_read_controller(facts, deployment))
@@ -96,14 +99,14 @@ def responsible(facts: Facts) -> list[Controller]:
 
 
 def _is_ready(deployment: Object) -> bool:
-    return bool(whole(deployment, "status", "readyReplicas"))
+    return bool(get_int(deployment, "status", "readyReplicas"))
 
 
-def _read_controller(facts: Facts, deployment: Object) -> Controller:
-    return Controller(deployment, facts.get(CONFIG_MAP, *config_map_of(deployment)) or {})
+def _read_controller(facts: DoctorFacts, deployment: Object) -> ArgoController:
+    return ArgoController(deployment, facts.get(CONFIG_MAP, *config_map_of(deployment)) or {})
 
 
-def _why_it_ignores_runs(facts: Facts, deployment: Object) -> str:
+def _why_it_ignores_runs(facts: DoctorFacts, deployment: Object) -> str:
     """Return why this Argo workflow controller would ignore the runs, or "" if it would pick them up.
 
     Its ConfigMap is not read if its command-line flags already restrict it to another namespace.
@@ -123,40 +126,40 @@ def _describe_instance(instance_id: str | None, key: str) -> str:
     return f"{key} {instance_id}" if instance_id else f"no {key}"
 
 
-def labels(facts: Facts) -> Iterator[Row]:
+def check_instance_labels(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that the applied WorkflowTemplate, Sensors and CronWorkflow carry the configured Argo instance ID."""
     configured = facts.site.argo.instance_id
     configured_text = _describe_instance(configured, "argo.instanceID")
     sources = list(_find_workflow_sources(facts))
     mismatches = []
     for source in sources:
-        applied = label(source.labelled, INSTANCE_LABEL)
+        applied = get_label(source.labelled, INSTANCE_LABEL)
         if applied != configured:
             applied_text = _describe_instance(applied, "instance ID")
-            message = f"{describe(source.owner)} has {applied_text}, rollout.yaml {configured_text}"
-            mismatches.append(bad(message, f"{EXPORT} && {source.apply_command}"))
+            message = f"{describe_object(source.owner)} has {applied_text}, rollout.yaml {configured_text}"
+            mismatches.append(failure_row(message, f"{EXPORT_COMMAND} && {source.apply_command}"))
 
     yield from dict.fromkeys(mismatches)  # the triggers of one Sensor give the same row
     if sources and not mismatches:
         yield good(configured_text)
 
 
-def _find_workflow_sources(facts: Facts) -> Iterator[_WorkflowSource]:
+def _find_workflow_sources(facts: DoctorFacts) -> Iterator[_WorkflowSource]:
     """Yield the applied WorkflowTemplate, each trigger of a Sensor, and the backstop's CronWorkflow."""
     site = facts.site
     if template := facts.get(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, WORKFLOW_TEMPLATE):
-        yield _WorkflowSource(owner=template, labelled=template, apply_command=APPLY)
+        yield _WorkflowSource(owner=template, labelled=template, apply_command=APPLY_COMMAND)
 
     if site.events.enabled:
-        sensor_names = [name for kind, name in trigger_parts(site) if kind is SENSOR]
+        sensor_names = [name for kind, name in trigger_objects(site) if kind is SENSOR]
         for name in sensor_names:
             sensor = facts.get(SENSOR, site.trigger_namespace, name) or {}
-            for trigger in items(sensor, "spec", "triggers"):
+            for trigger in get_list(sensor, "spec", "triggers"):
                 yield _WorkflowSource(
                     owner=sensor,
-                    labelled=mapping(trigger, "template", "k8s", "source", "resource"),
-                    apply_command=GRANT,
+                    labelled=get_dict(trigger, "template", "k8s", "source", "resource"),
+                    apply_command=APPLY_MANAGEMENT_OVERLAY,
                 )
 
-    if site.backstop and (cron := facts.get(CRON_WORKFLOW, site.argo.namespace, BACKSTOP)):
-        yield _WorkflowSource(owner=cron, labelled=cron, apply_command=GRANT)
+    if site.backstop and (cron := facts.get(CRON_WORKFLOW, site.argo.namespace, BACKSTOP_NAME)):
+        yield _WorkflowSource(owner=cron, labelled=cron, apply_command=APPLY_MANAGEMENT_OVERLAY)

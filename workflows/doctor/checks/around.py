@@ -2,59 +2,63 @@
 
 from collections.abc import Iterator
 
-from guards.core.wording import few
-from guards.kube.fields import describe, text
+from guards.core.wording import join_truncated
+from guards.kube.fields import describe_object, get_str
 from guards.kube.ports import Object
-from workflows.doctor.facts import Facts
-from workflows.doctor.kinds import CONFIG_MAP, DEPLOYMENT, EVERYWHERE, SECRET
-from workflows.doctor.rows import Row, bad, good, unknown
-from workflows.verify.appliers.argo_cds import SETTINGS
-from workflows.verify.rules.health import HEALTH_KEY, PATCH, WAITING
+from workflows.doctor.facts import DoctorFacts
+from workflows.doctor.kinds import ALL_NAMESPACES, CONFIG_MAP, DEPLOYMENT, SECRET
+from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
+from workflows.verify.appliers.argo_cds import ARGO_CD_CONFIG_MAP
+from workflows.verify.rules.health import BLOCKING_STATES, HEALTH_KEY, PATCH_COMMAND
 
 
-def context(facts: Facts) -> Iterator[Row]:
+def check_context(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that all files in $KUBECONFIG set the same current context.
 
     If they differ, kubectl follows the first file, but Python's official client follows the last.
     """
-    if facts.overruled:
-        yield bad(f"kubectl uses {facts.context}; other programs may use {facts.overruled[-1]}: $KUBECONFIG has both")
+    if facts.overridden_contexts:
+        yield failure_row(
+            f"kubectl uses {facts.context}; other programs may use {facts.overridden_contexts[-1]}: $KUBECONFIG has both"
+        )
     else:
         yield good(facts.context)
 
 
-def health_override(facts: Facts) -> Iterator[Row]:
+def check_health_override(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that Argo CD does not wait for MachineDeployments, which would deadlock its sync."""
     rows = []
-    for config_map in facts.all(CONFIG_MAP, EVERYWHERE):
-        if text(config_map, "metadata", "name") == SETTINGS:
+    for config_map in facts.list_objects(CONFIG_MAP, ALL_NAMESPACES):
+        if get_str(config_map, "metadata", "name") == ARGO_CD_CONFIG_MAP:
             rows.append(_check_health_script(config_map))
     yield from rows or [_report_missing_argo_cd(facts)]
 
 
-def _check_health_script(config_map: Object) -> Row:
+def _check_health_script(config_map: Object) -> ResultRow:
     """Check that Argo CD's settings have a health script for MachineDeployments that never makes a sync wait."""
-    script = text(config_map, "data", HEALTH_KEY)
-    patch = PATCH.replace("-n argocd", f"-n {text(config_map, 'metadata', 'namespace')}")
+    script = get_str(config_map, "data", HEALTH_KEY)
+    patch = PATCH_COMMAND.replace("-n argocd", f"-n {get_str(config_map, 'metadata', 'namespace')}")
     if not script:
-        return bad(f"{describe(config_map)} has no {HEALTH_KEY}", patch)
+        return failure_row(f"{describe_object(config_map)} has no {HEALTH_KEY}", patch)
 
-    waiting_states = [state for state in WAITING if state in script]
+    waiting_states = [state for state in BLOCKING_STATES if state in script]
     if waiting_states:
-        return bad(f"{HEALTH_KEY} of {describe(config_map)} can return {' or '.join(waiting_states)}", patch)
-    return good(f"{describe(config_map)} has the health check")
+        return failure_row(
+            f"{HEALTH_KEY} of {describe_object(config_map)} can return {' or '.join(waiting_states)}", patch
+        )
+    return good(f"{describe_object(config_map)} has the health check")
 
 
-def _report_missing_argo_cd(facts: Facts) -> Row:
+def _report_missing_argo_cd(facts: DoctorFacts) -> ResultRow:
     """Return a pass if the cluster runs Flux, and otherwise a warning, because Argo CD may run elsewhere."""
-    names = {text(deployment, "metadata", "name") for deployment in facts.all(DEPLOYMENT, EVERYWHERE)}
+    names = {get_str(deployment, "metadata", "name") for deployment in facts.list_objects(DEPLOYMENT, ALL_NAMESPACES)}
     if "kustomize-controller" in names:
         return good("not needed: this cluster uses Flux")
     advice = "Ignore this without Argo CD; if it runs in another cluster, install the health checks there"
-    return unknown(f"{SETTINGS} not found. {advice}")
+    return warning_row(f"{ARGO_CD_CONFIG_MAP} not found. {advice}")
 
 
-def receivers(facts: Facts) -> Iterator[Row]:
+def receivers(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that each cluster has a receiver of notifications, and that the receivers' Secrets hold a URL."""
     site = facts.site
     for name in site.notify_secrets:
@@ -66,16 +70,16 @@ def receivers(facts: Facts) -> Iterator[Row]:
         f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters if not site.notify_secret_of(cluster)
     ]
     if without_receiver and site.monitoring:
-        yield good(f"only Prometheus alerts about {few(without_receiver)}")
+        yield good(f"only Prometheus alerts about {join_truncated(without_receiver)}")
     elif without_receiver:
-        message = f"nobody would be notified when a rollout of {few(without_receiver)} fails or waits"
-        yield unknown(message, "set `notify` in rollout.yaml (docs/alerts.md)")
+        message = f"nobody would be notified when a rollout of {join_truncated(without_receiver)} fails or waits"
+        yield warning_row(message, "set `notify` in rollout.yaml (docs/alerts.md)")
 
 
-def _check_url_secret(facts: Facts, secret: str, purpose: str, example_url: str) -> Row:
+def _check_url_secret(facts: DoctorFacts, secret: str, purpose: str, example_url: str) -> ResultRow:
     """Check that the Secret has the key `url`. `purpose` names what is sent to that URL."""
     namespace = facts.site.argo.namespace
-    if text(facts.get(SECRET, namespace, secret) or {}, "data", "url"):
+    if get_str(facts.get(SECRET, namespace, secret) or {}, "data", "url"):
         return good(f"Secret {namespace}/{secret} has a URL")
     create = f"kubectl -n {namespace} create secret generic {secret} --from-literal=url={example_url}"
-    return bad(f"Secret {namespace}/{secret} has no key url, so no {purpose} are sent", create)
+    return failure_row(f"Secret {namespace}/{secret} has no key url, so no {purpose} are sent", create)

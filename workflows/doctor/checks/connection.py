@@ -2,34 +2,34 @@
 
 from collections.abc import Iterator
 
-from workflows.doctor.access import Access
-from workflows.doctor.facts import Facts
-from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.doctor.access import ClusterAccess
+from workflows.doctor.facts import DoctorFacts
+from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 
 
-def accounts(facts: Facts) -> Iterator[Row]:
+def check_accounts(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Report whether each cluster is connected, and whether each of its accounts works."""
-    rows: list[Row] = []
+    rows: list[ResultRow] = []
     for access in facts.access:
         rows += _check_cluster(access, enforced=facts.site.enforces(access.cluster))
     yield from rows or [good("not needed: no cluster is enforced or connected")]
 
 
-def _check_cluster(access: Access, *, enforced: bool) -> Iterator[Row]:
+def _check_cluster(access: ClusterAccess, *, enforced: bool) -> Iterator[ResultRow]:
     """Yield a warning if an enforced cluster is not known to be connected, and then a row for each account."""
     cluster = f"{access.cluster.namespace}/{access.cluster.name}"
     connect = f"capi-rollout connect --cluster {cluster}"
 
-    if enforced and access.unknown:
-        yield unknown(f"could not be checked: {access.unknown}").about(cluster)
+    if enforced and access.read_error:
+        yield warning_row(f"could not be checked: {access.read_error}").for_cluster(cluster)
     elif enforced and not access.connected:
-        yield unknown(f"{cluster} is not connected, so runs do not verify its Nodes' heartbeats", connect)
+        yield warning_row(f"{cluster} is not connected, so runs do not verify its Nodes' heartbeats", connect)
 
     for review in access.reviews:
         subject = f"{cluster}: the account in Secret {review.account.secret}"
         if review.fault:
-            yield bad(f"{subject} {review.fault}", connect)
-        elif review.unknown:
-            yield unknown(f"{subject} could not be reviewed from this machine: {review.unknown}")
+            yield failure_row(f"{subject} {review.fault}", connect)
+        elif review.read_error:
+            yield warning_row(f"{subject} could not be reviewed from this machine: {review.read_error}")
         else:
             yield good(f"{subject} has the rights that it needs")

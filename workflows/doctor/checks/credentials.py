@@ -4,20 +4,20 @@ import base64
 from collections.abc import Iterator
 from pathlib import Path
 
-from guards.core.remediation.credential import unusable
-from guards.kube.fields import mapping
+from guards.core.remediation.credential import why_credential_unusable
+from guards.kube.fields import get_dict
 from guards.kube.ports import Object
 from guards.parameters import Parameters
 from guards.shared.naming import TALOS_FOLDER, talosconfig_key
 from guards.talos.ports import BadCredential
-from guards.talos.talosconfig import judged
-from workflows.doctor.facts import Facts
+from guards.talos.talosconfig import validate_talosconfig
+from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import SECRET
-from workflows.doctor.rows import Row, bad, good
+from workflows.doctor.rows import ResultRow, failure_row, good
 from workflows.site import Cluster
 
 
-def talosconfigs(facts: Facts) -> Iterator[Row]:
+def check_talosconfigs(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that each cluster which needs a talosconfig has a usable one."""
     site = facts.site
     if not (site.remediation.enabled or site.hosts.reboot_freed):
@@ -28,30 +28,32 @@ def talosconfigs(facts: Facts) -> Iterator[Row]:
     for cluster in site.clusters:
         adapter = site.adapter_of(cluster)
         if site.reboots_hosts(cluster):
-            yield _check_talosconfig(facts, cluster, mapping(secret, "data"))
+            yield _check_talosconfig(facts, cluster, get_dict(secret, "data"))
         elif adapter and not adapter.remediable:
             yield good(f"{cluster.namespace}/{cluster.name}: not needed, runs do not remediate {adapter.provider}")
         elif site.remediation.enabled:
-            yield _check_talosconfig(facts, cluster, mapping(secret, "data"))
+            yield _check_talosconfig(facts, cluster, get_dict(secret, "data"))
 
 
-def _check_talosconfig(facts: Facts, cluster: Cluster, secret_data: Object) -> Row:
+def _check_talosconfig(facts: DoctorFacts, cluster: Cluster, secret_data: Object) -> ResultRow:
     """Check that the Secret has the cluster's talosconfig, and that a run would accept its certificate."""
     key = talosconfig_key(cluster.namespace, cluster.name)
     secret_name = facts.site.remediation.talos_secret
     renew_command = f"talosctl config new --roles=os:operator --crt-ttl=720h {key}"
     if key not in secret_data:
         effect = "runs reboot no host" if facts.site.reboots_hosts(cluster) else "there is no remediation"
-        return bad(f"Secret {facts.site.argo.namespace}/{secret_name} has no key {key}, so {effect}", renew_command)
+        return failure_row(
+            f"Secret {facts.site.argo.namespace}/{secret_name} has no key {key}, so {effect}", renew_command
+        )
 
     try:
-        login = judged(Path(TALOS_FOLDER) / key, base64.b64decode(str(secret_data[key])), facts.now)
+        login = validate_talosconfig(Path(TALOS_FOLDER) / key, base64.b64decode(str(secret_data[key])), facts.now)
     except BadCredential as error:
-        return bad(error.problem, renew_command)
+        return failure_row(error.problem, renew_command)
     except ValueError:
-        return bad(f"{key} in Secret {secret_name} is not base64", renew_command)
+        return failure_row(f"{key} in Secret {secret_name} is not base64", renew_command)
 
-    problem = unusable(login.credential, facts.now, Parameters(cluster_name=cluster.name))
+    problem = why_credential_unusable(login.credential, facts.now, Parameters(cluster_name=cluster.name))
     if problem:
-        return bad(f"{key}: {problem}", renew_command)
+        return failure_row(f"{key}: {problem}", renew_command)
     return good(f"{key}, valid until {login.credential.not_after:%Y-%m-%d}")

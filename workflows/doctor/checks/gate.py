@@ -15,9 +15,9 @@ from guards.kube.access import (
     ROLLOUT_PERMIT,
     WORKFLOW_TEMPLATE_KIND,
 )
-from guards.kube.argo.applied import applied_values
+from guards.kube.argo.applied import read_installed_parameters
 from guards.kube.errors import KubeError, NotServed
-from guards.kube.fields import describe, label, text, whole
+from guards.kube.fields import describe_object, get_int, get_label, get_str
 from guards.kube.permits import parse_gate
 from guards.kube.ports import Object
 from guards.shared.cli_hints import cli_hint
@@ -29,28 +29,28 @@ from guards.shared.naming import (
     permit_name,
     policy_name,
 )
-from workflows.doctor.checks.exempt import policy_matches
-from workflows.doctor.checks.installed import GRANT
-from workflows.doctor.checks.providers import control_plane_gap
-from workflows.doctor.facts import Facts
-from workflows.doctor.kinds import BINDING, EVERYWHERE, NAMESPACE, POLICY
-from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.doctor.checks.exempt import check_policy_exemptions
+from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
+from workflows.doctor.checks.providers import find_control_plane_gap
+from workflows.doctor.facts import DoctorFacts
+from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, NAMESPACE, POLICY
+from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 from workflows.holding.gaps import Gap
 from workflows.live.mode import Liveness
 from workflows.manifests.admission import protection
 from workflows.manifests.admission.objects import CRD_FILE
 from workflows.site import Cluster
-from workflows.submission.workflow import APPLY
+from workflows.submission.workflow import APPLY_COMMAND
 
 _APPLY_CRD = f"kubectl apply -f overlay/management/capi-rollout/{CRD_FILE}"
 
-ClusterCheck = Callable[[Facts, Cluster], Iterator[Row]]
+ClusterCheck = Callable[[DoctorFacts, Cluster], Iterator[ResultRow]]
 
 
-def if_enforced(*checks: ClusterCheck) -> Callable[[Facts], Iterator[Row]]:
+def for_enforced_clusters(*checks: ClusterCheck) -> Callable[[DoctorFacts], Iterator[ResultRow]]:
     """Return a check that runs `checks` for every enforced cluster. A read error in one does not hide the others."""
 
-    def check_each_cluster(facts: Facts) -> Iterator[Row]:
+    def check_each_cluster(facts: DoctorFacts) -> Iterator[ResultRow]:
         if not facts.site.enforced:
             yield good("not needed: no cluster is in enforce mode")
         for cluster in facts.site.enforced:
@@ -58,7 +58,7 @@ def if_enforced(*checks: ClusterCheck) -> Callable[[Facts], Iterator[Row]]:
                 try:
                     yield from check(facts, cluster)
                 except KubeError as error:
-                    yield unknown(f"could not be checked: {error}").about(_qualified_name(cluster))
+                    yield warning_row(f"could not be checked: {error}").for_cluster(_qualified_name(cluster))
 
     return check_each_cluster
 
@@ -67,85 +67,86 @@ def _qualified_name(cluster: Cluster) -> str:
     return f"{cluster.namespace}/{cluster.name}"
 
 
-def policy(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+def check_policy(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Check that the policy and its binding exist, and exempt the configured pools."""
     names = {POLICY: policy_name(cluster.namespace), BINDING: binding_name(cluster.namespace, cluster.name)}
     try:
-        missing = [f"{kind} {name}" for kind, name in names.items() if facts.get(kind, EVERYWHERE, name) is None]
+        missing = [f"{kind} {name}" for kind, name in names.items() if facts.get(kind, ALL_NAMESPACES, name) is None]
     except NotServed:
-        yield bad(f"{POLICY} v1 is not served: enforce mode needs Kubernetes 1.30 or newer", "kubectl version")
+        yield failure_row(f"{POLICY} v1 is not served: enforce mode needs Kubernetes 1.30 or newer", "kubectl version")
     else:
         for subject in missing:
-            yield bad(f"{subject} does not exist", GRANT)
-        yield from policy_matches(facts, cluster)
+            yield failure_row(f"{subject} does not exist", APPLY_MANAGEMENT_OVERLAY)
+        yield from check_policy_exemptions(facts, cluster)
 
 
-def namespace_label(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+def check_namespace_label(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Fail if a label on the Cluster's Namespace has switched the gate off."""
-    if label(facts.get(NAMESPACE, EVERYWHERE, cluster.namespace) or {}, GATE_LABEL) == GATE_DISABLED:
+    if get_label(facts.get(NAMESPACE, ALL_NAMESPACES, cluster.namespace) or {}, GATE_LABEL) == GATE_DISABLED:
         message = f"{_qualified_name(cluster)} is not gated: its Namespace has the label {GATE_LABEL}={GATE_DISABLED}"
-        yield bad(message, f"kubectl label namespace {cluster.namespace} {GATE_LABEL}-")
+        yield failure_row(message, f"kubectl label namespace {cluster.namespace} {GATE_LABEL}-")
 
 
-def runs_grant(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+def check_template_mode(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Check that the applied WorkflowTemplate has the cluster in enforce mode too."""
     template = facts.get(WORKFLOW_TEMPLATE_KIND, facts.site.argo.namespace, WORKFLOW_TEMPLATE)
     if not template:
         return  # the check `template` reports a missing WorkflowTemplate
 
-    export = f"capi-rollout export && {APPLY}"
+    export = f"capi-rollout export && {APPLY_COMMAND}"
     try:
-        values = applied_values(template, cluster.namespace, cluster.name, facts.config_maps.get)
+        values = read_installed_parameters(template, cluster.namespace, cluster.name, facts.config_maps.get)
     except BadInput as error:
-        yield bad(f"WorkflowTemplate {WORKFLOW_TEMPLATE}: {error}", export)
+        yield failure_row(f"WorkflowTemplate {WORKFLOW_TEMPLATE}: {error}", export)
         return
     if values and values.get("enforce") != "true":
-        yield bad(
-            f"{describe(template)} has {_qualified_name(cluster)} in watch mode, so no run grants permits", export
+        yield failure_row(
+            f"{describe_object(template)} has {_qualified_name(cluster)} in watch mode, so no run grants permits",
+            export,
         )
 
 
-def live(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+def check_probe(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Report whether the policy rejected the dry-run probe."""
-    proof = facts.proof(cluster)
+    proof = facts.gate_proof(cluster)
     name = _qualified_name(cluster)
-    reinstall = f"capi-rollout export && {_APPLY_CRD} && {GRANT}"
+    reinstall = f"capi-rollout export && {_APPLY_CRD} && {APPLY_MANAGEMENT_OVERLAY}"
     state = "live for workers only" if _find_known_gap(facts, cluster) else "live"
 
     if proof.state is Liveness.LIVE and proof.reason:
-        yield unknown(f"{name}: {state}, but permits do not expire: {proof.reason}", reinstall)
+        yield warning_row(f"{name}: {state}, but permits do not expire: {proof.reason}", reinstall)
     elif proof.state is Liveness.LIVE:
         yield good(f"{name}: {state}, the policy rejected a dry-run probe")
     elif proof.state is Liveness.UNVERIFIED:
         check = f"kubectl -n {cluster.namespace} auth can-i update {ROLLOUT_PERMIT.resource} --subresource status"
-        yield unknown(f"{name} could not be probed: {proof.reason}", check)
+        yield warning_row(f"{name} could not be probed: {proof.reason}", check)
     elif proof.needs_export:
-        yield bad(f"{name} is not live: {proof.reason}", reinstall)
+        yield failure_row(f"{name} is not live: {proof.reason}", reinstall)
     else:
-        yield bad(f"{name} is not live: {proof.reason}", _permit_install_command(facts, cluster))
+        yield failure_row(f"{name} is not live: {proof.reason}", _permit_install_command(facts, cluster))
 
 
-def _find_known_gap(facts: Facts, cluster: Cluster) -> Gap | None:
+def _find_known_gap(facts: DoctorFacts, cluster: Cluster) -> Gap | None:
     """Return why the applied policy does not hold the control plane, or None if it does or that is unknown."""
     try:
-        return control_plane_gap(facts, cluster, applied=True)
+        return find_control_plane_gap(facts, cluster, applied=True)
     except KubeError:
         return None  # the check `gate-provider` reports the error
 
 
-def _get_permit(facts: Facts, cluster: Cluster) -> Object | None:
+def _get_permit(facts: DoctorFacts, cluster: Cluster) -> Object | None:
     return facts.get(ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name))
 
 
-def _permit_install_command(facts: Facts, cluster: Cluster) -> str:
+def _permit_install_command(facts: DoctorFacts, cluster: Cluster) -> str:
     """Return the command that installs the missing RolloutPermit or its CRD, or "" if both exist."""
     try:
-        return "" if _get_permit(facts, cluster) else GRANT
+        return "" if _get_permit(facts, cluster) else APPLY_MANAGEMENT_OVERLAY
     except NotServed:
         return _APPLY_CRD
 
 
-def leftovers(facts: Facts) -> Iterator[Row]:
+def check_leftover_bindings(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that no cluster in watch mode has a leftover admission policy binding.
 
     The binding would block the cluster's rollouts forever, because runs in watch mode grant no permits.
@@ -156,7 +157,7 @@ def leftovers(facts: Facts) -> Iterator[Row]:
             cluster_by_binding[binding_name(cluster.namespace, cluster.name)] = cluster
             cluster_by_binding[protection.binding_name(cluster.namespace, cluster.name)] = cluster
     try:
-        leftover_bindings = [name for name in cluster_by_binding if facts.get(BINDING, EVERYWHERE, name)]
+        leftover_bindings = [name for name in cluster_by_binding if facts.get(BINDING, ALL_NAMESPACES, name)]
     except NotServed:
         leftover_bindings = []  # this Kubernetes is too old to have bindings
 
@@ -164,23 +165,23 @@ def leftovers(facts: Facts) -> Iterator[Row]:
         cluster = cluster_by_binding[name]
         subject = _qualified_name(cluster)
         message = f"{subject} is in watch mode but still has a binding; deleting it releases all held pools"
-        yield bad(message, f"kubectl delete {BINDING.name.lower()} {name}")
+        yield failure_row(message, f"kubectl delete {BINDING.name.lower()} {name}")
     if not leftover_bindings:
         yield good("no watch-mode cluster has a binding")
 
 
-def overrides(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+def check_overrides(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Fail for each override from `gate open` that can still admit a removal."""
     close = cli_hint("gate close", cluster.name, cluster.namespace)
     rows = []
     for override in parse_gate(_get_permit(facts, cluster) or {}).overrides:
         if _is_in_effect(facts, cluster, override):
             message = f"{override.kind} {override.name} was opened{override.until} by {override.by}: {override.reason}"
-            rows.append(bad(message, close))
+            rows.append(failure_row(message, close))
     yield from rows or [good(f"{_qualified_name(cluster)}: none is open")]
 
 
-def _is_in_effect(facts: Facts, cluster: Cluster, override: Override) -> bool:
+def _is_in_effect(facts: DoctorFacts, cluster: Cluster, override: Override) -> bool:
     """Return whether an operator's override of the gate is still in effect.
 
     An override for a single machine ends once that Machine is being deleted. If it names a MachineSet, it ends once the
@@ -192,7 +193,9 @@ def _is_in_effect(facts: Facts, cluster: Cluster, override: Override) -> bool:
     kind = {MACHINE.name: MACHINE, MACHINE_SET.name: MACHINE_SET}.get(override.kind)
     if kind is None:
         return True  # an override of a whole pool or Cluster is not used up by a removal
-    for target in facts.all(kind, cluster.namespace):
-        if text(target, "metadata", "name") == override.name and not text(target, "metadata", "deletionTimestamp"):
-            return override.generation in (None, whole(target, "metadata", "generation"))
+    for target in facts.list_objects(kind, cluster.namespace):
+        if get_str(target, "metadata", "name") == override.name and not get_str(
+            target, "metadata", "deletionTimestamp"
+        ):
+            return override.generation in (None, get_int(target, "metadata", "generation"))
     return False

@@ -1,26 +1,30 @@
-"""The `doctor` check that reports the current result of each health check configured under `checks` in rollout.yaml."""
+"""The `doctor` check that reports the current result of each health check configured under `report_health_checks` in rollout.yaml."""
 
 import re
 from collections.abc import Iterator
 
-from guards.checks.outcome import State
+from guards.checks.outcome import CheckState
 from guards.shared.check_specs import PrometheusCheck
-from workflows.doctor.facts import Facts
-from workflows.doctor.rows import Mark, Row, good, unknown
+from workflows.doctor.facts import DoctorFacts
+from workflows.doctor.rows import ResultRow, Severity, good, warning_row
 
-MARKS = {State.PASSING: Mark.GOOD, State.FAILING: Mark.BAD, State.UNKNOWN: Mark.UNKNOWN}
+SEVERITY_BY_STATE = {
+    CheckState.PASSING: Severity.GOOD,
+    CheckState.FAILING: Severity.BAD,
+    CheckState.UNKNOWN: Severity.UNKNOWN,
+}
 
 
-def checks(facts: Facts) -> Iterator[Row]:
+def report_health_checks(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Yield the result of each health check, and warn about those that query Prometheus's `ALERTS` series."""
     if not facts.health_checks:
         yield good("not needed: no checks are configured")
 
     for result in facts.health_checks:
         cluster = f"{result.namespace}/{result.cluster}"
-        yield Row(MARKS[result.outcome.state], result.text).about(cluster)
+        yield ResultRow(SEVERITY_BY_STATE[result.outcome.state], result.text).for_cluster(cluster)
 
         check = result.check
         if isinstance(check.source, PrometheusCheck) and re.search(r"\bALERTS\b", check.source.query):
             message = f"check {check} queries ALERTS, so it can pass while an alert is pending or its rule is missing"
-            yield unknown(f"{message}; query the alert's metric (docs/checks.md)").about(cluster)
+            yield warning_row(f"{message}; query the alert's metric (docs/checks.md)").for_cluster(cluster)

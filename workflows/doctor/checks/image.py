@@ -2,20 +2,20 @@
 
 from collections.abc import Iterator
 
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.kube.access import WORKFLOW_TEMPLATE_KIND
-from guards.kube.fields import describe, items, text
+from guards.kube.fields import describe_object, get_list, get_str
 from guards.kube.ports import Object
 from guards.shared.cli_hints import cli_hint
-from guards.shared.hooks import PREFIX
+from guards.shared.hooks import HOOK_TEMPLATE_PREFIX
 from guards.shared.naming import WORKFLOW_TEMPLATE
-from workflows.doctor.facts import Facts
+from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import POD, SECRET
-from workflows.doctor.rows import Row, bad, good, unknown
-from workflows.site.installation import is_placeholder
+from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
+from workflows.site.installation import is_placeholder_image
 
 
-def pull_secrets(facts: Facts) -> Iterator[Row]:
+def check_pull_secrets(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that each configured pull Secret exists, and has a type that the kubelet accepts."""
     namespace = facts.site.argo.namespace
     references = facts.site.pod_template.image_pull_secrets
@@ -26,22 +26,22 @@ def pull_secrets(facts: Facts) -> Iterator[Row]:
         secret = facts.get(SECRET, namespace, reference.name)
         if secret is None:
             create = f"kubectl -n {namespace} create secret docker-registry {reference.name} {login}"
-            yield bad(f"{subject} does not exist", create)
-        elif text(secret, "type") not in ("kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg"):
+            yield failure_row(f"{subject} does not exist", create)
+        elif get_str(secret, "type") not in ("kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg"):
             inspect = f"kubectl -n {namespace} describe secret {reference.name}"
-            yield bad(f"{subject} is ignored, because its type is not kubernetes.io/dockerconfigjson", inspect)
+            yield failure_row(f"{subject} is ignored, because its type is not kubernetes.io/dockerconfigjson", inspect)
         else:
             yield good(f"{subject} exists")
     if not references:
         yield good("not needed: podTemplate.imagePullSecrets is empty")
 
 
-def has_run(facts: Facts) -> Iterator[Row]:
+def check_step_image(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that a pod has already run the step image. Only that proves that the Nodes can pull it."""
     images = _step_images(facts)
     started_pods = []
     waiting_pods = []
-    for pod in facts.all(POD, facts.site.argo.namespace):
+    for pod in facts.list_objects(POD, facts.site.argo.namespace):
         state = _container_state(pod, images)
         if state is None:
             continue
@@ -50,50 +50,50 @@ def has_run(facts: Facts) -> Iterator[Row]:
         else:
             waiting_pods.append((pod, state))
 
-    placeholders = [image for image in images if is_placeholder(image)]
+    placeholders = [image for image in images if is_placeholder_image(image)]
     if started_pods:
-        yield good(f"{' '.join(images)}, ran on {text(started_pods[-1], 'spec', 'nodeName')}")
+        yield good(f"{' '.join(images)}, ran on {get_str(started_pods[-1], 'spec', 'nodeName')}")
     elif waiting_pods:
         last_pod, last_state = waiting_pods[-1]
         yield _report_start_failure(last_pod, last_state)
     elif placeholders:
         fix = "set image in rollout.yaml, then capi-rollout export"
-        yield unknown(f"{placeholders[0]} is a placeholder (docs/install.md)", fix)
+        yield warning_row(f"{placeholders[0]} is a placeholder (docs/install.md)", fix)
     else:
         drill = cli_hint("drill", facts.site.clusters[0].name)
-        yield unknown(f"no pod has run {' '.join(images) or 'the image'} yet", drill)
+        yield warning_row(f"no pod has run {' '.join(images) or 'the image'} yet", drill)
 
 
-def _step_images(facts: Facts) -> list[str]:
+def _step_images(facts: DoctorFacts) -> list[str]:
     """Return the images of the applied WorkflowTemplate's steps, without those of hooks."""
     applied = facts.get(WORKFLOW_TEMPLATE_KIND, facts.site.argo.namespace, WORKFLOW_TEMPLATE) or {}
     images = set()
-    for template in items(applied, "spec", "templates"):
-        if not text(template, "name").startswith(PREFIX):
-            images.add(text(template, "script", "image"))
+    for template in get_list(applied, "spec", "templates"):
+        if not get_str(template, "name").startswith(HOOK_TEMPLATE_PREFIX):
+            images.add(get_str(template, "script", "image"))
     return sorted(images - {""})
 
 
 def _container_state(pod: Object, images: list[str]) -> Object | None:
     """Return the state of the container that runs one of `images`, or None. It is empty until the kubelet reports."""
-    states = {text(status, "name"): status.get("state") for status in items(pod, "status", "containerStatuses")}
-    for container in items(pod, "spec", "containers"):
-        if text(container, "image") in images:
-            return states.get(text(container, "name")) or {}
+    states = {get_str(status, "name"): status.get("state") for status in get_list(pod, "status", "containerStatuses")}
+    for container in get_list(pod, "spec", "containers"):
+        if get_str(container, "image") in images:
+            return states.get(get_str(container, "name")) or {}
     return None
 
 
-def _report_start_failure(pod: Object, state: Object) -> Row:
+def _report_start_failure(pod: Object, state: Object) -> ResultRow:
     """Return the failure for a pod whose container has not started, with the cause that Kubernetes gives."""
-    namespace = text(pod, "metadata", "namespace")
-    command = f"kubectl -n {namespace} describe pod {text(pod, 'metadata', 'name')}"
+    namespace = get_str(pod, "metadata", "namespace")
+    command = f"kubectl -n {namespace} describe pod {get_str(pod, 'metadata', 'name')}"
 
-    reason = text(state, "waiting", "reason")
-    message = text(state, "waiting", "message")
+    reason = get_str(state, "waiting", "reason")
+    message = get_str(state, "waiting", "message")
     if reason or message:
         cause = f"{reason}: {message}"
     else:
         # A pod that is not scheduled has only conditions.
-        messages = [text(condition, "message") for condition in items(pod, "status", "conditions")]
-        cause = few(filter(None, messages), 1) or "no reason reported"
-    return bad(f"{describe(pod)} does not start: {cause}", command)
+        messages = [get_str(condition, "message") for condition in get_list(pod, "status", "conditions")]
+        cause = join_truncated(filter(None, messages), 1) or "no reason reported"
+    return failure_row(f"{describe_object(pod)} does not start: {cause}", command)

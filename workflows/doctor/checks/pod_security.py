@@ -7,43 +7,45 @@ pods of hooks.
 import json
 from collections.abc import Iterator
 
-from guards.kube.fields import at, label, mapping, text, texts
+from guards.kube.fields import get_dict, get_field, get_label, get_str, get_str_list
 from guards.kube.ports import Object
-from workflows.doctor.checks.argo import EXPORT, responsible
+from workflows.doctor.checks.argo import EXPORT_COMMAND, find_responsible_controllers
 from workflows.doctor.controllers import config_map_of
-from workflows.doctor.facts import Facts
-from workflows.doctor.kinds import EVENT_BUS, EVERYWHERE, NAMESPACE
-from workflows.doctor.rows import Row, bad, good, unknown
-from workflows.manifests.pod_security import container_context
+from workflows.doctor.facts import DoctorFacts
+from workflows.doctor.kinds import ALL_NAMESPACES, EVENT_BUS, NAMESPACE
+from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
+from workflows.manifests.pod_security import restricted_container_context
 
-LABEL = "pod-security.kubernetes.io"
+LABEL_PREFIX = "pod-security.kubernetes.io"
 _FORBIDDEN_VALUES = {"privileged": True, "runAsNonRoot": False, "runAsUser": 0, "procMount": "Unmasked"}
 _LENIENT_LEVELS = (None, "privileged", "baseline")
 """Kubernetes treats any other value of a label as `restricted`."""
 
 
-def admitted(facts: Facts) -> Iterator[Row]:
+def check_pod_security(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check the executor and the EventBus, if their namespace asks for the Pod Security level `restricted`."""
     name = facts.site.argo.namespace
-    if facts.get(NAMESPACE, EVERYWHERE, name) is None:
-        yield unknown(f"namespace {name} does not exist, so its labels are unknown")
+    if facts.get(NAMESPACE, ALL_NAMESPACES, name) is None:
+        yield warning_row(f"namespace {name} does not exist, so its labels are unknown")
     elif mode := _restricting_mode(facts, name):
-        yield from _check_executor(facts, f"namespace {name} has {LABEL}/{mode}=restricted", enforced=mode == "enforce")
+        yield from _check_executor(
+            facts, f"namespace {name} has {LABEL_PREFIX}/{mode}=restricted", enforced=mode == "enforce"
+        )
     else:
         yield good(f"not needed: no label of namespace {name} asks for restricted (a cluster's default is not visible)")
     yield from _check_event_bus(facts)
 
 
-def _restricting_mode(facts: Facts, name: str) -> str:
+def _restricting_mode(facts: DoctorFacts, name: str) -> str:
     """Return the first of `enforce`, `warn` and `audit` that the namespace sets to `restricted`, or "" if none."""
-    namespace = facts.get(NAMESPACE, EVERYWHERE, name) or {}
+    namespace = facts.get(NAMESPACE, ALL_NAMESPACES, name) or {}
     for mode in ("enforce", "warn", "audit"):
-        if label(namespace, f"{LABEL}/{mode}") not in _LENIENT_LEVELS:
+        if get_label(namespace, f"{LABEL_PREFIX}/{mode}") not in _LENIENT_LEVELS:
             return mode
     return ""
 
 
-def _check_event_bus(facts: Facts) -> Iterator[Row]:
+def _check_event_bus(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Report a generated EventBus that runs as root in a restricted namespace.
 
     The applied EventBus passes if it has any security context, because the user may have added one with a patch.
@@ -59,29 +61,31 @@ def _check_event_bus(facts: Facts) -> Iterator[Row]:
         return
 
     applied = facts.get(EVENT_BUS, namespace, bus.name) or {}
-    if not mapping(applied, "spec", "jetstream", "securityContext"):
-        message = (
-            f"namespace {namespace} has {LABEL}/{mode}=restricted, but EventBus {namespace}/{bus.name} runs as root"
+    if not get_dict(applied, "spec", "jetstream", "securityContext"):
+        message = f"namespace {namespace} has {LABEL_PREFIX}/{mode}=restricted, but EventBus {namespace}/{bus.name} runs as root"
+        fix = f"set events.eventBus.jetstream.restricted: true in rollout.yaml, then {EXPORT_COMMAND}"
+        yield (
+            failure_row(f"{message}, so its next pods are refused", fix)
+            if mode == "enforce"
+            else warning_row(message, fix)
         )
-        fix = f"set events.eventBus.jetstream.restricted: true in rollout.yaml, then {EXPORT}"
-        yield bad(f"{message}, so its next pods are refused", fix) if mode == "enforce" else unknown(message, fix)
 
 
-def _check_executor(facts: Facts, label_text: str, *, enforced: bool) -> Iterator[Row]:
+def _check_executor(facts: DoctorFacts, label_text: str, *, enforced: bool) -> Iterator[ResultRow]:
     """Check the security context that each responsible controller gives to Argo's containers.
 
     `label_text` describes the namespace's label for the messages. Unless it is `enforced`, a violation only warns.
     """
-    controllers = responsible(facts)
+    controllers = find_responsible_controllers(facts)
     if not controllers:
-        yield unknown(
+        yield warning_row(
             f"{label_text}; no Deployment runs a controller for the runs, so executor.securityContext is unknown"
         )
 
     for controller in controllers:
         namespace, config_map = config_map_of(controller.deployment)
         setting = f"executor.securityContext in ConfigMap {namespace}/{config_map}"
-        context = mapping(controller.section("executor"), "securityContext")
+        context = get_dict(controller.section("executor"), "securityContext")
         violations = ", ".join(_find_violations(context))
         if not violations:
             yield good(f"{label_text}, which {setting} meets")
@@ -90,28 +94,28 @@ def _check_executor(facts: Facts, label_text: str, *, enforced: bool) -> Iterato
         message = f"{label_text}, but {setting} {violations}"
         fix = (
             f"kubectl -n {namespace} edit configmap {config_map}  # or in the Helm values; "
-            f"executor: {json.dumps({'securityContext': container_context()})}"
+            f"executor: {json.dumps({'securityContext': restricted_container_context()})}"
         )
         if not enforced:
-            yield unknown(f"{message}, so Argo's containers violate it", fix)
-        elif mapping(controller.section("workflowDefaults"), "spec").get("podSpecPatch"):
-            yield unknown(f"{message}, and doctor does not evaluate workflowDefaults.spec.podSpecPatch", fix)
+            yield warning_row(f"{message}, so Argo's containers violate it", fix)
+        elif get_dict(controller.section("workflowDefaults"), "spec").get("podSpecPatch"):
+            yield warning_row(f"{message}, and doctor does not evaluate workflowDefaults.spec.podSpecPatch", fix)
         else:
-            yield bad(f"{message}, so every pod of a run is refused, also the one that notifies", fix)
+            yield failure_row(f"{message}, so every pod of a run is refused, also the one that notifies", fix)
 
 
 def _find_violations(context: Object) -> Iterator[str]:
     """Yield how a container's security context violates `restricted` in one of our pods."""
-    if at(context, "allowPrivilegeEscalation") is not False:
+    if get_field(context, "allowPrivilegeEscalation") is not False:
         yield "lacks allowPrivilegeEscalation: false"
-    if "ALL" not in texts(context, "capabilities", "drop"):
+    if "ALL" not in get_str_list(context, "capabilities", "drop"):
         yield "does not drop ALL capabilities"
-    if added := sorted(set(texts(context, "capabilities", "add")) - {"NET_BIND_SERVICE"}):
+    if added := sorted(set(get_str_list(context, "capabilities", "add")) - {"NET_BIND_SERVICE"}):
         yield f"adds {' and '.join(added)}"
 
     for key, forbidden in _FORBIDDEN_VALUES.items():
-        if at(context, key) == forbidden:
+        if get_field(context, key) == forbidden:
             yield f"has {key}: {json.dumps(forbidden)}"
     for key in ("seccompProfile", "appArmorProfile"):
-        if text(context, key, "type") == "Unconfined":
+        if get_str(context, key, "type") == "Unconfined":
             yield f"has an Unconfined {key}"

@@ -7,29 +7,29 @@ Cluster can still be deleted.
 from collections.abc import Iterator
 
 from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, ROLLOUT_PERMIT, Kind
-from guards.kube.fields import annotation, describe, label, mapping, selector, text
+from guards.kube.fields import describe_object, get_annotation, get_dict, get_label, get_selector, get_str
 from guards.kube.ports import Object
 from guards.shared.naming import permit_name
 from guards.shared.resources import MACHINE_HEALTH_CHECKS
-from guards.shared.strict import HELD_ANNOTATION, STEP_LABEL
-from workflows.doctor.checks.installed import GRANT
-from workflows.doctor.checks.programs import CAPI, running
-from workflows.doctor.facts import Facts
-from workflows.doctor.kinds import BINDING, EVERYWHERE, POLICY
-from workflows.doctor.rows import Row, bad, good, unknown
-from workflows.holding.deployments import account_of, option
-from workflows.holding.gaps import EXPORT
-from workflows.live.mode import Liveness, Proof
+from guards.shared.strict import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
+from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
+from workflows.doctor.checks.programs import CAPI_IMAGE, find_deployments
+from workflows.doctor.facts import DoctorFacts
+from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, POLICY
+from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
+from workflows.holding.deployments import read_flag, read_service_account
+from workflows.holding.gaps import EXPORT_HINT
+from workflows.live.mode import Liveness, PolicyTestResult
 from workflows.manifests.admission import deletion, objects
 from workflows.manifests.admission.protection import BUDGET_LABEL, CORE_ACCOUNT, EXEMPT_ANNOTATION
 from workflows.site import Cluster, strict
-from workflows.verify.objects import AUTOSCALER
+from workflows.verify.objects import AUTOSCALER_PREFIX
 
-APPLY = f"capi-rollout export && {GRANT}"
+EXPORT_AND_APPLY = f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}"
 _POOL_LABEL = "cluster.x-k8s.io/deployment-name"
 
 
-def pools(facts: Facts) -> Iterator[Row]:
+def check_protection(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that the policies match the export, and that they are in effect for each protected cluster."""
     site = facts.site
     for namespace in site.namespaces:
@@ -37,10 +37,10 @@ def pools(facts: Facts) -> Iterator[Row]:
         yield from differences
         for cluster in site.clusters_in(namespace):
             yield from _check_cluster(facts, cluster, as_exported=not differences)
-    yield from prerequisites(facts)
+    yield from check_prerequisites(facts)
 
 
-def prerequisites(facts: Facts) -> Iterator[Row]:
+def check_prerequisites(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check the parts that do not need the policies to be installed yet."""
     site = facts.site
     for cluster in site.clusters:
@@ -50,19 +50,19 @@ def prerequisites(facts: Facts) -> Iterator[Row]:
         yield from _check_core_controller(facts)
 
 
-def _compare_with_export(facts: Facts, namespace: str) -> Iterator[Row]:
+def _compare_with_export(facts: DoctorFacts, namespace: str) -> Iterator[ResultRow]:
     """Yield a failure for each of the namespace's policies and bindings that is missing or differs from the export."""
-    for exported in objects.protecting(facts.site, namespace):
+    for exported in objects.build_protection_objects(facts.site, namespace):
         kind = POLICY if exported["kind"] == POLICY.name else BINDING
         name = exported["metadata"]["name"]
-        applied = facts.get(kind, EVERYWHERE, name)
+        applied = facts.get(kind, ALL_NAMESPACES, name)
         if applied is None:
-            yield bad(f"{kind} {name} does not exist", APPLY)
+            yield failure_row(f"{kind} {name} does not exist", EXPORT_AND_APPLY)
         elif applied.get("spec") != exported["spec"]:
-            yield bad(f"{kind} {name} differs from the export", APPLY)
+            yield failure_row(f"{kind} {name} differs from the export", EXPORT_AND_APPLY)
 
 
-def _check_cluster(facts: Facts, cluster: Cluster, *, as_exported: bool) -> Iterator[Row]:
+def _check_cluster(facts: DoctorFacts, cluster: Cluster, *, as_exported: bool) -> Iterator[ResultRow]:
     """Check one cluster's settings and probe. `as_exported` is whether its namespace's policies match the export."""
     site = facts.site
     cluster_name = f"{cluster.namespace}/{cluster.name}"
@@ -70,22 +70,22 @@ def _check_cluster(facts: Facts, cluster: Cluster, *, as_exported: bool) -> Iter
     if site.enforces(cluster):
         permit = facts.get(ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name))
 
-    if _protect_settings(permit or {}) != _protect_settings(objects.permit(site, cluster)):
+    if _protect_settings(permit or {}) != _protect_settings(objects.build_rollout_permit(site, cluster)):
         message = f"{cluster_name}: its RolloutPermit lacks the config file's protect, budget, exempt or held pools"
-        yield bad(message, APPLY)
+        yield failure_row(message, EXPORT_AND_APPLY)
     elif not site.protects(cluster):
         keys = "protect: true" if site.enforces(cluster) else "enforce: true and protect: true"
         yield good(f"{cluster_name}: off, so deleting a pool deletes all its machines; {keys} would reject that")
     else:
-        yield from _report_probe(facts.protection(cluster), cluster_name, as_exported=as_exported)
+        yield from _report_probe(facts.protection_proof(cluster), cluster_name, as_exported=as_exported)
 
 
-def _report_probe(proof: Proof, cluster_name: str, *, as_exported: bool) -> Iterator[Row]:
+def _report_probe(proof: PolicyTestResult, cluster_name: str, *, as_exported: bool) -> Iterator[ResultRow]:
     """Report whether the policy rejected the dry-run write that it must always reject."""
     if proof.state is Liveness.DOWN:
-        yield bad(f"{cluster_name} is not protected: {proof.reason}")
+        yield failure_row(f"{cluster_name} is not protected: {proof.reason}")
     elif proof.state is Liveness.UNVERIFIED:
-        yield unknown(f"{cluster_name} could not be probed: {proof.reason}")
+        yield warning_row(f"{cluster_name} could not be probed: {proof.reason}")
     elif as_exported:  # an altered policy may reject the probe, and still admit a deletion
         yield good(f"{cluster_name}: active, the policy rejected a dry-run probe")
 
@@ -93,24 +93,29 @@ def _report_probe(proof: Proof, cluster_name: str, *, as_exported: bool) -> Iter
 def _protect_settings(permit: Object) -> list[str | None]:
     """Return the labels and annotations in which a RolloutPermit carries the settings of `protect`."""
     return [
-        label(permit, BUDGET_LABEL),
-        label(permit, STEP_LABEL),
-        annotation(permit, EXEMPT_ANNOTATION),
-        annotation(permit, HELD_ANNOTATION),
+        get_label(permit, BUDGET_LABEL),
+        get_label(permit, SCALE_DOWN_STEP_LABEL),
+        get_annotation(permit, EXEMPT_ANNOTATION),
+        get_annotation(permit, HELD_POOLS_ANNOTATION),
     ]
 
 
-def _check_deletion_mark(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+def _check_deletion_mark(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Fail if the Cluster has the annotation that allows its deletion despite `protect: strict`."""
     if not facts.site.is_strict(cluster):
         return
     live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name)
-    if live_cluster and annotation(live_cluster, deletion.ALLOWED) == text(live_cluster, "metadata", "uid"):
-        undo = f"kubectl -n {cluster.namespace} annotate {CLUSTER.resource} {cluster.name} {deletion.ALLOWED}-"
-        yield bad(f"{describe(live_cluster)} has the annotation {deletion.ALLOWED}, so it can be deleted", undo)
+    if live_cluster and get_annotation(live_cluster, deletion.ALLOW_DELETION_ANNOTATION) == get_str(
+        live_cluster, "metadata", "uid"
+    ):
+        undo = f"kubectl -n {cluster.namespace} annotate {CLUSTER.resource} {cluster.name} {deletion.ALLOW_DELETION_ANNOTATION}-"
+        yield failure_row(
+            f"{describe_object(live_cluster)} has the annotation {deletion.ALLOW_DELETION_ANNOTATION}, so it can be deleted",
+            undo,
+        )
 
 
-def _check_held_pools(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+def _check_held_pools(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Warn if an autoscaler or a MachineHealthCheck acts on a pool whose scale-downs `protect: strict` holds."""
     held = strict.held_pools(facts.site, cluster)
     if not held:
@@ -121,53 +126,49 @@ def _check_held_pools(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     machines = _cluster_objects(facts, cluster, MACHINE)
 
     for pool in deployments:
-        name = text(pool, "metadata", "name")
+        name = get_str(pool, "metadata", "name")
         if name not in held:
             continue
-        if annotation(pool, f"{AUTOSCALER}-max-size") is not None:
-            message = (
-                f"{describe(pool)} is autoscaled, but protect: strict holds each scale-down until a run permits it"
-            )
-            yield unknown(message, f"list {name} under exempt.machineDeployments {EXPORT}")
+        if get_annotation(pool, f"{AUTOSCALER_PREFIX}-max-size") is not None:
+            message = f"{describe_object(pool)} is autoscaled, but protect: strict holds each scale-down until a run permits it"
+            yield warning_row(message, f"list {name} under exempt.machineDeployments {EXPORT_HINT}")
 
         for check in _checks_selecting(pool, machines, health_checks):
-            message = (
-                f"{describe(check)} deletes machines of {name} without a permit, whatever its soak, checks and hooks"
-            )
-            yield unknown(message, f"kubectl -n {cluster.namespace} get {MACHINE_HEALTH_CHECKS}")
+            message = f"{describe_object(check)} deletes machines of {name} without a permit, whatever its soak, checks and hooks"
+            yield warning_row(message, f"kubectl -n {cluster.namespace} get {MACHINE_HEALTH_CHECKS}")
 
 
-def _cluster_objects(facts: Facts, cluster: Cluster, kind: Kind) -> list[Object]:
-    resources = facts.all(kind, cluster.namespace)
-    return [resource for resource in resources if text(resource, "spec", "clusterName") == cluster.name]
+def _cluster_objects(facts: DoctorFacts, cluster: Cluster, kind: Kind) -> list[Object]:
+    resources = facts.list_objects(kind, cluster.namespace)
+    return [resource for resource in resources if get_str(resource, "spec", "clusterName") == cluster.name]
 
 
 def _checks_selecting(pool: Object, machines: list[Object], health_checks: list[Object]) -> Iterator[Object]:
     """Yield the MachineHealthChecks that select a current or future Machine of the pool."""
-    name = text(pool, "metadata", "name")
-    pool_machines = [machine for machine in machines if label(machine, _POOL_LABEL) == name]
-    label_sets = [mapping(machine, "metadata", "labels") for machine in pool_machines]
-    label_sets.append(mapping(pool, "spec", "template", "metadata", "labels"))
+    name = get_str(pool, "metadata", "name")
+    pool_machines = [machine for machine in machines if get_label(machine, _POOL_LABEL) == name]
+    label_sets = [get_dict(machine, "metadata", "labels") for machine in pool_machines]
+    label_sets.append(get_dict(pool, "spec", "template", "metadata", "labels"))
 
     for check in health_checks:
-        if any(selector(check, "spec", "selector").matches(labels) for labels in label_sets):
+        if any(get_selector(check, "spec", "selector").matches(labels) for labels in label_sets):
             yield check
 
 
-def _check_core_controller(facts: Facts) -> Iterator[Row]:
+def _check_core_controller(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that Cluster API's core controller runs as the user whom `protect` still allows to delete pools."""
     configured = facts.site.cluster_api_user
     expected = configured or f"a ServiceAccount named {CORE_ACCOUNT}"
-    deployments = running(facts, CAPI)
+    deployments = find_deployments(facts, CAPI_IMAGE)
     if not deployments:
-        yield unknown(f"no Deployment runs {CAPI}; a Cluster can be deleted only if it runs as {expected}")
+        yield warning_row(f"no Deployment runs {CAPI_IMAGE}; a Cluster can be deleted only if it runs as {expected}")
 
     for deployment in deployments:
-        subject = describe(deployment)
-        user = f"system:serviceaccount:{account_of(deployment).replace('/', ':')}"
+        subject = describe_object(deployment)
+        user = f"system:serviceaccount:{read_service_account(deployment).replace('/', ':')}"
         is_allowed = user == configured if configured else user.endswith(f":{CORE_ACCOUNT}")
-        if option(deployment, "kubeconfig", image=CAPI):
-            yield unknown(f"{subject} authenticates with --kubeconfig, perhaps not as {expected}")
+        if read_flag(deployment, "kubeconfig", image=CAPI_IMAGE):
+            yield warning_row(f"{subject} authenticates with --kubeconfig, perhaps not as {expected}")
         elif not is_allowed:
             message = f"{subject} does not run as {expected}, so it cannot delete the pools of a deleted Cluster"
-            yield bad(message, f"set clusterApiUser: {user} {EXPORT}")
+            yield failure_row(message, f"set clusterApiUser: {user} {EXPORT_HINT}")

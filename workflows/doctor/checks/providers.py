@@ -13,28 +13,34 @@ from guards.judge.talos.releases import PROVIDER_IMAGE
 from guards.kube.access import CLUSTER, MACHINE
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, AnnotationGate, DeleteGate
-from guards.kube.capi.control_planes.served import first_served
+from guards.kube.capi.control_planes.served import request_first_served
 from guards.kube.capi.control_planes.talos import Talos
 from guards.kube.errors import NotServed
-from guards.kube.fields import label, text
+from guards.kube.fields import get_label, get_str
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.shared.naming import CLUSTER_LABEL, policy_name
-from guards.talos.versions import minor
-from workflows.doctor.checks.installed import GRANT
-from workflows.doctor.checks.programs import running
-from workflows.doctor.facts import Facts
-from workflows.doctor.kinds import DEPLOYMENT, EVERYWHERE, POLICY, SERVICE_ACCOUNT
-from workflows.doctor.rows import Mark, Row, bad, good, unknown
-from workflows.holding.deployments import Controller, container_of, controller_of, dotted, provider_deployments
-from workflows.holding.gaps import EXPORT, Evidence, Gap, Subject, annotations_of, gap_of
-from workflows.holding.policy import Policy, read_policy
+from guards.talos.versions import parse_minor_version
+from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
+from workflows.doctor.checks.programs import find_deployments
+from workflows.doctor.facts import DoctorFacts
+from workflows.doctor.kinds import ALL_NAMESPACES, DEPLOYMENT, POLICY, SERVICE_ACCOUNT
+from workflows.doctor.rows import ResultRow, Severity, failure_row, good, warning_row
+from workflows.holding.deployments import (
+    Controller,
+    find_container,
+    find_provider_deployments,
+    format_version,
+    read_controller,
+)
+from workflows.holding.gaps import EXPORT_HINT, Gap, GatedPool, GateEvidence, collect_annotation_keys, find_gap
+from workflows.holding.policy import GatePolicy, read_policy
 from workflows.site import Cluster
 
 _LIST_DEPLOYMENTS = "kubectl get deployments -A -o wide"
 
 
-def clusters(facts: Facts) -> Iterator[Row]:
+def check_clusters(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that each configured Cluster exists and has the configured control plane.
 
     This also detects a wrong context, because a workload cluster has no Clusters.
@@ -43,190 +49,199 @@ def clusters(facts: Facts) -> Iterator[Row]:
         name = f"{cluster.namespace}/{cluster.name}"
         live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name)
         if live_cluster is None:
-            yield bad(f"Cluster {name} does not exist; is {facts.context} the management cluster?")
+            yield failure_row(f"Cluster {name} does not exist; is {facts.context} the management cluster?")
             continue
         try:
             yield _check_control_plane(facts, cluster, live_cluster)
         except NotServed as error:
-            yield bad(f"Cluster {name}: {error}")
+            yield failure_row(f"Cluster {name}: {error}")
 
 
-def _check_control_plane(facts: Facts, cluster: Cluster, live_cluster: Object) -> Row:
+def _check_control_plane(facts: DoctorFacts, cluster: Cluster, live_cluster: Object) -> ResultRow:
     """Check that the control plane which the Cluster references exists, and belongs to the configured provider."""
     cluster_name = f"{cluster.namespace}/{cluster.name}"
     configured = facts.site.provider_of(cluster)
-    kind = text(live_cluster, "spec", "controlPlaneRef", "kind")
-    name = text(live_cluster, "spec", "controlPlaneRef", "name")
-    adapter = live_adapter(facts, cluster)
+    kind = get_str(live_cluster, "spec", "controlPlaneRef", "kind")
+    name = get_str(live_cluster, "spec", "controlPlaneRef", "name")
+    adapter = find_live_adapter(facts, cluster)
     if adapter:
         provider = adapter.provider
         message = f"{kind} {name}"
     else:
-        provider = registry.OTHER
-        message = registry.unsupported(kind) if kind else "no control plane"
+        provider = registry.OTHER_PROVIDER
+        message = registry.unsupported_kind_message(kind) if kind else "no control plane"
 
     if provider != configured:
-        fix = f"set controlPlaneProvider: {provider} {EXPORT}"
-        return bad(f"Cluster {cluster_name}: {message}, but controlPlaneProvider is {configured}", fix)
+        fix = f"set controlPlaneProvider: {provider} {EXPORT_HINT}"
+        return failure_row(f"Cluster {cluster_name}: {message}, but controlPlaneProvider is {configured}", fix)
     if adapter is None:
         submit = f"capi-rollout submit --cluster {cluster_name} --scope workers"
-        return unknown(f"{cluster_name}: {message}; only its workers are rolled out", submit)
+        return warning_row(f"{cluster_name}: {message}; only its workers are rolled out", submit)
 
-    matches = [pool for pool in facts.all(adapter.kind, cluster.namespace) if text(pool, "metadata", "name") == name]
+    matches = [
+        pool
+        for pool in facts.list_objects(adapter.kind, cluster.namespace)
+        if get_str(pool, "metadata", "name") == name
+    ]
     if not matches:
-        return bad(f"Cluster {cluster_name} has no {message}")
-    if adapter.labelled and label(matches[0], CLUSTER_LABEL) != cluster.name:
-        return bad(f"Cluster {cluster_name} has no {kind} with the label {CLUSTER_LABEL}")
+        return failure_row(f"Cluster {cluster_name} has no {message}")
+    if adapter.labelled and get_label(matches[0], CLUSTER_LABEL) != cluster.name:
+        return failure_row(f"Cluster {cluster_name} has no {kind} with the label {CLUSTER_LABEL}")
     return good(f"{cluster_name}, {message}")
 
 
-def live_adapter(facts: Facts, cluster: Cluster) -> Adapter | None:
+def find_live_adapter(facts: DoctorFacts, cluster: Cluster) -> Adapter | None:
     """Return the adapter for the kind of control plane that the Cluster really has, or None if it is unsupported."""
 
     def require_served(adapter: Adapter) -> Adapter:
-        facts.all(adapter.kind, cluster.namespace)  # raises NotServed
+        facts.list_objects(adapter.kind, cluster.namespace)  # raises NotServed
         return adapter
 
     live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name) or {}
-    adapters = registry.of_kind(text(live_cluster, "spec", "controlPlaneRef", "kind"))
-    return first_served(adapters, require_served) if adapters else None
+    adapters = registry.adapters_for_kind(get_str(live_cluster, "spec", "controlPlaneRef", "kind"))
+    return request_first_served(adapters, require_served) if adapters else None
 
 
-def talos(facts: Facts) -> Iterator[Row]:
+def check_talos_providers(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Report the API versions of the Talos providers, and compare a configured talosctl with the bootstrap provider."""
     talos_adapters = [adapter for adapter in facts.adapters if isinstance(adapter, Talos)]
     for adapter in talos_adapters:
-        yield good(", ".join(f"{kind} {facts.version(kind)}" for kind in adapter.kinds))
+        yield good(", ".join(f"{kind} {facts.served_version(kind)}" for kind in adapter.kinds))
     if not talos_adapters:
         yield good("not needed: no cluster uses them")
     elif image := facts.site.preconditions.talosctl:
         yield _check_talosctl(facts, image.tag)
 
 
-def _check_talosctl(facts: Facts, tag: str) -> Row:
+def _check_talosctl(facts: DoctorFacts, tag: str) -> ResultRow:
     """Warn if talosctl is newer than the Talos release on which the bootstrap provider is built.
 
     Runs validate config patches with talosctl. A newer one may accept a key that the provider then rejects.
     """
     versions = []
-    for deployment in running(facts, PROVIDER_IMAGE):
-        image = text(container_of(deployment, PROVIDER_IMAGE) or {}, "image")
-        if version := releases.built_on(image):
+    for deployment in find_deployments(facts, PROVIDER_IMAGE):
+        image = get_str(find_container(deployment, PROVIDER_IMAGE) or {}, "image")
+        if version := releases.talos_of_provider_image(image):
             versions.append(version)
 
-    talosctl_version = minor(tag)
+    talosctl_version = parse_minor_version(tag)
     if not versions or talosctl_version is None:
         subject = f"talosctl {tag}" if versions else "the bootstrap provider's image"
-        return unknown(f"the Talos version of {subject} is unknown, so they are not compared", _LIST_DEPLOYMENTS)
+        return warning_row(f"the Talos version of {subject} is unknown, so they are not compared", _LIST_DEPLOYMENTS)
 
     oldest = min(versions)
-    message = f"talosctl {tag}; the bootstrap provider is built on Talos {releases.label(oldest)}"
+    message = f"talosctl {tag}; the bootstrap provider is built on Talos {releases.format_minor(oldest)}"
     if talosctl_version <= oldest:
         return good(message)
-    fix = f"upgrade the provider, or set preconditions.talosctl.tag to a {releases.label(oldest)} release {EXPORT}"
-    return unknown(f"{message}, and may refuse a patch that talosctl accepts", fix)
+    fix = f"upgrade the provider, or set preconditions.talosctl.tag to a {releases.format_minor(oldest)} release {EXPORT_HINT}"
+    return warning_row(f"{message}, and may refuse a patch that talosctl accepts", fix)
 
 
-def control_plane_gap(facts: Facts, cluster: Cluster, *, applied: bool) -> Gap | None:
+def find_control_plane_gap(facts: DoctorFacts, cluster: Cluster, *, applied: bool) -> Gap | None:
     """Return why the gate cannot hold the control plane, or None if it can. Raises KubeError.
 
     This always examines the policy that `export` would write. If `applied` is true, it also examines the policy that is
     installed in the cluster.
     """
-    adapter = live_adapter(facts, cluster)
+    adapter = find_live_adapter(facts, cluster)
     live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name)
     pool = _control_plane_subject(live_cluster or {}, adapter)
-    evidence = Evidence(configured=(facts.site.provider_of(cluster),), exempt=cluster.exempt.keys)
+    evidence = GateEvidence(configured_providers=(facts.site.provider_of(cluster),), exempt=cluster.exempt.keys)
     if live_cluster is None:
-        return gap_of(pool, replace(evidence, inactive="the Cluster does not exist"))
+        return find_gap(pool, replace(evidence, inactive_reason="the Cluster does not exist"))
 
     # Look for a gap in the config file first, because reading the Machines or Deployments may raise an error.
-    gap = gap_of(pool, evidence)
+    gap = find_gap(pool, evidence)
     if gap or adapter is None:
         return gap
 
     evidence = _add_provider_evidence(evidence, facts, cluster, adapter)
-    policy = facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace)) if applied else None
-    gap = gap_of(pool, evidence)
+    policy = facts.get(POLICY, ALL_NAMESPACES, policy_name(cluster.namespace)) if applied else None
+    gap = find_gap(pool, evidence)
     if gap or not policy:
         return gap
-    return gap_of(pool, replace(evidence, policy=read_policy(policy, cluster.name)))
+    return find_gap(pool, replace(evidence, policy=read_policy(policy, cluster.name)))
 
 
-def _control_plane_subject(live_cluster: Object, adapter: Adapter | None) -> Subject:
-    kind = text(live_cluster, "spec", "controlPlaneRef", "kind") or "its control plane"
-    name = text(live_cluster, "spec", "controlPlaneRef", "name")
-    return Subject(kind, name, Scope.CONTROL_PLANE, (adapter.provider,) if adapter else ())
+def _control_plane_subject(live_cluster: Object, adapter: Adapter | None) -> GatedPool:
+    kind = get_str(live_cluster, "spec", "controlPlaneRef", "kind") or "its control plane"
+    name = get_str(live_cluster, "spec", "controlPlaneRef", "name")
+    return GatedPool(kind, name, Scope.CONTROL_PLANE, (adapter.provider,) if adapter else ())
 
 
-def _add_provider_evidence(evidence: Evidence, facts: Facts, cluster: Cluster, adapter: Adapter) -> Evidence:
+def _add_provider_evidence(
+    evidence: GateEvidence, facts: DoctorFacts, cluster: Cluster, adapter: Adapter
+) -> GateEvidence:
     """Add what the Machines and the provider's Deployments show, and the policy that `export` would write."""
-    in_namespace = facts.all(MACHINE, cluster.namespace)
-    machines = [machine for machine in in_namespace if label(machine, CLUSTER_LABEL) == cluster.name]
+    in_namespace = facts.list_objects(MACHINE, cluster.namespace)
+    machines = [machine for machine in in_namespace if get_label(machine, CLUSTER_LABEL) == cluster.name]
     evidence = replace(
-        evidence, annotations=annotations_of(machines), controllers=_find_controllers(facts, cluster, adapter)
+        evidence, annotations=collect_annotation_keys(machines), controllers=_find_controllers(facts, cluster, adapter)
     )
     account = facts.site.service_account_of(cluster)
     if not account or not isinstance(adapter.gate, DeleteGate):
         return evidence
     is_missing = not evidence.controllers and facts.get(SERVICE_ACCOUNT, *account.split("/")) is None
-    return replace(evidence, policy=Policy(account=account, hook=adapter.gate.hook), is_account_missing=is_missing)
+    return replace(evidence, policy=GatePolicy(account=account, hook=adapter.gate.hook), is_account_missing=is_missing)
 
 
-def gateable(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+def check_provider_is_gated(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Check that the applied policy holds the cluster's control plane."""
     cluster_name = f"{cluster.namespace}/{cluster.name}"
     adapter = facts.site.adapter_of(cluster)
     if cluster.exempt.control_plane:
         yield good(f"{cluster_name}: not needed, its control plane is exempt")
-    elif gap := control_plane_gap(facts, cluster, applied=True):
-        mark = Mark.BAD if gap.is_fault else Mark.UNKNOWN
-        yield Row(mark, str(gap), next=gap.fix, upgrade=gap.upgrade).about(cluster_name)
+    elif gap := find_control_plane_gap(facts, cluster, applied=True):
+        mark = Severity.BAD if gap.is_fault else Severity.UNKNOWN
+        yield ResultRow(mark, str(gap), next_command=gap.fix, upgrade=gap.upgrade).for_cluster(cluster_name)
     elif adapter:
         controllers = _find_controllers(facts, cluster, adapter)
-        rows = [*controller_rows(adapter, controllers), *_check_policy_account(facts, cluster)]
-        yield from (row.about(cluster_name) for row in rows)
+        rows = [*report_controllers(adapter, controllers), *_check_policy_account(facts, cluster)]
+        yield from (row.for_cluster(cluster_name) for row in rows)
 
 
-def _check_policy_account(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+def _check_policy_account(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Fail if the installed policy gates another ServiceAccount than the one configured for the provider."""
     account = facts.site.service_account_of(cluster)
-    policy = facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace))
+    policy = facts.get(POLICY, ALL_NAMESPACES, policy_name(cluster.namespace))
     if account and policy and read_policy(policy, cluster.name).account != account:
-        yield bad(f"the applied policy does not hold ServiceAccount {account}", f"capi-rollout export && {GRANT}")
+        yield failure_row(
+            f"the applied policy does not hold ServiceAccount {account}",
+            f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}",
+        )
 
 
-def of_watched_clusters(facts: Facts) -> Iterator[Row]:
+def check_watch_mode_providers(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Warn about each cluster in watch mode whose provider is too old to be gated."""
     for cluster in facts.site.clusters:
         adapter = facts.site.adapter_of(cluster)
         if adapter and isinstance(adapter.gate, AnnotationGate) and not facts.site.enforces(cluster):
-            pool = Subject(adapter.kind.name, "", Scope.CONTROL_PLANE, (adapter.provider,))
-            gap = gap_of(pool, Evidence(controllers=_find_controllers(facts, cluster, adapter)))
+            pool = GatedPool(adapter.kind.name, "", Scope.CONTROL_PLANE, (adapter.provider,))
+            gap = find_gap(pool, GateEvidence(controllers=_find_controllers(facts, cluster, adapter)))
             if gap and gap.upgrade:
-                row = Row(Mark.UNKNOWN, f"{pool} {gap.cause}", next=gap.fix, upgrade=gap.upgrade)
-                yield row.about(f"{cluster.namespace}/{cluster.name}")
+                row = ResultRow(Severity.UNKNOWN, f"{pool} {gap.cause}", next_command=gap.fix, upgrade=gap.upgrade)
+                yield row.for_cluster(f"{cluster.namespace}/{cluster.name}")
 
 
-def _find_controllers(facts: Facts, cluster: Cluster, adapter: Adapter) -> tuple[Controller, ...]:
-    deployments = provider_deployments(adapter, facts.all(DEPLOYMENT, EVERYWHERE), cluster.namespace)
-    return tuple(controller_of(deployment, adapter) for deployment in deployments)
+def _find_controllers(facts: DoctorFacts, cluster: Cluster, adapter: Adapter) -> tuple[Controller, ...]:
+    deployments = find_provider_deployments(adapter, facts.list_objects(DEPLOYMENT, ALL_NAMESPACES), cluster.namespace)
+    return tuple(read_controller(deployment, adapter) for deployment in deployments)
 
 
-def controller_rows(adapter: Adapter, controllers: tuple[Controller, ...]) -> Iterator[Row]:
+def report_controllers(adapter: Adapter, controllers: tuple[Controller, ...]) -> Iterator[ResultRow]:
     """Yield a row for each controller of a provider that has no known gap.
 
     A gate on DELETE requests depends on the controller's ServiceAccount, and any other gate on its version. The row is
     a pass if that value is known, and a warning otherwise.
     """
     if not controllers:
-        yield unknown(f"no Deployment runs {adapter.image}; it may not be gated")
+        yield warning_row(f"no Deployment runs {adapter.image}; it may not be gated")
     for controller in controllers:
-        if isinstance(adapter.gate, DeleteGate) and controller.account:
-            yield good(f"{controller.name} runs as {controller.account}")
+        if isinstance(adapter.gate, DeleteGate) and controller.service_account:
+            yield good(f"{controller.name} runs as {controller.service_account}")
         elif isinstance(adapter.gate, DeleteGate):
-            yield unknown(f"{controller.name} authenticates with --kubeconfig, so it may not be gated")
+            yield warning_row(f"{controller.name} authenticates with --kubeconfig, so it may not be gated")
         elif controller.version:
-            yield good(f"{adapter.kind} provider {dotted(controller.version)}")
+            yield good(f"{adapter.kind} provider {format_version(controller.version)}")
         else:
-            yield unknown(f"the image of {controller.name} has no version; it may not be gated")
+            yield warning_row(f"the image of {controller.name} has no version; it may not be gated")

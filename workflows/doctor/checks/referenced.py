@@ -5,28 +5,28 @@ Each must exist, and must not run as one of this tool's own ServiceAccounts.
 
 from collections.abc import Iterator
 
-from guards.kube.fields import items, mapping, text
+from guards.kube.fields import get_dict, get_list, get_str
 from guards.kube.ports import Object
-from workflows.doctor.expected import HookTemplate, references
-from workflows.doctor.facts import Facts
-from workflows.doctor.rows import Row, bad, good, unknown
-from workflows.manifests.hook_template import accounts_in
+from workflows.doctor.expected import HookTemplate, referenced_templates
+from workflows.doctor.facts import DoctorFacts
+from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
+from workflows.manifests.hook_template import find_service_accounts
 from workflows.site.hooks import RESERVED_ACCOUNTS
 
 
-def templates(facts: Facts) -> Iterator[Row]:
-    for reference, hook in references(facts.site).items():
+def check_templates(facts: DoctorFacts) -> Iterator[ResultRow]:
+    for reference, hook in referenced_templates(facts.site).items():
         yield _check_reference(facts, reference, hook)
 
 
-def _check_reference(facts: Facts, reference: HookTemplate, hook: str) -> Row:
+def _check_reference(facts: DoctorFacts, reference: HookTemplate, hook: str) -> ResultRow:
     """Check that the referenced template exists, and that neither it nor its callees use a reserved account."""
     kind, namespace, name = reference.owner
     subject = f"hook {hook}: template {reference.name} of {kind.name} {name}"
     owner = facts.get(kind, namespace, name) or {}
-    templates_by_name = {text(template, "name"): template for template in items(owner, "spec", "templates")}
+    templates_by_name = {get_str(template, "name"): template for template in get_list(owner, "spec", "templates")}
     if reference.name not in templates_by_name:
-        return unknown(f"{subject} does not exist", f"kubectl get {kind.resource} -A")
+        return warning_row(f"{subject} does not exist", f"kubectl get {kind.resource} -A")
 
     template = templates_by_name.pop(reference.name)
     reserved_accounts = RESERVED_ACCOUNTS.intersection(_find_accounts(template, templates_by_name))
@@ -35,7 +35,7 @@ def _check_reference(facts: Facts, reference: HookTemplate, hook: str) -> Row:
 
     kubectl = f"kubectl -n {namespace}" if namespace else "kubectl"
     message = f"{subject} runs as {min(reserved_accounts)}, which belongs to the orchestrator"
-    return bad(message, f"{kubectl} edit {kind.resource} {name}")
+    return failure_row(message, f"{kubectl} edit {kind.resource} {name}")
 
 
 def _find_accounts(template: Object, unvisited: dict[str, Object]) -> Iterator[str]:
@@ -43,14 +43,14 @@ def _find_accounts(template: Object, unvisited: dict[str, Object]) -> Iterator[s
 
     A further `templateRef` is not followed.
     """
-    yield from accounts_in(dict(template))
+    yield from find_service_accounts(dict(template))
 
     calls = []
     for parallel_steps in template.get("steps") or ():
         calls += parallel_steps
-    calls += items(template, "dag", "tasks")
+    calls += get_list(template, "dag", "tasks")
 
     for call in calls:
         # Templates may call each other, so each one is taken out when it is visited.
-        callee = unvisited.pop(text(call, "template"), mapping(call, "inline"))
+        callee = unvisited.pop(get_str(call, "template"), get_dict(call, "inline"))
         yield from _find_accounts(callee, unvisited)

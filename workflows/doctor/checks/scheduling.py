@@ -11,16 +11,16 @@ from collections.abc import Iterator
 from pathlib import PurePosixPath
 
 from guards.kube.errors import KubeError
-from guards.kube.fields import describe, items, strings, text, texts
+from guards.kube.fields import describe_object, get_list, get_str, get_str_dict, get_str_list
 from guards.kube.ports import Object
 from guards.storage.volumes import NODE, read_node
-from workflows.doctor.checks.programs import running
-from workflows.doctor.dependencies import SIDERO, claims_of, config_maps_of, dependencies, pod_spec
-from workflows.doctor.facts import Facts
-from workflows.doctor.kinds import CONFIG_MAP, DEPLOYMENT, EVERYWHERE
-from workflows.doctor.placement import REQUIRED, placement_of
-from workflows.doctor.rows import Row, good, unknown
-from workflows.holding.deployments import container_of, option
+from workflows.doctor.checks.programs import find_deployments
+from workflows.doctor.dependencies import SIDERO_IMAGE, claims_of, config_maps_of, pod_spec, select_dependencies
+from workflows.doctor.facts import DoctorFacts
+from workflows.doctor.kinds import ALL_NAMESPACES, CONFIG_MAP, DEPLOYMENT
+from workflows.doctor.placement import REQUIRED_AFFINITY, find_placement
+from workflows.doctor.rows import ResultRow, good, warning_row
+from workflows.holding.deployments import find_container, read_flag
 
 _MANUAL = "docs/install.md#self-managed-clusters"
 _ALLOW_TWO_NODES = f"let it run on at least two Nodes:\n{_MANUAL}"
@@ -30,18 +30,18 @@ _SYSTEM_PATHS = ("/dev", "/etc", "/lib", "/proc", "/run", "/sys", "/usr", "/var/
 """The host paths that every Node provides. Sidero, for example, mounts /dev/net/tun."""
 
 
-def self_managed(facts: Facts) -> Iterator[Row]:
+def check_self_managed(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Warn about each controller that is tied to one Node, and about the steps' pods if they are."""
     cluster = facts.self_managed_cluster()
     if cluster is None:
         yield good("not needed: no cluster manages itself")
         return
 
-    nodes = facts.all(NODE, EVERYWHERE)
+    nodes = facts.list_objects(NODE, ALL_NAMESPACES)
     warnings = []
-    if not running(facts, "workflow-controller"):
-        warnings.append(unknown("no Deployment runs workflow-controller, so its placement is unknown"))
-    for deployment in dependencies(facts.all(DEPLOYMENT, EVERYWHERE)):
+    if not find_deployments(facts, "workflow-controller"):
+        warnings.append(warning_row("no Deployment runs workflow-controller, so its placement is unknown"))
+    for deployment in select_dependencies(facts.list_objects(DEPLOYMENT, ALL_NAMESPACES)):
         warnings += _check_deployment(facts, deployment, nodes)
     step_pod_spec = facts.site.pod_template.model_dump(mode="json", by_alias=True)
     warnings += _check_placement("the steps (podTemplate)", step_pod_spec, nodes)
@@ -52,27 +52,27 @@ def self_managed(facts: Facts) -> Iterator[Row]:
         yield good(f"{cluster.namespace}/{cluster.name}: {message}")
 
 
-def _check_deployment(facts: Facts, deployment: Object, nodes: list[Object]) -> Iterator[Row]:
+def _check_deployment(facts: DoctorFacts, deployment: Object, nodes: list[Object]) -> Iterator[ResultRow]:
     try:
-        yield from _check_placement(describe(deployment), pod_spec(deployment), nodes)
+        yield from _check_placement(describe_object(deployment), pod_spec(deployment), nodes)
         yield from _check_addresses(facts, deployment, nodes)
         yield from _check_volumes(facts, deployment)
     except KubeError as error:
-        yield unknown(f"{describe(deployment)} could not be checked: {error}")
+        yield warning_row(f"{describe_object(deployment)} could not be checked: {error}")
 
 
-def _check_placement(subject: str, spec: Object, nodes: list[Object]) -> Iterator[Row]:
+def _check_placement(subject: str, spec: Object, nodes: list[Object]) -> Iterator[ResultRow]:
     """Warn if the pod spec fits fewer than two Nodes, or requires other pods on the same Node."""
-    eligible, limits = placement_of(spec, nodes)
+    eligible, limits = find_placement(spec, nodes)
     if len(eligible) < 2:
-        where = f"only on Node {text(eligible[0], 'metadata', 'name')}" if eligible else "on no Node"
+        where = f"only on Node {get_str(eligible[0], 'metadata', 'name')}" if eligible else "on no Node"
         reason = f", because of {' and '.join(limits)}" if limits else ""
-        yield unknown(f"{subject} can run {where}{reason}", _ALLOW_TWO_NODES)
-    elif items(spec, "affinity", "podAffinity", REQUIRED):
-        yield unknown(f"{subject} must run beside other pods, and doctor does not evaluate whether those can move")
+        yield warning_row(f"{subject} can run {where}{reason}", _ALLOW_TWO_NODES)
+    elif get_list(spec, "affinity", "podAffinity", REQUIRED_AFFINITY):
+        yield warning_row(f"{subject} must run beside other pods, and doctor does not evaluate whether those can move")
 
 
-def _check_addresses(facts: Facts, deployment: Object, nodes: list[Object]) -> Iterator[Row]:
+def _check_addresses(facts: DoctorFacts, deployment: Object, nodes: list[Object]) -> Iterator[ResultRow]:
     """Warn if the Deployment's settings contain the address of a single Node, or it announces its Node's address."""
     node_by_address: dict[str, str] = {}
     for node in map(read_node, nodes):
@@ -85,25 +85,29 @@ def _check_addresses(facts: Facts, deployment: Object, nodes: list[Object]) -> I
         # A list of several Nodes survives the loss of one. The setting is not printed: it may contain a password.
         if len({node_by_address[address] for address in addresses}) == 1:
             address = addresses[0]
-            message = f"{describe(deployment)} depends on {address}, the address of Node {node_by_address[address]}"
-            yield unknown(message, _MOVE_THE_ADDRESS)
+            message = (
+                f"{describe_object(deployment)} depends on {address}, the address of Node {node_by_address[address]}"
+            )
+            yield warning_row(message, _MOVE_THE_ADDRESS)
 
     if _announces_host_address(deployment):
-        message = f"{describe(deployment)} has no --api-endpoint, so it announces the address of its current Node"
-        yield unknown(message, _MOVE_THE_ADDRESS)
+        message = (
+            f"{describe_object(deployment)} has no --api-endpoint, so it announces the address of its current Node"
+        )
+        yield warning_row(message, _MOVE_THE_ADDRESS)
 
 
-def _container_settings(facts: Facts, deployment: Object) -> Iterator[str]:
+def _container_settings(facts: DoctorFacts, deployment: Object) -> Iterator[str]:
     """Yield the arguments of each container, and its environment variables as NAME=VALUE. Secrets are not read."""
-    for container in items(pod_spec(deployment), "containers"):
-        yield from texts(container, "command")
-        yield from texts(container, "args")
-        for variable in items(container, "env"):
-            yield f"{text(variable, 'name')}={text(variable, 'value')}"
+    for container in get_list(pod_spec(deployment), "containers"):
+        yield from get_str_list(container, "command")
+        yield from get_str_list(container, "args")
+        for variable in get_list(container, "env"):
+            yield f"{get_str(variable, 'name')}={get_str(variable, 'value')}"
 
     for use in config_maps_of(deployment):
-        config_map = facts.get(CONFIG_MAP, text(deployment, "metadata", "namespace"), use.name)
-        for key, value in strings(config_map or {}, "data").items():
+        config_map = facts.get(CONFIG_MAP, get_str(deployment, "metadata", "namespace"), use.name)
+        for key, value in get_str_dict(config_map or {}, "data").items():
             if use.key in ("", key):
                 yield f"{key}={value}"
 
@@ -120,20 +124,22 @@ def _announces_host_address(deployment: Object) -> bool:
 
     Without `--api-endpoint`, Sidero announces the value of the environment variable API_ENDPOINT.
     """
-    for variable in items(container_of(deployment, SIDERO) or {}, "env"):
-        source = text(variable, "valueFrom", "fieldRef", "fieldPath")
-        if text(variable, "name") == "API_ENDPOINT" and source == "status.hostIP":
-            return option(deployment, "api-endpoint", image=SIDERO) in ("", "-")
+    for variable in get_list(find_container(deployment, SIDERO_IMAGE) or {}, "env"):
+        source = get_str(variable, "valueFrom", "fieldRef", "fieldPath")
+        if get_str(variable, "name") == "API_ENDPOINT" and source == "status.hostIP":
+            return read_flag(deployment, "api-endpoint", image=SIDERO_IMAGE) in ("", "-")
     return False
 
 
-def _check_volumes(facts: Facts, deployment: Object) -> Iterator[Row]:
+def _check_volumes(facts: DoctorFacts, deployment: Object) -> Iterator[ResultRow]:
     """Warn about each host path and node-local claim in which the Deployment keeps data."""
-    for volume in items(pod_spec(deployment), "volumes"):
-        path = text(volume, "hostPath", "path")
+    for volume in get_list(pod_spec(deployment), "volumes"):
+        path = get_str(volume, "hostPath", "path")
         if path and not any(map(PurePosixPath(path).is_relative_to, _SYSTEM_PATHS)):
-            yield unknown(f"{describe(deployment)} keeps files in {path} on its Node", _MOVE_THE_DATA)
+            yield warning_row(f"{describe_object(deployment)} keeps files in {path} on its Node", _MOVE_THE_DATA)
 
     for claim in claims_of(deployment):
         for node in facts.nodes_with_claim(claim):
-            yield unknown(f"{describe(deployment)} mounts the claim {claim}, which is on Node {node}", _MOVE_THE_DATA)
+            yield warning_row(
+                f"{describe_object(deployment)} mounts the claim {claim}, which is on Node {node}", _MOVE_THE_DATA
+            )

@@ -8,44 +8,44 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from datetime import datetime
 
-from guards.core.requests.expiries import NOTICE, expiring
+from guards.core.requests.expiries import EXPIRY_WARNING_PERIOD, expiry_findings
 from guards.kube.access import MACHINE, SECRET
-from guards.kube.fields import at, instant, is_deleting, label, text
+from guards.kube.fields import get_field, get_label, get_str, get_time, is_deleting
 from guards.parameters import Parameters
-from guards.runner.backstop.expiries import read_dates
+from guards.runner.backstop.expiries import read_expiry_dates
 from guards.shared.naming import CLUSTER_LABEL, talosconfig_key
 from guards.shared.remedies import Remedy
 from guards.shared.resources import CRON_WORKFLOWS
-from workflows.doctor.checks.installed import GRANT
-from workflows.doctor.facts import Facts
+from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
+from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import CRON_WORKFLOW
-from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 from workflows.manifests.backstop import kubeconfig_secrets, talos_secrets
-from workflows.manifests.metadata import BACKSTOP
+from workflows.manifests.metadata import BACKSTOP_NAME
 from workflows.site import Cluster
 
 
-def backstop(facts: Facts) -> Iterator[Row]:
+def check_backstop(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that the backstop is configured, and that its CronWorkflow exists and is not suspended."""
     namespace = facts.site.argo.namespace
-    cron = facts.get(CRON_WORKFLOW, namespace, BACKSTOP)
-    subject = f"CronWorkflow {namespace}/{BACKSTOP}"
+    cron = facts.get(CRON_WORKFLOW, namespace, BACKSTOP_NAME)
+    subject = f"CronWorkflow {namespace}/{BACKSTOP_NAME}"
 
     if not facts.site.backstop and cron:  # `kubectl apply` does not delete what is no longer exported
-        delete = f"kubectl -n {namespace} delete {CRON_WORKFLOWS} {BACKSTOP}"
-        yield unknown(f"backstop is false, but {subject} is left over, and can still start runs", delete)
+        delete = f"kubectl -n {namespace} delete {CRON_WORKFLOWS} {BACKSTOP_NAME}"
+        yield warning_row(f"backstop is false, but {subject} is left over, and can still start runs", delete)
     elif not facts.site.backstop:
         message = "backstop is false, so nothing continues an interrupted rollout, or announces a held change"
-        yield unknown(message, "set `backstop: continue` in rollout.yaml")
+        yield warning_row(message, "set `backstop: continue` in rollout.yaml")
     elif cron is None:
-        yield bad(f"{subject} does not exist", GRANT)
-    elif at(cron, "spec", "suspend"):
-        yield unknown(f"{subject} is suspended", f"argo cron resume -n {namespace} {BACKSTOP}")
+        yield failure_row(f"{subject} does not exist", APPLY_MANAGEMENT_OVERLAY)
+    elif get_field(cron, "spec", "suspend"):
+        yield warning_row(f"{subject} is suspended", f"argo cron resume -n {namespace} {BACKSTOP_NAME}")
     else:
         yield good(f"{subject} is scheduled")
 
 
-def expiries(facts: Facts) -> Iterator[Row]:
+def check_expiries(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Warn of each talosconfig, kubeconfig and machine certificate that expires soon."""
     site = facts.site
     rows = []
@@ -54,14 +54,14 @@ def expiries(facts: Facts) -> Iterator[Row]:
         name = f"{cluster.namespace}/{cluster.name}"
         talosconfigs = _read_credential_files(facts, cluster, talos_secrets(site))
         kubeconfigs = _read_credential_files(facts, cluster, kubeconfig_secrets(site, cluster))
-        dates = read_dates(talosconfigs, kubeconfigs, expiries_by_cluster.get(name, {}))
+        dates = read_expiry_dates(talosconfigs, kubeconfigs, expiries_by_cluster.get(name, {}))
 
         parameters = Parameters(
             cluster_name=cluster.name, cluster_namespace=cluster.namespace, workflow_namespace=site.argo.namespace
         )
-        for finding in expiring(dates, parameters, facts.now):
-            rows.append(unknown(finding.text, _format_remedy(finding.remedies[0])).about(name))
-    yield from rows or [good(f"no known expiry within {NOTICE.days} days")]
+        for finding in expiry_findings(dates, parameters, facts.now):
+            rows.append(warning_row(finding.text, _format_remedy(finding.remedies[0])).for_cluster(name))
+    yield from rows or [good(f"no known expiry within {EXPIRY_WARNING_PERIOD.days} days")]
 
 
 def _format_remedy(remedy: Remedy) -> str:
@@ -70,24 +70,24 @@ def _format_remedy(remedy: Remedy) -> str:
     return " && ".join(remedy.commands) + (f"  # first: {'; '.join(manual_steps)}" if manual_steps else "")
 
 
-def _read_credential_files(facts: Facts, cluster: Cluster, secrets: Iterable[str]) -> dict[str, bytes]:
+def _read_credential_files(facts: DoctorFacts, cluster: Cluster, secrets: Iterable[str]) -> dict[str, bytes]:
     """Return the cluster's file in each of these Secrets, by the name of the Secret."""
     files = {}
     key = talosconfig_key(cluster.namespace, cluster.name)
     for name in secrets:
         with suppress(ValueError):  # invalid base64, which the checks of the credentials report
             secret = facts.get(SECRET, facts.site.argo.namespace, name) or {}
-            files[name] = base64.b64decode(text(secret, "data", key))
+            files[name] = base64.b64decode(get_str(secret, "data", key))
     return files
 
 
-def _certificate_expiries(facts: Facts) -> dict[str, dict[str, datetime]]:
+def _certificate_expiries(facts: DoctorFacts) -> dict[str, dict[str, datetime]]:
     """Return when the certificates of each Machine expire, by the NAMESPACE/NAME of its Cluster."""
     dates: dict[str, dict[str, datetime]] = {}
     for namespace in facts.site.namespaces:
-        for machine in facts.all(MACHINE, namespace):
-            expires_at = instant(machine, "status", "certificatesExpiryDate")
+        for machine in facts.list_objects(MACHINE, namespace):
+            expires_at = get_time(machine, "status", "certificatesExpiryDate")
             if expires_at and not is_deleting(machine):
-                cluster_dates = dates.setdefault(f"{namespace}/{label(machine, CLUSTER_LABEL)}", {})
-                cluster_dates[text(machine, "metadata", "name")] = expires_at
+                cluster_dates = dates.setdefault(f"{namespace}/{get_label(machine, CLUSTER_LABEL)}", {})
+                cluster_dates[get_str(machine, "metadata", "name")] = expires_at
     return dates

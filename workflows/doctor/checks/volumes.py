@@ -7,32 +7,32 @@ lists the other volumes as questions, each with the config lines that would answ
 from collections.abc import Iterator
 
 from workflows.connect.detect import local_claims_note
-from workflows.connect.volumes import Survey
-from workflows.doctor.facts import Facts
-from workflows.doctor.rows import Mark, Row, good, unknown
+from workflows.connect.volumes import VolumeSurvey
+from workflows.doctor.facts import DoctorFacts
+from workflows.doctor.rows import ResultRow, Severity, good, warning_row
 
 
-def accounted(facts: Facts) -> Iterator[Row]:
+def check_volumes(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Report each cluster's unaccounted volumes, or the error if its volumes could not be read."""
     for cluster, survey in facts.volumes.items():
         if isinstance(survey, str):
             message = f"{cluster}: its volumes could not be read from this machine: {survey}"
-            yield unknown(message, f"capi-rollout drill --cluster {cluster}")
+            yield warning_row(message, f"capi-rollout drill --cluster {cluster}")
         else:
             yield from _report_survey(cluster, survey)
     if not facts.volumes:
         yield good("not enabled: runs read no volumes without enforce and preconditions.allVolumes")
 
 
-def _report_survey(cluster: str, survey: Survey) -> Iterator[Row]:
+def _report_survey(cluster: str, survey: VolumeSurvey) -> Iterator[ResultRow]:
     """Yield a row for each open question. It is a failure if those volumes would hold a rollout, else a warning."""
     for question in survey.questions:
         alternatives = ";\nor ".join(answer.text for answer in question.answers)
-        mark = Mark.BAD if question.holds else Mark.UNKNOWN
-        yield Row(mark, f"{cluster}: {question.text}", f"{alternatives};\nthen run `capi-rollout install`")
+        mark = Severity.BAD if question.blocks_runs else Severity.UNKNOWN
+        yield ResultRow(mark, f"{cluster}: {question.text}", f"{alternatives};\nthen run `capi-rollout install`")
     if survey.claims:
-        yield unknown(f"{cluster}: {local_claims_note(survey.claims, held=True)}")
+        yield warning_row(f"{cluster}: {local_claims_note(survey.claims, held=True)}")
 
-    is_empty = survey == Survey()
+    is_empty = survey == VolumeSurvey()
     if is_empty:
         yield good(f"{cluster}: every bound volume is accounted for")

@@ -6,18 +6,18 @@ not declare, so the CRD of an earlier release would lose the baseline.
 
 from collections.abc import Iterator
 
-from guards.kube.fields import items, mapping
+from guards.kube.fields import get_dict, get_list
 from guards.kube.ports import Object
-from workflows.doctor.facts import Facts
-from workflows.doctor.kinds import CRD, EVERYWHERE
-from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.doctor.facts import DoctorFacts
+from workflows.doctor.kinds import ALL_NAMESPACES, CRD
+from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 from workflows.manifests.admission import crd, objects
 
-TURN_ON = "set preconditions.workloads: true in rollout.yaml,\nthen run `capi-rollout install`"
+ENABLE_WORKLOADS_ADVICE = "set preconditions.workloads: true in rollout.yaml,\nthen run `capi-rollout install`"
 _APPLY_CRD = f"capi-rollout export && kubectl apply -f overlay/management/capi-rollout/{objects.CRD_FILE}"
 
 
-def comparison(facts: Facts) -> Iterator[Row]:
+def check_workload_comparison(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check the CRD if `preconditions.workloads` is true. Warn if the key is absent, but accept an explicit false."""
     preconditions = facts.site.preconditions
     if not facts.site.enforced:
@@ -28,34 +28,38 @@ def comparison(facts: Facts) -> Iterator[Row]:
         yield good("not enabled: preconditions.workloads is false")
     else:
         effect = "a new Node that is Ready lets the rollout continue, even if its pods fail"
-        yield unknown(f"preconditions.workloads is not set, so {effect} (docs/workloads.md)", TURN_ON)
+        yield warning_row(
+            f"preconditions.workloads is not set, so {effect} (docs/workloads.md)", ENABLE_WORKLOADS_ADVICE
+        )
 
 
-def _check_crd(facts: Facts) -> Row:
+def _check_crd(facts: DoctorFacts) -> ResultRow:
     """Check that the applied CRD declares every field of this release's CRD.
 
     The gate's probe does not detect an older CRD, because the gate itself works without the newer fields.
     """
-    applied = facts.get(CRD, EVERYWHERE, crd.NAME)
+    applied = facts.get(CRD, ALL_NAMESPACES, crd.NAME)
     if applied is None:
-        return bad(f"CRD {crd.NAME} does not exist", _APPLY_CRD)
-    if _declared_fields(objects.definition()) - _declared_fields(applied):
-        return bad("the RolloutPermit CRD is from an earlier release, so runs cannot record workloads", _APPLY_CRD)
+        return failure_row(f"CRD {crd.NAME} does not exist", _APPLY_CRD)
+    if _declared_fields(objects.build_crd()) - _declared_fields(applied):
+        return failure_row(
+            "the RolloutPermit CRD is from an earlier release, so runs cannot record workloads", _APPLY_CRD
+        )
     return good("the RolloutPermit CRD can record what worked on a Node")
 
 
 def _declared_fields(definition: Object) -> set[str]:
     fields: set[str] = set()
-    for version in items(definition, "spec", "versions"):
-        fields.update(_field_paths(mapping(version, "schema", "openAPIV3Schema")))
+    for version in get_list(definition, "spec", "versions"):
+        fields.update(_field_paths(get_dict(version, "schema", "openAPIV3Schema")))
     return fields
 
 
 def _field_paths(schema: Object, parent: str = "") -> Iterator[str]:
     """Yield the dotted path of each field in an OpenAPI schema, such as `.status.permits.uid`."""
     for key in ("items", "additionalProperties"):  # the elements of a list, and the values of a map
-        if element := mapping(schema, key):
+        if element := get_dict(schema, key):
             yield from _field_paths(element, parent)
-    for name, field in mapping(schema, "properties").items():
+    for name, field in get_dict(schema, "properties").items():
         yield f"{parent}.{name}"
         yield from _field_paths(field, f"{parent}.{name}")

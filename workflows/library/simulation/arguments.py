@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 from guards.parameters import Parameters
 from guards.shared.check_specs import Check
 from guards.shared.durations import parse_duration
-from guards.shared.text import described, did_you_mean
+from guards.shared.text import did_you_mean, short_repr
 from workflows.library.runs import RunError
 from workflows.site import Cluster, Site
 
@@ -21,33 +21,33 @@ def require_known(noun: str, name: object, known: Collection[str]) -> None:
         raise RunError(f"there is no {noun} {name!r}{hint} The {noun}s: {', '.join(known) or 'none'}")
 
 
-def names_in(argument: str, names: Collection[str]) -> list[str]:
+def require_name_list(argument: str, names: Collection[str]) -> list[str]:
     """Return the names as a list. Reject a single string, which a type checker accepts as a collection of letters."""
     if isinstance(names, str):
         raise RunError(f"{argument} is {names!r}, expected a list such as [{names!r}]")
     return list(names)
 
 
-def duration_of(argument: str, value: str | timedelta) -> timedelta:
+def require_duration(argument: str, value: str | timedelta) -> timedelta:
     """Return a timedelta that is not negative, or parse one from a string such as "10m"."""
     if isinstance(value, timedelta) and value >= timedelta(0):
         return value
     if not isinstance(value, str):
-        raise RunError(f'{argument} is {described(value)}, expected a duration such as "10m"')
+        raise RunError(f'{argument} is {short_repr(value)}, expected a duration such as "10m"')
     try:
         return parse_duration(value)
     except ValueError as error:
         raise RunError(f"{argument}: {error}") from error
 
 
-def instant_of(argument: str, value: datetime) -> datetime:
+def require_utc_time(argument: str, value: datetime) -> datetime:
     """Return the time in UTC. A time without a zone is rejected."""
     if not isinstance(value, datetime) or value.tzinfo is None:
-        raise RunError(f"{argument} is {described(value)}, expected a datetime with a time zone")
+        raise RunError(f"{argument} is {short_repr(value)}, expected a datetime with a time zone")
     return value.astimezone(UTC)
 
 
-def listed_cluster(site: Site, parameters: Parameters) -> Cluster:
+def find_cluster_entry(site: Site, parameters: Parameters) -> Cluster:
     """Return the config file's entry for the cluster that the run parameters select."""
     clusters = {f"{cluster.namespace}/{cluster.name}": cluster for cluster in site.clusters}
     key = f"{parameters.cluster_namespace}/{parameters.cluster_name}"
@@ -55,7 +55,7 @@ def listed_cluster(site: Site, parameters: Parameters) -> Cluster:
     return clusters[key]
 
 
-def checks_named(name: str, checks: Collection[Check]) -> list[Check]:
+def select_checks(name: str, checks: Collection[Check]) -> list[Check]:
     """Return the checks that `name` selects.
 
     It is the name of a check, the name of a `storage` entry for all its checks, or `NAME of workers/POOL` for the check

@@ -4,19 +4,19 @@ from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from guards.core.history import Reported
+from guards.core.history import FindingReported
 from guards.parameters import Parameters
-from guards.shared.check_specs import decode
+from guards.shared.check_specs import decode_checks
 from guards.shared.preconditions import parse_probes
 from guards.simulator.simulation import Simulation
-from workflows.library.simulation.faults import Injector
+from workflows.library.simulation.faults import FaultInjector
 from workflows.rehearse.rehearsal import Line
 from workflows.site import Cluster, Site, SiteError
 
 
-def left_out(site: Site, cluster: Cluster, parameters: Parameters) -> list[str]:
+def list_unsimulated(site: Site, cluster: Cluster, parameters: Parameters) -> list[str]:
     """Return the parts of the config that no simulation evaluates."""
-    names = [f"check {check}" for check in decode(parameters.checks)]
+    names = [f"check {check}" for check in decode_checks(parameters.checks)]
     names += _precondition_names(parameters)
     names += [f"required condition {condition}" for condition in parameters.required_conditions]
     configured = {
@@ -45,7 +45,7 @@ def export_warnings(site: Site) -> list[str]:
     An error becomes a warning too, because a test may pass a function for a hook whose file it does not have.
     """
     from workflows.exporter import export  # slow: Hera
-    from workflows.exporter.gate_notes import crd_first
+    from workflows.exporter.gate_notes import crd_install_note
 
     # A test often changes the config, so a comparison with the user's overlay would report those changes.
     with TemporaryDirectory() as empty_folder:
@@ -56,7 +56,7 @@ def export_warnings(site: Site) -> list[str]:
 
     messages = []
     for note in (*exported.notes, *exported.placeholder.splitlines()):
-        is_routine = note == crd_first(Path(empty_folder)) or note.startswith("not checked:")
+        is_routine = note == crd_install_note(Path(empty_folder)) or note.startswith("not checked:")
         if not is_routine:
             messages.append(f"export warns: {note.removeprefix('warning: ')}")
     return messages
@@ -68,19 +68,19 @@ def limit_warnings(log: list[Line]) -> Iterator[str]:
     The simulation can succeed nevertheless, because its machines are fast and its Workflow has no size limit.
     """
     for line in log:
-        if isinstance(line.event, Reported) and line.event.rule == "run-limit":
+        if isinstance(line.event, FindingReported) and line.event.rule == "run-limit":
             yield f"a real run may not finish: {line.text.strip()}"
 
 
-def fault_warnings(faults: Injector, parameters: Parameters) -> Iterator[str]:
+def fault_warnings(faults: FaultInjector, parameters: Parameters) -> Iterator[str]:
     """Warn about a fault that had no effect, or less effect than it has on a real cluster."""
-    for fault in faults.unused():
+    for fault in faults.describe_unused():
         yield f"{fault} never happened. Next: check its machine, `at` and `after`, and `changed`"
 
     if not parameters.enforce:
         return
     # A dead host may fail real checks and preconditions, such as those of storage. Here they were assumed to pass.
-    assumed = [f"check {check}" for check in decode(parameters.checks) if not faults.has_failed(check)]
+    assumed = [f"check {check}" for check in decode_checks(parameters.checks) if not faults.has_failed(check)]
     assumed += _precondition_names(parameters)
     removed = faults.removed_after_a_power_loss()
     if assumed and removed:
@@ -90,7 +90,7 @@ def fault_warnings(faults: Injector, parameters: Parameters) -> Iterator[str]:
         )
 
 
-def unnoticed_failures(world: Simulation) -> Iterator[str]:
+def dead_host_warnings(world: Simulation) -> Iterator[str]:
     """Warn about a dead machine that still counts as Ready when the run succeeds."""
     for machine in world.machines():
         if machine.ready() and not machine.serving:

@@ -9,24 +9,24 @@ from typing import Any, TypeVar
 
 from guards.checks import objects as object_checks
 from guards.checks.expression import CelMissing, Expression
-from guards.checks.outcome import SEEN_LIMIT, State
+from guards.checks.outcome import MAX_OUTCOME_LENGTH, CheckState
 from guards.core.verdict import Wait
 from guards.exits import Exit
 from guards.kube.access import Kind
 from guards.kube.api.clock import ServerClock
 from guards.kube.errors import NotFound
-from guards.kube.fields import mapping, text
+from guards.kube.fields import get_dict, get_str
 from guards.kube.ports import Object
-from guards.library.recorded import objects_in
+from guards.library.recorded import flatten_objects
 from guards.library.results import Finding, GuardError, Result
-from guards.shared.check_specs import Check, ObjectCheck, decode
-from guards.shared.labels import meets_requirement
+from guards.shared.check_specs import Check, ObjectCheck, decode_checks
+from guards.shared.labels import meets_host_requirement
 from guards.shared.text import printable
-from workflows.library.runs import RunError, public_errors, target_of
-from workflows.library.simulation.arguments import checks_named, instant_of, listed_cluster
+from workflows.library.runs import RunError, resolve_target, translate_errors
+from workflows.library.simulation.arguments import find_cluster_entry, require_utc_time, select_checks
 from workflows.site import Site
-from workflows.site.check_mistakes import valid_selector
-from workflows.site.model import exportable
+from workflows.site.check_mistakes import validate_selector
+from workflows.site.model import as_exportable_site
 
 T = TypeVar("T")
 _SELECTOR_TERM = re.compile(r"(!?)\s*([\w./-]+)\s*(!=|==?|<|>|in|notin|)\s*\(?(.*?)\)?", re.DOTALL)
@@ -59,13 +59,13 @@ def evaluate_check(
     Raises:
         RunError: The cluster has no such CEL check, or an argument is invalid.
     """
-    with public_errors():
-        site = exportable(site)
-        parameters = target_of(site, cluster, parameters=None, namespace=None).parameters
-        entry = listed_cluster(site, parameters)
-        check, source = _find_cel_check(name, decode(parameters.checks))
+    with translate_errors():
+        site = as_exportable_site(site)
+        parameters = resolve_target(site, cluster, parameters=None, namespace=None).parameters
+        entry = find_cluster_entry(site, parameters)
+        check, source = _find_cel_check(name, decode_checks(parameters.checks))
 
-        now = ServerClock().now() if at is None else instant_of("at", at)
+        now = ServerClock().now() if at is None else require_utc_time("at", at)
         supplied = _SuppliedObjects(objects, now)
         # Only a check of the management cluster, which needs no Secret, defaults to the Cluster's namespace.
         namespace = source.namespace or ("" if source.secret else entry.namespace)
@@ -74,8 +74,8 @@ def evaluate_check(
         except (CelMissing, ValueError) as error:
             raise RunError(f"check {check}: {error}") from error
 
-    seen = printable(outcome.seen, SEEN_LIMIT)
-    if outcome.state is State.PASSING:
+    seen = printable(outcome.message, MAX_OUTCOME_LENGTH)
+    if outcome.state is CheckState.PASSING:
         return Result(int(Exit.DONE), f"check {check} passes: {seen}")
     message = Wait("check", f"check {check} does not pass", seen).text
     return Result(int(Exit.REFUSED), message, (Finding("check", "", message),))
@@ -83,7 +83,7 @@ def evaluate_check(
 
 def _find_cel_check(name: str, checks: Collection[Check]) -> tuple[Check, ObjectCheck]:
     """Return the check that `name` selects, and its source. Raise RunError if it is ambiguous or has no expression."""
-    matches = checks_named(name, checks)
+    matches = select_checks(name, checks)
     check = matches[0]
     source = check.source
     if any(other.source != source for other in matches[1:]):
@@ -99,12 +99,12 @@ class _SuppliedObjects:
     def __init__(self, objects: object, at: datetime) -> None:
         try:
             # A YAML parser turns timestamps into datetimes. The round trip through JSON makes them strings again.
-            self._objects: list[Object] = json.loads(json.dumps(objects_in(objects), default=datetime.isoformat))
+            self._objects: list[Object] = json.loads(json.dumps(flatten_objects(objects), default=datetime.isoformat))
         except (GuardError, TypeError) as error:
             raise RunError("objects: expected Kubernetes objects as JSON, each with apiVersion and kind") from error
-        if not all(text(item, "metadata", "name") for item in self._objects):
+        if not all(get_str(item, "metadata", "name") for item in self._objects):
             raise RunError("objects: expected metadata.name in each object")
-        self._objects.sort(key=lambda item: (text(item, "metadata", "namespace"), text(item, "metadata", "name")))
+        self._objects.sort(key=lambda item: (get_str(item, "metadata", "namespace"), get_str(item, "metadata", "name")))
         self._at = at
 
     def now(self) -> datetime:
@@ -120,14 +120,14 @@ class _SuppliedObjects:
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
         api_version = f"{kind.group}/{kind.versions[0]}".removeprefix("/")
-        terms = _TERM_SEPARATOR.split(valid_selector(labels)) if labels else []
+        terms = _TERM_SEPARATOR.split(validate_selector(labels)) if labels else []
 
         results = []
         for item in self._objects:
             if (item["apiVersion"], item["kind"]) != (api_version, kind.name):
                 continue
-            is_in_namespace = not namespace or text(item, "metadata", "namespace") in ("", namespace)
-            if is_in_namespace and all(_matches_term(mapping(item, "metadata", "labels"), term) for term in terms):
+            is_in_namespace = not namespace or get_str(item, "metadata", "namespace") in ("", namespace)
+            if is_in_namespace and all(_matches_term(get_dict(item, "metadata", "labels"), term) for term in terms):
                 results.append(read(item))
         return results
 
@@ -139,6 +139,6 @@ def _matches_term(labels: Mapping[str, str], term: str) -> bool:
     negation, key, operator, operand = match.groups()
     label = str(labels[key]) if key in labels else None
     if not operator:
-        return meets_requirement(label, negation or "exists", ())
+        return meets_host_requirement(label, negation or "exists", ())
     values = tuple(value.strip() for value in operand.split(","))
-    return meets_requirement(label, _OPERATOR_NAMES.get(operator, operator), values)
+    return meets_host_requirement(label, _OPERATOR_NAMES.get(operator, operator), values)

@@ -13,14 +13,14 @@ from functools import partial
 from typing import Literal
 
 from guards.shared.check_specs import Check
-from guards.shared.text import described
+from guards.shared.text import short_repr
 from guards.simulator import faults
 from guards.simulator.records import MachineRecord
 from guards.simulator.simulation import Simulation
 from guards.simulator.timing import NEVER
-from guards.simulator.workloads import DAEMON_SET, Workloads
+from guards.simulator.workloads import DAEMON_SET, SimulatedWorkloads
 from workflows.library.runs import RunError
-from workflows.library.simulation.arguments import checks_named, duration_of, require_known
+from workflows.library.simulation.arguments import require_duration, require_known, select_checks
 
 
 @dataclass(frozen=True)
@@ -50,18 +50,18 @@ class Fault:
     @classmethod
     def power_off(cls, machine: str, *, at: str | timedelta = "0s", after: str | None = None) -> "Fault":
         """The host of this machine is switched off for good, so no successor boots on it either."""
-        return cls("power_off", machine, duration_of("at", at), after)
+        return cls("power_off", machine, require_duration("at", at), after)
 
     @classmethod
     def failing_check(
         cls, name: str, *, at: str | timedelta = "0s", after: str | None = None, lasting: str | timedelta | None = None
     ) -> "Fault":
         """A check fails, by default forever. A name such as `storage-rook` means all checks of that `storage` entry."""
-        duration = None if lasting is None else duration_of("lasting", lasting)
-        return cls("failing_check", name, duration_of("at", at), after, duration)
+        duration = None if lasting is None else require_duration("lasting", lasting)
+        return cls("failing_check", name, require_duration("at", at), after, duration)
 
 
-class Injector:
+class FaultInjector:
     """Applies the faults to a simulation, and knows which checks fail."""
 
     def __init__(self, world: Simulation, checks: Collection[Check], requested: Iterable[Fault]) -> None:
@@ -73,7 +73,7 @@ class Injector:
         self._pending: list[Fault] = []
         self._present_at_power_loss: list[MachineRecord] = []
         """The machines that had not been removed when the first host lost its power."""
-        self.workloads = Workloads(world)
+        self.workloads = SimulatedWorkloads(world)
         self.last_change = 0.0
         """The simulated second at which the last of the scheduled faults begins or ends."""
 
@@ -82,7 +82,7 @@ class Injector:
             self._pending.append(fault)
             self._arm(fault)
 
-    def fails(self, check: Check) -> bool:
+    def is_failing(self, check: Check) -> bool:
         return self._world.engine.seconds < self._failing_until.get(check, -math.inf)
 
     def has_failed(self, check: Check) -> bool:
@@ -93,7 +93,7 @@ class Injector:
         """Return the names of the machines that existed at the first power loss, and were deleted after it."""
         return [machine.name for machine in self._present_at_power_loss if machine.deleted]
 
-    def unused(self) -> list[str]:
+    def describe_unused(self) -> list[str]:
         """Describe the faults whose time has not come."""
         return [f"fault {fault._kind} {fault._target}" for fault in self._pending]
 
@@ -106,9 +106,9 @@ class Injector:
 
     def _validate(self, fault: Fault) -> None:
         if not isinstance(fault, Fault):
-            raise RunError(f"a fault is {described(fault)}, expected one such as Fault.power_off(MACHINE)")
+            raise RunError(f"a fault is {short_repr(fault)}, expected one such as Fault.power_off(MACHINE)")
         if fault._kind == "failing_check":
-            checks_named(fault._target, self._checks)
+            select_checks(fault._target, self._checks)
         elif fault._kind != "broken_daemon_set":
             require_known("machine", fault._target, self._machines)
         if fault._after is not None:
@@ -155,7 +155,7 @@ class Injector:
     def _fail_checks(self, name: str, duration: timedelta | None) -> None:
         """Make the named checks fail for `duration`, or forever. An earlier fault that lasts longer still applies."""
         until = math.inf if duration is None else self._world.engine.seconds + duration.total_seconds()
-        for check in checks_named(name, self._checks):
+        for check in select_checks(name, self._checks):
             self._failing_until[check] = max(until, self._failing_until.get(check, until))
 
     def _prevent_boot_on_host_of(self, original: str) -> None:
@@ -169,7 +169,7 @@ class Injector:
         """Switch off the host of this original machine, now and whenever another Machine claims it."""
         machine = self._machine_on_host_of(original)
         if machine:
-            machine.boots += 1  # cancels the remaining steps of its start
+            machine.reboot_count += 1  # cancels the remaining steps of its start
             if machine.node:
                 faults.power_loss(self._world, machine.name)
             else:

@@ -16,24 +16,24 @@ from subprocess import TimeoutExpired
 from types import MappingProxyType
 from typing import NamedTuple
 
-from guards.shared.hooks import Phase, hooks_of, parse_hooks
-from guards.shared.text import described
+from guards.shared.hooks import Phase, parse_hooks, select_hook_names
+from guards.shared.text import short_repr
 from workflows.library.runs import RunError
 from workflows.library.simulation.arguments import require_known
 from workflows.library.simulation.results import HookCall
-from workflows.manifests.hook_source import accepts
+from workflows.manifests.hook_source import accepts_keyword
 from workflows.manifests.hook_values import is_always_empty
-from workflows.rehearse.surroundings import Attempt
+from workflows.rehearse.surroundings import HookAttempt
 from workflows.site import Hook, Site
 
 _SIGTERM_EXIT_CODE = 143
 """The exit code of a hook's pod that is terminated at its timeout."""
 
-Key = tuple[Phase, str]
+HookKey = tuple[Phase, str]
 """The phase and the name that identify a hook."""
 
 
-class Ending(NamedTuple):
+class HookOutcome(NamedTuple):
     """How one attempt of a hook has ended."""
 
     exit_code: int = 0
@@ -41,7 +41,7 @@ class Ending(NamedTuple):
     error: str = ""
 
 
-class Hooks:
+class SimulatedHooks:
     """The hooks that the run parameter `hooks` lists, and their calls."""
 
     def __init__(
@@ -49,19 +49,19 @@ class Hooks:
     ) -> None:
         self._site = site
         self.calls: list[HookCall] = []
-        self.configured: dict[Key, Hook] = {}
+        self.configured: dict[HookKey, Hook] = {}
         """The run's hooks, in the order in which they run."""
         for phase in Phase:
-            names = hooks_of(hooks_parameter, phase, parse_hooks(hooks_parameter))
+            names = select_hook_names(hooks_parameter, phase, parse_hooks(hooks_parameter))
             self.configured |= {(phase, hook.name): hook for hook in site.hooks_in(phase) if hook.name in names}
 
-        self._stand_ins: dict[Key, Callable[..., object]] = {}
+        self._stand_ins: dict[HookKey, Callable[..., object]] = {}
         for name in sorted(stand_ins, key=lambda name: "/" in str(name)):  # PHASE/NAME overrides NAME
             for key in self._select_keys(name):
                 _require_callable(stand_ins[name], self.configured[key])
                 self._stand_ins[key] = stand_ins[name]
 
-        self._keys_to_execute: set[Key] = set()
+        self._keys_to_execute: set[HookKey] = set()
         for name in execute:
             for key in self._select_keys(name):
                 if key in self._stand_ins:
@@ -70,7 +70,7 @@ class Hooks:
                     raise RunError(f"only a pod can run hook {name}. Next: pass a function for it in hooks")
                 self._keys_to_execute.add(key)
 
-    def assumed(self) -> list[str]:
+    def describe_unexecuted(self) -> list[str]:
         """Return the hooks of which no code has run, because they have none or were never due."""
         executed = {(call.phase, call.name) for call in self.calls if call.executed}
         return [f"{phase} hook {name}" for phase, name in self.configured if (phase.value, name) not in executed]
@@ -93,9 +93,9 @@ class Hooks:
         if (phase, hook.name) in self._stand_ins:
             arguments = set(inspect.signature(self._stand_ins[phase, hook.name]).parameters)
         else:
-            from workflows.manifests.hooks import template_of  # slow: Hera
+            from workflows.manifests.hooks import load_hook_template  # slow: Hera
 
-            script = template_of(self._site, phase, hook)["script"]
+            script = load_hook_template(self._site, phase, hook)["script"]
             arguments = {node.arg for node in ast.walk(ast.parse(script["source"])) if isinstance(node, ast.arg)}
             has_references = any("valueFrom" in variable for variable in script["env"])
             if has_references or script.get("envFrom") or hook.workload_rules:
@@ -121,7 +121,7 @@ class Hooks:
         if "prepared" in arguments and got_empty_prepared and before_hook_was_skipped:
             yield "got an empty prepared. Next: also pass its beforeMachine hook in hooks or execute"
 
-    def call(self, phase: Phase, name: str, run_values: Mapping[str, str], now: datetime) -> Attempt:
+    def call(self, phase: Phase, name: str, run_values: Mapping[str, str], now: datetime) -> HookAttempt:
         """Make one attempt of a hook, record it in `calls`, and return its outcome as Argo would report it."""
         key = phase, name
         hook = self.configured[key]
@@ -131,7 +131,7 @@ class Hooks:
         elif key in self._keys_to_execute:
             outcome = self._run_program(phase, hook, values)
         else:
-            outcome = Ending()
+            outcome = HookOutcome()
 
         call = HookCall(
             name=name,
@@ -146,16 +146,16 @@ class Hooks:
         self.calls.append(call)
 
         if outcome.exit_code == 0:
-            return Attempt(outcome.result)
+            return HookAttempt(outcome.result)
         failure = f"main: Error (exit code {outcome.exit_code})"
         if hook.log_in_message:
             failure += f": {outcome.error}"
-        return Attempt(failure=failure)
+        return HookAttempt(failure=failure)
 
-    def _has_code(self, key: Key) -> bool:
+    def _has_code(self, key: HookKey) -> bool:
         return key in self._stand_ins or key in self._keys_to_execute
 
-    def _select_keys(self, selector: str) -> list[Key]:
+    def _select_keys(self, selector: str) -> list[HookKey]:
         """Return the hooks that NAME or PHASE/NAME selects. Raise RunError if there is none."""
         keys = [(phase, name) for phase, name in self.configured if selector in (name, f"{phase}/{name}")]
         if not keys:
@@ -163,7 +163,7 @@ class Hooks:
             require_known("hook", selector, dict.fromkeys(known))
         return keys
 
-    def _run_program(self, phase: Phase, hook: Hook, values: Mapping[str, str]) -> Ending:
+    def _run_program(self, phase: Phase, hook: Hook, values: Mapping[str, str]) -> HookOutcome:
         """Run the hook's exported program in a local process."""
         from workflows.library.hook_runs import run_hook  # slow: Hera
 
@@ -171,24 +171,24 @@ class Hooks:
         try:
             process = run_hook(self._site, phase.value, hook.name, settable)
         except TimeoutExpired:
-            return Ending(_SIGTERM_EXIT_CODE, error=f"it exceeded its timeout of {hook.timeout}")
+            return HookOutcome(_SIGTERM_EXIT_CODE, error=f"it exceeded its timeout of {hook.timeout}")
         if process:
-            return Ending(result=process.result)
-        return Ending(process.exit_code, error=process.log.strip() or f"exit code {process.exit_code}")
+            return HookOutcome(result=process.result)
+        return HookOutcome(process.exit_code, error=process.log.strip() or f"exit code {process.exit_code}")
 
 
 def _require_callable(function: Callable[..., object], hook: Hook) -> None:
     """Raise RunError unless the function can be called, because that mistake would pass for a failing hook."""
     if not callable(function) or inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):
-        raise RunError(f"hook {hook.name} is {described(function)}, expected an ordinary function")
+        raise RunError(f"hook {hook.name} is {short_repr(function)}, expected an ordinary function")
     names = [*hook.values, *hook.with_]
     try:
-        inspect.signature(function).bind(**{name: "" for name in names if accepts(function, name)})
+        inspect.signature(function).bind(**{name: "" for name in names if accepts_keyword(function, name)})
     except (TypeError, ValueError) as error:
         raise RunError(f"the function for hook {hook.name}: {error}. It can take {', '.join(names)}") from error
 
 
-def _call_stand_in(function: Callable[..., object], values: Mapping[str, str]) -> Ending:
+def _call_stand_in(function: Callable[..., object], values: Mapping[str, str]) -> HookOutcome:
     """Call the test's function with the values that it accepts.
 
     As in a pod, an exception is a failure, and the result is what the function returns, or else what it prints.
@@ -197,17 +197,17 @@ def _call_stand_in(function: Callable[..., object], values: Mapping[str, str]) -
     returned = None
     try:
         with redirect_stdout(printed):
-            returned = function(**{name: value for name, value in values.items() if accepts(function, name)})
+            returned = function(**{name: value for name, value in values.items() if accepts_keyword(function, name)})
     except SystemExit as error:
         if error.code not in (None, 0):
             exit_code = error.code if isinstance(error.code, int) else 1
-            return Ending(exit_code, error=f"SystemExit: {error}")
+            return HookOutcome(exit_code, error=f"SystemExit: {error}")
     except Exception as error:
-        return Ending(1, error=f"{type(error).__name__}: {error}")
+        return HookOutcome(1, error=f"{type(error).__name__}: {error}")
 
     if returned is None:
-        return Ending(result=printed.getvalue().removesuffix("\n"))
+        return HookOutcome(result=printed.getvalue().removesuffix("\n"))
     if isinstance(returned, str):
-        return Ending(result=returned)
+        return HookOutcome(result=returned)
     # What JSON cannot encode becomes null. A Mock, for example, returns a Mock whose repr differs from run to run.
-    return Ending(result=json.dumps(returned, default=lambda _: None))
+    return HookOutcome(result=json.dumps(returned, default=lambda _: None))

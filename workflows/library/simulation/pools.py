@@ -12,15 +12,22 @@ from pydantic import ValidationError
 from guards.parameters import Scope
 from workflows.library.runs import RunError
 from workflows.library.simulation.arguments import require_known
-from workflows.rehearse.blueprint import EXAMPLE_SIZE, Blueprint, Pool, defaults_of, of_site, worker_sizes
+from workflows.rehearse.blueprint import (
+    DEFAULT_POOL_SIZE,
+    Blueprint,
+    Pool,
+    blueprint_from_site,
+    default_run_parameters,
+    worker_sizes,
+)
 from workflows.site import Cluster, Site
 
 CONTROL_PLANE = Scope.CONTROL_PLANE.value
 
 
-def blueprint_for(site: Site, cluster: Cluster, requested: Mapping[str, int]) -> tuple[Blueprint, list[str]]:
+def build_blueprint(site: Site, cluster: Cluster, requested: Mapping[str, int]) -> tuple[Blueprint, list[str]]:
     """Return the cluster to simulate, and the pools whose size had to be assumed. Raises RunError."""
-    blueprint, _ = of_site(site, cluster)
+    blueprint, _ = blueprint_from_site(site, cluster)
     control_plane_name = blueprint.control_plane.name
     sizes = _merge_sizes(cluster, control_plane_name, requested)
     assumed = [name for name, size in sizes.items() if size is None]
@@ -33,7 +40,7 @@ def blueprint_for(site: Site, cluster: Cluster, requested: Mapping[str, int]) ->
     control_plane = _build_pool(control_plane_name, sizes.pop(CONTROL_PLANE))
     pools = tuple(_build_pool(name, size) for name, size in sizes.items() if size != 0)
     blueprint = blueprint.model_copy(update={"control_plane": control_plane, "workers": pools})
-    return blueprint.with_values(defaults_of(site, cluster.namespace, cluster.name)), assumed
+    return blueprint.with_run_parameters(default_run_parameters(site, cluster.namespace, cluster.name)), assumed
 
 
 def _merge_sizes(cluster: Cluster, control_plane_name: str, requested: Mapping[str, int]) -> dict[str, int | None]:
@@ -77,12 +84,12 @@ def _require_all_pools_listed(added: str, requested: Collection[str], configured
 
 def _build_pool(name: str, size: int | None) -> Pool:
     try:
-        return Pool(name=name, replicas=EXAMPLE_SIZE if size is None else size)
+        return Pool(name=name, replicas=DEFAULT_POOL_SIZE if size is None else size)
     except ValidationError as error:
         raise RunError(f"pools has {name!r}: {size!r}, expected a Kubernetes name and 1 to 1000 machines") from error
 
 
-def changed_pools(blueprint: Blueprint, scope: Scope, names: list[str] | None) -> list[Pool]:
+def select_changed_pools(blueprint: Blueprint, scope: Scope, names: list[str] | None) -> list[Pool]:
     """Return the pools that the commit changes: the named ones, or else those in the run's scope."""
     if names is None:
         if scope is Scope.CONTROL_PLANE:

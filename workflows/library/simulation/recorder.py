@@ -9,11 +9,11 @@ from guards.parameters import Scope
 from guards.simulator.simulation import Simulation
 from workflows.library.simulation.results import Moment
 
-QUIET = 1800.0
+QUIET_SECONDS = 1800.0
 """The seconds without a change after which Cluster API has come to rest. Its longest back-off is shorter."""
 
 
-class Recorder:
+class MomentRecorder:
     """Takes a `Moment` whenever a machine changes."""
 
     def __init__(self, world: Simulation, values: Mapping[str, str]) -> None:
@@ -23,17 +23,17 @@ class Recorder:
         self._first_machine_by_host = {machine.server: machine.name for machine in world.machines()}
         self._last_states: list[tuple[object, ...]] = []
         self.moments: list[Moment] = []
-        self.removed: dict[str, str] = {}
+        self.pool_by_removed_machine: dict[str, str] = {}
         """The pool of each removed machine, in the order of their removal."""
-        world.each_event.append(self._record_change)
+        world.event_callbacks.append(self._record_change)
         self._record_change()
 
-    def follow_until_quiet(self) -> None:
-        """Advance the simulation until no machine has changed for `QUIET`."""
+    def advance_until_quiet(self) -> None:
+        """Advance the simulation until no machine has changed for `QUIET_SECONDS`."""
         recorded = 0
         while recorded != len(self.moments):
             recorded = len(self.moments)
-            self._world.advance(QUIET)
+            self._world.advance(QUIET_SECONDS)
 
     def record(self) -> None:
         """Append a Moment with the cluster's present objects, on which a test can call the public guards."""
@@ -62,4 +62,6 @@ class Recorder:
         for machine in machines:
             if machine.deleted is not None:
                 pool = machine.pool
-                self.removed.setdefault(machine.name, pool.name if pool.scope == Scope.WORKERS else pool.scope)
+                self.pool_by_removed_machine.setdefault(
+                    machine.name, pool.name if pool.scope == Scope.WORKERS else pool.scope
+                )

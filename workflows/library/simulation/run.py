@@ -11,31 +11,36 @@ from typing import Literal, cast
 from guards.core.verdict import Result
 from guards.kube.api.client import Client
 from guards.library.arguments import RunParameters
-from guards.library.results import public_findings
+from guards.library.results import to_public_findings
 from guards.parameters import Parameters
-from guards.shared.check_specs import Check, decode
+from guards.shared.check_specs import Check, decode_checks
 from guards.shared.hooks import Phase
-from guards.shared.preconditions import WORKLOADS
+from guards.shared.preconditions import WORKLOADS_ENTRY
 from guards.simulator.simulation import Simulation
-from guards.simulator.state import PROVIDERS
-from guards.simulator.world import START
-from guards.workloads.monitor import Sessions
-from workflows.library.runs import RunError, public_errors, target_of
+from guards.simulator.state import SIMULATED_PROVIDERS
+from guards.simulator.world import START_TIME
+from guards.workloads.monitor import SessionFactory
+from workflows.library.runs import RunError, resolve_target, translate_errors
 from workflows.library.simulation import caveats
-from workflows.library.simulation.arguments import duration_of, instant_of, listed_cluster, names_in
-from workflows.library.simulation.faults import Fault, Injector
-from workflows.library.simulation.hooks import Hooks
-from workflows.library.simulation.pools import blueprint_for, changed_pools
-from workflows.library.simulation.recorder import Recorder
+from workflows.library.simulation.arguments import (
+    find_cluster_entry,
+    require_duration,
+    require_name_list,
+    require_utc_time,
+)
+from workflows.library.simulation.faults import Fault, FaultInjector
+from workflows.library.simulation.hooks import SimulatedHooks
+from workflows.library.simulation.pools import build_blueprint, select_changed_pools
+from workflows.library.simulation.recorder import MomentRecorder
 from workflows.library.simulation.results import SimulatedRun
-from workflows.rehearse.blueprint import defaults_of
+from workflows.rehearse.blueprint import default_run_parameters
 from workflows.rehearse.own import start_upgrade
-from workflows.rehearse.play import run_parameters
-from workflows.rehearse.show import log_text
-from workflows.rehearse.surroundings import Attempt, Surroundings
-from workflows.rehearse.workflow import Workflow
+from workflows.rehearse.play import build_run_parameters
+from workflows.rehearse.show import format_log
+from workflows.rehearse.surroundings import HookAttempt, Surroundings
+from workflows.rehearse.workflow import SimulatedWorkflow
 from workflows.site import Cluster, Site
-from workflows.site.model import exportable
+from workflows.site.model import as_exportable_site
 
 _UNSIMULATED_PARAMETERS = ("preconditions", "requiredConditions", "rebootFreed")
 """The run parameters that need objects or controllers which the simulator lacks."""
@@ -79,35 +84,35 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
     Raises:
         RunError: The config or an argument is invalid, or the kind of control plane cannot be simulated.
     """
-    with public_errors():
-        site = exportable(site)
-        target = target_of(site, cluster, parameters, namespace=None)
-        cluster_entry = listed_cluster(site, target.parameters)
+    with translate_errors():
+        site = as_exportable_site(site)
+        target = resolve_target(site, cluster, parameters, namespace=None)
+        cluster_entry = find_cluster_entry(site, target.parameters)
         _require_simulated_provider(site, cluster_entry)
-        values = _parameter_values(site, cluster_entry, target.given)
-        simulated_parameters = run_parameters(values)
+        values = _parameter_values(site, cluster_entry, target.arguments)
+        simulated_parameters = build_run_parameters(values)
 
-        blueprint, pools_of_assumed_size = blueprint_for(site, cluster_entry, pools or {})
-        changed_names = None if changed is None else names_in("changed", changed)
-        upgraded_pools = changed_pools(blueprint, simulated_parameters.scope, changed_names)
-        start = START if start is None else instant_of("start", start)
+        blueprint, pools_of_assumed_size = build_blueprint(site, cluster_entry, pools or {})
+        changed_names = None if changed is None else require_name_list("changed", changed)
+        upgraded_pools = select_changed_pools(blueprint, simulated_parameters.scope, changed_names)
+        start = START_TIME if start is None else require_utc_time("start", start)
 
         world = start_upgrade(blueprint, upgraded_pools, simulated_parameters, start=start)
         if simulated_parameters.enforce:  # in watch mode, a late poll could miss a brief breach of the budget
             world.lag = _POLL_LAG_SECONDS
         surroundings = _TestSurroundings(
             world=world,
-            hooks=Hooks(site, simulated_parameters.hooks, hooks or {}, names_in("execute", execute)),
-            faults=Injector(world, decode(simulated_parameters.checks), faults),
-            approves_after=None if approve_after is None else duration_of("approve_after", approve_after),
+            hooks=SimulatedHooks(site, simulated_parameters.hooks, hooks or {}, require_name_list("execute", execute)),
+            faults=FaultInjector(world, decode_checks(simulated_parameters.checks), faults),
+            approves_after=None if approve_after is None else require_duration("approve_after", approve_after),
         )
 
         unsimulated = [f"size of pool {name}" for name in pools_of_assumed_size]
-        unsimulated += caveats.left_out(site, cluster_entry, target.parameters)
-        messages = [*caveats.export_warnings(site), *target.unused]
+        unsimulated += caveats.list_unsimulated(site, cluster_entry, target.parameters)
+        messages = [*caveats.export_warnings(site), *target.flag_warnings]
 
-        recorder = Recorder(world, values)
-        workflow = Workflow(surroundings, simulated_parameters)
+        recorder = MomentRecorder(world, values)
+        workflow = SimulatedWorkflow(surroundings, simulated_parameters)
         result = workflow.run()
         messages += _collect_warnings(workflow, result, surroundings, target.parameters)
         run = _finish_simulation(workflow, result, surroundings, recorder, unsimulated)
@@ -121,34 +126,34 @@ class _TestSurroundings(Surroundings):
     """Answers a simulated run's hook calls, health checks and approvals from the arguments of `simulate`."""
 
     world: Simulation
-    hooks: Hooks
-    faults: Injector
+    hooks: SimulatedHooks
+    faults: FaultInjector
     approves_after: timedelta | None
 
-    def in_order(self, phase: Phase, names: list[str]) -> list[str]:
+    def order_hooks(self, phase: Phase, names: list[str]) -> list[str]:
         return [name for hook_phase, name in self.hooks.configured if hook_phase is phase and name in names]
 
-    def retries(self, phase: Phase, name: str) -> int:
+    def hook_retries(self, phase: Phase, name: str) -> int:
         return self.hooks.configured[phase, name].retries
 
-    def call(self, phase: Phase, name: str, values: dict[str, str]) -> Attempt:
+    def call_hook(self, phase: Phase, name: str, values: dict[str, str]) -> HookAttempt:
         return self.hooks.call(phase, name, values, self.world.now())
 
-    def why_failing(self, check: Check) -> str:
-        return "a simulated fault" if self.faults.fails(check) else ""
+    def check_failure(self, check: Check) -> str:
+        return "a simulated fault" if self.faults.is_failing(check) else ""
 
-    def workload_sessions(self, parameters: Parameters) -> Sessions:
+    def workload_sessions(self, parameters: Parameters) -> SessionFactory:
         return lambda: nullcontext(cast("Client", self.faults.workloads))  # the run calls only its `list`
 
-    def last_change(self) -> float:
+    def last_fault_second(self) -> float:
         return self.faults.last_change
 
 
 def _require_simulated_provider(site: Site, cluster: Cluster) -> None:
     provider = site.provider_of(cluster)
-    if provider not in PROVIDERS:
+    if provider not in SIMULATED_PROVIDERS:
         raise RunError(
-            f"{cluster.name} has controlPlaneProvider {provider}; only {', '.join(PROVIDERS)} can be simulated"
+            f"{cluster.name} has controlPlaneProvider {provider}; only {', '.join(SIMULATED_PROVIDERS)} can be simulated"
         )
 
 
@@ -156,20 +161,20 @@ def _parameter_values(site: Site, cluster: Cluster, arguments: Mapping[str, str]
     """Return the parameters of the simulated run as text, without those that the simulator cannot honor."""
     values = {
         "pollInterval": _POLL_INTERVAL,
-        **defaults_of(site, cluster.namespace, cluster.name),
+        **default_run_parameters(site, cluster.namespace, cluster.name),
         **arguments,
         "deadline": site.argo.deadline,
     }
     if not site.remediation.enabled:
         values["maxRemediations"] = "0"  # the pods have no talosconfig then, whatever the parameter says
     simulated = {name: value for name, value in values.items() if name not in _UNSIMULATED_PARAMETERS}
-    if WORKLOADS in values.get("preconditions", "").split(","):
-        simulated["preconditions"] = WORKLOADS  # the only one for which the simulator has objects
+    if WORKLOADS_ENTRY in values.get("preconditions", "").split(","):
+        simulated["preconditions"] = WORKLOADS_ENTRY  # the only one for which the simulator has objects
     return simulated
 
 
 def _collect_warnings(
-    workflow: Workflow, result: Result, surroundings: _TestSurroundings, configured: Parameters
+    workflow: SimulatedWorkflow, result: Result, surroundings: _TestSurroundings, configured: Parameters
 ) -> list[str]:
     """Return the warnings about hooks and faults and, if the run succeeded, about why a real run might not."""
     succeeded = not result.exit
@@ -177,33 +182,37 @@ def _collect_warnings(
     messages += caveats.fault_warnings(surroundings.faults, configured)
     if succeeded:
         messages += caveats.limit_warnings(workflow.lines)
-        messages += caveats.unnoticed_failures(surroundings.world)
+        messages += caveats.dead_host_warnings(surroundings.world)
     return messages
 
 
 def _finish_simulation(
-    workflow: Workflow, result: Result, surroundings: _TestSurroundings, recorder: Recorder, unsimulated: list[str]
+    workflow: SimulatedWorkflow,
+    result: Result,
+    surroundings: _TestSurroundings,
+    recorder: MomentRecorder,
+    unsimulated: list[str],
 ) -> SimulatedRun:
     """Follow the machines beyond the end of the run, and return the result."""
     duration = surroundings.world.now() - recorder.moments[0].at
-    unused = surroundings.faults.unused()
+    unused = surroundings.faults.describe_unused()
     ending: Literal["failed", "succeeded"] = "failed" if result.exit else "succeeded"
-    if not workflow.held:
+    if not workflow.is_held:
         surroundings.faults.cancel_unused()
-        workflow.report()
-        recorder.follow_until_quiet()
+        workflow.run_exit_handler()
+        recorder.advance_until_quiet()
     recorder.record()
     return SimulatedRun(
-        outcome="held" if workflow.held else ending,
-        exit_code=None if workflow.held else int(result.exit),
+        outcome="held" if workflow.is_held else ending,
+        exit_code=None if workflow.is_held else int(result.exit),
         message=result.text,
-        replaced=tuple(recorder.removed),
-        pools=tuple(recorder.removed.values()),
+        replaced=tuple(recorder.pool_by_removed_machine),
+        pools=tuple(recorder.pool_by_removed_machine.values()),
         most_down=max(len(moment.down) for moment in recorder.moments),
         duration=duration,
-        findings=public_findings(result),
+        findings=to_public_findings(result),
         hook_calls=tuple(surroundings.hooks.calls),
         moments=tuple(recorder.moments),
-        not_simulated=(*surroundings.hooks.assumed(), *unused, *unsimulated),
-        log=log_text(workflow.lines),
+        not_simulated=(*surroundings.hooks.describe_unexecuted(), *unused, *unsimulated),
+        log=format_log(workflow.lines),
     )

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from guards.shared.naming import UPDATE_IN_PROGRESS
 
-SPELLED_OUT = 20
+MAX_LISTED_CLUSTERS = 20
 """The largest number of clusters for which the admission policy's CEL expressions list every cluster by name.
 
 With more clusters, a condition that holds for most of them lists only the exceptions.
@@ -32,7 +32,7 @@ class GatedDelete:
     remediates_itself: bool
     """Whether the provider also deletes the Machines that a MachineHealthCheck finds unhealthy."""
 
-    def expression(self, cluster_selector: str) -> str:
+    def build_condition(self, cluster_selector: str) -> str:
         """Return a CEL expression that matches the provider's DELETE of a Machine in a rollout or a scale-down.
 
         `cluster_selector` is the CEL condition that selects the clusters with this provider.
@@ -48,30 +48,32 @@ class GatedDelete:
         return "({})".format("\n  && ".join(clauses))
 
 
-def provider_deletes(deletes: Iterable[GatedDelete], clusters: Sequence[str]) -> str:
+def provider_delete_condition(deletes: Iterable[GatedDelete], clusters: Sequence[str]) -> str:
     """Return a CEL expression that matches a gated DELETE in any cluster. Equal providers share one clause."""
     clusters_by_provider: dict[GatedDelete, list[str]] = {}
     for delete in deletes:
         provider = replace(delete, cluster="")  # without the cluster's name, equal providers compare equal
         clusters_by_provider.setdefault(provider, []).append(delete.cluster)
 
-    clauses = [provider.expression(is_one_of(names, clusters)) for provider, names in clusters_by_provider.items()]
+    clauses = [
+        provider.build_condition(cluster_condition(names, clusters)) for provider, names in clusters_by_provider.items()
+    ]
     return "\n|| ".join(clauses)
 
 
-def is_one_of(names: Collection[str], clusters: Sequence[str]) -> str:
+def cluster_condition(names: Collection[str], clusters: Sequence[str]) -> str:
     """Return a CEL expression that is true if the request's cluster is in `names`.
 
     `clusters` lists every cluster that the admission policy covers. If `names` is long and holds most of them, the
     expression instead excludes the remaining clusters, which is shorter.
     """
-    if len(names) > max(SPELLED_OUT, len(clusters) / 2):
+    if len(names) > max(MAX_LISTED_CLUSTERS, len(clusters) / 2):
         excluded = sorted(set(clusters) - set(names))
-        return f"!({is_one_of(excluded, clusters)})" if excluded else "true"
+        return f"!({cluster_condition(excluded, clusters)})" if excluded else "true"
     return "variables.cluster in [{}]".format(", ".join(f"'{name}'" for name in names))
 
 
-def or_exempt(pools: Sequence[str]) -> str:
+def exempt_pools_clause(pools: Sequence[str]) -> str:
     """Return the clause that is appended to the variable `open` to admit every removal in the exempt pools.
 
     Each pool is given as CLUSTER/control-plane or CLUSTER/workers/NAME.
@@ -84,7 +86,7 @@ def or_exempt(pools: Sequence[str]) -> str:
   .exists(pool, (variables.cluster + '/' + pool) in {pool_list})"""
 
 
-def starts_update(control_planes: Mapping[str, str], clusters: Sequence[str]) -> str:
+def in_place_update_condition(control_planes: Mapping[str, str], clusters: Sequence[str]) -> str:
     """Return a CEL expression that matches the start of an in-place update in one of the gated control planes.
 
     `control_planes` maps a cluster to the kind of its control plane. The expression looks that kind up in a CEL map. In
@@ -92,7 +94,7 @@ def starts_update(control_planes: Mapping[str, str], clusters: Sequence[str]) ->
     """
     kinds = {cluster: control_planes.get(cluster, "") for cluster in clusters}
     default_kind = ""
-    if len(clusters) > SPELLED_OUT:
+    if len(clusters) > MAX_LISTED_CLUSTERS:
         default_kind = Counter(kinds.values()).most_common(1)[0][0]
 
     entries = ", ".join(f"'{cluster}': '{kind}/'" for cluster, kind in kinds.items() if kind != default_kind)

@@ -10,13 +10,13 @@ Cluster.
 
 from collections.abc import Sequence
 
-from guards.kube.access import CAPI, CLUSTER
-from guards.shared.naming import MARK
+from guards.kube.access import CAPI_GROUP, CLUSTER
+from guards.shared.naming import KEY_PREFIX
 from workflows.manifests.admission import policy
-from workflows.manifests.admission.protection import FOR_MOVE
+from workflows.manifests.admission.protection import DELETE_FOR_MOVE_ANNOTATION
 from workflows.manifests.metadata import Manifest
 
-ALLOWED = f"{MARK}allow-deletion"
+ALLOW_DELETION_ANNOTATION = f"{KEY_PREFIX}allow-deletion"
 """The annotation that allows a Cluster's deletion.
 
 Its value must be the Cluster's UID, so the annotation has no effect if it is copied to another Cluster.
@@ -28,11 +28,11 @@ _HAS_NO_MACHINES = """\
   status.?workers.?replicas.orValue(0) == 0 && status.?controlPlane.?replicas.orValue(
     oldObject.?spec.?controlPlaneRef.hasValue() || oldObject.?spec.?topology.hasValue() ? 1 : 0) == 0)"""
 _MAY_BE_DELETED = f"""\
-variables.empty || oldObject.metadata.?annotations[?'{FOR_MOVE}'].hasValue()
-|| oldObject.metadata.?annotations[?'{ALLOWED}'].orValue('') == oldObject.metadata.uid"""
+variables.empty || oldObject.metadata.?annotations[?'{DELETE_FOR_MOVE_ANNOTATION}'].hasValue()
+|| oldObject.metadata.?annotations[?'{ALLOW_DELETION_ANNOTATION}'].orValue('') == oldObject.metadata.uid"""
 
 
-def name(namespace: str) -> str:
+def policy_name(namespace: str) -> str:
     """Return the name of a namespace's policy and of its only binding."""
     return f"capi-rollout-protect-cluster.{namespace}"
 
@@ -42,10 +42,10 @@ def allow_command(namespace: str, cluster: str, uid: str = "") -> str:
     kubectl = f"kubectl -n {namespace}"
     target = f"{CLUSTER.resource} {cluster}"
     uid = uid or f"$({kubectl} get {target} -o jsonpath={{.metadata.uid}})"
-    return f"{kubectl} annotate --overwrite {target} {ALLOWED}={uid}"
+    return f"{kubectl} annotate --overwrite {target} {ALLOW_DELETION_ANNOTATION}={uid}"
 
 
-def spec(namespace: str, clusters: Sequence[str]) -> Manifest:
+def policy_spec(namespace: str, clusters: Sequence[str]) -> Manifest:
     """Return the spec of the policy for these Clusters."""
     # The message is a CEL string, and `' + EXPRESSION + '` inserts a value into it. It ends with the UID.
     cluster = "' + oldObject.metadata.name + '"
@@ -55,10 +55,11 @@ def spec(namespace: str, clusters: Sequence[str]) -> Manifest:
 
     # A condition selects the Clusters, because `resourceNames` would miss a request that deletes a whole collection.
     is_protected = f"oldObject.metadata.name in {list(clusters)} && !has(oldObject.metadata.deletionTimestamp)"
-    rules = [policy.rule("DELETE", CAPI, CLUSTER.plural)]
+    rules = [policy.resource_rule("DELETE", CAPI_GROUP, CLUSTER.plural)]
     return {
         "failurePolicy": "Fail",
-        "matchConstraints": policy.match(namespace, clusters=()) | {"objectSelector": {}, "resourceRules": rules},
+        "matchConstraints": policy.match_constraints(namespace, clusters=())
+        | {"objectSelector": {}, "resourceRules": rules},
         "matchConditions": [{"name": "protected", "expression": is_protected}],
         "variables": [{"name": "empty", "expression": _HAS_NO_MACHINES}],
         "validations": [{"expression": _MAY_BE_DELETED, "messageExpression": message, "reason": "Forbidden"}],
@@ -67,4 +68,4 @@ def spec(namespace: str, clusters: Sequence[str]) -> Manifest:
 
 def binding_spec(namespace: str) -> Manifest:
     """Return the spec of the policy's binding."""
-    return {"policyName": name(namespace), "validationActions": ["Deny"]}
+    return {"policyName": policy_name(namespace), "validationActions": ["Deny"]}

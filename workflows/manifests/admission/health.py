@@ -13,7 +13,7 @@ from guards.parameters import Scope
 from guards.shared.naming import CLUSTER_LABEL, PAUSED_ANNOTATION, permit_name
 from guards.shared.strict import HeldPools
 from workflows.manifests.admission.policy import submit_command
-from workflows.manifests.argocd import CHECKS, CONTROL_PLANE_HEALTH
+from workflows.manifests.argocd import CONTROL_PLANE_HEALTH, DEFAULT_HEALTH_CHECKS
 from workflows.site import Site, strict
 
 _PERMIT_HEALTH = """\
@@ -72,7 +72,7 @@ local function is_held(pools, name)
 end
 """
 
-LISTED = 50
+MAX_CLUSTER_HINTS = 50
 """The maximum number of enforce-mode clusters that get their own message in the Lua of an Argo CD health check.
 
 With more clusters, all share one generic message, because all of Argo CD's settings must fit into the ConfigMap
@@ -83,7 +83,7 @@ _CLUSTER_KEY = '(obj.metadata.namespace or "") .. "/" .. (cluster or "")'
 _HINT_LOOKUP = f"hints[{_CLUSTER_KEY}]"
 
 
-def checks(site: Site) -> dict[Kind, str]:
+def build_health_checks(site: Site) -> dict[Kind, str]:
     """Return the Lua code of the Argo CD health checks, by kind.
 
     The names of the clusters in enforce mode are written into that code, because a health check can read only the one
@@ -91,7 +91,7 @@ def checks(site: Site) -> dict[Kind, str]:
     """
     adapters = filter(None, map(site.adapter_of, site.clusters))
     other_kinds = {KINDS[adapter.kind.name] for adapter in adapters if adapter.kind.name != TALOS_CONTROL_PLANE.name}
-    by_kind = CHECKS | dict.fromkeys(sorted(other_kinds, key=str), CONTROL_PLANE_HEALTH)
+    by_kind = DEFAULT_HEALTH_CHECKS | dict.fromkeys(sorted(other_kinds, key=str), CONTROL_PLANE_HEALTH)
     if not site.enforced:
         return by_kind
 
@@ -119,7 +119,7 @@ def _with_hints(site: Site, kind: Kind, check: str) -> str:
         name = "obj.metadata.name" if scope is Scope.WORKERS else '""'
         pending = f'not exempt[{_CLUSTER_KEY} .. "/" .. {name}] and ({pending})'
 
-    if len(site.enforced) > LISTED:
+    if len(site.enforced) > MAX_CLUSTER_HINTS:
         # `" .. EXPRESSION .. "` inserts a value into a Lua string.
         hint = _format_hint(site, '" .. (obj.metadata.namespace or "") .. "', '" .. cluster .. "', scope)
         generic_hint = f'cluster and "If this cluster is in enforce mode: {hint}"'
@@ -137,7 +137,7 @@ def _held_pools_table(site: Site) -> str:
     by_cluster = {f"{cluster.namespace}/{cluster.name}": strict.held_pools(site, cluster) for cluster in site.enforced}
     if not any(by_cluster.values()):
         return ""
-    if len(site.enforced) > LISTED:
+    if len(site.enforced) > MAX_CLUSTER_HINTS:
         by_cluster = {"any": HeldPools(("*",))}
 
     rows = ""

@@ -11,19 +11,19 @@ from guards.kube.access import CLUSTER, MACHINE
 from workflows.manifests.admission import policy
 from workflows.manifests.metadata import Manifest
 
-PERMANENT = frozenset({"default", "kube-public", "kube-system"})
+UNDELETABLE_NAMESPACES = frozenset({"default", "kube-public", "kube-system"})
 """The Namespaces that the API server never deletes. They need no policy."""
 _TERMINATING = """\
 // This is evaluated once for each Machine, so only a deletion that has already begun is admitted.
 has(oldObject.metadata.deletionTimestamp)"""
 
 
-def name(namespace: str) -> str:
+def policy_name(namespace: str) -> str:
     """Return the name of a namespace's policy and of its only binding."""
     return f"capi-rollout-protect-namespace.{namespace}"
 
 
-def spec(namespace: str) -> Manifest:
+def policy_spec(namespace: str) -> Manifest:
     """Return the spec of the policy. It has no effect on other Namespaces, even if Cluster API's CRDs are missing."""
     cluster = "' + params.spec.clusterName + '"  # inserts the Cluster's name into the CEL string
     message = (
@@ -31,11 +31,12 @@ def spec(namespace: str) -> Manifest:
         "them all at once. To tear the cluster down, delete it first and wait until its machines are gone: "
         f"kubectl -n {namespace} delete {CLUSTER.resource} {cluster}'"
     )
-    rule = policy.rule("DELETE", "", "namespaces") | {"scope": "Cluster"}
+    rule = policy.resource_rule("DELETE", "", "namespaces") | {"scope": "Cluster"}
     return {
         "failurePolicy": "Fail",
         "paramKind": {"apiVersion": f"{MACHINE.group}/{MACHINE.versions[0]}", "kind": MACHINE.name},
-        "matchConstraints": policy.match(namespace, clusters=()) | {"objectSelector": {}, "resourceRules": [rule]},
+        "matchConstraints": policy.match_constraints(namespace, clusters=())
+        | {"objectSelector": {}, "resourceRules": [rule]},
         "validations": [{"expression": _TERMINATING, "messageExpression": message, "reason": "Forbidden"}],
     }
 
@@ -43,7 +44,7 @@ def spec(namespace: str) -> Manifest:
 def binding_spec(namespace: str) -> Manifest:
     """Return the spec of the policy's binding, which selects every Machine in the namespace."""
     return {
-        "policyName": name(namespace),
+        "policyName": policy_name(namespace),
         "validationActions": ["Deny"],
         "paramRef": {"selector": {}, "namespace": namespace, "parameterNotFoundAction": "Allow"},
     }

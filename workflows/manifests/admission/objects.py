@@ -8,10 +8,10 @@ manifests (-2 to 0).
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.capi.control_planes.adapter import DeleteGate
 from guards.shared.naming import CLUSTER_LABEL, binding_name, permit_name, policy_name
-from guards.shared.strict import HELD_ANNOTATION, STEP_LABEL
+from guards.shared.strict import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
 from workflows.manifests.admission import crd, deletion, namespaces, policy, protection
 from workflows.manifests.admission.by_cluster import GatedDelete
-from workflows.manifests.metadata import PART_OF, SYNC_WAVE, Manifest, manifest
+from workflows.manifests.metadata import PART_OF_LABELS, SYNC_WAVE, Manifest, build_manifest
 from workflows.site import Cluster, Site, strict
 
 CRD_FILE = "gate-crd.yaml"
@@ -36,7 +36,7 @@ _NEVER_PRUNED = {
 """Annotations that stop GitOps tools from pruning the CRD, which would delete every installation's RolloutPermits."""
 
 
-def files(site: Site) -> dict[str, list[Manifest]]:
+def build_gate_files(site: Site) -> dict[str, list[Manifest]]:
     """Return the admission gate's manifests, keyed by file name. Empty if no cluster is in enforce mode."""
     if not site.enforced:
         return {}
@@ -45,49 +45,49 @@ def files(site: Site) -> dict[str, list[Manifest]]:
     policies = [_gate_policy(site, namespace) for namespace in gated_namespaces]
     policies += map(_gate_binding, site.enforced)
     for namespace in gated_namespaces:
-        policies += protecting(site, namespace)
+        policies += build_protection_objects(site, namespace)
     return {
-        CRD_FILE: [definition()],
-        PERMITS_FILE: [permit(site, cluster) for cluster in site.enforced],
+        CRD_FILE: [build_crd()],
+        PERMITS_FILE: [build_rollout_permit(site, cluster) for cluster in site.enforced],
         POLICY_FILE: policies,
     }
 
 
-def definition() -> Manifest:
+def build_crd() -> Manifest:
     """Return the RolloutPermit CRD.
 
     It deliberately has no clusterctl label. That label would make `clusterctl move` delete RolloutPermits that the
     admission policy still needs.
     """
     metadata = _metadata(crd.NAME, _CRD_WAVE, _NEVER_PRUNED)
-    return manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", metadata, spec=crd.spec())
+    return build_manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", metadata, spec=crd.build_spec())
 
 
-def permit(site: Site, cluster: Cluster) -> Manifest:
+def build_rollout_permit(site: Site, cluster: Cluster) -> Manifest:
     """Return a cluster's RolloutPermit manifest.
 
     With `protect`, its metadata also holds the limits of a scale-down, and the exempt and the held pools.
     """
     metadata = _metadata(permit_name(cluster.name), _PERMIT_WAVE, {_SYNC_OPTIONS: "SkipDryRunOnMissingResource=true"})
-    metadata |= {"namespace": cluster.namespace, "labels": PART_OF | {CLUSTER_LABEL: cluster.name}}
+    metadata |= {"namespace": cluster.namespace, "labels": PART_OF_LABELS | {CLUSTER_LABEL: cluster.name}}
 
     if site.protects(cluster):
-        metadata["labels"][protection.BUDGET_LABEL] = str(strict.budget(site, cluster))
+        metadata["labels"][protection.BUDGET_LABEL] = str(strict.unavailability_budget(site, cluster))
         if cluster.exempt.keys:
             metadata["annotations"][protection.EXEMPT_ANNOTATION] = ",".join(cluster.exempt.keys)
 
     if site.is_strict(cluster):
-        metadata["labels"][STEP_LABEL] = str(strict.step(site, cluster))
+        metadata["labels"][SCALE_DOWN_STEP_LABEL] = str(strict.max_scale_down_step(site, cluster))
         if held_pools := strict.held_pools(site, cluster):
-            metadata["annotations"][HELD_ANNOTATION] = str(held_pools)
-    return manifest(policy.PERMIT_API, ROLLOUT_PERMIT.name, metadata)
+            metadata["annotations"][HELD_POOLS_ANNOTATION] = str(held_pools)
+    return build_manifest(policy.PERMIT_API_VERSION, ROLLOUT_PERMIT.name, metadata)
 
 
 def _holds_scale_downs(site: Site, namespace: str) -> bool:
     return any(strict.held_pools(site, cluster) for cluster in site.clusters_in(namespace))
 
 
-def protecting(site: Site, namespace: str) -> list[Manifest]:
+def build_protection_objects(site: Site, namespace: str) -> list[Manifest]:
     """Return the admission policies and bindings for a namespace's clusters with `protect`."""
     clusters = [cluster.name for cluster in site.clusters_in(namespace) if site.protects(cluster)]
     if not clusters:
@@ -95,7 +95,7 @@ def protecting(site: Site, namespace: str) -> list[Manifest]:
 
     run_namespace = site.argo.namespace
     holds_scale_downs = _holds_scale_downs(site, namespace)
-    pool_policy = protection.spec(
+    pool_policy = protection.policy_spec(
         run_namespace, namespace, clusters, site.cluster_api_user, holds_scale_downs=holds_scale_downs
     )
     policies = {protection.policy_name(namespace): pool_policy}
@@ -103,18 +103,18 @@ def protecting(site: Site, namespace: str) -> list[Manifest]:
     for name in clusters:
         bindings[protection.binding_name(namespace, name)] = protection.binding_spec(namespace, name)
 
-    scale_name = protection.scale_name(namespace)
-    policies[scale_name] = protection.scale_spec(run_namespace, namespace, holds_scale_downs=holds_scale_downs)
+    scale_name = protection.scale_policy_name(namespace)
+    policies[scale_name] = protection.scale_policy_spec(run_namespace, namespace, holds_scale_downs=holds_scale_downs)
     bindings[scale_name] = protection.scale_binding_spec(namespace)
 
     # `protect: strict` also rejects the deletion of a Cluster or of its Namespace.
     strict_clusters = [cluster.name for cluster in site.clusters_in(namespace) if site.is_strict(cluster)]
     if strict_clusters:
-        policies[deletion.name(namespace)] = deletion.spec(namespace, strict_clusters)
-        bindings[deletion.name(namespace)] = deletion.binding_spec(namespace)
-    if strict_clusters and namespace not in namespaces.PERMANENT:
-        policies[namespaces.name(namespace)] = namespaces.spec(namespace)
-        bindings[namespaces.name(namespace)] = namespaces.binding_spec(namespace)
+        policies[deletion.policy_name(namespace)] = deletion.policy_spec(namespace, strict_clusters)
+        bindings[deletion.policy_name(namespace)] = deletion.binding_spec(namespace)
+    if strict_clusters and namespace not in namespaces.UNDELETABLE_NAMESPACES:
+        policies[namespaces.policy_name(namespace)] = namespaces.policy_spec(namespace)
+        bindings[namespaces.policy_name(namespace)] = namespaces.binding_spec(namespace)
 
     manifests = [_policy_manifest(name, spec) for name, spec in policies.items()]
     manifests += [_binding_manifest(name, spec) for name, spec in bindings.items()]
@@ -135,7 +135,7 @@ def _gate_policy(site: Site, namespace: str) -> Manifest:
             gated_deletes.append(gated_delete)
         exempt_pools += [f"{cluster.name}/{pool}" for pool in cluster.exempt.keys]
 
-    spec = policy.spec(
+    spec = policy.policy_spec(
         run_namespace=site.argo.namespace,
         namespace=namespace,
         clusters=[cluster.name for cluster in clusters],
@@ -167,12 +167,12 @@ def _gate_binding(cluster: Cluster) -> Manifest:
 
 
 def _policy_manifest(name: str, spec: Manifest) -> Manifest:
-    return manifest(_ADMISSION_API_VERSION, _POLICY_KIND, _metadata(name, _POLICY_WAVE), spec=spec)
+    return build_manifest(_ADMISSION_API_VERSION, _POLICY_KIND, _metadata(name, _POLICY_WAVE), spec=spec)
 
 
 def _binding_manifest(name: str, spec: Manifest) -> Manifest:
-    return manifest(_ADMISSION_API_VERSION, _BINDING_KIND, _metadata(name, _BINDING_WAVE), spec=spec)
+    return build_manifest(_ADMISSION_API_VERSION, _BINDING_KIND, _metadata(name, _BINDING_WAVE), spec=spec)
 
 
 def _metadata(name: str, wave: int, annotations: dict[str, str] | None = None) -> Manifest:
-    return {"name": name, "labels": dict(PART_OF), "annotations": {SYNC_WAVE: str(wave), **(annotations or {})}}
+    return {"name": name, "labels": dict(PART_OF_LABELS), "annotations": {SYNC_WAVE: str(wave), **(annotations or {})}}

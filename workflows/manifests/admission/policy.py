@@ -6,15 +6,15 @@ Its rules are in `validations`, and the terms that they use in `variables`.
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from guards.kube.access import CAPI, MACHINE, MACHINE_SET, ROLLOUT_PERMIT
+from guards.kube.access import CAPI_GROUP, MACHINE, MACHINE_SET, ROLLOUT_PERMIT
 from guards.parameters import Scope
 from guards.shared.cli_hints import cli_hint
-from guards.shared.naming import CLUSTER_LABEL, GATE_DISABLED, GATE_LABEL, GATES_DELETE, permit_name, policy_name
+from guards.shared.naming import CLUSTER_LABEL, GATE_DISABLED, GATE_LABEL, GATES_DELETE_MARKER, permit_name, policy_name
 from workflows.manifests.admission import by_cluster, validations, variables
 from workflows.manifests.admission.by_cluster import GatedDelete
 from workflows.manifests.metadata import Manifest
 
-PERMIT_API = f"{ROLLOUT_PERMIT.group}/{ROLLOUT_PERMIT.versions[0]}"
+PERMIT_API_VERSION = f"{ROLLOUT_PERMIT.group}/{ROLLOUT_PERMIT.versions[0]}"
 
 _NOT_DELETING = "request.operation == 'CREATE' || !has(oldObject.metadata.deletionTimestamp)"
 
@@ -24,7 +24,7 @@ def submit_command(run_namespace: str, namespace: str, cluster: str, scope: Scop
     return cli_hint(f"submit --scope {scope}", cluster, namespace, f"--namespace {run_namespace}")
 
 
-def spec(  # noqa: PLR0913 - each exception to the policy is one argument
+def policy_spec(  # noqa: PLR0913 - each exception to the policy is one argument
     run_namespace: str,
     namespace: str,
     clusters: Iterable[str],
@@ -47,20 +47,20 @@ def spec(  # noqa: PLR0913 - each exception to the policy is one argument
     """
     clusters = list(clusters)
     resource_rules = [
-        rule("UPDATE", CAPI, MACHINE.plural, MACHINE_SET.plural),
-        rule("CREATE", CAPI, MACHINE_SET.plural),
-        rule("UPDATE", ROLLOUT_PERMIT.group, f"{ROLLOUT_PERMIT.plural}/status"),
+        resource_rule("UPDATE", CAPI_GROUP, MACHINE.plural, MACHINE_SET.plural),
+        resource_rule("CREATE", CAPI_GROUP, MACHINE_SET.plural),
+        resource_rule("UPDATE", ROLLOUT_PERMIT.group, f"{ROLLOUT_PERMIT.plural}/status"),
     ]
     cel_variables = _build_variables(clusters, control_planes, exempt, holds_scale_downs=holds_scale_downs)
     if deletes:
-        resource_rules.append(rule("DELETE", CAPI, MACHINE.plural))
-        cel_variables["remediating"] = variables.REMEDIATING
-        cel_variables["providerDeletes"] = by_cluster.provider_deletes(deletes, clusters)
+        resource_rules.append(resource_rule("DELETE", CAPI_GROUP, MACHINE.plural))
+        cel_variables["remediating"] = variables.IS_BEING_REMEDIATED
+        cel_variables["providerDeletes"] = by_cluster.provider_delete_condition(deletes, clusters)
 
     return {
         "failurePolicy": "Fail",
-        "paramKind": {"apiVersion": PERMIT_API, "kind": ROLLOUT_PERMIT.name},
-        "matchConstraints": match(namespace, clusters) | {"resourceRules": resource_rules},
+        "paramKind": {"apiVersion": PERMIT_API_VERSION, "kind": ROLLOUT_PERMIT.name},
+        "matchConstraints": match_constraints(namespace, clusters) | {"resourceRules": resource_rules},
         "matchConditions": [{"name": "not-deleting", "expression": _NOT_DELETING}],
         "variables": [{"name": name, "expression": expression} for name, expression in cel_variables.items()],
         "validations": _build_validations(run_namespace, namespace, clusters, deletes),
@@ -72,16 +72,18 @@ def _build_variables(
 ) -> dict[str, str]:
     """Return the policy's CEL variables by name, in the order in which they must be declared."""
     cel_variables = variables.REQUEST | variables.CLOCK | variables.PERMISSION
-    cel_variables["startsUpdate"] = by_cluster.starts_update(control_planes, clusters) if control_planes else "false"
+    cel_variables["startsUpdate"] = (
+        by_cluster.in_place_update_condition(control_planes, clusters) if control_planes else "false"
+    )
 
     if holds_scale_downs:
         # A variable can refer only to earlier ones, so `removesWorker` must move behind `held`.
         removes_in_rollout = cel_variables.pop("removesWorker")
-        cel_variables["held"] = variables.IS_HELD
+        cel_variables["held"] = variables.IS_SCALE_DOWN_HELD
         cel_variables["removesWorker"] = f"{removes_in_rollout}\n{variables.OR_SCALES_DOWN}"
 
     if exempt:
-        cel_variables["open"] += f"\n{by_cluster.or_exempt(exempt)}"
+        cel_variables["open"] += f"\n{by_cluster.exempt_pools_clause(exempt)}"
     return cel_variables
 
 
@@ -98,18 +100,20 @@ def _build_validations(
         message = f"'held by capi-rollout until a run permits {action}.{expiry_note} If no run is active: {command}'"
         return {"expression": expression, "messageExpression": message, "reason": "Forbidden"}
 
-    probe = dict(validations.PROBE)
+    probe = dict(validations.REJECT_PROBE)
     if deletes:
         # From the rejection of its probe, a run learns whether the installed policy gates its provider's DELETE.
-        is_delete_gated = by_cluster.is_one_of([delete.cluster for delete in deletes], clusters)
-        probe["messageExpression"] += f" + ({is_delete_gated} ? '{GATES_DELETE}' : '')"
+        is_delete_gated = by_cluster.cluster_condition([delete.cluster for delete in deletes], clusters)
+        probe["messageExpression"] += f" + ({is_delete_gated} ? '{GATES_DELETE_MARKER}' : '')"
 
     rules = [
-        permit_rule(validations.CONTROL_PLANE, "removing or updating this control-plane machine", Scope.ALL),
-        permit_rule(validations.WORKERS, "removing or updating the next worker", Scope.WORKERS),
+        permit_rule(
+            validations.CONTROL_PLANE_NEEDS_PERMIT, "removing or updating this control-plane machine", Scope.ALL
+        ),
+        permit_rule(validations.WORKER_NEEDS_PERMIT, "removing or updating the next worker", Scope.WORKERS),
         probe,
         permit_rule(
-            validations.SAME_SPEC,
+            validations.SPEC_MATCHES_PERMIT,
             "the new spec: a permit for the previous one is still pending",
             Scope.ALL,
             explains_expiry=False,
@@ -117,7 +121,7 @@ def _build_validations(
         dict(validations.NO_LATE_RENEWAL),
     ]
     if deletes:
-        rules.append(permit_rule(validations.REMOVES_BY_DELETE, "removing this control-plane machine", Scope.ALL))
+        rules.append(permit_rule(validations.DELETE_NEEDS_PERMIT, "removing this control-plane machine", Scope.ALL))
     return rules
 
 
@@ -138,7 +142,7 @@ def binding_spec(namespace: str, cluster: str) -> Manifest:
     }
 
 
-def match(namespace: str, clusters: Iterable[str]) -> Manifest:
+def match_constraints(namespace: str, clusters: Iterable[str]) -> Manifest:
     """Return an admission policy's selectors for these clusters.
 
     API server defaults are written out, so that GitOps tools report no drift.
@@ -153,7 +157,7 @@ def match(namespace: str, clusters: Iterable[str]) -> Manifest:
     }
 
 
-def rule(operation: str, group: str, *resources: str) -> Manifest:
+def resource_rule(operation: str, group: str, *resources: str) -> Manifest:
     """Return a resource rule that matches all API versions, so that no request needs a conversion webhook."""
     return {
         "apiGroups": [group],

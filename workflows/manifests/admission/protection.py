@@ -8,34 +8,34 @@ a Scale object has no labels. Both read the budget and the exempt pools from the
 import json
 from collections.abc import Iterable, Iterator
 
-from guards.kube.access import CAPI, CLUSTER, CONTROL_PLANE, MACHINE_DEPLOYMENT, MACHINE_SET, ROLLOUT_PERMIT
+from guards.kube.access import CAPI_GROUP, CLUSTER, CONTROL_PLANE_GROUP, MACHINE_DEPLOYMENT, MACHINE_SET, ROLLOUT_PERMIT
 from guards.kube.capi.control_planes.registry import KINDS, POOL_KINDS
 from guards.parameters import Scope
 from guards.shared.cli_hints import cli_hint
-from guards.shared.naming import CLUSTER_LABEL, MARK, permit_name
+from guards.shared.naming import CLUSTER_LABEL, KEY_PREFIX, permit_name
 from guards.shared.resources import MACHINE_DEPLOYMENTS
-from guards.shared.strict import STEP_LABEL
+from guards.shared.strict import SCALE_DOWN_STEP_LABEL
 from workflows.manifests.admission import policy
-from workflows.manifests.admission.variables import IS_HELD
+from workflows.manifests.admission.variables import IS_SCALE_DOWN_HELD
 from workflows.manifests.metadata import Manifest
 
-BUDGET_LABEL = f"{MARK}protect"
+BUDGET_LABEL = f"{KEY_PREFIX}protect"
 """The RolloutPermit label whose value is the number of machines that one scale-down may remove.
 
 It is set for clusters with `protect: true`.
 """
-EXEMPT_ANNOTATION = f"{MARK}exempt"
+EXEMPT_ANNOTATION = f"{KEY_PREFIX}exempt"
 """The annotation on a protected cluster's RolloutPermit that lists its exempt pools, separated by commas."""
-PROBE = "capi-rollout protection probe"
+PROBE_MESSAGE = "capi-rollout protection probe"
 """A test value for a RolloutPermit's `status.message`.
 
 The protection policy always rejects it, so a dry run shows whether the policy is active.
 """
-IGNORES_EXPIRING = " An override that expires lifts no protection."
+EXPIRING_OVERRIDE_NOTE = " An override that expires lifts no protection."
 CORE_ACCOUNT = "capi-manager"
 """The name of the ServiceAccount of Cluster API's core controller. Its namespace differs between distributions."""
-TOPOLOGY_NAME = "topology.cluster.x-k8s.io/deployment-name"
-FOR_MOVE = "clusterctl.cluster.x-k8s.io/delete-for-move"
+TOPOLOGY_NAME_LABEL = "topology.cluster.x-k8s.io/deployment-name"
+DELETE_FOR_MOVE_ANNOTATION = "clusterctl.cluster.x-k8s.io/delete-for-move"
 """The annotation that `clusterctl move` sets on an object before it deletes it from the source cluster."""
 
 _OVERRIDE_WARNING = "An override also lets the pool roll out without permits, until gate close"
@@ -79,8 +79,8 @@ variables.clusterOpen || variables.pools.all(pool, pool in variables.overrides
 oldObject.?status.?replicas.orValue(variables.before)""",
 }
 _STRICT_VARIABLES = {
-    "held": IS_HELD,
-    "step": f"int(params.metadata.labels['{STEP_LABEL}'])",
+    "held": IS_SCALE_DOWN_HELD,
+    "step": f"int(params.metadata.labels['{SCALE_DOWN_STEP_LABEL}'])",
 }
 _TOPOLOGY_VARIABLES = {
     "entries": "oldObject.?spec.?topology.?workers.?machineDeployments.orValue([])",
@@ -110,13 +110,13 @@ request.operation != 'UPDATE' || variables.after >= variables.before || !variabl
 _DELETE_RULE = f"""\
 // A pool that has machines is deleted only with its Cluster, or by clusterctl move.
 request.operation != 'DELETE' || variables.machines == 0 || variables.open || variables.teardown
-|| oldObject.metadata.?annotations[?'{FOR_MOVE}'].hasValue()"""
+|| oldObject.metadata.?annotations[?'{DELETE_FOR_MOVE_ANNOTATION}'].hasValue()"""
 _TOPOLOGY_RULE = """\
 // The topology controller deletes with the identity that tears a Cluster down, so it is stopped at the Cluster.
 request.kind.kind != 'Cluster' || variables.clusterOpen || size(variables.dropped) == 0"""
 _REJECT_PROBE = {
-    "expression": f"request.kind.kind != '{ROLLOUT_PERMIT.name}' || object.?status.?message.orValue('') != '{PROBE}'",
-    "message": f"{PROBE} rejected.{IGNORES_EXPIRING}",
+    "expression": f"request.kind.kind != '{ROLLOUT_PERMIT.name}' || object.?status.?message.orValue('') != '{PROBE_MESSAGE}'",
+    "message": f"{PROBE_MESSAGE} rejected.{EXPIRING_OVERRIDE_NOTE}",
     "reason": "Invalid",
 }
 
@@ -131,7 +131,7 @@ def binding_name(namespace: str, cluster: str) -> str:
     return f"{policy_name(namespace)}.{cluster}"
 
 
-def scale_name(namespace: str) -> str:
+def scale_policy_name(namespace: str) -> str:
     """Return the name shared by the protection policy for the `scale` subresource and its only binding."""
     return f"capi-rollout-protect-scale.{namespace}"
 
@@ -141,17 +141,17 @@ def open_command(namespace: str, cluster: str, pool: str) -> str:
     return cli_hint(f"gate open --pool {pool}", cluster, namespace, "--reason intended")
 
 
-def generated_name(namespace: str, cluster: str, entry: str) -> str:
+def deployment_name_lookup(namespace: str, cluster: str, entry: str) -> str:
     """Return a shell expression, `$(kubectl ...)`, that gives the name of a MachineDeployment generated from a
     Cluster's topology.
 
-    `entry` is the name that the deployment has in the Cluster's `spec.topology`.
+    `entry` is the name that the deployment has in the Cluster's `policy_spec.topology`.
     """
-    labels = f"{CLUSTER_LABEL}={cluster},{TOPOLOGY_NAME}={entry}"
+    labels = f"{CLUSTER_LABEL}={cluster},{TOPOLOGY_NAME_LABEL}={entry}"
     return f"$(kubectl -n {namespace} get {MACHINE_DEPLOYMENTS} -l {labels} -o name | cut -d/ -f2)"
 
 
-def spec(
+def policy_spec(
     run_namespace: str,
     namespace: str,
     clusters: Iterable[str],
@@ -166,10 +166,10 @@ def spec(
     """
     control_planes = [kind.plural for kind in KINDS.values()]
     rules = [
-        policy.rule("UPDATE", CAPI, CLUSTER.plural, MACHINE_DEPLOYMENT.plural),
-        policy.rule("DELETE", CAPI, MACHINE_DEPLOYMENT.plural, MACHINE_SET.plural),
-        *(policy.rule(operation, CONTROL_PLANE, *control_planes) for operation in ("UPDATE", "DELETE")),
-        policy.rule("UPDATE", ROLLOUT_PERMIT.group, f"{ROLLOUT_PERMIT.plural}/status"),
+        policy.resource_rule("UPDATE", CAPI_GROUP, CLUSTER.plural, MACHINE_DEPLOYMENT.plural),
+        policy.resource_rule("DELETE", CAPI_GROUP, MACHINE_DEPLOYMENT.plural, MACHINE_SET.plural),
+        *(policy.resource_rule(operation, CONTROL_PLANE_GROUP, *control_planes) for operation in ("UPDATE", "DELETE")),
+        policy.resource_rule("UPDATE", ROLLOUT_PERMIT.group, f"{ROLLOUT_PERMIT.plural}/status"),
     ]
 
     deletion_cause = (
@@ -186,12 +186,12 @@ def spec(
             topology_cause,
             run_namespace,
             namespace,
-            pool=generated_name(namespace, _CLUSTER_TEXT, entry),
+            pool=deployment_name_lookup(namespace, _CLUSTER_TEXT, entry),
         ),
         _REJECT_PROBE,
     ]
 
-    match = policy.match(namespace, clusters) | {"resourceRules": rules}
+    match = policy.match_constraints(namespace, clusters) | {"resourceRules": rules}
     variables = _POOL_VARIABLES | _TOPOLOGY_VARIABLES | {"teardown": _teardown_condition(core_user)}
     if holds_scale_downs:
         variables |= _STRICT_VARIABLES
@@ -208,13 +208,13 @@ def _teardown_condition(core_user: str | None) -> str:
     return f"{comment}\n{is_core}\n|| {user} in {_CLEANUP_USERS}"
 
 
-def scale_spec(run_namespace: str, namespace: str, *, holds_scale_downs: bool = False) -> Manifest:
+def scale_policy_spec(run_namespace: str, namespace: str, *, holds_scale_downs: bool = False) -> Manifest:
     """Return the spec of the admission policy that limits scale-downs through the `scale` subresource.
 
     It finds the pool's cluster in `status.selector`.
     """
-    rules = [policy.rule("UPDATE", kind.group, f"{kind.plural}/scale") for kind in POOL_KINDS.values()]
-    match = policy.match(namespace, clusters=()) | {"objectSelector": {}, "resourceRules": rules}
+    rules = [policy.resource_rule("UPDATE", kind.group, f"{kind.plural}/scale") for kind in POOL_KINDS.values()]
+    match = policy.match_constraints(namespace, clusters=()) | {"objectSelector": {}, "resourceRules": rules}
     variables = _POOL_VARIABLES | (_STRICT_VARIABLES if holds_scale_downs else {})
     validations = list(_scale_down_validations(run_namespace, namespace, holds_scale_downs=holds_scale_downs))
     return _assemble_spec(match, _SAME_CLUSTER, variables, validations)
@@ -237,7 +237,7 @@ def scale_binding_spec(namespace: str) -> Manifest:
     """
     selector = {"matchExpressions": [{"key": BUDGET_LABEL, "operator": "Exists"}]}
     return {
-        "policyName": scale_name(namespace),
+        "policyName": scale_policy_name(namespace),
         "validationActions": ["Deny"],
         "paramRef": {"selector": selector, "namespace": namespace, "parameterNotFoundAction": "Allow"},
     }
@@ -284,7 +284,7 @@ def _assemble_spec(
 ) -> Manifest:
     return {
         "failurePolicy": "Fail",
-        "paramKind": {"apiVersion": policy.PERMIT_API, "kind": ROLLOUT_PERMIT.name},
+        "paramKind": {"apiVersion": policy.PERMIT_API_VERSION, "kind": ROLLOUT_PERMIT.name},
         "matchConstraints": match,
         "matchConditions": [dict(_PROTECTED), dict(condition)],
         "variables": [{"name": name, "expression": expression} for name, expression in variables.items()],

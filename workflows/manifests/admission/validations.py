@@ -6,22 +6,22 @@ docs/design/safety.md describes the failure that each rule prevents.
 """
 
 from guards.kube.access import ROLLOUT_PERMIT
-from guards.shared.naming import GATE_CLOCK, GATE_LIVE, GATES_SPEC
-from workflows.manifests.admission.variables import in_time
+from guards.shared.naming import GATE_CLOCK_PREFIX, GATE_LIVE_PREFIX, GATES_SPEC_MARKER
+from workflows.manifests.admission.variables import unexpired_condition
 
-CONTROL_PLANE = """\
+CONTROL_PLANE_NEEDS_PERMIT = """\
 // A control-plane machine needs a permit to leave etcd or to start an in-place update.
 request.operation != 'UPDATE'
 || !variables.startsUpdate && !variables.leavesEtcd || variables.open || size(variables.permits) > 0"""
 
-WORKERS = """\
+WORKER_NEEDS_PERMIT = """\
 // A worker permit allows one write: it names the MachineSet's generation and the lowest replica count.
 // It is void once the Ready count changes, because Cluster API might then choose another machine.
 request.operation != 'UPDATE' || !variables.removesWorker || variables.open
 || variables.permits.exists(p, p.generation == oldObject.metadata.generation && variables.replicas >= p.floor
   && (!has(p.ready) || p.ready == variables.ready))"""
 
-SAME_SPEC = """\
+SPEC_MATCHES_PERMIT = """\
 // A permit is for one spec. The controller writes the current MachineSet first and stops at a rejection.
 !variables.becomesCurrent || variables.open
 || params.?status.?currentSets.orValue({}).all(name,
@@ -39,23 +39,23 @@ run has not checked. `status.currentSets` ties each MachineDeployment to the Mac
 NO_LATE_RENEWAL = {
     "expression": f"""\
 // An expired permit stays expired, even if its renewal was sent in time: the pool may have another spec by now.
-request.kind.kind != '{ROLLOUT_PERMIT.name}' || oldObject.?status.?permits.orValue([]).all(old, {in_time("old")}
+request.kind.kind != '{ROLLOUT_PERMIT.name}' || oldObject.?status.?permits.orValue([]).all(old, {unexpired_condition("old")}
   || !object.?status.?permits.orValue([]).exists(p, p.uid == old.uid && p.?grantedAt == old.?grantedAt
     && !has(p.revokedAt) && p.?expiresAt != old.?expiresAt))""",
     "message": "an expired permit cannot be renewed",
     "reason": "Invalid",
 }
 
-REMOVES_BY_DELETE = """\
+DELETE_NEEDS_PERMIT = """\
 // A provider that removes a control-plane machine by deleting it needs a permit. People and health checks do not.
 request.operation != 'DELETE' || !variables.providerDeletes || variables.open || size(variables.permits) > 0"""
 
-PROBE = {
+REJECT_PROBE = {
     "expression": """\
 // Before it grants a permit, a run sends a dry-run probe. The rejection proves that the policy is in effect.
 request.operation != 'UPDATE' || !object.?status.?probe.hasValue()""",
-    "messageExpression": f"'{GATE_LIVE}' + params.metadata.resourceVersion + '.{GATES_SPEC}'"
+    "messageExpression": f"'{GATE_LIVE_PREFIX}' + params.metadata.resourceVersion + '.{GATES_SPEC_MARKER}'"
     " + (has(object.status.currentSetsExpireAt) && size(variables.clock) > 0"
-    f" ? '{GATE_CLOCK}' + string(variables.clock[0]) + '.' : '')",
+    f" ? '{GATE_CLOCK_PREFIX}' + string(variables.clock[0]) + '.' : '')",
     "reason": "Invalid",
 }

@@ -5,17 +5,17 @@ the cluster's RolloutPermit. `machines.removals` names the controllers' function
 """
 
 from guards.shared.naming import ETCD_LEAVING, permit_name
-from guards.shared.strict import HELD_ANNOTATION
+from guards.shared.strict import HELD_POOLS_ANNOTATION
 
 _DESIRED_REPLICAS = "machinedeployment.clusters.x-k8s.io/desired-replicas"
 _REVISION = "machinedeployment.clusters.x-k8s.io/revision"
 _ON_DELETE = "cluster.x-k8s.io/disable-machine-create"
 
-EXPIRED = "Its permit has expired."
-NO_CLOCK = "The object has no managedFields, so the expiry of its permit cannot be checked."
+EXPIRED_MESSAGE = "Its permit has expired."
+NO_CLOCK_MESSAGE = "The object has no managedFields, so the expiry of its permit cannot be checked."
 
 
-def in_time(entry: str) -> str:
+def unexpired_condition(entry: str) -> str:
     """Return a CEL expression that is true if `entry` has no expiry, or if the request is known to precede it."""
     return f"!has({entry}.expiresAt) || variables.clock.exists(now, now < timestamp({entry}.expiresAt))"
 
@@ -73,7 +73,7 @@ PERMISSION = {
     "overrides": "params.?status.?overrides.orValue({})",
     "opened": f"""\
 // The targets of the overrides that are in effect.
-variables.overrides.filter(key, {in_time("variables.overrides[key]")})""",
+variables.overrides.filter(key, {unexpired_condition("variables.overrides[key]")})""",
     "open": """\
 // An operator has opened the gate for the whole cluster or for this pool.
 ('Cluster/' + variables.cluster) in variables.opened
@@ -87,7 +87,7 @@ oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orV
 // Valid permits for this object, and its own override, which alone may lack a UID.
 // A DELETE has no clock. It ignores a permit's expiry, because the run also revokes the permit.
 // A Machine outlives its in-place update, so a change of its Updating condition spends all older entries.
-(params.?status.?permits.orValue([]).filter(p, request.operation == 'DELETE' || {in_time("p")})
+(params.?status.?permits.orValue([]).filter(p, request.operation == 'DELETE' || {unexpired_condition("p")})
   + (variables.target in variables.opened ? [variables.overrides[variables.target]] : []))
   .filter(p, !has(p.revokedAt) && (!has(p.uid) || p.uid == oldObject.metadata.uid))
   .filter(p, !variables.updates.exists(t,
@@ -96,14 +96,14 @@ oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orV
 // For the message of a rejection: why a permit for this object does not count.
 !params.?status.?permits.orValue([]).exists(p, p.uid == oldObject.metadata.uid && !has(p.revokedAt)
   && (!has(p.generation) || p.generation == oldObject.metadata.generation)
-  && request.operation != 'DELETE' && !({in_time("p")})) ? ''
-: size(variables.clock) > 0 ? ' {EXPIRED}' : ' {NO_CLOCK}'""",
+  && request.operation != 'DELETE' && !({unexpired_condition("p")})) ? ''
+: size(variables.clock) > 0 ? ' {EXPIRED_MESSAGE}' : ' {NO_CLOCK_MESSAGE}'""",
 }
 """The variables that find the permits and overrides that apply to the request's object."""
 
-IS_HELD = f"""\
+IS_SCALE_DOWN_HELD = f"""\
 // With protect: strict, a scale-down of this MachineDeployment needs a permit.
-[params.metadata.?annotations[?'{HELD_ANNOTATION}'].orValue('').split(',')].exists(held,
+[params.metadata.?annotations[?'{HELD_POOLS_ANNOTATION}'].orValue('').split(',')].exists(held,
   variables.pools.filter(pool, pool.startsWith('MachineDeployment/')).map(pool, pool.split('/')[1])
     .exists(name, name in held || '*' in held && !(('!' + name) in held)))"""
 OR_SCALES_DOWN = """\
@@ -112,7 +112,7 @@ OR_SCALES_DOWN = """\
 && variables.replicas < oldObject.?status.?replicas.orValue(variables.replicas + 1)"""
 """The clause that `protect: strict` appends to the variable `removesWorker`."""
 
-REMEDIATING = """\
+IS_BEING_REMEDIATED = """\
 // A MachineHealthCheck has handed the Machine to its owner. At v1beta1 the conditions are below status.v1beta2.
 ['HealthCheckSucceeded', 'OwnerRemediated'].all(name,
   oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orValue([]))

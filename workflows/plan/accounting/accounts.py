@@ -9,66 +9,75 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import cache, partial
 
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from workflows.plan.accounting import appliers, topology
-from workflows.plan.accounting.charts import ChartJudge
-from workflows.plan.accounting.config_file import config_files
-from workflows.plan.accounting.consumers import Consumers
-from workflows.plan.accounting.controllers import of_controllers
-from workflows.plan.accounting.differences import differences
-from workflows.plan.accounting.kinds import Role, names_machines, role_of
-from workflows.plan.accounting.loose import loose
-from workflows.plan.accounting.machines import Machines
-from workflows.plan.accounting.model import Account, Blind, Difference, Doubt, Range, Side, Status, doubt_about
-from workflows.plan.accounting.programs import deploying
-from workflows.plan.accounting.readers import Reader, readers
-from workflows.plan.accounting.steering import IMAGE_AUTOMATION
-from workflows.verify.appliers.argo_cds import SETTINGS
-from workflows.verify.findings import Finding
+from workflows.plan.accounting.charts import ChartClassifier
+from workflows.plan.accounting.config_file import account_for_config_files
+from workflows.plan.accounting.consumers import ConsumerTracer
+from workflows.plan.accounting.controllers import find_controller_doubts
+from workflows.plan.accounting.differences import find_differences
+from workflows.plan.accounting.kinds import Role, mentions_machines, role_of
+from workflows.plan.accounting.loose import account_for_loose_file
+from workflows.plan.accounting.machines import MachineChanges
+from workflows.plan.accounting.model import (
+    BlindSpot,
+    Difference,
+    Doubt,
+    FileAccount,
+    FileStatus,
+    GitRange,
+    TreeApplier,
+    doubt_about,
+)
+from workflows.plan.accounting.programs import find_deploy_programs
+from workflows.plan.accounting.readers import ApplierChange, find_applier_changes
+from workflows.plan.accounting.steering import IMAGE_AUTOMATION_GROUP
+from workflows.verify.appliers.argo_cds import ARGO_CD_CONFIG_MAP
+from workflows.verify.findings import VerifyFinding
 from workflows.verify.objects import Object
-from workflows.yamls.located import Place
+from workflows.yamls.located import SourceLocation
 
-Entry = Account | Difference | Doubt | Finding
+AccountingEntry = FileAccount | Difference | Doubt | VerifyFinding
 
 
 class Accounting:
-    """Collects the differences and doubts of a git range. Call `follow` first, and `accounts` for the result."""
+    """Collects the differences and doubts of a git range. Call `trace_changes` first, and `file_accounts` for the result."""
 
-    def __init__(self, commits: Range, machines: Machines) -> None:
+    def __init__(self, commits: GitRange, machines: MachineChanges) -> None:
         self.commits = commits
-        self.machines = machines
+        self.machine_changes = machines
 
         self.differences: list[Difference] = []
         self.doubts: list[Doubt] = []
-        self.findings: list[Finding] = []
+        self.findings: list[VerifyFinding] = []
         """Warnings that do not make a file unread."""
-        self.touched: set[str] = set()
+        self.changed_appliers: set[str] = set()
         """The labels of the appliers whose files or manifests have changed."""
-        self.assumed: dict[str, set[str]] = {}
+        self.application_charts: dict[str, set[str]] = {}
         """The unrendered charts that are assumed to be applications, each with the changed files that reach it."""
 
         self._unrelated_doubts: list[Doubt] = []
-        self._default_accounts: dict[str, Account] = {}
+        self._default_accounts: dict[str, FileAccount] = {}
         """The account of each file that has been followed, unless a difference or a doubt says more."""
-        self._visited_differences: set[tuple[int, int, Blind | None]] = set()
+        self._visited_differences: set[tuple[int, int, BlindSpot | None]] = set()
 
-        self._consumers = [Consumers(tree) for tree in commits.trees]
-        self._chart_classifiers = {id(tree): ChartJudge(tree) for tree in commits.trees}
-        self._appliers_by_manifest: dict[Place, list[Side]] = {}
+        self._consumers = [ConsumerTracer(tree) for tree in commits.trees]
+        self._chart_classifiers = {id(tree): ChartClassifier(tree) for tree in commits.trees}
+        self._appliers_by_manifest: dict[SourceLocation, list[TreeApplier]] = {}
         """The appliers by the place of their manifest. An ApplicationSet has several."""
         for tree in commits.trees:
             for applier in tree.appliers:
-                if applier.by:
-                    self._appliers_by_manifest.setdefault(applier.by.root.place, []).append((tree, applier))
+                if applier.manifest:
+                    self._appliers_by_manifest.setdefault(applier.manifest.root.place, []).append((tree, applier))
 
-    def follow(self) -> None:
+    def trace_changes(self) -> None:
         """Trace every changed file, and add the doubts that come from comparing pools and ClusterClasses."""
         self._record_entries(self._trace_files())
-        trees = self.machines.after, self.machines.before
-        for doubt, objects in (*of_controllers(*trees), *topology.of_classes(*trees)):
-            self.add(doubt, objects)
+        trees = self.machine_changes.after, self.machine_changes.before
+        for doubt, objects in (*find_controller_doubts(*trees), *topology.find_class_doubts(*trees)):
+            self.add_doubt(doubt, objects)
 
-    def add(self, doubt: Doubt, objects: Iterable[Object]) -> None:
+    def add_doubt(self, doubt: Doubt, objects: Iterable[Object]) -> None:
         """Record a rule's doubt for the files that have changed these objects."""
         object_ids = {id(item) for item in objects}
         files = doubt.files
@@ -77,53 +86,53 @@ class Accounting:
                 files |= difference.files
         self._record_doubt(replace(doubt, files=files))
 
-    def _trace_files(self) -> Iterator[Entry]:
+    def _trace_files(self) -> Iterator[AccountingEntry]:
         """Yield what the changed files lead to: first through appliers, then as config files, then on their own.
 
         This must stay lazy, because `_trace_remaining_files` skips the files that the caller has recorded by then.
         """
-        applier_changes = readers(self.commits)
-        blind_appliers: dict[Reader, Blind] = {}
+        applier_changes = find_applier_changes(self.commits)
+        blind_appliers: dict[ApplierChange, BlindSpot] = {}
         for change in applier_changes:
-            if not (change.files or change.is_edited):
+            if not (change.changed_files or change.is_edited):
                 continue
-            self.touched.add(change.applier.label)
-            for path in change.files:
-                yield Account(path, Status.UNDERSTOOD, f"changes no object of {change.applier.label}")
-            uncertainty = appliers.of_applier(self.commits, change)
-            if isinstance(uncertainty, Blind):
+            self.changed_appliers.add(change.applier.label)
+            for path in change.changed_files:
+                yield FileAccount(path, FileStatus.UNDERSTOOD, f"changes no object of {change.applier.label}")
+            uncertainty = appliers.assess_applier(self.commits, change)
+            if isinstance(uncertainty, BlindSpot):
                 blind_appliers[change] = uncertainty
             elif uncertainty:
                 yield uncertainty
 
-        yield from differences(self.commits, applier_changes, blind_appliers)
-        yield from config_files(self.commits)
+        yield from find_differences(self.commits, applier_changes, blind_appliers)
+        yield from account_for_config_files(self.commits)
         yield from self._trace_remaining_files()
 
-    def _trace_remaining_files(self) -> Iterator[Entry]:
+    def _trace_remaining_files(self) -> Iterator[AccountingEntry]:
         """Yield the entries of the files that have no status yet, and a doubt for any other that does not parse."""
         commits = self.commits
-        programs = cache(partial(deploying, commits))  # it reads every script, and most ranges change none
-        for path in commits.changed:
+        programs = cache(partial(find_deploy_programs, commits))  # it reads every script, and most ranges change none
+        for path in commits.changed_files:
             problems = commits.after.sources.problems.get(path) or commits.before.sources.problems.get(path)
             if path not in self._default_accounts:
-                yield from loose(commits, path, programs)
+                yield from account_for_loose_file(commits, path, programs)
             elif problems:
                 yield Doubt(path, problems[0].place, "cannot be parsed", frozenset([path]))
 
-    def _record_entries(self, entries: Iterable[Entry]) -> None:
+    def _record_entries(self, entries: Iterable[AccountingEntry]) -> None:
         """Store each entry by its type, together with the entries that follow from each new difference."""
         for initial_entry in entries:
             queue = [initial_entry]
             for entry in queue:  # grows by what follows from a difference
-                if isinstance(entry, Account):
+                if isinstance(entry, FileAccount):
                     self._default_accounts.setdefault(entry.path, entry)
-                elif isinstance(entry, Finding):
+                elif isinstance(entry, VerifyFinding):
                     self.findings.append(entry)
                 elif isinstance(entry, Doubt):
                     self._record_doubt(entry)
                 else:
-                    key = id(entry.applier), id(entry.item), entry.blind
+                    key = id(entry.applier), id(entry.item), entry.blind_spot
                     if key not in self._visited_differences:  # objects can depend on each other in a cycle
                         self._visited_differences.add(key)
                         self.differences.append(entry)
@@ -134,14 +143,14 @@ class Accounting:
         role = role_of(difference.item)
         charts = self._chart_classifiers[id(self.commits.after)]
         if all(map(charts.is_harmless_add_on, difference.versions)):
-            self.assumed.setdefault(str(difference.item), set()).update(difference.files)
+            self.application_charts.setdefault(str(difference.item), set()).update(difference.files)
         elif role is Role.MACHINE:
-            yield from self.machines.doubts(difference)
+            yield from self.machine_changes.find_doubts(difference)
         elif role is Role.APPLIER:
-            rendered: list[Side] = []
+            rendered: list[TreeApplier] = []
             for version in difference.versions:
                 rendered += self._appliers_by_manifest.get(version.root.place, ())
-            yield from appliers.of_manifest(self.commits, difference, rendered)
+            yield from appliers.find_manifest_doubts(self.commits, difference, rendered)
         elif role is Role.UNKNOWN:
             yield doubt_about(difference, f"{difference.verb}, and plan does not know this kind")
         elif role is not Role.ORCHESTRATOR:
@@ -152,15 +161,15 @@ class Accounting:
         versions = zip(self._consumers, (difference.after, difference.before), strict=True)
         existing_versions = [(consumers, applied) for consumers, applied in versions if applied]
         if role_of(difference.item) is not Role.SOURCE:  # a source acts only through what uses it
-            # Argo CD's settings name Cluster API in their health checks, so `Consumers` judges them by key.
-            if difference.item.name != SETTINGS and any(map(names_machines, difference.versions)):
+            # Argo CD's settings name Cluster API in their health checks, so `ConsumerTracer` judges them by key.
+            if difference.item.name != ARGO_CD_CONFIG_MAP and any(map(mentions_machines, difference.versions)):
                 yield doubt_about(difference, f"{difference.verb}, and names Cluster API, a provider or a host")
             for consumers, applied in existing_versions:
-                yield from consumers.of_workloads(difference, applied)
+                yield from consumers.trace_workloads(difference, applied)
 
         if _has_dependents(difference):
             for consumers, applied in existing_versions:
-                yield from consumers.of(difference, applied)
+                yield from consumers.trace_dependents(difference, applied)
 
     def _record_doubt(self, doubt: Doubt) -> None:
         """Store a doubt for reporting, or dismiss it.
@@ -169,15 +178,15 @@ class Accounting:
         of ordinary applications. A doubt about a deployed Cluster API object or host is never dismissed.
         """
         are_applications = (
-            self._chart_classifiers[id(tree)].is_application(applier, doubt.files) for tree, applier in doubt.sides
+            self._chart_classifiers[id(tree)].is_application(applier, doubt.files) for tree, applier in doubt.appliers
         )
-        if doubt.is_firm:
+        if doubt.is_always_reported:
             self.doubts.append(doubt)
-        elif all(map(self.commits.is_listed, self._affected_paths(doubt))):
+        elif all(map(self.commits.is_listed_as_unrelated, self._affected_paths(doubt))):
             self._unrelated_doubts.append(doubt)
-        elif doubt.sides and all(are_applications):
-            for _, applier in doubt.sides:
-                self.assumed.setdefault(str(applier.by or applier.label), set()).update(doubt.files)
+        elif doubt.appliers and all(are_applications):
+            for _, applier in doubt.appliers:
+                self.application_charts.setdefault(str(applier.manifest or applier.label), set()).update(doubt.files)
         else:
             self.doubts.append(doubt)
 
@@ -187,7 +196,7 @@ class Accounting:
         If a changed ConfigMap supplies values to a HelmRelease, for example, these are the files of the HelmRelease.
         """
         paths: set[str] = set()
-        queue = list(doubt.sides)
+        queue = list(doubt.appliers)
         visited = set()
         for tree, applier in queue:  # grows by the appliers that these apply, which can form a cycle
             if applier not in visited:
@@ -196,9 +205,9 @@ class Accounting:
                 for item in applier.objects:
                     paths.add(item.path)
                     queue += self._appliers_by_manifest.get(item.root.place, ())
-        return paths or {doubt.affects.path if doubt.affects else doubt.at.path}
+        return paths or {doubt.affected_object.path if doubt.affected_object else doubt.location.path}
 
-    def accounts(self) -> list[Account]:
+    def file_accounts(self) -> list[FileAccount]:
         """Return the status of each changed file. A doubt overrides every other status of its files."""
         by_path = dict(self._default_accounts)
         for account in (
@@ -207,9 +216,9 @@ class Accounting:
             *self._accounts_from_doubts(),
         ):
             by_path[account.path] = account
-        return [by_path[path]._replace(path=name) for path, name in sorted(self.commits.changed.items())]
+        return [by_path[path]._replace(path=name) for path, name in sorted(self.commits.changed_files.items())]
 
-    def _accounts_from_differences(self) -> Iterator[Account]:
+    def _accounts_from_differences(self) -> Iterator[FileAccount]:
         """Yield a status for each file that changes objects. It is unrelated if they are only applications or data."""
         changed_objects: dict[str, list[Object]] = {}
         for difference in self.differences:
@@ -218,40 +227,44 @@ class Accounting:
 
         for path, items in changed_objects.items():
             is_harmless = all(role_of(item) in (Role.APPLICATION, Role.DATA) for item in items)
-            kinds = few(sorted({item.kind for item in items}))
-            yield Account(path, Status.UNRELATED if is_harmless else Status.UNDERSTOOD, f"changes {kinds}")
+            kinds = join_truncated(sorted({item.kind for item in items}))
+            yield FileAccount(path, FileStatus.UNRELATED if is_harmless else FileStatus.UNDERSTOOD, f"changes {kinds}")
 
-    def _accounts_from_dismissed_doubts(self) -> Iterator[Account]:
+    def _accounts_from_dismissed_doubts(self) -> Iterator[FileAccount]:
         """Mark the files of dismissed doubts as unrelated."""
         # A file that also changes an applied Cluster API object is not unrelated.
         machine_files: set[str] = set()
         for difference in self.differences:
-            is_machine = role_of(difference.item) is Role.MACHINE and str(difference.item) not in self.assumed
-            if is_machine and difference.applier.reached:
+            is_machine = (
+                role_of(difference.item) is Role.MACHINE and str(difference.item) not in self.application_charts
+            )
+            if is_machine and difference.applier.is_deployed:
                 machine_files |= difference.files
 
         for doubt in self._unrelated_doubts:
             for path in doubt.files - machine_files:
-                yield Account(path, Status.UNRELATED, "all that it may change is listed as unrelated")
-        for chart, paths in self.assumed.items():
+                yield FileAccount(path, FileStatus.UNRELATED, "all that it may change is listed as unrelated")
+        for chart, paths in self.application_charts.items():
             for path in paths - machine_files:
-                yield Account(path, Status.UNRELATED, f"{chart} is not rendered, and is assumed to be an application")
+                yield FileAccount(
+                    path, FileStatus.UNRELATED, f"{chart} is not rendered, and is assumed to be an application"
+                )
 
-    def _accounts_from_doubts(self) -> Iterator[Account]:
+    def _accounts_from_doubts(self) -> Iterator[FileAccount]:
         for doubt in reversed(self.doubts):  # so that a file keeps its first doubt
             needs_no_prefix = doubt.files == {doubt.name} or doubt.text.startswith(doubt.name)
             reason = doubt.text if needs_no_prefix else f"{doubt.name}: {doubt.text}"
             # A doubt has no files if its cause is, for example, a new folder from which an Application is generated.
             # All changed files are then marked as unread.
-            for path in doubt.files or self.commits.changed:
-                yield Account(path, Status.UNREAD, reason)
+            for path in doubt.files or self.commits.changed_files:
+                yield FileAccount(path, FileStatus.UNREAD, reason)
 
 
 def _has_dependents(difference: Difference) -> bool:
     """Return whether other objects may change as a result of this difference."""
     item = difference.item
-    if role_of(item) is not Role.APPLICATION or item.group == IMAGE_AUTOMATION:
+    if role_of(item) is not Role.APPLICATION or item.group == IMAGE_AUTOMATION_GROUP:
         return True
     # A Namespace affects its objects only by being deleted.
-    may_be_deleted = difference.after is None or bool(difference.blind and difference.blind.may_delete)
+    may_be_deleted = difference.after is None or bool(difference.blind_spot and difference.blind_spot.may_delete)
     return item.kind == "Namespace" and may_be_deleted

@@ -4,7 +4,7 @@ An applier is an Argo CD Application, a Flux object or a folder that applies man
 at both commits can miss a change in two ways:
 
 - It may apply objects that `plan` has never seen, as after a version bump of a remote chart. The result is a `Doubt`.
-- Its objects are known, but a field that `plan` does not evaluate may alter them. The result is a `Blind`.
+- Its objects are known, but a field that `plan` does not evaluate may alter them. The result is a `BlindSpot`.
 """
 
 import os
@@ -12,11 +12,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from workflows.plan.accounting.builds import copies_values
-from workflows.plan.accounting.fields import is_under, leaves, meaningful, plain_at
-from workflows.plan.accounting.model import Blind, Difference, Doubt, Paths, Range, Side, doubt_about
-from workflows.plan.accounting.readers import Reader, has_chart
+from workflows.plan.accounting.fields import is_under, plain_at, significant_edits, walk_leaves
+from workflows.plan.accounting.model import BlindSpot, Difference, Doubt, GitRange, Paths, TreeApplier, doubt_about
+from workflows.plan.accounting.readers import ApplierChange, has_chart
 from workflows.verify.appliers.model import Applier, Engine
-from workflows.verify.edits.values import Path, dotted
+from workflows.verify.edits.values import FieldPath, format_field_path
 from workflows.verify.kustomize.build import Build
 from workflows.verify.rules.pruned import has_machines
 from workflows.verify.tree import Tree
@@ -34,7 +34,7 @@ def _source_fields(names: str) -> list[str]:
     return fields
 
 
-TIMING = (
+TIMING_FIELDS = (
     *_spec_fields("interval retryInterval timeout dependsOn wait healthChecks healthCheckExprs maxHistory test info"),
     *_spec_fields("chart.spec.interval revisionHistoryLimit syncPolicy.retry install.remediation upgrade.remediation"),
     "metadata.finalizers",
@@ -61,7 +61,7 @@ _SOURCE_SELECTING_FIELDS = (
 _CHART_METADATA_FILES = ("Chart.yaml", "Chart.lock", "requirements.yaml", "requirements.lock")
 
 
-def unrendered(tree: Tree, applier: Applier) -> str:
+def unrendered_reason(tree: Tree, applier: Applier) -> str:
     """Return why the applier may apply other objects than those that were rendered. Empty if it does not."""
     for build in applier.builds:
         if build.by_plugin:
@@ -70,18 +70,18 @@ def unrendered(tree: Tree, applier: Applier) -> str:
             reason = _why_chart_is_unrendered(tree, applier, build)
             if reason:
                 return reason
-        if build.partial or any(generator.root.at("secretFrom") for generator in build.generators):
+        if build.is_partial or any(generator.root.at("secretFrom") for generator in build.generators):
             return "its build has a chart, a generator or a remote part that is not rendered"
-    return f"not all its sources are rendered ({applier.elsewhere})" if applier.elsewhere else ""
+    return f"not all its sources are rendered ({applier.external_source})" if applier.external_source else ""
 
 
 def unrendered_paths(tree: Tree, applier: Applier, changed: Paths) -> Iterator[str]:
     """Yield the paths that stand for the unrendered parts: local folders, and what names a chart or a remote source."""
-    if applier.by and (applier.elsewhere or any(build.is_chart for build in applier.builds)):
-        yield applier.by.path
+    if applier.manifest and (applier.external_source or any(build.is_chart for build in applier.builds)):
+        yield applier.manifest.path
     for build in applier.builds:
         if build.is_chart:  # without a manifest, one applier stands for all the charts that nothing refers to
-            folders = [build.folder] if applier.by else map(tree.charts.of, changed)
+            folders = [build.folder] if applier.manifest else map(tree.charts.find_chart, changed)
             yield from (os.path.normpath(f"{folder}/Chart.yaml") for folder in folders if folder)
         elif build.by_plugin:
             yield build.folder
@@ -93,65 +93,72 @@ def _why_chart_is_unrendered(tree: Tree, applier: Applier, build: Build) -> str:
     """Return why the chart's real output is unknown, or "" if it was rendered completely."""
     if not tree.charts.renders:
         return "the chart is rendered only with --helm"
-    if build.partial:
+    if build.is_partial:
         return "helm cannot render the chart"
-    if applier.by is None:
+    if applier.manifest is None:
         return "nothing in this tree shows the values of the chart"
-    if any("fileParameters" in path for path, _ in leaves(applier.by.root)):
+    if any("fileParameters" in path for path, _ in walk_leaves(applier.manifest.root)):
         return "fileParameters are not rendered"
-    return f"the output of the chart depends on {build.depends_on}" if build.depends_on else ""
+    return f"the output of the chart depends on {build.external_input}" if build.external_input else ""
 
 
-def of_applier(commits: Range, change: Reader) -> Doubt | Blind | None:
+def assess_applier(commits: GitRange, change: ApplierChange) -> Doubt | BlindSpot | None:
     """Return what is uncertain about a changed applier, or None if its rendered objects show the whole change.
 
-    The result is a `Doubt` if it may apply unknown objects, and a `Blind` if only its known objects may differ.
+    The result is a `Doubt` if it may apply unknown objects, and a `BlindSpot` if only its known objects may differ.
     """
     fields = _edited_fields(change)
-    is_added_or_removed = change.is_edited and len(change.sides) == 1
+    is_added_or_removed = change.is_edited and len(change.versions) == 1
     is_manifest_changed = bool(fields) or is_added_or_removed
-    if not (change.files or is_manifest_changed):
+    if not (change.changed_files or is_manifest_changed):
         return None
 
     label = change.applier.label
-    files = change.files | change.upstream
-    concerns_machines = is_manifest_changed and any(applies_machines(applier) for _, applier in change.sides)
+    files = change.changed_files | change.upstream_files
+    concerns_machines = is_manifest_changed and any(applies_machines(applier) for _, applier in change.versions)
 
     reason = _why_unrendered(commits, change)
     if reason and (is_manifest_changed or _reaches_unrendered_objects(change)):
         text = f"{_describe_change(change, fields)}, and {reason}"
-        return Doubt(name=label, at=change.at, text=text, files=files, is_firm=concerns_machines, sides=change.sides)
+        return Doubt(
+            name=label,
+            location=change.location,
+            text=text,
+            files=files,
+            is_always_reported=concerns_machines,
+            appliers=change.versions,
+        )
 
     if _is_removed_application(change) and any(item.is_host for item in change.applier.objects):
         text = "is removed, and deletes its hosts if it has Argo CD's finalizer in the cluster"
-        return Doubt(name=label, at=change.at, text=text, files=files, is_firm=True)
+        return Doubt(name=label, location=change.location, text=text, files=files, is_always_reported=True)
 
     for path in fields:
         if is_under(path, _RENDERED_FIELDS):
             continue
-        text = f"{dotted(path[:4])} has changed, and plan does not evaluate that"
+        text = f"{format_field_path(path[:4])} has changed, and plan does not evaluate that"
         if is_under(path, _SOURCE_SELECTING_FIELDS) or has_chart(change.applier):  # either can bring other objects
             return Doubt(
                 name=label,
-                at=change.at,
+                location=change.location,
                 text=text,
-                files=change.upstream,
-                is_firm=concerns_machines,
-                sides=change.sides,
+                files=change.upstream_files,
+                is_always_reported=concerns_machines,
+                appliers=change.versions,
             )
-        return Blind(name=label, at=change.at, text=text, files=change.upstream)
+        return BlindSpot(name=label, location=change.location, text=text, files=change.upstream_files)
     return None
 
 
-def _why_unrendered(commits: Range, change: Reader) -> str:
-    for tree, applier in change.sides:
-        if reason := unrendered(tree, applier):
+def _why_unrendered(commits: GitRange, change: ApplierChange) -> str:
+    for tree, applier in change.versions:
+        if reason := unrendered_reason(tree, applier):
             return reason
     return _why_chart_is_stale(commits, change)
 
 
-def _is_removed_application(change: Reader) -> bool:
-    manifest = change.applier.by
+def _is_removed_application(change: ApplierChange) -> bool:
+    manifest = change.applier.manifest
     return change.after is None and manifest is not None and manifest.kind == "Application"
 
 
@@ -159,51 +166,51 @@ def applies_machines(applier: Applier) -> bool:
     return any(has_machines(item) or item.is_host for item in applier.objects)
 
 
-def _reaches_unrendered_objects(change: Reader) -> bool:
+def _reaches_unrendered_objects(change: ApplierChange) -> bool:
     """Return whether the changed files can affect the part of the applier that was not rendered.
 
     A patch or a values file can. A plain manifest changes only its own objects, unless kustomize copies its values.
     """
-    for tree, applier in change.sides:
+    for tree, applier in change.versions:
         if any(copies_values(tree, build) for build in applier.builds):
             return True
-    return change.files != change.resources
+    return change.changed_files != change.changed_manifests
 
 
-def _edited_fields(change: Reader) -> list[Path]:
+def _edited_fields(change: ApplierChange) -> list[FieldPath]:
     """Return the changed fields of the applier's own manifest, except those that only affect timing."""
-    manifests = [applier.by for _, applier in change.sides if applier.by]
+    manifests = [applier.manifest for _, applier in change.versions if applier.manifest]
     if not change.is_edited or len(manifests) < 2:
         return []
-    return [path for path in meaningful(*manifests) if not is_under(path, TIMING)]
+    return [path for path in significant_edits(*manifests) if not is_under(path, TIMING_FIELDS)]
 
 
-def _describe_change(change: Reader, fields: list[Path]) -> str:
+def _describe_change(change: ApplierChange, fields: list[FieldPath]) -> str:
     if fields:
         path = fields[0]
         is_helm_value = "values" in path[:2]
         shown_path = path[:2] if is_helm_value else path[:4]  # the keys of Helm values may be secret
-        return f"{dotted(shown_path)} has changed"
-    if change.is_edited and len(change.sides) == 1:
+        return f"{format_field_path(shown_path)} has changed"
+    if change.is_edited and len(change.versions) == 1:
         return "is new" if change.after else "is removed"
 
-    patches_and_settings = change.files - change.resources
-    return f"{min(patches_and_settings or change.files)} has changed"
+    patches_and_settings = change.changed_files - change.changed_manifests
+    return f"{min(patches_and_settings or change.changed_files)} has changed"
 
 
-def _why_chart_is_stale(commits: Range, change: Reader) -> str:
+def _why_chart_is_stale(commits: GitRange, change: ApplierChange) -> str:
     """Return why comparing the two renderings of a local chart may miss a change, or "" if it cannot."""
     folders = set()
-    for _, applier in change.sides:
+    for _, applier in change.versions:
         folders |= {build.folder for build in applier.builds if build.is_chart}
     if not folders:
         return ""
-    if any(commits.after.charts.of(alias) in folders for alias in commits.aliases):
+    if any(commits.after.charts.find_chart(alias) in folders for alias in commits.aliases):
         return "the chart has a symlink to it"
 
     # Earlier commits may have changed the machines without raising the version.
     may_have_pending_edits = _upgrades_only_on_new_version(change.applier) and applies_machines(change.applier)
-    for path in sorted(change.files):
+    for path in sorted(change.changed_files):
         if os.path.basename(path) not in _CHART_METADATA_FILES:
             continue
         if _has_key_changed(commits, path, "dependencies"):
@@ -215,24 +222,26 @@ def _why_chart_is_stale(commits: Range, change: Reader) -> str:
 
 def _upgrades_only_on_new_version(applier: Applier) -> bool:
     """Return whether this is a HelmRelease that ignores edits of its chart until the chart's version changes."""
-    if applier.by is None or applier.by.kind != "HelmRelease":
+    if applier.manifest is None or applier.manifest.kind != "HelmRelease":
         return False
-    return applier.by.root.text("spec", "chart", "spec", "reconcileStrategy") != "Revision"
+    return applier.manifest.root.text("spec", "chart", "spec", "reconcileStrategy") != "Revision"
 
 
-def _has_key_changed(commits: Range, path: str, key: str) -> bool:
+def _has_key_changed(commits: GitRange, path: str, key: str) -> bool:
     def values_in(tree: Tree) -> list[object]:
         return [plain_at(document, key) for document in tree.sources.documents(path) or () if document.at(key)]
 
     return values_in(commits.after) != values_in(commits.before)
 
 
-def of_manifest(commits: Range, difference: Difference, rendered_appliers: list[Side]) -> Iterator[Doubt]:
+def find_manifest_doubts(
+    commits: GitRange, difference: Difference, rendered_appliers: list[TreeApplier]
+) -> Iterator[Doubt]:
     """Yield a doubt about a changed Application, ApplicationSet or Flux object whose output is not fully known.
 
-    `rendered_appliers` are the appliers that were rendered from that manifest. `of_applier` examines their content.
+    `rendered_appliers` are the appliers that were rendered from that manifest. `assess_applier` examines their content.
     """
-    if difference.blind or not rendered_appliers:
+    if difference.blind_spot or not rendered_appliers:
         text = f"{difference.verb}, and nothing in this tree shows what it applies"
     elif difference.item.kind == "ApplicationSet" and not _is_application_set_rendered(difference, rendered_appliers):
         text = f"{difference.verb}, and not all that it generates is rendered"
@@ -241,28 +250,28 @@ def of_manifest(commits: Range, difference: Difference, rendered_appliers: list[
 
     concerns_machines = any(applies_machines(applier) for _, applier in rendered_appliers)
     sides = rendered_appliers or _hypothetical_appliers(commits, difference)
-    yield replace(doubt_about(difference, text), is_firm=concerns_machines, sides=sides)
+    yield replace(doubt_about(difference, text), is_always_reported=concerns_machines, appliers=sides)
 
 
-def _is_application_set_rendered(difference: Difference, rendered_appliers: list[Side]) -> bool:
+def _is_application_set_rendered(difference: Difference, rendered_appliers: list[TreeApplier]) -> bool:
     """Return whether the generated Applications were all rendered, and show the whole change of the ApplicationSet."""
     for _, applier in rendered_appliers:
-        has_open_parameter = applier.by is not None and "{{" in repr(applier.by.root.plain())
-        if applier.elsewhere or has_open_parameter:
+        has_open_parameter = applier.manifest is not None and "{{" in repr(applier.manifest.root.to_python())
+        if applier.external_source or has_open_parameter:
             return False
     if not difference.is_edit:
         return True
     # Only these two fields show in the generated Applications.
-    return all(is_under(path, _spec_fields("generators template")) for path in meaningful(*difference.versions))
+    return all(is_under(path, _spec_fields("generators template")) for path in significant_edits(*difference.versions))
 
 
-def _hypothetical_appliers(commits: Range, difference: Difference) -> list[Side]:
+def _hypothetical_appliers(commits: GitRange, difference: Difference) -> list[TreeApplier]:
     """Return the appliers that a manifest would be if somebody applied it by hand."""
     sides = []
     for item in difference.versions:
         namespace = item.root.text("spec", "targetNamespace") or item.namespace
         applier = Applier(
-            label=str(item), engine=Engine.UNKNOWN, builds=[], by=item, namespace=namespace, reached=False
+            label=str(item), engine=Engine.UNKNOWN, builds=[], manifest=item, namespace=namespace, is_deployed=False
         )
         sides.append((commits.after, applier))
     return sides

@@ -11,18 +11,18 @@ from collections.abc import Iterator
 from functools import cached_property
 
 from workflows.manifests.kustomize import FILE_NAMES
-from workflows.plan.accounting.builds import kustomizations
-from workflows.plan.accounting.fields import leaves
-from workflows.plan.accounting.kinds import NAMES_MACHINES, OF_PROVIDERS, Role, is_add_on, role_of
+from workflows.plan.accounting.builds import read_kustomizations
+from workflows.plan.accounting.fields import walk_leaves
+from workflows.plan.accounting.kinds import MACHINE_KEYWORDS, PROVIDER_NAMESPACES, Role, is_add_on, role_of
 from workflows.plan.accounting.model import Paths
 from workflows.verify.appliers.model import Applier
-from workflows.verify.configs import entries_in
-from workflows.verify.files import below
-from workflows.verify.inputs import content_of, named_by
-from workflows.verify.kustomize.limits import ADD_UNSEEN
+from workflows.verify.configs import find_cluster_entries
+from workflows.verify.files import paths_below
+from workflows.verify.inputs import find_referenced_objects, read_applier_inputs
+from workflows.verify.kustomize.limits import HELM_CHART_KEYS
 from workflows.verify.objects import Object
-from workflows.verify.rules.topology import TOPOLOGY
-from workflows.verify.tree import BRINGS, Applied, Tree, name_of
+from workflows.verify.rules.topology import TOPOLOGY_PATH
+from workflows.verify.tree import APPLIER_KIND_PATTERN, AppliedObject, Tree, name_of
 from workflows.yamls.located import Node
 
 _MACHINE_HINTS_IN_CONTENT = re.compile(
@@ -43,7 +43,7 @@ These are words such as `cluster` (too common in values to count there), GitOps 
 """
 
 
-class ChartJudge:
+class ChartClassifier:
     """Classifies the unrendered charts of one commit, by searching their names and files for hints of Cluster API."""
 
     def __init__(self, tree: Tree) -> None:
@@ -73,36 +73,40 @@ class ChartJudge:
 
     def _are_only_charts_unrendered(self, applier: Applier) -> bool:
         """Return whether the applier has a chart, and everything but its charts and their values was rendered."""
-        if applier.by and not applier.reached and not applier.builds:  # nothing applies it, so it was not read
-            return applier.by.root.text("spec", "chart", "spec", "sourceRef", "kind") == "HelmRepository"
+        if (
+            applier.manifest and not applier.is_deployed and not applier.builds
+        ):  # nothing applies it, so it was not read
+            return applier.manifest.root.text("spec", "chart", "spec", "sourceRef", "kind") == "HelmRepository"
 
         unrendered_parts = [
-            part for part in self._tree.elsewhere if applier.by and part.by.root.place == applier.by.root.place
+            part
+            for part in self._tree.external_sources
+            if applier.manifest and part.owner.root.place == applier.manifest.root.place
         ]
         if not all(part.is_chart or part.is_values for part in unrendered_parts):
             return False
         # Any other reason for an incomplete rendering means an ApplicationSet that could not be resolved.
-        known_reasons = [part.what for part in unrendered_parts]
-        if applier.elsewhere and applier.elsewhere not in known_reasons:
+        known_reasons = [part.description for part in unrendered_parts]
+        if applier.external_source and applier.external_source not in known_reasons:
             return False
 
         has_chart = any(part.is_chart for part in unrendered_parts)
         for build in applier.builds:
             # A generator is a program, which may make any object.
-            has_generator = any(content.at("generators") for _, content in kustomizations(self._tree, build))
-            if build.by_plugin or build.remote or has_generator:
+            has_generator = any(content.at("generators") for _, content in read_kustomizations(self._tree, build))
+            if build.by_plugin or build.has_remote_source or has_generator:
                 return False
             has_chart |= build.is_chart
         return has_chart or any(self._inflated_charts(applier))
 
     def _kustomizations(self, applier: Applier) -> Iterator[Node]:
         for build in applier.builds:
-            yield from (content for _, content in kustomizations(self._tree, build))
+            yield from (content for _, content in read_kustomizations(self._tree, build))
 
     def _inflated_charts(self, applier: Applier) -> Iterator[Node]:
         """Yield the kustomization entries that add objects which were not rendered, such as those of `helmCharts`."""
         for content in self._kustomizations(applier):
-            for key in ADD_UNSEEN:
+            for key in HELM_CHART_KEYS:
                 yield from content.items(key)
 
     def _is_near_machines(self, applier: Applier) -> bool:
@@ -115,31 +119,33 @@ class ChartJudge:
         if not namespaces:
             namespaces = {"default"}
 
-        if applier.by:
-            namespaces.add(applier.by.namespace)
-            if applier.by.name in self._cluster_names:
+        if applier.manifest:
+            namespaces.add(applier.manifest.namespace)
+            if applier.manifest.name in self._cluster_names:
                 return True
-            folder = os.path.dirname(applier.by.path)
+            folder = os.path.dirname(applier.manifest.path)
             if any(os.path.dirname(item.path) == folder for _, item in self._machine_objects):
                 return True
 
         for namespace in namespaces:
             has_variable = "{" in namespace  # it could resolve to any namespace
-            if has_variable or namespace in self._machine_namespaces or OF_PROVIDERS.fullmatch(namespace):
+            if has_variable or namespace in self._machine_namespaces or PROVIDER_NAMESPACES.fullmatch(namespace):
                 return True
         return False
 
     def _chart_names(self, applier: Applier) -> Iterator[str]:
         """Yield the names of the release, of its charts and of their dependencies."""
         yield from (chart.text("name") or chart.text("chartName") for chart in self._inflated_charts(applier))
-        if applier.by:
-            yield applier.by.name
-            yield from (str(value) for path, value in leaves(applier.by.root) if path[-1] == "chart")
-            for source in named_by(self._tree, applier.by):  # these two kinds name the chart for the release
+        if applier.manifest:
+            yield applier.manifest.name
+            yield from (str(value) for path, value in walk_leaves(applier.manifest.root) if path[-1] == "chart")
+            for source in find_referenced_objects(
+                self._tree, applier.manifest
+            ):  # these two kinds name the chart for the release
                 if source.kind in ("OCIRepository", "HelmChart"):
                     yield source.root.text("spec", "chart") or os.path.basename(source.root.text("spec", "url"))
 
-        _, text_by_path = content_of(self._tree, applier)
+        _, text_by_path = read_applier_inputs(self._tree, applier)
         for path in text_by_path:
             if os.path.basename(path) in ("Chart.yaml", "requirements.yaml"):
                 for chart in self._tree.sources.documents(path) or ():
@@ -148,13 +154,13 @@ class ChartJudge:
     def _chart_texts(self, applier: Applier, changed_files: Paths) -> Iterator[str]:
         """Yield the release, what it refers to, and the path and text of each file of its chart and values."""
         tree = self._tree
-        inputs, texts = content_of(tree, applier)
+        inputs, texts = read_applier_inputs(tree, applier)
         paths = {*texts, *changed_files}
-        if applier.by:
+        if applier.manifest:
             spec, referenced_objects, values = inputs
-            yield repr([applier.by.plain.get("metadata"), spec, *referenced_objects]).replace("\\n", " ")
+            yield repr([applier.manifest.plain.get("metadata"), spec, *referenced_objects]).replace("\\n", " ")
             texts |= values
-            paths.add(applier.by.path)
+            paths.add(applier.manifest.path)
 
         # Some changed files, such as the inputs of a generated Secret, appear in no object.
         for path in changed_files - self._manifest_paths:
@@ -170,59 +176,59 @@ class ChartJudge:
 
     def _surrounding_texts(self, applier: Applier) -> Iterator[str]:
         """Yield the names of the release's parent and its dependencies, and the text of nearby values files."""
-        release = applier.by
+        release = applier.manifest
         if release is None:
             return
 
-        for parent, item in self._tree.around(applier, name_of).get(release.name, ()):
+        for parent, item in self._tree.index_visible_objects(applier, name_of).get(release.name, ()):
             if item.root.place != release.root.place:
                 continue
-            if parent.by:
-                yield parent.by.name
-                yield from (entry.text("name") for entry in parent.by.root.items("spec", "dependsOn"))
-            for path in below(os.path.dirname(release.path) or ".", sorted(parent.files - self._manifest_paths)):
+            if parent.manifest:
+                yield parent.manifest.name
+                yield from (entry.text("name") for entry in parent.manifest.root.items("spec", "dependsOn"))
+            for path in paths_below(os.path.dirname(release.path) or ".", sorted(parent.files - self._manifest_paths)):
                 # A kustomize configuration in this folder may name the kind HelmRelease, which is no hint.
-                yield BRINGS.sub("", self._tree.sources.text(path) or "")
+                yield APPLIER_KIND_PATTERN.sub("", self._tree.sources.text(path) or "")
 
     @cached_property
     def _cluster_names(self) -> set[str]:
         """Return the clusters that a config file names, or to which Flux deploys with Cluster API's kubeconfig."""
-        names = set(self._tree.entries)
-        for _, item in self._tree.applied:
+        names = set(self._tree.cluster_entries)
+        for _, item in self._tree.applied_objects:
             names.add(item.root.text("spec", "kubeConfig", "secretRef", "name").removesuffix("-kubeconfig"))
         return names
 
     @cached_property
     def _manifest_paths(self) -> set[str]:
-        return {item.path for item in self._tree.written}
+        return {item.path for item in self._tree.raw_objects}
 
     @cached_property
-    def _machine_objects(self) -> list[Applied]:
-        return [(applier, item) for applier, item in self._tree.applied if role_of(item) is Role.MACHINE]
+    def _machine_objects(self) -> list[AppliedObject]:
+        return [(applier, item) for applier, item in self._tree.applied_objects if role_of(item) is Role.MACHINE]
 
     @cached_property
     def _tree_has_pools(self) -> bool:
         """Whether the tree applies a pool. If it applies none, any unrendered chart may be the source of the pools."""
-        applied = [item for applier, item in self._machine_objects if applier.reached]
-        return any(item.is_pool or item.root.at(*TOPOLOGY) for item in applied)
+        applied = [item for applier, item in self._machine_objects if applier.is_deployed]
+        return any(item.is_pool or item.root.at(*TOPOLOGY_PATH) for item in applied)
 
     @cached_property
     def _machine_namespaces(self) -> set[str]:
         """Return the namespaces of the configured clusters, of Cluster API objects and hosts, and of their inputs."""
-        namespaces = {entry.namespace for entry in entries_in(self._tree.documents)}
+        namespaces = {entry.namespace for entry in find_cluster_entries(self._tree.documents)}
         for applier, item in self._machine_objects:
             namespaces.add(item.namespace or applier.namespace or "default")
             if item.kind in ("Cluster", "ExtensionConfig"):  # a chart may bring its class, or its server
                 namespaces |= {
-                    str(value) for path, value in leaves(item.root) if path[-1] in ("namespace", "classNamespace")
+                    str(value) for path, value in walk_leaves(item.root) if path[-1] in ("namespace", "classNamespace")
                 }
             for build in applier.builds:
                 # The pool takes variables from an object that the repository lacks. A chart in the applier's
                 # namespace could create that object.
-                if applier.by and any(source is None for _, source in build.supplied):
-                    namespaces.add(applier.by.namespace or "default")
+                if applier.manifest and any(source is None for _, source in build.value_sources):
+                    namespaces.add(applier.manifest.namespace or "default")
         return namespaces
 
 
 def _has_machine_hint(text: str) -> bool:
-    return any(pattern.search(text) for pattern in (NAMES_MACHINES, _MACHINE_HINTS_IN_CONTENT, BRINGS))
+    return any(pattern.search(text) for pattern in (MACHINE_KEYWORDS, _MACHINE_HINTS_IN_CONTENT, APPLIER_KIND_PATTERN))

@@ -10,30 +10,30 @@ import os
 from collections.abc import Iterator
 from typing import Any
 
-from workflows.plan.accounting.fields import is_same, leaves, plain_at
-from workflows.plan.accounting.model import Account, Doubt, Range, Status
-from workflows.verify.findings import Finding, warning
-from workflows.verify.generated import CONFIG_FILE, export_of, is_generated
+from workflows.plan.accounting.fields import has_same_content, plain_at, walk_leaves
+from workflows.plan.accounting.model import Doubt, FileAccount, FileStatus, GitRange
+from workflows.verify.findings import VerifyFinding, make_warning
+from workflows.verify.generated import CONFIG_FILE, export_command, is_generated
 from workflows.verify.objects import Object
-from workflows.verify.rules.references import CONFIG, references_of
+from workflows.verify.rules.references import BOOTSTRAP_REF_PATH, list_references
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Node, Place
+from workflows.yamls.located import Node, SourceLocation
 
-Values = dict[tuple[str, str, str], Any]
+PoolSettings = dict[tuple[str, str, str], Any]
 """The settings that shape machines, by namespace, pool and the part of the pool's manifest that shows them."""
 
 
-def config_files(commits: Range) -> Iterator[Account | Doubt | Finding]:
+def account_for_config_files(commits: GitRange) -> Iterator[FileAccount | Doubt | VerifyFinding]:
     """Yield a status for each changed input of `export`, and a doubt or warning if the export is out of date."""
     documents = *commits.after.documents, *commits.before.documents
     for path in sorted({document.place.path for document in documents if _is_config(document)}):
         yield from _account_for_config(commits, path)
 
 
-def _account_for_config(commits: Range, path: str) -> Iterator[Account | Doubt | Finding]:
+def _account_for_config(commits: GitRange, path: str) -> Iterator[FileAccount | Doubt | VerifyFinding]:
     config = _config_in(commits.after, path)
     old_config = _config_in(commits.before, path)
-    files = commits.among([path, *_referenced_files(config), *_referenced_files(old_config)])
+    files = commits.filter_changed([path, *_referenced_files(config), *_referenced_files(old_config)])
     if not files:
         return
     # A config file that does not parse gets no status here, so the caller reports it as unread.
@@ -41,26 +41,26 @@ def _account_for_config(commits: Range, path: str) -> Iterator[Account | Doubt |
         return
 
     for file in files:
-        yield Account(file, Status.UNDERSTOOD, "an input of `export`")
+        yield FileAccount(file, FileStatus.UNDERSTOOD, "an input of `export`")
 
     text = "has changed, but the exported manifests have not"
     if setting := _unexported_setting(commits, config, old_config):
         text = f"{setting} {text}; exporting it may replace or delete machines"
-        finding = warning("unread", path, config.place, text, next=export_of(path))
-        yield Doubt(name=path, at=config.place, text=text, files=files, is_firm=True, finding=finding)
-    elif not is_same(config, old_config):  # the setting shapes no machine, so this is no doubt
-        is_exported = any(is_generated(commits.after.sources, file) for file in commits.changed)
+        finding = make_warning("unread", path, config.place, text, next=export_command(path))
+        yield Doubt(name=path, location=config.place, text=text, files=files, is_always_reported=True, finding=finding)
+    elif not has_same_content(config, old_config):  # the setting shapes no machine, so this is no doubt
+        is_exported = any(is_generated(commits.after.sources, file) for file in commits.changed_files)
         if not is_exported:
-            yield warning("unread", path, config.place, text, next=export_of(path))
+            yield make_warning("unread", path, config.place, text, next=export_command(path))
 
 
 def _config_in(tree: Tree, path: str) -> Node:
     """Return the parsed config file, or an empty mapping if this commit does not have it."""
     documents = tree.sources.documents(path)
-    return documents[0] if documents else Node({}, Place(path, 1))
+    return documents[0] if documents else Node({}, SourceLocation(path, 1))
 
 
-def _unexported_setting(commits: Range, config: Node, old_config: Node) -> str:
+def _unexported_setting(commits: GitRange, config: Node, old_config: Node) -> str:
     """Name the first setting of machines that has changed while its manifest has not. Empty if there is none."""
     configured = _configured_values(commits.after, config)
     configured_before = _configured_values(commits.before, old_config)
@@ -91,7 +91,7 @@ def _is_config(document: Node) -> bool:
 
 def _referenced_files(config: Node) -> Iterator[str]:
     """Yield the files of its patches and of its Python hooks."""
-    for path, value in leaves(config):
+    for path, value in walk_leaves(config):
         if not isinstance(value, str):
             continue
         hook_file, _, _function = value.partition(":")  # a hook is written as `hooks.py:drain`
@@ -105,9 +105,9 @@ def _resolve_path(config: Node, name: str) -> str:
     return os.path.normpath(os.path.join(os.path.dirname(config.place.path), name))
 
 
-def _configured_values(tree: Tree, config: Node) -> Values:
+def _configured_values(tree: Tree, config: Node) -> PoolSettings:
     """Return the settings of each exported pool according to the config file."""
-    values: Values = {}
+    values: PoolSettings = {}
     for cluster in config.items("clusters"):
         if not cluster.at("overlay"):  # its pools are not exported
             continue
@@ -120,12 +120,12 @@ def _configured_values(tree: Tree, config: Node) -> Values:
 
 def _configured_parts(tree: Tree, config: Node, cluster: Node, pool: Node) -> dict[str, Any]:
     """Return one pool's settings with the defaults filled in, under the same keys as `_exported_parts`."""
-    settings = {key: node.plain() for key, node in (config.entries("defaults") | pool.entries()).items()}
+    settings = {key: node.to_python() for key, node in (config.entries("defaults") | pool.entries()).items()}
 
     patches = []
     for entry in (*config.items("defaults", "strategicPatches"), *pool.items("strategicPatches")):
         text = tree.sources.text(_resolve_path(config, entry.text("file"))) if entry.at("file") else None
-        patches.append(repr(entry.plain()) if text is None else (text, entry.text("keepBom")))
+        patches.append(repr(entry.to_python()) if text is None else (text, entry.text("keepBom")))
     return {
         "cluster": cluster.text("name"),
         "version": settings.get("version"),
@@ -135,10 +135,10 @@ def _configured_parts(tree: Tree, config: Node, cluster: Node, pool: Node) -> di
     }
 
 
-def _exported_values(tree: Tree) -> Values:
+def _exported_values(tree: Tree) -> PoolSettings:
     """Return the settings of each pool according to the manifests that `export` has generated."""
-    values: Values = {}
-    for item in tree.written:
+    values: PoolSettings = {}
+    for item in tree.raw_objects:
         if item.is_pool and is_generated(tree.sources, item.path):
             for part, value in _exported_parts(item).items():
                 values[item.namespace, item.name, part] = value
@@ -146,10 +146,10 @@ def _exported_values(tree: Tree) -> Values:
 
 
 def _exported_parts(pool: Object) -> dict[str, Any]:
-    references = list(references_of(pool))
+    references = list(list_references(pool))
     clusters = [reference.name for reference in references if reference.kind == "Cluster"]
     templates = [str(reference) for reference in references if reference.kind.endswith("MachineTemplate")]
-    config_path = pool.adapter.config_path if pool.adapter else CONFIG
+    config_path = pool.adapter.config_path if pool.adapter else BOOTSTRAP_REF_PATH
     return {
         "cluster": clusters,
         "version": pool.root.text("spec", "version") or pool.root.text("spec", "template", "spec", "version"),

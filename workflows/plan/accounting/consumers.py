@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from workflows.plan.accounting import steering
-from workflows.plan.accounting.appliers import TIMING, applies_machines, unrendered
+from workflows.plan.accounting.appliers import TIMING_FIELDS, applies_machines, unrendered_reason
 from workflows.plan.accounting.dependencies import (
     affects_consumer,
     changed_data_keys,
@@ -21,16 +21,16 @@ from workflows.plan.accounting.dependencies import (
     refers_to_source,
     uses_variables,
 )
-from workflows.plan.accounting.fields import is_under, meaningful
-from workflows.plan.accounting.kinds import Role, names_machines, role_of
+from workflows.plan.accounting.fields import is_under, significant_edits
+from workflows.plan.accounting.kinds import Role, mentions_machines, role_of
 from workflows.plan.accounting.mentions import MentionIndex, is_workload, known_names, look_up, mentioned_names
-from workflows.plan.accounting.model import Blind, Difference, Doubt, doubt_about, namespace_of
-from workflows.plan.accounting.readers import has_chart, supplied_to
-from workflows.verify.appliers.argo_cds import SETTINGS
+from workflows.plan.accounting.model import BlindSpot, Difference, Doubt, doubt_about, namespace_of
+from workflows.plan.accounting.readers import has_chart, value_references
+from workflows.verify.appliers.argo_cds import ARGO_CD_CONFIG_MAP
 from workflows.verify.appliers.model import Applier, Engine
-from workflows.verify.kustomize.generators import HASHED
-from workflows.verify.objects import Object, same_namespace
-from workflows.verify.tree import Applied, Tree, name_of
+from workflows.verify.kustomize.generators import HASH_SUFFIX
+from workflows.verify.objects import Object, may_be_same_namespace
+from workflows.verify.tree import AppliedObject, Tree, name_of
 
 _ARGO_CD_LABEL = "argocd.argoproj.io/secret-type"
 """The label of the Secrets that define Argo CD's clusters and repositories, and that an ApplicationSet reads."""
@@ -38,14 +38,14 @@ _ARGO_CD_LABEL = "argocd.argoproj.io/secret-type"
 Effects = Iterator[Doubt | Difference]
 
 
-class Consumers:
+class ConsumerTracer:
     """Finds what depends on a changed object in the tree of one commit."""
 
     def __init__(self, tree: Tree) -> None:
         self._tree = tree
         self._index = MentionIndex(tree)
 
-    def of(self, difference: Difference, applied: Applied) -> Effects:
+    def trace_dependents(self, difference: Difference, applied: AppliedObject) -> Effects:
         """Yield a doubt for each unrendered consumer, and a difference for each object that may now differ unseen.
 
         `applied` is the version of the changed object in this commit.
@@ -53,15 +53,15 @@ class Consumers:
         _, item = applied
         if item.kind == "Namespace":
             yield from self._follow_namespace(difference)
-        elif item.group == steering.IMAGE_AUTOMATION:
-            for target in steering.by_image_automation(self._tree, item):
+        elif item.group == steering.IMAGE_AUTOMATION_GROUP:
+            for target in steering.find_image_targets(self._tree, item):
                 yield _possible_difference(difference, target)
         elif role_of(item) is Role.SOURCE:
             yield from self._follow_source(difference, item)
         else:
             yield from self._follow_data(difference, applied)
 
-    def of_workloads(self, difference: Difference, applied: Applied) -> Effects:
+    def trace_workloads(self, difference: Difference, applied: AppliedObject) -> Effects:
         """Yield the effects of changing a workload, or a ConfigMap or Secret that a workload uses.
 
         A workload such as the cluster autoscaler can rewrite pools. A Job can also act on machines with a script
@@ -75,23 +75,23 @@ class Consumers:
             workloads = [applied]
 
         for workload in workloads:
-            for target in steering.by_workload(self._tree, workload):
+            for target in steering.find_workload_targets(self._tree, workload):
                 yield _possible_difference(difference, target)
-            if workload is applied and names_machines(item):  # the caller has already reported this workload
+            if workload is applied and mentions_machines(item):  # the caller has already reported this workload
                 continue
             part = self._find_part_mentioning_machines(workload)
             if part:
                 text = f"{difference.verb}, and is used with {part}, which names Cluster API or a host"
                 _, manifest = workload
-                yield replace(doubt_about(difference, text.replace(HASHED, "")), affects=manifest)
+                yield replace(doubt_about(difference, text.replace(HASH_SUFFIX, "")), affected_object=manifest)
 
-    def _find_part_mentioning_machines(self, workload: Applied) -> Object | None:
+    def _find_part_mentioning_machines(self, workload: AppliedObject) -> Object | None:
         """Return the workload, or one of its ConfigMaps or Secrets, if it mentions Cluster API or a host."""
         _, manifest = workload
         data = _filter_same_namespace(workload, look_up(self._index.data_by_name, mentioned_names(manifest)))
         for _, part in (workload, *data):
             # This tool and Argo CD's health checks name Cluster API, but replace no machine for a commit.
-            if role_of(part) is not Role.ORCHESTRATOR and part.name != SETTINGS and names_machines(part):
+            if role_of(part) is not Role.ORCHESTRATOR and part.name != ARGO_CD_CONFIG_MAP and mentions_machines(part):
                 return part
         return None
 
@@ -102,25 +102,30 @@ class Consumers:
         """
         name = difference.item.name
         doubt = doubt_about(difference, "is removed, and may take its objects along")
-        for applier, item in self._tree.applied:
+        for applier, item in self._tree.applied_objects:
             if namespace_of((applier, item)) == name and (item.is_host or role_of(item) is Role.UNKNOWN):
-                yield replace(doubt, affects=item, is_firm=item.is_host)
+                yield replace(doubt, affected_object=item, is_always_reported=item.is_host)
 
         for applier in self._tree.appliers:
-            if applier.by is None:
+            if applier.manifest is None:
                 continue
             # An applier that is deleted may prune its objects in any namespace.
-            loses_machines = applier.by.namespace == name and applies_machines(applier)
-            is_inside = name in (applier.namespace, applier.by.namespace)
-            if loses_machines or (is_inside and unrendered(self._tree, applier)):
-                yield replace(doubt, affects=applier.by, is_firm=loses_machines, sides=[(self._tree, applier)])
+            loses_machines = applier.manifest.namespace == name and applies_machines(applier)
+            is_inside = name in (applier.namespace, applier.manifest.namespace)
+            if loses_machines or (is_inside and unrendered_reason(self._tree, applier)):
+                yield replace(
+                    doubt,
+                    affected_object=applier.manifest,
+                    is_always_reported=loses_machines,
+                    appliers=[(self._tree, applier)],
+                )
 
     def _follow_source(self, difference: Difference, source: Object) -> Effects:
         """Yield the effects of a changed Flux source, such as a GitRepository that now points to another tag."""
-        is_visible_edit = difference.is_edit and not difference.blind
+        is_visible_edit = difference.is_edit and not difference.blind_spot
         if is_visible_edit:
-            harmless_fields = (*TIMING, "apiVersion")
-            if all(is_under(path, harmless_fields) for path in meaningful(*difference.versions)):
+            harmless_fields = (*TIMING_FIELDS, "apiVersion")
+            if all(is_under(path, harmless_fields) for path in significant_edits(*difference.versions)):
                 return
 
         is_used = False
@@ -128,7 +133,7 @@ class Consumers:
             if refers_to_source(applier, source):
                 is_used = True
                 doubt = self._applier_doubt(difference, applier, "and plan does not fetch it")
-                yield replace(doubt, is_firm=applies_machines(applier))
+                yield replace(doubt, is_always_reported=applies_machines(applier))
         for owner, item in self._index.objects_by_mention.get(source.name, ()):
             if role_of(item) in (Role.SOURCE, Role.UNKNOWN):  # such as a HelmChart, which passes the change on
                 is_used = True
@@ -138,15 +143,17 @@ class Consumers:
         if is_visible_edit and not is_used:
             yield doubt_about(difference, "has changed, and nothing in this tree shows what uses it")
 
-    def _follow_data(self, difference: Difference, applied: Applied) -> Effects:
+    def _follow_data(self, difference: Difference, applied: AppliedObject) -> Effects:
         """Yield the effects of a changed ConfigMap or Secret on Argo CD, on appliers and on other objects."""
         _, item = applied
         keys = changed_data_keys(difference)
-        configures_argo_cd = item.label(_ARGO_CD_LABEL) or (item.name == SETTINGS and not _are_health_checks(keys))
+        configures_argo_cd = item.label(_ARGO_CD_LABEL) or (
+            item.name == ARGO_CD_CONFIG_MAP and not _are_health_checks(keys)
+        )
         if configures_argo_cd:
             doubt = doubt_about(difference, f"{difference.verb}, and may change what Argo CD applies")
             sides = [(self._tree, applier) for applier in self._tree.appliers if applier.engine is Engine.ARGO_CD]
-            yield replace(doubt, sides=sides)
+            yield replace(doubt, appliers=sides)
 
         if keys == set():  # no value differs, whereas None means that any may
             return
@@ -166,7 +173,7 @@ class Consumers:
             yield doubt_about(difference, f"{difference.verb}, and manifests that are not rendered may use it")
 
     def _follow_into_applier(
-        self, difference: Difference, applied: Applied, applier: Applier, keys: set[str] | None
+        self, difference: Difference, applied: AppliedObject, applier: Applier, keys: set[str] | None
     ) -> Effects:
         """Yield the effects on an applier that takes Flux variables or Helm values from the changed object.
 
@@ -175,17 +182,19 @@ class Consumers:
         owner, item = applied
         if self._has_local_namesake(applier, applied):
             return
-        if reason := unrendered(self._tree, applier):
+        if reason := unrendered_reason(self._tree, applier):
             yield self._applier_doubt(difference, applier, f"and {reason}")
             return
 
-        is_in_other_cluster = bool(owner.home and applier.home) and owner.home != applier.home
-        for entry, source in supplied_to(applier):
+        is_in_other_cluster = (
+            bool(owner.root_folder and applier.root_folder) and owner.root_folder != applier.root_folder
+        )
+        for entry, source in value_references(applier):
             if entry.text("name") not in known_names(item):
                 continue
             if source and is_in_other_cluster:  # the applier's management cluster has its own object of that name
                 continue
-            is_rendered = not difference.blind and is_rendered_with(source, item)
+            is_rendered = not difference.blind_spot and is_rendered_with(source, item)
             if not has_chart(applier):
                 for user in find_variable_users(applier, keys, is_substituted=is_rendered):
                     yield _possible_difference(difference, (applier, user))
@@ -193,29 +202,33 @@ class Consumers:
                 yield self._applier_doubt(difference, applier, "and the chart was not rendered with it")
 
     def _applier_doubt(self, difference: Difference, applier: Applier, reason: str) -> Doubt:
-        assert applier.by
+        assert applier.manifest
         text = f"its {_describe_cause(difference)}, {reason}"
         return Doubt(
-            name=applier.label, at=applier.by.place(), text=text, files=difference.files, sides=[(self._tree, applier)]
+            name=applier.label,
+            location=applier.manifest.place(),
+            text=text,
+            files=difference.files,
+            appliers=[(self._tree, applier)],
         )
 
-    def _has_local_namesake(self, applier: Applier, applied: Applied) -> bool:
+    def _has_local_namesake(self, applier: Applier, applied: AppliedObject) -> bool:
         """Return whether the changed object is in another namespace, and the applier's has one of the same name.
 
         If the applier's namespace has none, a controller may copy the changed object there.
         """
-        assert applier.by
+        assert applier.manifest
         _, item = applied
-        if same_namespace(namespace_of(applied), applier.by.namespace):
+        if may_be_same_namespace(namespace_of(applied), applier.manifest.namespace):
             return False
-        for owner, namesake in self._tree.around(applier, name_of).get(item.name, ()):
-            if namesake.kind == item.kind and namespace_of((owner, namesake)) == applier.by.namespace:
+        for owner, namesake in self._tree.index_visible_objects(applier, name_of).get(item.name, ()):
+            if namesake.kind == item.kind and namespace_of((owner, namesake)) == applier.manifest.namespace:
                 return True
         return False
 
 
-def _filter_same_namespace(applied: Applied, candidates: Iterable[Applied]) -> list[Applied]:
-    return [other for other in candidates if same_namespace(namespace_of(applied), namespace_of(other))]
+def _filter_same_namespace(applied: AppliedObject, candidates: Iterable[AppliedObject]) -> list[AppliedObject]:
+    return [other for other in candidates if may_be_same_namespace(namespace_of(applied), namespace_of(other))]
 
 
 def _are_health_checks(keys: set[str] | None) -> bool:
@@ -223,13 +236,13 @@ def _are_health_checks(keys: set[str] | None) -> bool:
 
 
 def _describe_cause(difference: Difference) -> str:
-    verb = "may have changed" if difference.blind else difference.verb
-    return f"{difference.item} {verb}".replace(HASHED, "")
+    verb = "may have changed" if difference.blind_spot else difference.verb
+    return f"{difference.item} {verb}".replace(HASH_SUFFIX, "")
 
 
-def _possible_difference(difference: Difference, consumer: Applied) -> Difference:
+def _possible_difference(difference: Difference, consumer: AppliedObject) -> Difference:
     """Return a difference that says that `consumer` may change although its manifest does not."""
-    name = str(difference.item).replace(HASHED, "")
+    name = str(difference.item).replace(HASH_SUFFIX, "")
     text = f"{difference.verb}, and plan does not evaluate what that does to its users"
-    blind = difference.blind or Blind(name, difference.item.place(), text, difference.files)
-    return Difference(after=consumer, before=consumer, files=difference.files, blind=blind)
+    blind = difference.blind_spot or BlindSpot(name, difference.item.place(), text, difference.files)
+    return Difference(after=consumer, before=consumer, files=difference.files, blind_spot=blind)

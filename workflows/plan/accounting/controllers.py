@@ -9,41 +9,43 @@ from dataclasses import replace
 
 from guards.kube.access import CLUSTER
 from workflows.plan.accounting.model import Doubt
-from workflows.plan.changes import place_of
-from workflows.verify.edits.effect import Effect, of_a_release
-from workflows.verify.edits.webhooks import objections
+from workflows.plan.changes import cluster_key_of
+from workflows.verify.edits.effect import Effect, find_resume_effects
+from workflows.verify.edits.webhooks import find_objections
 from workflows.verify.objects import Object
-from workflows.verify.rules.changes import both
-from workflows.verify.rules.groups import old_shapes
-from workflows.verify.rules.rejected import reported
-from workflows.verify.tree import Pair, Tree
+from workflows.verify.rules.changes import pair_with_earlier
+from workflows.verify.rules.groups import check_moved_fields
+from workflows.verify.rules.rejected import report_objection
+from workflows.verify.tree import ObjectChange, Tree
 
 
-def of_controllers(after: Tree, before: Tree) -> Iterator[tuple[Doubt, list[Object]]]:
+def find_controller_doubts(after: Tree, before: Tree) -> Iterator[tuple[Doubt, list[Object]]]:
     """Yield each doubt with the objects that it concerns. The caller adds the changed files of those objects."""
-    for pair in both(after, before):
+    for pair in pair_with_earlier(after, before):
         (_, item), (_, old) = pair
         if old.is_pool or old.is_a(CLUSTER):
             for doubt in (*_possible_rollouts(pair), *_possible_rejections(item, old)):
-                yield replace(doubt, cluster=place_of(after, pair.now), is_firm=True), [item]
+                yield replace(doubt, cluster=cluster_key_of(after, pair.after), is_always_reported=True), [item]
 
 
-def _possible_rollouts(pair: Pair) -> Iterator[Doubt]:
+def _possible_rollouts(pair: ObjectChange) -> Iterator[Doubt]:
     """Yield a doubt for each edited field that may replace machines, unless another field certainly does."""
-    if pair.paths(Effect.REPLACES):  # the rollout is certain
+    if pair.paths_with_effect(Effect.REPLACES):  # the rollout is certain
         return
     (_, item), (_, old) = pair
-    consequences = pair.consequences if item.is_pool else of_a_release(item, old)
+    consequences = pair.consequences if item.is_pool else find_resume_effects(item, old)
     for consequence in consequences:
         if consequence.effect is Effect.MAY_REPLACE:
-            yield Doubt(name=str(item), at=item.place(*consequence.path), text=consequence.text, files=frozenset())
+            yield Doubt(
+                name=str(item), location=item.place(*consequence.path), text=consequence.text, files=frozenset()
+            )
 
 
 def _possible_rejections(item: Object, old: Object) -> Iterator[Doubt]:
     """Yield a doubt for each edit that a webhook may reject."""
-    if any(old_shapes(item)):  # a rule reports the fields of another API version
+    if any(check_moved_fields(item)):  # a rule reports the fields of another API version
         return
-    for objection in objections(item, old):
+    for objection in find_objections(item, old):
         if not objection.is_certain:
-            finding = reported(item, objection)
-            yield Doubt(name=str(item), at=finding.place, text=finding.text, files=frozenset(), finding=finding)
+            finding = report_objection(item, objection)
+            yield Doubt(name=str(item), location=finding.place, text=finding.text, files=frozenset(), finding=finding)

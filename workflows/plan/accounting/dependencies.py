@@ -6,15 +6,15 @@ a ConfigMap of that name. An object that uses `${VERSION}` is not affected if on
 
 import re
 
-from workflows.plan.accounting.builds import variable_uses
-from workflows.plan.accounting.fields import edits, is_same, leaves
+from workflows.plan.accounting.builds import find_variable_uses
+from workflows.plan.accounting.fields import diff_leaves, has_same_content, walk_leaves
 from workflows.plan.accounting.kinds import Role, role_of
 from workflows.plan.accounting.model import Difference
 from workflows.verify.appliers.model import Applier
-from workflows.verify.kustomize.generators import HASHED
+from workflows.verify.kustomize.generators import HASH_SUFFIX
 from workflows.verify.objects import Object
-from workflows.verify.rules.references import secrets_of
-from workflows.verify.tree import Applied
+from workflows.verify.rules.references import list_secret_names
+from workflows.verify.tree import AppliedObject
 from workflows.yamls.located import Node
 
 _DATA_FIELDS = ("data", "stringData", "binaryData")
@@ -25,18 +25,18 @@ _NON_DATA_REFERENCES = {"metadata", "selector", "clusterName", "serverClassRef",
 def find_variable_users(applier: Applier, keys: set[str] | None, *, is_substituted: bool) -> list[Object]:
     """Return the objects in which the variables may change something that the build does not show."""
     if not is_substituted:
-        return [item for item, fields in variable_uses(applier) if uses_variables(str(fields), keys)]
+        return [item for item, fields in find_variable_uses(applier) if uses_variables(str(fields), keys)]
     # Only what the substitution has left is unseen, such as a variable in a key.
-    return [item for item in applier.objects if keys and uses_variables(repr(item.root.plain()), keys)]
+    return [item for item in applier.objects if keys and uses_variables(repr(item.root.to_python()), keys)]
 
 
 def changed_data_keys(difference: Difference) -> set[str] | None:
     """Return the keys whose values differ, or None if any may. SOPS keeps the ciphertext of an unchanged value."""
-    if difference.blind or difference.item.kind not in ("ConfigMap", "Secret"):
+    if difference.blind_spot or difference.item.kind not in ("ConfigMap", "Secret"):
         return None
     if difference.is_edit:
         new, old = difference.versions
-        return {str(path[1]) for path in edits(new.root, old.root) if path[0] in _DATA_FIELDS and len(path) > 1}
+        return {str(path[1]) for path in diff_leaves(new.root, old.root) if path[0] in _DATA_FIELDS and len(path) > 1}
     keys: set[str] = set()
     for field in _DATA_FIELDS:
         keys.update(difference.item.root.entries(field))
@@ -50,9 +50,9 @@ def uses_variables(text: str, keys: set[str] | None) -> bool:
 
 def refers_to_source(applier: Applier, source: Object) -> bool:
     """Return whether a Flux Kustomization or HelmRelease fetches its content from this source."""
-    assert applier.by
+    assert applier.manifest
     for path in (("sourceRef",), ("chartRef",), ("chart", "spec", "sourceRef")):
-        reference = applier.by.root.at("spec", *path)
+        reference = applier.manifest.root.at("spec", *path)
         if reference and reference.text("kind") == source.kind and reference.text("name") == source.name:
             return True
     return False
@@ -63,10 +63,10 @@ def is_rendered_with(source: Object | None, item: Object) -> bool:
     if source is None or source.kind != item.kind or item.kind != "ConfigMap":  # a build reads no Secret
         return False
     absent = Node(None, item.root.place)
-    return is_same(source.root.at("data") or absent, item.root.at("data") or absent)
+    return has_same_content(source.root.at("data") or absent, item.root.at("data") or absent)
 
 
-def affects_consumer(difference: Difference, applied: Applied, consumer: Applied) -> bool:
+def affects_consumer(difference: Difference, applied: AppliedObject, consumer: AppliedObject) -> bool:
     """Return whether the change affects `consumer`, an object that mentions the changed object's name."""
     _, item = applied
     _, user = consumer
@@ -77,11 +77,13 @@ def affects_consumer(difference: Difference, applied: Applied, consumer: Applied
         return role is not Role.SOURCE  # new credentials do not change the content of a Flux source
 
     # A generated name changes with the content, and kustomize may then rewrite the consumer's reference to it.
-    if item.name.endswith(HASHED):
+    if item.name.endswith(HASH_SUFFIX):
         return True
     if difference.before is None:  # the object is new, so no existing machine has used it
         return False
-    if difference.after and item.name in secrets_of(user):  # only new machines get the content of a bootstrap Secret
+    if difference.after and item.name in list_secret_names(
+        user
+    ):  # only new machines get the content of a bootstrap Secret
         return False
     return item.name not in _names_of_other_kinds(user)
 
@@ -90,7 +92,7 @@ def _names_of_other_kinds(item: Object) -> set[str]:
     """Return the strings that an object has only as a label, or as the name of its cluster or of another kind."""
     other_names = set()
     possible_references = set()
-    for path, value in leaves(item.root):
+    for path, value in walk_leaves(item.root):
         if not isinstance(value, str) or path[0] == "metadata":
             continue
         kind = item.root.text(*path[:-1], "kind") if len(path) > 1 else ""

@@ -2,48 +2,50 @@
 
 Objects are paired across the commits, and an object without a partner is added or removed. A pair with equal manifests
 still counts if its build was incomplete, or if it moves to another Application or Kustomization, because the former
-owner may prune it. Such a difference carries a `Blind` with the reason.
+owner may prune it. Such a difference carries a `BlindSpot` with the reason.
 """
 
 from collections.abc import Iterator
 from dataclasses import replace
 
-from workflows.plan.accounting.builds import blind_spots
-from workflows.plan.accounting.fields import is_same
-from workflows.plan.accounting.model import Blind, Difference, Paths, Range
-from workflows.plan.accounting.readers import Reader, owner_of
+from workflows.plan.accounting.builds import find_blind_spots
+from workflows.plan.accounting.fields import has_same_content
+from workflows.plan.accounting.model import BlindSpot, Difference, GitRange, Paths
+from workflows.plan.accounting.readers import ApplierChange, tracking_key
 from workflows.verify.appliers.model import Applier
-from workflows.verify.appliers.pruning import Fate, fate
+from workflows.verify.appliers.pruning import PruneOutcome, predict_pruning
 from workflows.verify.kustomize.generators import encrypted_files
-from workflows.verify.rules.changes import both
-from workflows.verify.tree import Applied, Pair, Tree
+from workflows.verify.rules.changes import pair_with_earlier
+from workflows.verify.tree import AppliedObject, ObjectChange, Tree
 
-Ids = tuple[int, int]
+AppliedId = tuple[int, int]
 """The `id()` of an applier and of one of its objects."""
 
 
 class _CauseIndex:
     """Why an object may differ. Each method takes the object's versions in one commit or in both."""
 
-    def __init__(self, commits: Range, applier_changes: list[Reader], blind_appliers: dict[Reader, Blind]) -> None:
+    def __init__(
+        self, commits: GitRange, applier_changes: list[ApplierChange], blind_appliers: dict[ApplierChange, BlindSpot]
+    ) -> None:
         self._commits = commits
         self._blind_appliers = blind_appliers
-        self._changes: dict[Applier, Reader] = {}
-        self._blind_objects: dict[Ids, Blind] = {}
+        self._changes: dict[Applier, ApplierChange] = {}
+        self._blind_objects: dict[AppliedId, BlindSpot] = {}
         for change in applier_changes:
-            for _, applier in change.sides:
+            for _, applier in change.versions:
                 self._changes[applier] = change
-            for applied, blind in blind_spots(commits, change):
+            for applied, blind in find_blind_spots(commits, change):
                 self._blind_objects.setdefault(_identity(applied), blind)
 
-    def files(self, *versions: Applied) -> Paths:
+    def files(self, *versions: AppliedObject) -> Paths:
         """Return the changed files that may affect the object: its own, and its applier's patches and settings."""
-        files = self._commits.among(item.path for _, item in versions)
+        files = self._commits.filter_changed(item.path for _, item in versions)
         for applier, _ in versions:
-            files |= self._changes[applier].shared
+            files |= self._changes[applier].shared_inputs
         return files
 
-    def blind(self, *versions: Applied) -> Blind | None:
+    def blind(self, *versions: AppliedObject) -> BlindSpot | None:
         """Return why the object may differ in more than its manifests show, or None."""
         for applied in versions:
             applier, _ = applied
@@ -53,88 +55,97 @@ class _CauseIndex:
         return None
 
 
-def differences(
-    commits: Range, applier_changes: list[Reader], blind_appliers: dict[Reader, Blind]
+def find_differences(
+    commits: GitRange, applier_changes: list[ApplierChange], blind_appliers: dict[ApplierChange, BlindSpot]
 ) -> Iterator[Difference]:
     """Yield each object that is added, removed or edited, or that may be.
 
     `blind_appliers` are the appliers with an edit that `plan` does not evaluate. All their objects may differ.
     """
     causes = _CauseIndex(commits, applier_changes, blind_appliers)
-    later_appliers = {owner_of(applier): applier for applier in commits.after.appliers}
+    later_appliers = {tracking_key(applier): applier for applier in commits.after.appliers}
 
-    paired_ids = set[Ids]()
-    for pair in both(commits.after, commits.before):
+    paired_ids = set[AppliedId]()
+    for pair in pair_with_earlier(commits.after, commits.before):
         paired_ids.update(map(_identity, pair))
         yield from _compare_pair(pair, causes, later_appliers)
 
-    for applied in commits.after.applied:
+    for applied in commits.after.applied_objects:
         if _identity(applied) not in paired_ids:
-            yield Difference(after=applied, before=None, files=causes.files(applied), blind=causes.blind(applied))
-    for applied in commits.before.applied:
+            yield Difference(after=applied, before=None, files=causes.files(applied), blind_spot=causes.blind(applied))
+    for applied in commits.before.applied_objects:
         if _identity(applied) not in paired_ids:
-            yield Difference(after=None, before=applied, files=causes.files(applied), blind=causes.blind(applied))
+            yield Difference(after=None, before=applied, files=causes.files(applied), blind_spot=causes.blind(applied))
     for change in applier_changes:
-        if change.files:
+        if change.changed_files:
             yield from _encrypted_differences(commits, change)
 
 
 def _compare_pair(
-    pair: Pair, causes: _CauseIndex, later_appliers: dict[tuple[str, str], Applier]
+    pair: ObjectChange, causes: _CauseIndex, later_appliers: dict[tuple[str, str], Applier]
 ) -> Iterator[Difference]:
     """Yield a difference if an object that exists in both commits has changed, or may have."""
     (applier, item), (old_applier, old) = pair
     blind = causes.blind(*pair)
-    if not blind and owner_of(applier) != owner_of(old_applier):
+    if not blind and tracking_key(applier) != tracking_key(old_applier):
         blind = _handover_risk(pair, later_appliers, causes.files(*pair))
     if blind:
-        yield Difference(after=pair.now, before=pair.was, files=causes.files(*pair) | blind.files, blind=blind)
-    elif not is_same(item.root, old.root):
-        yield Difference(after=pair.now, before=pair.was, files=causes.files(*pair))
+        yield Difference(
+            after=pair.after, before=pair.before, files=causes.files(*pair) | blind.files, blind_spot=blind
+        )
+    elif not has_same_content(item.root, old.root):
+        yield Difference(after=pair.after, before=pair.before, files=causes.files(*pair))
 
 
-def _identity(applied: Applied) -> Ids:
+def _identity(applied: AppliedObject) -> AppliedId:
     applier, item = applied
     return id(applier), id(item)
 
 
-def _handover_risk(pair: Pair, later_appliers: dict[tuple[str, str], Applier], files: Paths) -> Blind | None:
+def _handover_risk(
+    pair: ObjectChange, later_appliers: dict[tuple[str, str], Applier], files: Paths
+) -> BlindSpot | None:
     """Describe the move of an object to another applier, if that may delete it or apply it for the first time.
 
     `later_appliers` are the appliers of the later commit, by the name under which Argo CD or Flux tracks their objects.
     """
     (applier, item), (old_applier, old) = pair
-    old_owner_now = later_appliers.get(owner_of(old_applier))
+    old_owner_now = later_appliers.get(tracking_key(old_applier))
 
-    if old_applier.by:
-        if fate(old, old_applier.by, old_owner_now.by if old_owner_now else None) is Fate.KEPT:
+    if old_applier.manifest:
+        if (
+            predict_pruning(old, old_applier.manifest, old_owner_now.manifest if old_owner_now else None)
+            is PruneOutcome.KEPT
+        ):
             return None
         if old_owner_now:
             text = "no longer applies some objects, and may delete them"
         else:
             text = "is removed or renamed, and may delete everything that it applied"
-        return Blind(name=old_applier.label, at=old_applier.by.place(), text=text, files=files, may_delete=True)
+        return BlindSpot(
+            name=old_applier.label, location=old_applier.manifest.place(), text=text, files=files, may_delete=True
+        )
 
-    if applier.by:
+    if applier.manifest:
         text = f"{applier.label} begins to apply it, and what is in the cluster is unknown"
     elif old_owner_now and old_applier.label.startswith("kustomization "):
         # The old kustomization still exists, but no longer lists the object.
         text = f"leaves the {old_applier.label}, and may be pruned"
     else:  # without a known applier, a renamed folder is only a move
         return None
-    return Blind(name=str(item), at=item.place(), text=text, files=files, may_delete=True)
+    return BlindSpot(name=str(item), location=item.place(), text=text, files=files, may_delete=True)
 
 
-def _encrypted_differences(commits: Range, change: Reader) -> Iterator[Difference]:
+def _encrypted_differences(commits: GitRange, change: ApplierChange) -> Iterator[Difference]:
     """Yield the differences of the objects that ksops decrypts, which no build contains."""
     after = _encrypted_objects(commits.after, change.after)
     before = _encrypted_objects(commits.before, change.before)
-    for difference in as_written(commits, after, before):
+    for difference in diff_raw_objects(commits, after, before):
         # If the encrypted file itself is unchanged, the cause is an edit of the ksops generator's file list.
-        yield replace(difference, files=difference.files or change.shared)
+        yield replace(difference, files=difference.files or change.shared_inputs)
 
 
-def _encrypted_objects(tree: Tree, applier: Applier | None) -> list[Applied]:
+def _encrypted_objects(tree: Tree, applier: Applier | None) -> list[AppliedObject]:
     if applier is None:
         return []
     objects = []
@@ -144,14 +155,16 @@ def _encrypted_objects(tree: Tree, applier: Applier | None) -> list[Applied]:
     return objects
 
 
-def as_written(commits: Range, after: list[Applied], before: list[Applied]) -> Iterator[Difference]:
+def diff_raw_objects(
+    commits: GitRange, after: list[AppliedObject], before: list[AppliedObject]
+) -> Iterator[Difference]:
     """Yield the differences between two lists of objects that no build has changed."""
     new_by_key = {item.key: (applier, item) for applier, item in after}
     old_by_key = {item.key: (applier, item) for applier, item in before}
     for key in new_by_key | old_by_key:
         new = new_by_key.get(key)
         old = old_by_key.get(key)
-        if new and old and is_same(new[1].root, old[1].root):
+        if new and old and has_same_content(new[1].root, old[1].root):
             continue
         paths = [item.path for _, item in filter(None, (new, old))]
-        yield Difference(after=new, before=old, files=commits.among(paths))
+        yield Difference(after=new, before=old, files=commits.filter_changed(paths))

@@ -9,8 +9,8 @@ from collections.abc import Iterable, Iterator
 from fnmatch import fnmatchcase
 from typing import Any
 
-from workflows.plan.accounting.kinds import MACHINE_DOMAINS, is_in
-from workflows.verify.edits.values import Path
+from workflows.plan.accounting.kinds import MACHINE_DOMAINS, is_in_domains
+from workflows.verify.edits.values import FieldPath
 from workflows.verify.objects import Object
 from workflows.yamls.located import Node
 
@@ -28,7 +28,7 @@ _HARMLESS_SYNC_OPTIONS = ("Prune=", "Delete=", "PruneLast=", "SkipDryRunOnMissin
 _UNAPPLIED_FIELDS = ("status", "sops")
 
 
-def is_same(new_node: Node, old_node: Node) -> bool:
+def has_same_content(new_node: Node, old_node: Node) -> bool:
     """Return whether two nodes have the same content. Unlike `==`, this ignores locations, and tells 1 from true."""
     new, old = new_node.value, old_node.value
     if new is old:
@@ -36,50 +36,50 @@ def is_same(new_node: Node, old_node: Node) -> bool:
     if type(new) is not type(old):
         return False
     if isinstance(new, dict):
-        return new.keys() == old.keys() and all(is_same(node, old[key]) for key, node in new.items())
+        return new.keys() == old.keys() and all(has_same_content(node, old[key]) for key, node in new.items())
     if isinstance(new, list):
-        return len(new) == len(old) and all(map(is_same, new, old))
+        return len(new) == len(old) and all(map(has_same_content, new, old))
     return bool(new == old)
 
 
 def plain_at(node: Node, *path: str) -> Any:
     """Return the value at the path as plain Python data, or None if there is none."""
     child = node.at(*path)
-    return child.plain() if child else None
+    return child.to_python() if child else None
 
 
-def leaves(node: Node, path: Path = ()) -> Iterator[tuple[Path, Any]]:
+def walk_leaves(node: Node, path: FieldPath = ()) -> Iterator[tuple[FieldPath, Any]]:
     """Yield each scalar, empty list and empty mapping with its path."""
     children: list[tuple[str | int, Node]] = [*node.entries().items(), *enumerate(node.items())]
     if not children:
         yield path, node.value
     for key, child in children:
-        yield from leaves(child, (*path, key))
+        yield from walk_leaves(child, (*path, key))
 
 
-def edits(new: Node, old: Node) -> dict[Path, tuple[Any, Any]]:
+def diff_leaves(new: Node, old: Node) -> dict[FieldPath, tuple[Any, Any]]:
     """Return the new and old value of each leaf that differs. A null differs from an absent field, as in Helm."""
-    after = dict(leaves(new))
-    before = dict(leaves(old))
+    after = dict(walk_leaves(new))
+    before = dict(walk_leaves(old))
     # `repr` tells 1 from true.
     unchanged = {path for path in after.keys() & before.keys() if repr(after[path]) == repr(before[path])}
     return {path: (after.get(path), before.get(path)) for path in after | before if path not in unchanged}
 
 
-def meaningful(item: Object, old: Object) -> dict[Path, tuple[Any, Any]]:
+def significant_edits(item: Object, old: Object) -> dict[FieldPath, tuple[Any, Any]]:
     """Return the edits without those that no controller acts on, such as a label of the user's own."""
-    return {path: values for path, values in edits(item.root, old.root).items() if not is_inert(path, values)}
+    return {path: values for path, values in diff_leaves(item.root, old.root).items() if not is_inert(path, values)}
 
 
-def is_inert(path: Path, values: tuple[Any, Any]) -> bool:
+def is_inert(path: FieldPath, values: tuple[Any, Any]) -> bool:
     """Return whether an edit of this leaf can be ignored. `values` are its new and its old value."""
-    if is_mark(path):
+    if is_label_or_annotation(path):
         return not _is_directive(str(path[-1]), values)
     is_metadata_field = path[0] == "metadata" and len(path) < 3
     return path[0] in _UNAPPLIED_FIELDS or (is_metadata_field and path[-1] != "namespace")
 
 
-def is_mark(path: Path) -> bool:
+def is_label_or_annotation(path: FieldPath) -> bool:
     """Return whether the path leads to a label or annotation, including those in a pool's machine template."""
     parent_keys = path[-3:-1]
     is_helm_value = "values" in path[:2]
@@ -94,14 +94,16 @@ def _is_directive(key: str, values: tuple[Any, Any]) -> bool:
         return not all(option.startswith(_HARMLESS_SYNC_OPTIONS) for option in changed_options)
 
     domain = key.partition("/")[0]
-    return is_in(domain, _DIRECTIVE_DOMAINS) and not any(fnmatchcase(key, pattern) for pattern in _UNDERSTOOD_MARKS)
+    return is_in_domains(domain, _DIRECTIVE_DOMAINS) and not any(
+        fnmatchcase(key, pattern) for pattern in _UNDERSTOOD_MARKS
+    )
 
 
 def _parse_sync_options(annotation: object) -> set[str]:
     return {option.strip() for option in str(annotation or "").split(",")} - {""}
 
 
-def is_under(path: Path, fields: Iterable[str]) -> bool:
+def is_under(path: FieldPath, fields: Iterable[str]) -> bool:
     """Return whether the path is, or is below, one of these dotted fields. A `*` stands for one key or index."""
     for field in fields:
         keys = field.split(".")

@@ -9,9 +9,9 @@ import json
 import re
 from enum import Enum, auto
 
-from guards.kube.access import ARGO, CLUSTER, ROLLOUT_PERMIT
-from workflows.verify.objects import APPLIERS, FLUX_SOURCE, Object
-from workflows.verify.rules.appliers import OURS
+from guards.kube.access import ARGO_GROUP, CLUSTER, ROLLOUT_PERMIT
+from workflows.verify.objects import APPLIER_KINDS, FLUX_SOURCE_GROUP, Object
+from workflows.verify.rules.appliers import TOOL_NAME
 
 
 class Role(Enum):
@@ -35,11 +35,13 @@ class Role(Enum):
 MACHINE_DOMAINS = (CLUSTER.group, "metal3.io", "sidero.dev", "tinkerbell.org")
 _KUBECTL_PATTERN = r"\bkubectl\W.{0,80}\b(machines?|clusters?|servers?|bmh|md|kcp)\b"
 _KEYWORD_PATTERN = r"machinedeployment|baremetalhost|clusterctl|talosctl|\bcluster-?api\b"
-NAMES_MACHINES = re.compile(
+MACHINE_KEYWORDS = re.compile(
     "|".join((*map(re.escape, MACHINE_DOMAINS), _KEYWORD_PATTERN, _KUBECTL_PATTERN)), re.IGNORECASE
 )
 """Matches text that suggests access to machines, such as `kubectl delete machine` in the script of a Job."""
-OF_PROVIDERS = re.compile(r"(baremetal-operator|capi|capi-[\w-]+|capm3|cabpt|cacppt|caph|capt|sidero|tink)-system")
+PROVIDER_NAMESPACES = re.compile(
+    r"(baremetal-operator|capi|capi-[\w-]+|capm3|cabpt|cacppt|caph|capt|sidero|tink)-system"
+)
 """The default namespaces of Cluster API and its bare-metal providers, which are mostly installed outside the tree."""
 
 _DATA_KINDS = {
@@ -69,11 +71,11 @@ _ADMISSION_GROUP = "admissionregistration.k8s.io"
 def role_of(item: Object) -> Role:
     """Classify the object by its API group and kind."""
     kind = item.group, item.kind
-    if is_in(item.group, MACHINE_DOMAINS):
+    if is_in_domains(item.group, MACHINE_DOMAINS):
         return Role.MACHINE
-    if kind in APPLIERS:
+    if kind in APPLIER_KINDS:
         return Role.APPLIER
-    if item.group == FLUX_SOURCE:
+    if item.group == FLUX_SOURCE_GROUP:
         return Role.SOURCE
     if not item.group and item.version != "v1":  # such as a transformer of kustomize, or a document of Talos
         return Role.UNKNOWN
@@ -87,10 +89,10 @@ def role_of(item: Object) -> Role:
 def _belongs_to_orchestrator(item: Object) -> bool:
     if item.is_a(ROLLOUT_PERMIT):
         return True
-    if OURS not in item.name:
+    if TOOL_NAME not in item.name:
         return False
     # The name alone does not make an unknown kind harmless.
-    return _is_application_kind(item) or item.group == ARGO or (item.group, item.kind) == ("", "ConfigMap")
+    return _is_application_kind(item) or item.group == ARGO_GROUP or (item.group, item.kind) == ("", "ConfigMap")
 
 
 def _is_application_kind(item: Object) -> bool:
@@ -98,20 +100,22 @@ def _is_application_kind(item: Object) -> bool:
         return item.kind in _CORE_APPLICATION_KINDS
     if item.group == _ADMISSION_GROUP:  # a mutating webhook or policy can rewrite a pool
         return item.kind.startswith("Validating")
-    return item.group in _APPLICATION_GROUPS or (item.group, item.kind) == (ARGO, "AppProject")
+    return item.group in _APPLICATION_GROUPS or (item.group, item.kind) == (ARGO_GROUP, "AppProject")
 
 
 def is_add_on(item: Object) -> bool:
     return (item.group, item.kind) == (f"addons.{CLUSTER.group}", "HelmChartProxy")
 
 
-def is_in(name: str, domains: tuple[str, ...]) -> bool:
+def is_in_domains(name: str, domains: tuple[str, ...]) -> bool:
     """Return whether an API group, or the prefix of a label or annotation, is one of the domains or below one."""
     return f".{name}".endswith(tuple(f".{domain}" for domain in domains))
 
 
-def names_machines(item: Object) -> bool:
+def mentions_machines(item: Object) -> bool:
     """Return whether an object that is otherwise harmless may act on machines, as a provider or a Job can."""
     if item.group in _PASSIVE_GROUPS:
         return False
-    return bool(OF_PROVIDERS.fullmatch(item.namespace) or NAMES_MACHINES.search(json.dumps(item.root.plain())))
+    return bool(
+        PROVIDER_NAMESPACES.fullmatch(item.namespace) or MACHINE_KEYWORDS.search(json.dumps(item.root.to_python()))
+    )

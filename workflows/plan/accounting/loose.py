@@ -9,41 +9,41 @@ import os
 from collections.abc import Callable, Iterator, Mapping
 from fnmatch import fnmatchcase
 
-from workflows.plan.accounting.differences import as_written
-from workflows.plan.accounting.model import Account, Difference, Doubt, Range, Status
-from workflows.plan.accounting.programs import is_program, without_pins
+from workflows.plan.accounting.differences import diff_raw_objects
+from workflows.plan.accounting.model import Difference, Doubt, FileAccount, FileStatus, GitRange
+from workflows.plan.accounting.programs import is_program, strip_action_versions
 from workflows.plan.accounting.readers import has_only_objects
 from workflows.verify import settings
 from workflows.verify.appliers.model import Applier, Engine
-from workflows.verify.files import JSON, YAML, Unreadable, within
+from workflows.verify.files import JSON_SUFFIX, YAML_SUFFIXES, UnreadableFile, is_within
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Place
+from workflows.yamls.located import SourceLocation
 
 _DOCUMENTATION_FILES = (
     *(f"*.{suffix}" for suffix in ("md", "mdx", "rst", "adoc", "pdf", "png", "jpg", "jpeg", "gif", "svg", "webp")),
     *("*.drawio", "*.excalidraw", "readme", "license", "notice", "changelog", "mkdocs.y*ml"),
 )
 _TOOL_CONFIG_FILES = (
-    *(settings.NAME, "rollout.schema.json", "codeowners", "owners", ".gitignore", ".gitkeep", ".editorconfig"),
+    *(settings.SETTINGS_FILE, "rollout.schema.json", "codeowners", "owners", ".gitignore", ".gitkeep", ".editorconfig"),
     *("*renovate*.json*", ".renovaterc*", "dependabot.y*ml", ".pre-commit-config.y*ml", ".sops.yaml", "labeler.y*ml"),
     *(".yamllint*", ".markdownlint*", ".prettier*", ".shellcheckrc", ".gitleaks*"),
 )
 _TOOL_CONFIG_FOLDERS = (".vscode", ".idea", ".devcontainer", ".renovate", "issue_template")
 
 
-def loose(
-    commits: Range, path: str, get_deploy_programs: Callable[[], Mapping[str, str]]
-) -> Iterator[Account | Difference | Doubt]:
+def account_for_loose_file(
+    commits: GitRange, path: str, get_deploy_programs: Callable[[], Mapping[str, str]]
+) -> Iterator[FileAccount | Difference | Doubt]:
     """Yield the status of one changed file, the differences in its objects, or a doubt about it.
 
     `get_deploy_programs` finds the programs that deploy. That is slow, so it is called only for a program.
     """
-    *folders, name = commits.changed[path].lower().split("/")
+    *folders, name = commits.changed_files[path].lower().split("/")
     if _matches_any(name, _DOCUMENTATION_FILES):
-        yield Account(path, Status.UNRELATED, "documentation")
+        yield FileAccount(path, FileStatus.UNRELATED, "documentation")
         return
     if _matches_any(name, _TOOL_CONFIG_FILES) or any(folder in _TOOL_CONFIG_FOLDERS for folder in folders):
-        yield Account(path, Status.UNRELATED, "settings of a tool that applies nothing")
+        yield FileAccount(path, FileStatus.UNRELATED, "settings of a tool that applies nothing")
         return
 
     new_text = _read_text(commits.after, path)
@@ -51,45 +51,45 @@ def loose(
     if new_text is None or old_text is None:
         yield _file_doubt(path, "has changed, and is a submodule, a symlink or not text")
     elif not (new_text or old_text):
-        yield Account(path, Status.UNRELATED, "empty")
-    elif not within(os.path.abspath(path), os.path.abspath(commits.after.folder)):
+        yield FileAccount(path, FileStatus.UNRELATED, "empty")
+    elif not is_within(os.path.abspath(path), os.path.abspath(commits.after.folder)):
         yield _file_doubt(path, "has changed outside this folder; run plan in the root of the repository")
-    elif name.endswith((*YAML, JSON)) and _is_manifest(commits, path):  # somebody may apply it by hand
-        yield Account(path, Status.UNRELATED, "its objects are the same")  # unless a difference follows
+    elif name.endswith((*YAML_SUFFIXES, JSON_SUFFIX)) and _is_manifest(commits, path):  # somebody may apply it by hand
+        yield FileAccount(path, FileStatus.UNRELATED, "its objects are the same")  # unless a difference follows
         yield from _manifest_differences(commits, path)
-    elif not is_program(commits.changed[path]):
+    elif not is_program(commits.changed_files[path]):
         yield _file_doubt(path, "has changed, and nothing in this tree shows what reads it")
-    elif new_text != old_text and without_pins(new_text) == without_pins(old_text):
-        yield Account(path, Status.UNRELATED, "only the versions of CI actions have changed")
+    elif new_text != old_text and strip_action_versions(new_text) == strip_action_versions(old_text):
+        yield FileAccount(path, FileStatus.UNRELATED, "only the versions of CI actions have changed")
     else:
         yield _account_for_program(path, get_deploy_programs().get(path))
 
 
-def _is_manifest(commits: Range, path: str) -> bool:
+def _is_manifest(commits: GitRange, path: str) -> bool:
     """Return whether the file has only Kubernetes objects in both commits, and is not a template."""
-    if any(path in tree.templates for tree in commits.trees):
+    if any(path in tree.chart_templates for tree in commits.trees):
         return False
     return all(has_only_objects(tree, path) for tree in commits.trees)
 
 
-def _manifest_differences(commits: Range, path: str) -> Iterator[Difference]:
-    placeholder_applier = Applier(label=path, engine=Engine.UNKNOWN, builds=[], reached=False)
+def _manifest_differences(commits: GitRange, path: str) -> Iterator[Difference]:
+    placeholder_applier = Applier(label=path, engine=Engine.UNKNOWN, builds=[], is_deployed=False)
     after = [(placeholder_applier, item) for item in commits.after.sources.objects(path)]
     before = [(placeholder_applier, item) for item in commits.before.sources.objects(path)]
-    return as_written(commits, after, before)
+    return diff_raw_objects(commits, after, before)
 
 
-def _account_for_program(path: str, deployer: str | None) -> Account | Doubt:
+def _account_for_program(path: str, deployer: str | None) -> FileAccount | Doubt:
     """Classify a changed script. `deployer` is the linked program that names a deployment tool, if there is one."""
     if deployer is None:
-        return Account(path, Status.UNRELATED, "a program that names no tool that applies manifests")
+        return FileAccount(path, FileStatus.UNRELATED, "a program that names no tool that applies manifests")
     if deployer == path:
         return _file_doubt(path, "has changed, and is a program that may apply manifests")
     return _file_doubt(path, f"has changed, and may pass values to {deployer}, which may apply manifests")
 
 
 def _file_doubt(path: str, reason: str) -> Doubt:
-    return Doubt(name=path, at=Place(path, 1), text=reason, files=frozenset([path]))
+    return Doubt(name=path, location=SourceLocation(path, 1), text=reason, files=frozenset([path]))
 
 
 def _matches_any(name: str, patterns: tuple[str, ...]) -> bool:
@@ -100,9 +100,9 @@ def _read_text(tree: Tree, path: str) -> str | None:
     """Return the file's text, "" if it does not exist, or None if it is a submodule, a symlink or binary."""
     files = tree.sources.files
     try:
-        text = files.text(path)
-    except Unreadable:
+        text = files.read_text(path)
+    except UnreadableFile:
         return None
-    if text is None and files.has(path):
+    if text is None and files.exists(path):
         return None
     return text or ""

@@ -9,12 +9,12 @@ from collections.abc import Callable, Iterator
 from functools import cached_property
 from typing import TypeVar
 
-from workflows.plan.accounting.fields import leaves
+from workflows.plan.accounting.fields import walk_leaves
 from workflows.plan.accounting.kinds import Role, role_of
 from workflows.verify.appliers.model import Applier
-from workflows.verify.kustomize.generators import HASHED
+from workflows.verify.kustomize.generators import HASH_SUFFIX
 from workflows.verify.objects import Object
-from workflows.verify.tree import Applied, Tree, brings_appliers
+from workflows.verify.tree import AppliedObject, Tree, may_have_unread_appliers
 
 T = TypeVar("T")
 
@@ -27,26 +27,26 @@ class MentionIndex:
 
     def _index_objects(
         self, is_wanted: Callable[[Object], bool], names_of: Callable[[Object], set[str]]
-    ) -> dict[str, list[Applied]]:
+    ) -> dict[str, list[AppliedObject]]:
         """List each object that passes `is_wanted` under every name that `names_of` returns for it."""
-        index: dict[str, list[Applied]] = {}
-        for applier, item in self._tree.applied:
+        index: dict[str, list[AppliedObject]] = {}
+        for applier, item in self._tree.applied_objects:
             if is_wanted(item):
                 for name in names_of(item):
                     index.setdefault(name, []).append((applier, item))
         return index
 
     @cached_property
-    def objects_by_mention(self) -> dict[str, list[Applied]]:
+    def objects_by_mention(self) -> dict[str, list[AppliedObject]]:
         """The objects through which a change could reach a machine, by each name that they mention."""
         return self._index_objects(_can_propagate_change, mentioned_names)
 
     @cached_property
-    def workloads_by_mention(self) -> dict[str, list[Applied]]:
+    def workloads_by_mention(self) -> dict[str, list[AppliedObject]]:
         return self._index_objects(is_workload, mentioned_names)
 
     @cached_property
-    def data_by_name(self) -> dict[str, list[Applied]]:
+    def data_by_name(self) -> dict[str, list[AppliedObject]]:
         """The ConfigMaps, the Secrets and the objects that generate Secrets, by each of their own names."""
         return self._index_objects(lambda item: role_of(item) is Role.DATA, known_names)
 
@@ -55,26 +55,26 @@ class MentionIndex:
         """The appliers, by each name that their own manifest mentions."""
         index: dict[str, list[Applier]] = {}
         for applier in self._tree.appliers:
-            if applier.by:
-                for name in mentioned_names(applier.by):
+            if applier.manifest:
+                for name in mentioned_names(applier.manifest):
                     index.setdefault(name, []).append(applier)
         return index
 
     @cached_property
     def all_mentions(self) -> set[str]:
         names = set()
-        for _, item in self._tree.applied:
+        for _, item in self._tree.applied_objects:
             names |= mentioned_names(item)
         return names
 
     @cached_property
-    def objects_with_variables(self) -> list[tuple[Applied, str]]:
+    def objects_with_variables(self) -> list[tuple[AppliedObject, str]]:
         """Return the objects that have a variable but no known Flux Kustomization, each with its text."""
         unfilled = []
-        for applier, item in self._tree.applied:
-            if applier.by_flux or role_of(item) is Role.APPLICATION:
+        for applier, item in self._tree.applied_objects:
+            if applier.flux_manifest or role_of(item) is Role.APPLICATION:
                 continue
-            text = repr(item.root.plain())
+            text = repr(item.root.to_python())
             if "${" in text:
                 unfilled.append(((applier, item), text))
         return unfilled
@@ -86,9 +86,9 @@ class MentionIndex:
         A remote chart does not count as such, because it takes its input from its values.
         """
         for applier in self._tree.appliers:
-            if any(build.remote for build in applier.builds):
+            if any(build.has_remote_source for build in applier.builds):
                 return True
-        return any(not part.is_chart for part in self._tree.elsewhere) or brings_appliers(self._tree)
+        return any(not part.is_chart for part in self._tree.external_sources) or may_have_unread_appliers(self._tree)
 
 
 def is_workload(item: Object) -> bool:
@@ -113,14 +113,16 @@ def look_up(index: dict[str, list[T]], names: set[str]) -> Iterator[T]:
 def mentioned_names(item: Object) -> set[str]:
     """Return the strings by which an object may name another one."""
     return {
-        value for path, value in leaves(item.root) if isinstance(value, str) and path[0] not in ("metadata", "kind")
+        value
+        for path, value in walk_leaves(item.root)
+        if isinstance(value, str) and path[0] not in ("metadata", "kind")
     }
 
 
 def known_names(item: Object) -> set[str]:
     """Return the object's name, those that it had before kustomize renamed it, and that of the Secret that it makes."""
-    names = {item.name, item.name.removesuffix(HASHED)}
-    names.update(name for _, name in item.names)
+    names = {item.name, item.name.removesuffix(HASH_SUFFIX)}
+    names.update(name for _, name in item.former_names)
     names.add(item.root.text("spec", "target", "name"))  # of an ExternalSecret
     names.add(item.root.text("spec", "template", "metadata", "name"))  # of a SealedSecret
     return names - {""}

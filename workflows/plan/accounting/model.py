@@ -1,11 +1,11 @@
 """The data types with which `plan` accounts for each file that a git range changes.
 
 An applier is an Argo CD Application, a Flux object or a plain folder that applies manifests. `plan` renders every
-applier at both ends of the `Range`, and each object that is not the same is a `Difference`. Rendering is not always
-complete: a variable may come from a Secret, for example. An object can then "differ unseen", and a `Blind` says why.
+applier at both ends of the `GitRange`, and each object that is not the same is a `Difference`. Rendering is not always
+complete: a variable may come from a Secret, for example. An object can then "differ unseen", and a `BlindSpot` says why.
 
 A change that may reach a machine in a way that `plan` cannot predict becomes a `Doubt`. In the end, each changed file
-gets an `Account`, which says that it is understood, unrelated to machines, or unread because of a doubt.
+gets an `FileAccount`, which says that it is understood, unrelated to machines, or unread because of a doubt.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -15,46 +15,48 @@ from typing import NamedTuple
 
 from workflows.plan import changes
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Finding
+from workflows.verify.findings import VerifyFinding
 from workflows.verify.objects import Object
-from workflows.verify.tree import Applied, Tree
-from workflows.yamls.located import Place
+from workflows.verify.tree import AppliedObject, Tree
+from workflows.yamls.located import SourceLocation
 
 Paths = frozenset[str]
-Side = tuple[Tree, Applier]
+TreeApplier = tuple[Tree, Applier]
 """An applier in the tree of one commit."""
 
 
 @dataclass(frozen=True)
-class Range:
+class GitRange:
     """The two ends of a git range, and the files in which they differ."""
 
     after: Tree
     before: Tree
-    changed: Mapping[str, str]
+    changed_files: Mapping[str, str]
     """The changed files. Each key is a path as the trees know it, and its value is relative to the repository root."""
     aliases: Mapping[str, str] = field(default_factory=dict)
     """Maps each path that reaches a changed file through a symlink to the path of that file."""
-    is_listed: Callable[[str], bool] = lambda path: False
+    is_listed_as_unrelated: Callable[[str], bool] = lambda path: False
     """Whether the user has named a path as one that never concerns machines."""
     earlier_files: Callable[[], Mapping[str, str]] = dict
-    """A function that lists every file of the earlier commit, in the same form as `changed`."""
+    """A function that lists every file of the earlier commit, in the same form as `changed_files`."""
 
-    def among(self, paths: Iterable[str]) -> Paths:
+    def filter_changed(self, paths: Iterable[str]) -> Paths:
         """Return those of the paths that have changed, with symlinks resolved."""
-        return frozenset(self.aliases.get(path, path) for path in paths if path in self.changed or path in self.aliases)
+        return frozenset(
+            self.aliases.get(path, path) for path in paths if path in self.changed_files or path in self.aliases
+        )
 
     @property
     def trees(self) -> tuple[Tree, Tree]:
         return self.after, self.before
 
 
-class Blind(NamedTuple):
+class BlindSpot(NamedTuple):
     """A reason why objects may differ in more than their manifests show."""
 
     name: str
     """The applier or file to report as unread."""
-    at: Place
+    location: SourceLocation
     text: str
     files: Paths
     """The changed files that are the cause."""
@@ -66,24 +68,24 @@ class Blind(NamedTuple):
 class Difference:
     """An object that is added, removed or edited, or that may be."""
 
-    after: Applied | None
+    after: AppliedObject | None
     """The object and its applier in the later commit. None if the object is removed."""
-    before: Applied | None
+    before: AppliedObject | None
     """The object and its applier in the earlier commit. None if the object is new."""
     files: Paths
     """The changed files that may be the cause."""
-    blind: Blind | None = None
+    blind_spot: BlindSpot | None = None
     """Why the object may differ in more than its manifests show. None if they show the whole change."""
 
     @property
-    def ends(self) -> list[Applied]:
+    def applied_versions(self) -> list[AppliedObject]:
         """Return the object and its applier at each end of the range that has it, the later one first."""
         return [applied for applied in (self.after, self.before) if applied]
 
     @property
-    def applied(self) -> Applied:
+    def applied(self) -> AppliedObject:
         """The latest version of the object, with its applier."""
-        return self.ends[0]
+        return self.applied_versions[0]
 
     @property
     def applier(self) -> Applier:
@@ -97,7 +99,7 @@ class Difference:
 
     @property
     def versions(self) -> list[Object]:
-        return [item for _, item in self.ends]
+        return [item for _, item in self.applied_versions]
 
     @property
     def is_edit(self) -> bool:
@@ -116,43 +118,43 @@ class Doubt:
 
     name: str
     """The object, applier or file that the plan lists as not read."""
-    at: Place
+    location: SourceLocation
     text: str
     files: Paths
     """The changed files that may be the cause. They get the status `UNREAD`."""
-    affects: Object | None = None
+    affected_object: Object | None = None
     """The object that may differ, if `name` is the cause."""
-    cluster: changes.Place = changes.ANYWHERE
-    is_firm: bool = False
+    cluster: changes.ClusterKey = changes.ANY_CLUSTER
+    is_always_reported: bool = False
     """True if it is about an applied Cluster API object or host, so that no setting silences it."""
-    finding: Finding | None = None
+    finding: VerifyFinding | None = None
     """The finding to print for this doubt. If None, a generic warning is printed."""
-    sides: Sequence[Side] = ()
+    appliers: Sequence[TreeApplier] = ()
     """The appliers that may apply objects which were not rendered. Empty for other kinds of doubt."""
 
     @property
     def needs_helm(self) -> bool:
         """Return whether it is about a chart that `--helm` would render."""
-        for tree, applier in self.sides:
+        for tree, applier in self.appliers:
             if not tree.charts.renders and any(build.is_chart and not build.by_plugin for build in applier.builds):
                 return True
         return False
 
 
-def namespace_of(applied: Applied) -> str:
+def namespace_of(applied: AppliedObject) -> str:
     applier, item = applied
     return item.namespace or applier.namespace
 
 
-def doubt_about(difference: Difference, text: str, at: Place | None = None) -> Doubt:
+def doubt_about(difference: Difference, text: str, at: SourceLocation | None = None) -> Doubt:
     """Return the doubt about an object. If it differs unseen, the doubt names the cause instead."""
     item = difference.item
-    if blind := difference.blind:
-        return Doubt(name=blind.name, at=blind.at, text=blind.text, files=blind.files, affects=item)
-    return Doubt(name=str(item), at=at or item.place(), text=text, files=difference.files)
+    if blind := difference.blind_spot:
+        return Doubt(name=blind.name, location=blind.location, text=blind.text, files=blind.files, affected_object=item)
+    return Doubt(name=str(item), location=at or item.place(), text=text, files=difference.files)
 
 
-class Status(StrEnum):
+class FileStatus(StrEnum):
     """Whether a changed file has a known effect, cannot affect machines, or has an unknown effect."""
 
     UNDERSTOOD = "understood"
@@ -160,9 +162,9 @@ class Status(StrEnum):
     UNREAD = "unread"
 
 
-class Account(NamedTuple):
+class FileAccount(NamedTuple):
     """The status of one changed file and the reason for it, as `plan --files` lists them."""
 
     path: str
-    status: Status
-    why: str
+    status: FileStatus
+    reason: str

@@ -11,11 +11,11 @@ from collections.abc import Iterator
 from fnmatch import fnmatchcase
 
 from workflows.plan.accounting.appliers import applies_machines
-from workflows.plan.accounting.kinds import NAMES_MACHINES
-from workflows.plan.accounting.model import Range
+from workflows.plan.accounting.kinds import MACHINE_KEYWORDS
+from workflows.plan.accounting.model import GitRange
 from workflows.plan.accounting.readers import variable_sources
-from workflows.verify.files import trail_of
-from workflows.verify.objects import grouped
+from workflows.verify.files import path_prefixes
+from workflows.verify.objects import group_pairs
 from workflows.verify.tree import Tree
 
 _PROGRAM_FILES = ("*.sh", "*.bash", "makefile", "justfile", "taskfile.y*ml", ".gitlab-ci.yml", "dockerfile")
@@ -45,22 +45,22 @@ def is_program(name: str) -> bool:
     return any(fnmatchcase(file_name, pattern) for pattern in _PROGRAM_FILES)
 
 
-def without_pins(text: str) -> str:
+def strip_action_versions(text: str) -> str:
     """Remove the versions of CI actions, so that `uses: actions/checkout@v4` becomes `uses: actions/checkout`."""
     return _ACTION_VERSION.sub(r"\1", text)
 
 
-def deploying(commits: Range) -> dict[str, str]:
+def find_deploy_programs(commits: GitRange) -> dict[str, str]:
     """Map each program that takes part in a deployment to the program that names the tool or a pool's file.
 
     In the example above, both the CI workflow and `deploy.sh` map to `deploy.sh`.
     """
-    names = {**commits.earlier_files(), **commits.changed}
+    names = {**commits.earlier_files(), **commits.changed_files}
     names = {
         path: name for path, name in names.items() if "/workflows/" in name or not _NON_EXECUTABLE_FILES.search(name)
     }
     inputs = _machine_inputs(commits.before, names)
-    scripts_by_word = grouped((_invocation_word(name), path) for path, name in names.items())
+    scripts_by_word = group_pairs((_invocation_word(name), path) for path, name in names.items())
 
     deployers: dict[str, str] = {}
     callees: dict[str, list[str]] = {}
@@ -70,7 +70,7 @@ def deploying(commits: Range) -> dict[str, str]:
         if path in callees:
             continue
         text = "\n".join(tree.sources.text(path) or "" for tree in commits.trees)
-        if _DEPLOY_TOOLS.search(text) or NAMES_MACHINES.search(text) or _mentions_any_path(text, inputs):
+        if _DEPLOY_TOOLS.search(text) or MACHINE_KEYWORDS.search(text) or _mentions_any_path(text, inputs):
             deployers[path] = path
 
         callees[path] = list(_mentioned_scripts(text, scripts_by_word))
@@ -99,7 +99,7 @@ def _machine_inputs(tree: Tree, names: dict[str, str]) -> set[str]:
 
     inputs: set[str] = set()
     for path in paths & names.keys():
-        inputs.update(trail_of(names[path]))
+        inputs.update(path_prefixes(names[path]))
     return inputs - {"."}
 
 

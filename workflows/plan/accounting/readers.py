@@ -1,6 +1,6 @@
 """Find the changed files that each applier reads, and pair the appliers of the two commits.
 
-An applier is an Argo CD Application, a Flux object or a folder that applies manifests. A `Reader` joins its two
+An applier is an Argo CD Application, a Flux object or a folder that applies manifests. A `ApplierChange` joins its two
 versions. A file can affect it directly, as a manifest or a patch of its build. A file can also affect it from upstream,
 as when a parent Kustomization patches the applier's own manifest or the ConfigMap with its variables.
 """
@@ -13,61 +13,63 @@ from fnmatch import fnmatchcase
 from functools import cached_property
 
 from workflows.manifests.kustomize import FILE_NAMES
-from workflows.plan.accounting.fields import is_same
-from workflows.plan.accounting.model import Paths, Range, Side
+from workflows.plan.accounting.fields import has_same_content
+from workflows.plan.accounting.model import GitRange, Paths, TreeApplier
 from workflows.verify.appliers.model import Applier
-from workflows.verify.files import below, trail_of
-from workflows.verify.inputs import of_charts
+from workflows.verify.files import path_prefixes, paths_below
+from workflows.verify.inputs import find_chart_inputs
 from workflows.verify.kustomize.build import Build
-from workflows.verify.objects import APPLIERS, Object, grouped, objects_in
+from workflows.verify.objects import APPLIER_KINDS, Object, group_pairs, objects_in
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Node, Place
+from workflows.yamls.located import Node, SourceLocation
 
 _KEYS_WITH_FILES = ("replacements", "transformers", "validators", "generators")
 """The kustomization keys whose files a build does not record, because it does not follow them."""
 
 
 @dataclass(eq=False)
-class Reader:
+class ApplierChange:
     """An applier before and after the range."""
 
     after: Applier | None
     before: Applier | None
-    files: Paths
+    changed_files: Paths
     """The changed files that it reads."""
-    resources: Paths
+    changed_manifests: Paths
     """The changed files that are plain manifests. Any other changed file, such as a patch, can affect every object."""
-    upstream: Paths = frozenset()
+    upstream_files: Paths = frozenset()
     """The changed files that may have changed its own manifest or its variables."""
-    sides: list[Side] = field(default_factory=list)
+    versions: list[TreeApplier] = field(default_factory=list)
     """The applier in each commit that has it, with that commit's tree. The later commit comes first."""
 
     @property
     def applier(self) -> Applier:
         """The latest version of the applier."""
-        _, applier = self.sides[0]
+        _, applier = self.versions[0]
         return applier
 
     @cached_property
     def is_edited(self) -> bool:
         """Return whether the applier is new or gone, or its own manifest has changed."""
         if self.after is None or self.before is None:
-            return self.applier.by is not None
-        return bool(self.after.by and self.before.by) and not _are_same(self.after.by, self.before.by)
+            return self.applier.manifest is not None
+        return bool(self.after.manifest and self.before.manifest) and not _are_same(
+            self.after.manifest, self.before.manifest
+        )
 
     @cached_property
-    def shared(self) -> Paths:
+    def shared_inputs(self) -> Paths:
         """Return the changed files that can affect any of its objects."""
-        return (self.files - self.resources) | self.upstream
+        return (self.changed_files - self.changed_manifests) | self.upstream_files
 
     @property
-    def at(self) -> Place:
+    def location(self) -> SourceLocation:
         """The place at which to report the change: the applier's manifest, or else its first changed file."""
-        manifest = self.applier.by
-        return manifest.place() if manifest else Place(min(self.files, default=self.applier.folder), 1)
+        manifest = self.applier.manifest
+        return manifest.place() if manifest else SourceLocation(min(self.changed_files, default=self.applier.folder), 1)
 
 
-def readers(commits: Range) -> list[Reader]:
+def find_applier_changes(commits: GitRange) -> list[ApplierChange]:
     """Pair every applier of the two commits with its changed files. Appliers without any are included."""
     inputs = _ChangedFileIndex(commits)
     changes = []
@@ -80,8 +82,10 @@ def readers(commits: Range) -> list[Reader]:
         resources: Paths = frozenset()
         if files:  # most appliers read no changed file, and a tree may have thousands
             for _, applier in sides:
-                resources |= files & commits.among(_manifest_files(applier))
-        changes.append(Reader(after=after, before=before, files=files, resources=resources, sides=sides))
+                resources |= files & commits.filter_changed(_manifest_files(applier))
+        changes.append(
+            ApplierChange(after=after, before=before, changed_files=files, changed_manifests=resources, versions=sides)
+        )
 
     _add_upstream_files(commits, changes)
     return changes
@@ -94,11 +98,11 @@ def _pair_appliers(after: list[Applier], before: list[Applier]) -> Iterator[tupl
     """
     new_by_identity = _by_identity(after)
     old_by_identity = _by_identity(before)
-    unpaired = grouped(
-        (owner_of(applier), applier) for key, applier in old_by_identity.items() if key not in new_by_identity
+    unpaired = group_pairs(
+        (tracking_key(applier), applier) for key, applier in old_by_identity.items() if key not in new_by_identity
     )
     for key, applier in new_by_identity.items():
-        namesakes = unpaired.get(owner_of(applier))
+        namesakes = unpaired.get(tracking_key(applier))
         if key not in old_by_identity and namesakes:
             yield applier, namesakes.pop(0)
         else:
@@ -114,7 +118,7 @@ def _by_identity(appliers: list[Applier]) -> dict[object, Applier]:
     counts = Counter[object]()
     by_identity: dict[object, Applier] = {}
     for applier in appliers:
-        identity = applier.identity, owner_of(applier)
+        identity = applier.identity, tracking_key(applier)
         counts[identity] += 1
         by_identity[identity, counts[identity]] = applier
     return by_identity
@@ -124,15 +128,15 @@ def has_chart(applier: Applier) -> bool:
     return any(build.is_chart for build in applier.builds)
 
 
-def supplied_to(applier: Applier) -> Iterator[tuple[Node, Object | None]]:
+def value_references(applier: Applier) -> Iterator[tuple[Node, Object | None]]:
     """Yield each `substituteFrom` or `valuesFrom` entry, with its object if the tree has it."""
     for build in applier.builds:
-        yield from build.supplied
+        yield from build.value_sources
 
 
-def owner_of(applier: Applier) -> tuple[str, str]:
+def tracking_key(applier: Applier) -> tuple[str, str]:
     """Return the name under which Argo CD or Flux tracks the applier's objects."""
-    return applier.label, applier.by.namespace if applier.by else ""
+    return applier.label, applier.manifest.namespace if applier.manifest else ""
 
 
 def _manifest_files(applier: Applier) -> Iterator[str]:
@@ -144,48 +148,48 @@ def _manifest_files(applier: Applier) -> Iterator[str]:
 class _ChangedFileIndex:
     """An index of the changed files, for finding those that an applier reads."""
 
-    def __init__(self, commits: Range) -> None:
+    def __init__(self, commits: GitRange) -> None:
         self._commits = commits
-        self._paths = [*commits.changed, *commits.aliases]
+        self._paths = [*commits.changed_files, *commits.aliases]
         self._by_prefix: dict[str, list[str]] = {}
         for path in self._paths:
-            for prefix in trail_of(path):
+            for prefix in path_prefixes(path):
                 self._by_prefix.setdefault(prefix, []).append(path)
 
         self._by_chart = {}
         for tree in commits.trees:
-            self._by_chart[id(tree)] = grouped((tree.charts.of(path), path) for path in self._paths)
+            self._by_chart[id(tree)] = group_pairs((tree.charts.find_chart(path), path) for path in self._paths)
 
     def read_by(self, tree: Tree, applier: Applier) -> Paths:
         """Return the changed files that the applier reads in this tree."""
         paths: list[str] = []
         for build in applier.builds:
             paths += self._build_inputs(tree, build)
-        if applier.by:
-            paths += self._values_of_remote_charts(applier.by)
+        if applier.manifest:
+            paths += self._values_of_remote_charts(applier.manifest)
         elif has_chart(applier):  # this applier is a placeholder for all the charts that no release uses
             for chart in tree.charts.folders - tree.charts.used:
                 paths += self._by_chart[id(tree)].get(chart, ())
-        return self._commits.among(paths)
+        return self._commits.filter_changed(paths)
 
     def _build_inputs(self, tree: Tree, build: Build) -> Iterator[str]:
         """Yield the paths that a chart, a plugin or a kustomization reads. Some of them may be unchanged."""
         if build.is_chart:
             crds = os.path.normpath(f"{build.folder}/crds")  # applied, but not rendered
             yield from set(self._by_chart[id(tree)].get(build.folder, ())) - set(self._by_prefix.get(crds, ()))
-            yield from build.values
+            yield from build.values_files
         elif build.by_plugin:
-            yield from below(build.folder, self._paths)
+            yield from paths_below(build.folder, self._paths)
             yield from build.files
         else:
-            for path in self._commits.among(build.files):
+            for path in self._commits.filter_changed(build.files):
                 # Of a plain folder, only manifests are applied. Any other file there has another purpose.
                 if build.folders or path in tree.sources.problems or has_only_objects(tree, path):
                     yield path
 
         unrecorded = list(_unrecorded_files(tree, build))
-        if build.partial:
-            unrecorded += of_charts(tree, build)
+        if build.is_partial:
+            unrecorded += find_chart_inputs(tree, build)
         for path in unrecorded:
             yield from self._by_prefix.get(path, ())
 
@@ -195,7 +199,9 @@ class _ChangedFileIndex:
             for entry in source.items("helm", "valueFiles"):
                 if entry.text().startswith("$"):  # `$values/PATH` starts at the root of another source
                     pattern = os.path.normpath(entry.text().partition("/")[2])
-                    yield from (path for path, name in self._commits.changed.items() if fnmatchcase(name, pattern))
+                    yield from (
+                        path for path, name in self._commits.changed_files.items() if fnmatchcase(name, pattern)
+                    )
 
 
 def has_only_objects(tree: Tree, path: str) -> bool:
@@ -216,7 +222,7 @@ def _unrecorded_files(tree: Tree, build: Build) -> Iterator[str]:
                     yield os.path.normpath(f"{folder}/{name}")
 
 
-def _add_upstream_files(commits: Range, changes: list[Reader]) -> None:
+def _add_upstream_files(commits: GitRange, changes: list[ApplierChange]) -> None:
     """Fill in the upstream files of each applier whose own manifest or variables have changed."""
     changed_inputs = {}
     for change in changes:
@@ -225,33 +231,35 @@ def _add_upstream_files(commits: Range, changes: list[Reader]) -> None:
     if not changed_inputs:
         return
 
-    parents = grouped(_applied_inputs(changes))
+    parents = group_pairs(_applied_inputs(changes))
     has_grown = True
     while has_grown:  # an applier's parent may have changed through its own parent
         has_grown = False
         for change, places in changed_inputs.items():
-            files = commits.among(place.path for place in places)
+            files = commits.filter_changed(place.path for place in places)
             for place in places:
                 for parent in parents.get(place, ()):
-                    files |= (parent.files - parent.resources) | parent.upstream  # `shared` would be cached too early
-            has_grown |= files != change.upstream
-            change.upstream = files
+                    files |= (
+                        parent.changed_files - parent.changed_manifests
+                    ) | parent.upstream_files  # `shared_inputs` would be cached too early
+            has_grown |= files != change.upstream_files
+            change.upstream_files = files
 
 
-def _applied_inputs(changes: list[Reader]) -> Iterator[tuple[Place, Reader]]:
+def _applied_inputs(changes: list[ApplierChange]) -> Iterator[tuple[SourceLocation, ApplierChange]]:
     """Yield the place of each object that can be an input of an applier, with the applier that deploys it."""
     for change in changes:
-        for _, applier in change.sides:
+        for _, applier in change.versions:
             for item in applier.objects:
-                if item.kind == "ConfigMap" or (item.group, item.kind) in APPLIERS:
+                if item.kind == "ConfigMap" or (item.group, item.kind) in APPLIER_KINDS:
                     yield item.root.place, change
 
 
-def _changed_inputs(change: Reader) -> set[Place]:
+def _changed_inputs(change: ApplierChange) -> set[SourceLocation]:
     """Return the places of the applier's manifest and of its variable sources, as far as they have changed."""
     places = set()
     if change.is_edited:
-        places = {applier.by.root.place for _, applier in change.sides if applier.by}
+        places = {applier.manifest.root.place for _, applier in change.versions if applier.manifest}
     after = variable_sources(change.after)
     before = variable_sources(change.before)
     if len(after) != len(before) or not all(map(_are_same, after, before)):
@@ -263,8 +271,8 @@ def variable_sources(applier: Applier | None) -> list[Object]:
     """Return the objects in the repository from which the applier takes Flux variables or Helm values."""
     if applier is None:
         return []
-    return [source for _, source in supplied_to(applier) if source]
+    return [source for _, source in value_references(applier) if source]
 
 
 def _are_same(new: Object | None, old: Object | None) -> bool:
-    return new is not None and old is not None and is_same(new.root, old.root)
+    return new is not None and old is not None and has_same_content(new.root, old.root)

@@ -10,32 +10,32 @@ latter rewrites the lines that have a marker:
 import re
 from collections.abc import Iterator
 
-from workflows.verify.objects import AUTOSCALER, Object, same_namespace
-from workflows.verify.tree import Applied, Tree
+from workflows.verify.objects import AUTOSCALER_PREFIX, Object, may_be_same_namespace
+from workflows.verify.tree import AppliedObject, Tree
 
-IMAGE_AUTOMATION = "image.toolkit.fluxcd.io"
+IMAGE_AUTOMATION_GROUP = "image.toolkit.fluxcd.io"
 _IMAGE_POLICY_MARKER = re.compile(r'\$imagepolicy"\s*:\s*"[^":]*:([^":]+)')
 
 
-def by_workload(tree: Tree, workload: Applied) -> Iterator[Applied]:
+def find_workload_targets(tree: Tree, workload: AppliedObject) -> Iterator[AppliedObject]:
     """Yield the pools that the workload scales, and the ExtensionConfigs that it may serve."""
     applier, item = workload
     # The cluster autoscaler is started with `--cloud-provider=clusterapi`.
     is_autoscaler = "clusterapi" in repr(item.plain)
-    for owner, target in tree.applied:
-        if is_autoscaler and AUTOSCALER in repr(target.plain):
+    for owner, target in tree.applied_objects:
+        if is_autoscaler and AUTOSCALER_PREFIX in repr(target.plain):
             yield owner, target
         elif target.kind == "ExtensionConfig":
             service = target.root.at("spec", "clientConfig", "service")
             # The Service is often installed from elsewhere, so its selector cannot be relied on.
-            if service and same_namespace(service.text("namespace"), item.namespace or applier.namespace):
+            if service and may_be_same_namespace(service.text("namespace"), item.namespace or applier.namespace):
                 yield owner, target
 
 
-def by_image_automation(tree: Tree, item: Object) -> Iterator[Applied]:
+def find_image_targets(tree: Tree, item: Object) -> Iterator[AppliedObject]:
     """Yield the objects with a value that Flux commits for this ImagePolicy, ImageRepository or automation."""
     policies = {item.name}
-    for _, policy in tree.applied:
+    for _, policy in tree.applied_objects:
         if policy.root.text("spec", "imageRepositoryRef", "name") == item.name:
             policies.add(policy.name)
 

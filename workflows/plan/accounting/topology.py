@@ -13,14 +13,14 @@ from guards.kube.access import CLUSTER
 from workflows.plan.accounting import fields
 from workflows.plan.accounting.fields import plain_at
 from workflows.plan.accounting.model import Doubt
-from workflows.plan.changes import place_of
+from workflows.plan.changes import cluster_key_of
 from workflows.verify.appliers.model import Applier
-from workflows.verify.edits.values import Path
-from workflows.verify.objects import AUTOSCALER, Object
+from workflows.verify.edits.values import FieldPath
+from workflows.verify.objects import AUTOSCALER_PREFIX, Object
 from workflows.verify.rules import topology
-from workflows.verify.rules.changes import both
-from workflows.verify.rules.class_changes import Seen
-from workflows.verify.rules.references import inline_templates_of, templates_of
+from workflows.verify.rules.changes import pair_with_earlier
+from workflows.verify.rules.class_changes import TopologyCluster
+from workflows.verify.rules.references import class_inline_templates, class_template_refs
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
 
@@ -41,7 +41,7 @@ _IN_PLACE_FIELDS = (
 _POOL_FIELDS = (*_IN_PLACE_FIELDS, "replicas", "variables", "version", "class", "failureDomain", "rollout.after")
 _REFERENCE_FIELDS = ("ref", "templateRef", "template")
 
-OF_A_CLUSTER = (
+KNOWN_CLUSTER_FIELDS = (
     *(f"spec.{name}" for name in ("paused", "availabilityGates", "controlPlaneRef")),
     *(f"spec.infrastructureRef.{name}" for name in ("apiVersion", "apiGroup", "namespace")),
     *(f"spec.topology.{name}" for name in ("version", "variables", "class", "classRef", "classNamespace")),
@@ -50,7 +50,7 @@ OF_A_CLUSTER = (
     "spec.topology.workers.machinePools.*.replicas",
 )
 """The fields of a Cluster whose change replaces no machine, or is reported by another part of `plan`."""
-OF_A_CLASS = (
+KNOWN_CLASS_FIELDS = (
     *(f"spec.{name}" for name in ("patches", "variables", "availabilityGates")),
     *(f"spec.controlPlane.{name}" for name in (*_IN_PLACE_FIELDS, *_REFERENCE_FIELDS, "machineInfrastructure")),
     *(
@@ -61,12 +61,12 @@ OF_A_CLASS = (
 """The fields of a ClusterClass whose change replaces no machine, or is reported by another part of `plan`."""
 
 
-def edits(item: Object, old: Object) -> dict[Path, tuple[Any, Any]]:
+def diff_topology(item: Object, old: Object) -> dict[FieldPath, tuple[Any, Any]]:
     """Return the new and old value of each changed field of a Cluster or a ClusterClass.
 
     Pools are matched by name, so reordering them is no change. Pools that only one version has are left out.
     """
-    workers = (*topology.TOPOLOGY, "workers") if item.is_a(CLUSTER) else ("spec", "workers")
+    workers = (*topology.TOPOLOGY_PATH, "workers") if item.is_a(CLUSTER) else ("spec", "workers")
     root, old_root = item.root, old.root
     for field in ("machineDeployments", "machinePools"):
         path = (*workers, field)
@@ -74,7 +74,7 @@ def edits(item: Object, old: Object) -> dict[Path, tuple[Any, Any]]:
         old_root = _replace_at(old_root, path, _shared_pools(old, item, path))
 
     changed_leaves = {}
-    for leaf, values in fields.meaningful(Object(root), Object(old_root)).items():
+    for leaf, values in fields.significant_edits(Object(root), Object(old_root)).items():
         if any(value not in (None, {}) for value in values):  # an empty mapping is the same as none
             changed_leaves[leaf] = values
     return changed_leaves
@@ -98,43 +98,48 @@ def _replace_at(node: Node, path: tuple[str, ...], content: dict[str, Node]) -> 
     return Node(node.entries() | {path[0]: _replace_at(child, path[1:], content)}, node.place)
 
 
-def size_is_live(old: Object, path: Path) -> bool:
+def is_sized_outside_git(old: Object, path: FieldPath) -> bool:
     """Return whether a pool without `replicas` had the size that an autoscaler or a person gave it."""
-    return "topology" in path or old.annotation(f"{AUTOSCALER}-max-size") is not None
+    return "topology" in path or old.annotation(f"{AUTOSCALER_PREFIX}-max-size") is not None
 
 
-def made_from(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
+def find_class_objects(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
     """Yield the Cluster's ClusterClass, and those of its templates that the Cluster's pools use."""
-    cluster_class = topology.class_of(tree, applier, cluster)
+    cluster_class = topology.find_cluster_class(tree, applier, cluster)
     if cluster_class is None:
         return
     yield cluster_class
 
-    used_classes = {pool.text("class") for pool in topology.pools_of(cluster)}
-    for (pool_class, _), reference in templates_of(cluster_class).items():
+    used_classes = {pool.text("class") for pool in topology.list_worker_pools(cluster)}
+    for (pool_class, _), reference in class_template_refs(cluster_class).items():
         if pool_class and pool_class not in used_classes:  # a template without a pool class is always used
             continue
-        if template := topology.there(tree, applier, reference):
+        if template := topology.find_target(tree, applier, reference):
             yield template
 
 
-def of_classes(after: Tree, before: Tree) -> Iterator[tuple[Doubt, list[Object]]]:
+def find_class_doubts(after: Tree, before: Tree) -> Iterator[tuple[Doubt, list[Object]]]:
     """Yield a doubt for each Cluster with an input that may start a rollout, and the objects that have its inputs."""
-    for pair in both(after, before):
-        applier, item = pair.now
+    for pair in pair_with_earlier(after, before):
+        applier, item = pair.after
         if not item.is_a(CLUSTER):
             continue
 
-        new_inputs = _rollout_inputs(Seen(after, *pair.now))
-        old_inputs = _rollout_inputs(Seen(before, *pair.was))
+        new_inputs = _rollout_inputs(TopologyCluster(after, *pair.after))
+        old_inputs = _rollout_inputs(TopologyCluster(before, *pair.before))
         changed = [key for key in new_inputs | old_inputs if _has_input_changed(key, new_inputs, old_inputs)]
         if changed:
             text = f"{changed[0]} has changed, and plan does not evaluate that"
-            cluster = place_of(after, pair.now)
+            cluster = cluster_key_of(after, pair.after)
             doubt = Doubt(
-                name=str(item), at=item.place("spec"), text=text, files=frozenset(), cluster=cluster, is_firm=True
+                name=str(item),
+                location=item.place("spec"),
+                text=text,
+                files=frozenset(),
+                cluster=cluster,
+                is_always_reported=True,
             )
-            yield doubt, [item, *made_from(after, applier, item)]
+            yield doubt, [item, *find_class_objects(after, applier, item)]
 
 
 def _has_input_changed(key: str, new_inputs: dict[str, Any], old_inputs: dict[str, Any]) -> bool:
@@ -144,23 +149,23 @@ def _has_input_changed(key: str, new_inputs: dict[str, Any], old_inputs: dict[st
     return bool(new_inputs.get(key) != old_inputs.get(key))
 
 
-def _rollout_inputs(revision: Seen) -> dict[str, Any]:
+def _rollout_inputs(revision: TopologyCluster) -> dict[str, Any]:
     """Return the Cluster's fields whose change can start a rollout, but whose effect `plan` cannot predict."""
     root = revision.cluster.root
     inputs = {"spec.controlPlaneRef": [root.text("spec", "controlPlaneRef", key) for key in ("kind", "name")]}
-    if spec := root.at(*topology.TOPOLOGY):
+    if spec := root.at(*topology.TOPOLOGY_PATH):
         inputs |= _topology_inputs(revision, spec)
     return inputs
 
 
-def _topology_inputs(revision: Seen, spec: Node) -> dict[str, Any]:
+def _topology_inputs(revision: TopologyCluster, spec: Node) -> dict[str, Any]:
     """Return the unevaluated parts of `spec.topology` and of its class, by the name that a message gives them."""
-    cluster_class = topology.class_of(revision.tree, revision.applier, revision.cluster)
+    cluster_class = topology.find_cluster_class(revision.tree, revision.applier, revision.cluster)
     inputs = {"topology.variables": plain_at(spec, "variables")}
     inputs["topology.controlPlane"] = [plain_at(spec, "controlPlane", key) for key in ("variables", "rollout")]
 
     # `rolled` predicts an upgrade only if it can reconstruct the control plane from the class.
-    if not any(topology.control_plane(revision.tree, revision.applier, revision.cluster)):
+    if not any(topology.derive_control_plane(revision.tree, revision.applier, revision.cluster)):
         inputs["topology.version"] = spec.text("version")
     for field in ("machineDeployments", "machinePools"):
         keys = ["variables", "version"]
@@ -174,7 +179,7 @@ def _topology_inputs(revision: Seen, spec: Node) -> dict[str, Any]:
     return inputs | _class_inputs(revision, spec, cluster_class)
 
 
-def _class_inputs(revision: Seen, spec: Node, cluster_class: Object) -> dict[str, Any]:
+def _class_inputs(revision: TopologyCluster, spec: Node, cluster_class: Object) -> dict[str, Any]:
     """Return the unevaluated parts of the ClusterClass, such as its patches and variables."""
     paths = ("patches",), ("variables",), ("workers", "machinePools")
     unevaluated = [plain_at(cluster_class.root, "spec", *path) for path in paths]
@@ -184,13 +189,13 @@ def _class_inputs(revision: Seen, spec: Node, cluster_class: Object) -> dict[str
     if re.search(r"builtin\.[\w.]*\b(replicas|metadata)", repr(unevaluated)):
         inputs["a size or a label that its ClusterClass uses"] = [
             plain_at(revision.cluster.root, "metadata"),
-            spec.plain(),
+            spec.to_python(),
         ]
 
-    inputs["an inline template of its class"] = inline_templates_of(cluster_class)
-    for (pool_class, part), reference in templates_of(cluster_class).items():
+    inputs["an inline template of its class"] = class_inline_templates(cluster_class)
+    for (pool_class, part), reference in class_template_refs(cluster_class).items():
         if not pool_class and part != "infrastructure":
-            template = topology.there(revision.tree, revision.applier, reference)
+            template = topology.find_target(revision.tree, revision.applier, reference)
             content = plain_at(template.root, "spec") if template else reference.name
             inputs[f"the {part} template of its class"] = content
     return inputs

@@ -14,23 +14,29 @@ from functools import partial
 from typing import Any
 
 from workflows.verify import shell
-from workflows.verify.appliers.argocd import application
-from workflows.verify.appliers.context import Context
-from workflows.verify.appliers.model import Applier, Elsewhere
-from workflows.verify.appliers.parameters import OPEN, Values, bounded, filled, values_of
-from workflows.verify.appliers.pruning import CASCADES
-from workflows.verify.findings import finding
+from workflows.verify.appliers.argocd import render_application
+from workflows.verify.appliers.context import RenderContext
+from workflows.verify.appliers.model import Applier, ExternalSource
+from workflows.verify.appliers.parameters import (
+    PLACEHOLDER_PATTERN,
+    TemplateValues,
+    check_application_limit,
+    evaluate_generator,
+    fill_placeholders,
+)
+from workflows.verify.appliers.pruning import CASCADE_FINALIZER
+from workflows.verify.findings import make_error
 from workflows.verify.objects import Object
-from workflows.yamls.located import Node, Place
+from workflows.yamls.located import Node, SourceLocation
 
-Keys = tuple[str | int, ...]
-Options = tuple[Keys, Node]
+KeyPath = tuple[str | int, ...]
+RenderOption = tuple[KeyPath, Node]
 """The key path and YAML node of an option such as `kustomize` or `helm`, in a source of the template."""
-CHANGING = ("kustomize", "directory", "plugin", "helm")
+RENDER_OPTION_KEYS = ("kustomize", "directory", "plugin", "helm")
 """The keys of an Application source that affect how its manifests are rendered."""
 
 
-def applications(app_set: Object, context: Context) -> Iterator[Applier]:
+def expand_application_set(app_set: Object, context: RenderContext) -> Iterator[Applier]:
     """Return the Applications that an Argo CD ApplicationSet generates, each with the objects that it applies.
 
     Some template values, and any `templatePatch`, cannot be resolved offline. If they could affect machines, they are
@@ -38,37 +44,39 @@ def applications(app_set: Object, context: Context) -> Iterator[Applier]:
     """
     generated = list(_generate_applications(app_set, context))
     if not any(_has_checked_objects(applier) for applier, _ in generated):
-        unknown: list[tuple[Place, str]] = []
+        unknown: list[tuple[SourceLocation, str]] = []
         for _, open_options in generated:
             unknown += _unresolved_parts(app_set, open_options)
         for place, text in dict.fromkeys(unknown):
-            context.elsewhere.append(Elsewhere(app_set, text, Node(None, place), _generate_command(app_set)))
+            context.external_sources.append(
+                ExternalSource(app_set, text, Node(None, place), _generate_command(app_set))
+            )
     return (_report_unresolved(app_set, open_options, applier) for applier, open_options in generated)
 
 
 def _has_checked_objects(applier: Applier) -> bool:
-    return any(item.judged for item in applier.objects)
+    return any(item.is_checked_kind for item in applier.objects)
 
 
-def _generate_applications(app_set: Object, context: Context) -> Iterator[tuple[Applier, list[Options]]]:
+def _generate_applications(app_set: Object, context: RenderContext) -> Iterator[tuple[Applier, list[RenderOption]]]:
     """Yield each Application of the set, with the options that were left out because they are unresolved."""
     for number, (template, values) in enumerate(_templates_with_values(app_set, context)):
-        filled_template = template.scalars(partial(filled, values=values))
+        filled_template = template.map_scalars(partial(fill_placeholders, values=values))
         for guessed_folder, variant in _expand_open_path(filled_template, context):
             open_options = _find_open_options(variant)
             manifest = _make_application(app_set, _without_options(variant, open_options))
-            applier = application(manifest, context, guessed_folder or manifest.name)
+            applier = render_application(manifest, context, guessed_folder or manifest.name)
 
-            if OPEN.search(applier.realm):  # each set selects its own clusters
-                applier.realm = f"{applier.realm} of {app_set.name}"
-            if OPEN.search(applier.namespace):  # each folder may go to a namespace of its own
-                applier.guess = f"{app_set.name} {number} {guessed_folder}"
+            if PLACEHOLDER_PATTERN.search(applier.destination):  # each set selects its own clusters
+                applier.destination = f"{applier.destination} of {app_set.name}"
+            if PLACEHOLDER_PATTERN.search(applier.namespace):  # each folder may go to a namespace of its own
+                applier.guess_id = f"{app_set.name} {number} {guessed_folder}"
             elif guessed_folder:
-                applier.guess = f"{app_set.name} {number}"
+                applier.guess_id = f"{app_set.name} {number}"
             yield applier, open_options
 
 
-def _templates_with_values(app_set: Object, context: Context) -> list[tuple[Node, Values]]:
+def _templates_with_values(app_set: Object, context: RenderContext) -> list[tuple[Node, TemplateValues]]:
     """Return the template and the parameters of each Application that the set generates. Raises TooMany."""
     common_template = app_set.root.at("spec", "template")
     if common_template is None:
@@ -77,12 +85,12 @@ def _templates_with_values(app_set: Object, context: Context) -> list[tuple[Node
     pairs = []
     for generator in app_set.root.items("spec", "generators"):
         template = _effective_template(common_template, generator)
-        pairs += [(template, values) for values in values_of(generator, {}, context)]
-    bounded(pairs)
+        pairs += [(template, values) for values in evaluate_generator(generator, {}, context)]
+    check_application_limit(pairs)
     return pairs
 
 
-def _unresolved_parts(app_set: Object, open_options: list[Options]) -> Iterator[tuple[Place, str]]:
+def _unresolved_parts(app_set: Object, open_options: list[RenderOption]) -> Iterator[tuple[SourceLocation, str]]:
     for keys, node in open_options:
         yield node.place, f"{keys[-1]} of its template has values that are not in this tree"
     if patch := app_set.root.at("spec", "templatePatch"):
@@ -90,10 +98,10 @@ def _unresolved_parts(app_set: Object, open_options: list[Options]) -> Iterator[
 
 
 def _generate_command(app_set: Object) -> str:
-    return f"argocd appset generate {shell.path(app_set.path)}"
+    return f"argocd appset generate {shell.quote_path(app_set.path)}"
 
 
-def _report_unresolved(app_set: Object, open_options: list[Options], applier: Applier) -> Applier:
+def _report_unresolved(app_set: Object, open_options: list[RenderOption], applier: Applier) -> Applier:
     """Add a finding to a generated Application for each unresolved part of its ApplicationSet, and return it.
 
     It gets no findings if it has no objects that `verify` checks. The findings are the same for all Applications of the
@@ -101,33 +109,35 @@ def _report_unresolved(app_set: Object, open_options: list[Options], applier: Ap
     """
     if _has_checked_objects(applier):
         findings = [
-            finding("unread", app_set, place, f"{text}, and verify does not follow it", next=_generate_command(app_set))
+            make_error(
+                "unread", app_set, place, f"{text}, and verify does not follow it", next=_generate_command(app_set)
+            )
             for place, text in _unresolved_parts(app_set, open_options)
         ]
         applier.builds = [replace(build, problems=[*build.problems, *findings]) for build in applier.builds]
-    applier.elsewhere = next((text for _, text in _unresolved_parts(app_set, open_options)), "")
+    applier.external_source = next((text for _, text in _unresolved_parts(app_set, open_options)), "")
     return applier
 
 
-def _source_paths(template: Node) -> Iterator[Keys]:
+def _source_paths(template: Node) -> Iterator[KeyPath]:
     """Yield the YAML path of `spec.source` and of each `spec.sources` entry in an ApplicationSet's template."""
     yield "spec", "source"
     for number, _ in enumerate(template.items("spec", "sources")):
         yield "spec", "sources", number
 
 
-def _find_open_options(template: Node) -> list[Options]:
+def _find_open_options(template: Node) -> list[RenderOption]:
     """Return the source options (`kustomize`, `helm` and so on) that still contain a `{{ }}` placeholder."""
-    options: list[Options] = []
+    options: list[RenderOption] = []
     for source in _source_paths(template):
-        for key in CHANGING:
+        for key in RENDER_OPTION_KEYS:
             node = template.at(*source, key)
-            if node and OPEN.search(json.dumps(node.plain())):
+            if node and PLACEHOLDER_PATTERN.search(json.dumps(node.to_python())):
                 options.append(((*source, key), node))
     return options
 
 
-def _without_options(template: Node, options: list[Options]) -> Node:
+def _without_options(template: Node, options: list[RenderOption]) -> Node:
     for keys, node in options:
         template = _replace_at(template, keys, Node(None, node.place))
     return template
@@ -139,7 +149,7 @@ def _make_application(app_set: Object, template: Node) -> Object:
     metadata = {"name": Node(app_set.name, place), **template.entries("metadata")}
     preserves_resources = app_set.root.text("spec", "syncPolicy", "preserveResourcesOnDeletion") == "True"
     if not (preserves_resources or template.items("metadata", "finalizers")):
-        metadata["finalizers"] = Node([Node(CASCADES, place)], place)
+        metadata["finalizers"] = Node([Node(CASCADE_FINALIZER, place)], place)
 
     type_meta = {"apiVersion": app_set.root.value["apiVersion"], "kind": Node("Application", place)}
     return Object(Node({**template.entries(), **type_meta, "metadata": Node(metadata, place)}, place))
@@ -164,7 +174,7 @@ def _merge(base: Node, override: Node) -> Node:
     return Node(base.value | merged, base.place)
 
 
-def _expand_open_path(template: Node, context: Context) -> Iterator[tuple[str, Node]]:
+def _expand_open_path(template: Node, context: RenderContext) -> Iterator[tuple[str, Node]]:
     """Yield a copy of the template for each folder that its unresolved source path could name.
 
     For example, `clusters/{{name}}` matches the folders `clusters/*`. Yield (folder, copy with that folder as its
@@ -172,15 +182,19 @@ def _expand_open_path(template: Node, context: Context) -> Iterator[tuple[str, N
     """
     for keys in _source_paths(template):
         path = template.text(*keys, "path")
-        context.anywhere |= path.startswith("{{") and context.is_ours(template.text(*keys, "repoURL"))
-        if OPEN.search(path) and (matches := context.places.matching(OPEN.sub("*", path))):
+        context.may_apply_any_folder |= path.startswith("{{") and context.is_this_repository(
+            template.text(*keys, "repoURL")
+        )
+        if PLACEHOLDER_PATTERN.search(path) and (
+            matches := context.repo_paths.match_folders(PLACEHOLDER_PATTERN.sub("*", path))
+        ):
             for folder, _ in matches:
                 yield folder, _replace_at(template, (*keys, "path"), Node(folder, template.place))
             return
     yield "", template
 
 
-def _replace_at(node: Node, keys: Keys, value: Node) -> Node:
+def _replace_at(node: Node, keys: KeyPath, value: Node) -> Node:
     if not keys:
         return value
     content: Any = copy(node.value)

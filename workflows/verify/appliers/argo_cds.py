@@ -12,13 +12,13 @@ from functools import cached_property
 from pathlib import PurePath
 
 from workflows.verify.appliers.model import Applier
-from workflows.verify.objects import Object, same_namespace
+from workflows.verify.objects import Object, may_be_same_namespace
 from workflows.yamls.located import Node
 
-SETTINGS = "argocd-cm"
+ARGO_CD_CONFIG_MAP = "argocd-cm"
 
 
-class Spot:
+class RepoLocation:
     """The location of a manifest in the repository: its own file, and related files such as that of its Application.
 
     If the repository configures several Argo CD instances, the manifest is assigned to the one with the nearest files.
@@ -32,7 +32,7 @@ class Spot:
             self._folders.update((stem, *stem.parents))
             self._names.update(stem.parts)
 
-    def nearness(self, other: "Spot") -> tuple[int, int]:
+    def nearness(self, other: "RepoLocation") -> tuple[int, int]:
         """Return how close two paths in the repository are: (folders in common, names in common).
 
         For example, argocd/north and apps/north.yaml have the name "north" in common.
@@ -40,29 +40,31 @@ class Spot:
         return len(self._folders & other._folders), len(self._names & other._names)
 
 
-def _locate(applier: Applier, item: Object) -> Spot:
-    return Spot((applier.home, applier.folder, item.path, applier.by.path if applier.by else item.path))
+def _locate(applier: Applier, item: Object) -> RepoLocation:
+    return RepoLocation(
+        (applier.root_folder, applier.folder, item.path, applier.manifest.path if applier.manifest else item.path)
+    )
 
 
 @dataclass(eq=False)
 class ArgoCd:
     """One Argo CD instance, represented by its argocd-cm ConfigMap."""
 
-    by: Applier
+    applier: Applier
     """The Application, Kustomization or folder that applies this Argo CD instance's argocd-cm ConfigMap."""
     config: Object
 
     @cached_property
-    def spot(self) -> Spot:
-        return _locate(self.by, self.config)
+    def location(self) -> RepoLocation:
+        return _locate(self.applier, self.config)
 
     @property
     def files(self) -> set[str]:
         """Return the files from which this Argo CD instance's `argocd-cm` ConfigMap is built."""
-        return self.by.files if any(build.folders for build in self.by.builds) else {self.config.path}
+        return self.applier.files if any(build.folders for build in self.applier.builds) else {self.config.path}
 
 
-class ArgoCds:
+class ArgoCdInstances:
     """The Argo CD instances that a GitOps repository configures."""
 
     def __init__(self, appliers: list[Applier], documents: list[Node], raw_objects: list[Object]) -> None:
@@ -70,42 +72,47 @@ class ArgoCds:
         self._settings: dict[tuple[ArgoCd | None, str], list[Node]] = {}
 
         patches = [item for item in raw_objects if _is_argocd_cm(item)]
-        self.known: list[ArgoCd] = []
+        self.instances: list[ArgoCd] = []
         for applier in appliers:
-            self.known += [ArgoCd(applier, config) for config in _find_config_maps(applier, patches)]
+            self.instances += [ArgoCd(applier, config) for config in _find_config_maps(applier, patches)]
 
         instance_files: set[str] = set()
-        if len(self.known) > 1:  # the files of one instance must not configure another
-            for instance in self.known:
+        if len(self.instances) > 1:  # the files of one instance must not configure another
+            for instance in self.instances:
                 instance_files |= instance.files
         self._documents = [document for document in documents if document.place.path not in instance_files]
 
-    def of(self, applier: Applier, item: Object) -> list[ArgoCd | None]:
+    def find_instances(self, applier: Applier, item: Object) -> list[ArgoCd | None]:
         """Return the Argo CD instances that may sync this object.
 
         None in the list stands for an instance whose argocd-cm is not in the repository. If several instances are
         equally likely, all are returned. `verify` then checks each one, because a missing setting in the real instance
         can block a sync forever.
         """
-        if len(self.known) < 2:
-            return [*self.known] or [None]
-        namespace = applier.by.namespace if applier.by else ""
+        if len(self.instances) < 2:
+            return [*self.instances] or [None]
+        namespace = applier.manifest.namespace if applier.manifest else ""
         location = _locate(applier, item)
 
         def rank(instance: ArgoCd) -> tuple[bool | int, ...]:
-            in_same_cluster = instance.by.realm == applier.seat
-            in_same_namespace = same_namespace(instance.config.namespace, namespace)
-            return in_same_cluster, in_same_namespace, *instance.spot.nearness(location), instance.by.reached
+            in_same_cluster = instance.applier.destination == applier.controller_cluster
+            in_same_namespace = may_be_same_namespace(instance.config.namespace, namespace)
+            return (
+                in_same_cluster,
+                in_same_namespace,
+                *instance.location.nearness(location),
+                instance.applier.is_deployed,
+            )
 
-        return [*_best_matches(self.known, rank)]
+        return [*_best_matches(self.instances, rank)]
 
     def settings(self, instance: ArgoCd | None, key: str) -> list[Node]:
         """Return every definition of the setting `key` for an instance, those in its argocd-cm first."""
         if (instance, key) not in self._settings:
             if instance is None:
-                nodes = settings_of(self._documents, key)
+                nodes = find_setting_nodes(self._documents, key)
             else:
-                nodes = settings_of([instance.config.root], key)
+                nodes = find_setting_nodes([instance.config.root], key)
                 nodes += [node for node in self.settings(None, key) if self._may_configure(instance, node.place.path)]
             self._settings[instance, key] = nodes
         return self._settings[instance, key]
@@ -114,14 +121,14 @@ class ArgoCds:
         """Return whether the settings in a file may reach the instance."""
         if instance not in self._nearest_instances(path):
             return False
-        applier = instance.by
-        if applier.by is None:  # whoever applies argocd-cm by hand may apply this file too
+        applier = instance.applier
+        if applier.manifest is None:  # whoever applies argocd-cm by hand may apply this file too
             return True
         if path in instance.files or path in self._applied_files:
             return True
 
         # A chart that is not rendered may read any values file, but no manifest or patch.
-        may_read_values = bool(applier.elsewhere) or any(build.partial for build in applier.builds)
+        may_read_values = bool(applier.external_source) or any(build.is_partial for build in applier.builds)
         documents = [document for document in self._documents if document.place.path == path]
         return may_read_values and not any(document.at("kind") or document.at("data") for document in documents)
 
@@ -129,13 +136,13 @@ class ArgoCds:
     def _applied_files(self) -> set[str]:
         paths: set[str] = set()
         for applier in self._appliers:
-            if applier.reached:
+            if applier.is_deployed:
                 paths.update(item.path for item in applier.objects)
         return paths
 
     def _nearest_instances(self, path: str) -> list[ArgoCd]:
-        location = Spot([path])
-        return _best_matches(self.known, lambda instance: instance.spot.nearness(location))
+        location = RepoLocation([path])
+        return _best_matches(self.instances, lambda instance: instance.location.nearness(location))
 
 
 def _best_matches(instances: list[ArgoCd], rank: Callable[[ArgoCd], tuple[int, ...]]) -> list[ArgoCd]:
@@ -149,7 +156,7 @@ def _best_matches(instances: list[ArgoCd], rank: Callable[[ArgoCd], tuple[int, .
 
 
 def _is_argocd_cm(item: Object) -> bool:
-    return item.kind == "ConfigMap" and item.name == SETTINGS
+    return item.kind == "ConfigMap" and item.name == ARGO_CD_CONFIG_MAP
 
 
 def _find_config_maps(applier: Applier, patches: list[Object]) -> list[Object]:
@@ -161,7 +168,7 @@ def _find_config_maps(applier: Applier, patches: list[Object]) -> list[Object]:
     return [*filter(_is_argocd_cm, applier.objects)] or [item for item in patches if item.path in applier.files]
 
 
-def settings_of(documents: list[Node], key: str) -> list[Node]:
+def find_setting_nodes(documents: list[Node], key: str) -> list[Node]:
     """Return every definition of an Argo CD setting in the documents: ConfigMaps, patches and Helm values."""
     definitions: list[Node] = []
     for document in documents:

@@ -8,26 +8,26 @@ from fnmatch import fnmatchcase
 from itertools import product
 from math import prod
 
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.verify import shell
-from workflows.verify.appliers.context import MOVING, Context
-from workflows.verify.appliers.model import Applier, Elsewhere, Engine
-from workflows.verify.charts import Release, as_text
-from workflows.verify.files import below
-from workflows.verify.findings import Finding, Level, finding, verify_what
+from workflows.verify.appliers.context import DEFAULT_REVISIONS, RenderContext
+from workflows.verify.appliers.model import Applier, Engine, ExternalSource
+from workflows.verify.charts import Release, serialize_values
+from workflows.verify.files import paths_below
+from workflows.verify.findings import Level, VerifyFinding, build_and_verify_command, make_error
 from workflows.verify.kustomize.build import Build, Overlay
-from workflows.verify.kustomize.generators import appended
+from workflows.verify.kustomize.generators import add_unique_objects
 from workflows.verify.kustomize.transforms import Identity
 from workflows.verify.objects import Object
 from workflows.yamls.located import Node
-from workflows.yamls.reading import TooMany
+from workflows.yamls.reading import YamlLimitExceeded
 
-SKIPPED = "+argocd:skip-file-rendering"
+SKIP_FILE_MARKER = "+argocd:skip-file-rendering"
 """The comment marker that makes Argo CD skip a file."""
-ITSELF = ("https://kubernetes.default.svc", "in-cluster")
+IN_CLUSTER_DESTINATIONS = ("https://kubernetes.default.svc", "in-cluster")
 """Destinations that mean the cluster in which Argo CD runs. An empty destination means the same."""
-OVERLAID = (
+KUSTOMIZE_OVERRIDE_KEYS = (
     *("namespace", "namePrefix", "nameSuffix", "commonLabels", "commonAnnotations"),
     *("patches", "components", "replicas"),
 )
@@ -35,12 +35,12 @@ OVERLAID = (
 
 `images` is omitted because it does not affect machines.
 """
-CHOICES = 1_000
+MAX_GLOB_EXPANSIONS = 1_000
 """The maximum number of patterns that the braces in one pattern may expand to."""
 _BRACES = re.compile(r"(\{[^{}]*\})")
 
 
-def application(app: Object, context: Context, instance_id: str = "") -> Applier:
+def render_application(app: Object, context: RenderContext, instance_id: str = "") -> Applier:
     """Render an Application's sources, and return the objects with their destination cluster and namespace.
 
     A source in another repository is not rendered. It is only recorded in `context.elsewhere`, so that `verify` can
@@ -55,7 +55,7 @@ def application(app: Object, context: Context, instance_id: str = "") -> Applier
             builds.append(build)
 
     destination = spec.text("destination", "server") or spec.text("destination", "name")
-    if destination in ITSELF:
+    if destination in IN_CLUSTER_DESTINATIONS:
         destination = ""
     elif "{{" in destination:  # unresolved, so each generated Application may have another cluster
         destination = f"{destination} {instance_id}"
@@ -66,10 +66,10 @@ def application(app: Object, context: Context, instance_id: str = "") -> Applier
         label,
         Engine.ARGO_CD,
         _without_replaced(builds),
-        by=app,
+        manifest=app,
         namespace=namespace,
-        realm=destination,
-        sign=instance_id,
+        destination=destination,
+        instance_id=instance_id,
     )
 
 
@@ -93,23 +93,27 @@ def _sources(spec: Node) -> list[Node]:
     return spec.items("sources") or ([single] if single else [])
 
 
-def _build_source(app: Object, source: Node, spec: Node, context: Context) -> Build | None:
+def _build_source(app: Object, source: Node, spec: Node, context: RenderContext) -> Build | None:
     """Render one source of an Application. Return None if it has no manifests in this repository."""
     url = source.text("repoURL")
     path = source.text("path")
     if chart := source.at("chart"):
-        context.elsewhere.append(Elsewhere(app, f"chart {chart.value}", chart, _verify_command(app), is_chart=True))
+        context.external_sources.append(
+            ExternalSource(app, f"chart {chart.value}", chart, _verify_command(app), is_chart=True)
+        )
         return None
     if not path:
         return None  # a `ref` source, used only for values files
 
     path_node = source.value["path"]
-    if source.text("targetRevision") in MOVING and (failed_build := context.gone(app, path_node, url)):
+    if source.text("targetRevision") in DEFAULT_REVISIONS and (
+        failed_build := context.report_missing_path(app, path_node, url)
+    ):
         return failed_build
-    folder = context.places.find(path) if context.is_ours(url) else None
+    folder = context.repo_paths.find_folder(path) if context.is_this_repository(url) else None
     if folder is None:
         description = f"{path} of {url or 'another repository'}"
-        context.elsewhere.append(Elsewhere(app, description, path_node, _verify_command(app)))
+        context.external_sources.append(ExternalSource(app, description, path_node, _verify_command(app)))
         return None
 
     for name in (".argocd-source.yaml", f".argocd-source-{app.name}.yaml"):
@@ -120,8 +124,10 @@ def _build_source(app: Object, source: Node, spec: Node, context: Context) -> Bu
     if plugin := source.at("plugin"):
         text = f"the plugin {plugin.text('name') or 'that Argo CD finds'} may change what is in {folder}"
         build = replace(build, problems=[*build.problems, *_unread_findings(build, app, plugin, text)], by_plugin=True)
-        if not any(built.judged for built in build.objects):
-            context.elsewhere.append(Elsewhere(app, f"what a plugin makes of {path}", plugin, _verify_command(app)))
+        if not any(built.is_checked_kind for built in build.objects):
+            context.external_sources.append(
+                ExternalSource(app, f"what a plugin makes of {path}", plugin, _verify_command(app))
+            )
     return build
 
 
@@ -134,23 +140,23 @@ def _merge_patch(base: Node, patch: Node) -> Node:
     return Node(entries | changed, base.place)
 
 
-def _render_source(app: Object, source: Node, spec: Node, folder: str, context: Context) -> Build:
+def _render_source(app: Object, source: Node, spec: Node, folder: str, context: RenderContext) -> Build:
     kind = _source_type(source, folder, context)
     if kind == "helm" and folder in context.charts.folders:
         context.charts.used.add(folder)
         return context.charts.build(folder, _helm_release(app, source, spec, folder, context))
-    if kind == "kustomize" and context.kustomized(folder):
+    if kind == "kustomize" and context.has_kustomization(folder):
         overrides = _kustomize_overrides(source, folder, context)
         return context.builder.build(folder, overrides, command=_manifests_command(app))
 
     build = _build_directory(app, source, folder, context)
-    if kind == "kustomize" and any(built.judged for built in build.objects):
+    if kind == "kustomize" and any(built.is_checked_kind for built in build.objects):
         text = f"{folder} has no kustomization.yaml, and these options are for one"
-        build.problems.append(finding("build", app, source.value[kind].place, text))
+        build.problems.append(make_error("build", app, source.value[kind].place, text))
     return build
 
 
-def _source_type(source: Node, folder: str, context: Context) -> str:
+def _source_type(source: Node, folder: str, context: RenderContext) -> str:
     """Return the type of an Application source as Argo CD detects it: "kustomize", "helm" or "directory".
 
     The source's options decide first, then the folder's content. If the folder lacks the kustomization or chart for
@@ -159,32 +165,32 @@ def _source_type(source: Node, folder: str, context: Context) -> str:
     for kind in ("kustomize", "helm", "directory"):
         if any(option.value for option in source.entries(kind).values()):
             return kind
-    return "kustomize" if context.kustomized(folder) else "helm"
+    return "kustomize" if context.has_kustomization(folder) else "helm"
 
 
-def _kustomize_overrides(source: Node, folder: str, context: Context) -> Overlay | None:
+def _kustomize_overrides(source: Node, folder: str, context: RenderContext) -> Overlay | None:
     overlay = {}
-    for key in OVERLAID:
+    for key in KUSTOMIZE_OVERRIDE_KEYS:
         if node := source.at("kustomize", key):
             overlay[key] = node
     if "components" in overlay and source.text("kustomize", "ignoreMissingComponents") == "True":
-        overlay["components"] = context.there(overlay["components"], folder)
+        overlay["components"] = context.existing_components(overlay["components"], folder)
     return overlay or None
 
 
-def _build_directory(app: Object, source: Node, folder: str, context: Context) -> Build:
+def _build_directory(app: Object, source: Node, folder: str, context: RenderContext) -> Build:
     """Build a directory source from plain files. For a duplicate object, Argo CD applies the last one and warns."""
     selection = folder, *(source.text("directory", key) for key in ("recurse", "include", "exclude"))
-    if selection not in context.folders:
-        context.folders[selection] = _read_files(selection, context)
-    build = replace(context.folders[selection], problems=list(context.folders[selection].problems))
+    if selection not in context.directory_builds:
+        context.directory_builds[selection] = _read_files(selection, context)
+    build = replace(context.directory_builds[selection], problems=list(context.directory_builds[selection].problems))
 
     if jsonnet := source.at("directory", "jsonnet"):
-        build.partial = True
+        build.is_partial = True
         text = f"what the Jsonnet files of {folder} make is not known here"
         build.problems += _unread_findings(build, app, jsonnet, text)
-    for path in _selected_files(selection, context.jsonnet):
-        context.elsewhere.append(Elsewhere(app, f"what {path} makes", source, _verify_command(app)))
+    for path in _selected_files(selection, context.jsonnet_files):
+        context.external_sources.append(ExternalSource(app, f"what {path} makes", source, _verify_command(app)))
 
     if not source.at("plugin"):
         for path in sorted(build.files):
@@ -192,7 +198,7 @@ def _build_directory(app: Object, source: Node, folder: str, context: Context) -
     return build
 
 
-def _invalid_manifest_errors(path: str, context: Context) -> Iterator[Finding]:
+def _invalid_manifest_errors(path: str, context: RenderContext) -> Iterator[VerifyFinding]:
     """Yield errors for a file that looks like a manifest but is invalid.
 
     Argo CD fails on such a file. That includes a file with template syntax, because Argo CD does not render plain
@@ -203,7 +209,7 @@ def _invalid_manifest_errors(path: str, context: Context) -> Iterator[Finding]:
         missing_keys = [key for key in ("apiVersion", "kind") if not document.text(key)]
         if missing_keys and document.at("metadata"):
             text = f"has no {missing_keys[0]}, must have one: Argo CD applies this file"
-            errors.append(finding("build", path, document.place, text))
+            errors.append(make_error("build", path, document.place, text))
     if errors and (context.sources.is_manifest(path) or os.path.basename(path) in FILE_NAMES):
         yield from errors
 
@@ -211,7 +217,7 @@ def _invalid_manifest_errors(path: str, context: Context) -> Iterator[Finding]:
 def _selected_files(selection: tuple[str, ...], paths: list[str]) -> Iterator[str]:
     """Yield the paths that a directory source selects with its folder, `recurse`, `include` and `exclude`."""
     folder, recurse, include, exclude = selection
-    for path in below(folder, paths):
+    for path in paths_below(folder, paths):
         relative_path = os.path.relpath(path, folder)
         if "/" in relative_path and recurse != "True":
             continue
@@ -219,43 +225,43 @@ def _selected_files(selection: tuple[str, ...], paths: list[str]) -> Iterator[st
             yield path
 
 
-def _read_files(selection: tuple[str, ...], context: Context) -> Build:
+def _read_files(selection: tuple[str, ...], context: RenderContext) -> Build:
     folder = selection[0]
     paths = set()
     objects = []
-    for path in _selected_files(selection, context.walked(folder)):
-        if SKIPPED not in str(context.sources.text(path)):
+    for path in _selected_files(selection, context.list_manifests(folder)):
+        if SKIP_FILE_MARKER not in str(context.sources.text(path)):
             paths.add(path)
             objects += context.sources.objects(path)
 
     by_identity: dict[Identity, Object] = {}
     problems = []
-    for duplicate, text in appended(by_identity, objects):
-        problems.append(finding("twice", duplicate, duplicate.root.place, f"is in {folder} twice: {text}"))
+    for duplicate, text in add_unique_objects(by_identity, objects):
+        problems.append(make_error("twice", duplicate, duplicate.root.place, f"is in {folder} twice: {text}"))
     return Build(folder, list(by_identity.values()), problems=problems, files=paths)
 
 
 def _matches_glob(pattern: str, path: str) -> bool:
     """Return whether the path matches an Argo CD glob, in which `*` also matches `/` and `{a,b}` matches either."""
     parts = [part[1:-1].split(",") if part[:1] == "{" else [part] for part in _BRACES.split(pattern)]
-    if prod(map(len, parts)) > CHOICES:
-        raise TooMany(f"{CHOICES:,} choices in one pattern")
+    if prod(map(len, parts)) > MAX_GLOB_EXPANSIONS:
+        raise YamlLimitExceeded(f"{MAX_GLOB_EXPANSIONS:,} choices in one pattern")
     return any(fnmatchcase(path, "".join(choice)) for choice in product(*parts))
 
 
-def _helm_release(app: Object, source: Node, spec: Node, folder: str, context: Context) -> Release:
+def _helm_release(app: Object, source: Node, spec: Node, folder: str, context: RenderContext) -> Release:
     entries = source.items("helm", "valueFiles")
     files = [(entry, _resolve_values_file(str(entry.value), folder, spec, context)) for entry in entries]
     optional = source.text("helm", "ignoreMissingValueFiles") == "True"
-    texts = context.values(app, files, _verify_command(app), optional=optional)
+    texts = context.read_values_files(app, files, _verify_command(app), optional=optional)
     values = source.at("helm", "valuesObject")
-    texts.append(as_text(values) if values else source.text("helm", "values"))
+    texts.append(serialize_values(values) if values else source.text("helm", "values"))
 
     settings = tuple(map(_format_set_argument, source.items("helm", "parameters")))
     namespace = source.text("helm", "namespace") or spec.text("destination", "namespace")
     name = source.text("helm", "releaseName") or app.name
     paths = tuple(path for _, path in files if path)
-    return Release(name, namespace, values=tuple(filter(None, texts)), at=source, settings=settings, files=paths)
+    return Release(name, namespace, values=tuple(filter(None, texts)), node=source, set_arguments=settings, files=paths)
 
 
 def _format_set_argument(parameter: Node) -> str:
@@ -266,7 +272,7 @@ def _format_set_argument(parameter: Node) -> str:
     return f"{parameter.text('name')}={value}"
 
 
-def _resolve_values_file(name: str, folder: str, spec: Node, context: Context) -> str | None:
+def _resolve_values_file(name: str, folder: str, spec: Node, context: RenderContext) -> str | None:
     """Resolve the path of a Helm values file. Return None if it is outside the tree.
 
     `$ref/path` is relative to the source named ref, and `/path` to the root of the same repository.
@@ -275,18 +281,18 @@ def _resolve_values_file(name: str, folder: str, spec: Node, context: Context) -
         return os.path.normpath(f"{folder}/{name}")
     ref, _, path = name.removeprefix("$").partition("/")
     urls = (source.text("repoURL") for source in spec.items("sources") if source.text("ref") == ref)
-    return context.places.file(path) if not ref or any(map(context.is_ours, urls)) else None
+    return context.repo_paths.find_file(path) if not ref or any(map(context.is_this_repository, urls)) else None
 
 
 def _verify_command(item: Object) -> str:
-    return verify_what(_manifests_command(item))
+    return build_and_verify_command(_manifests_command(item))
 
 
 def _manifests_command(item: Object) -> str:
-    return f"argocd app manifests {shell.name(item.name, 'APPLICATION')}"
+    return f"argocd app manifests {shell.name_or_placeholder(item.name, 'APPLICATION')}"
 
 
-def _unread_findings(build: Build, app: Object, node: Node, text: str) -> list[Finding]:
-    affected = [str(built) for built in build.objects if built.judged]
-    message = f"{text} ({few(affected)}), and verify does not follow it"
-    return [finding("unread", app, node.place, message, next=_verify_command(app))] if affected else []
+def _unread_findings(build: Build, app: Object, node: Node, text: str) -> list[VerifyFinding]:
+    affected = [str(built) for built in build.objects if built.is_checked_kind]
+    message = f"{text} ({join_truncated(affected)}), and verify does not follow it"
+    return [make_error("unread", app, node.place, message, next=_verify_command(app))] if affected else []

@@ -10,7 +10,7 @@ from pathspec import PathSpec, Pattern, lookup_pattern
 
 from workflows.verify.sources import Sources
 
-ALWAYS = (
+DEFAULT_IGNORED_NAMES = (
     ".sops.yaml",
     ".goreleaser.yml",
     ".flux.yaml",
@@ -34,7 +34,7 @@ def is_ignored(file: str, root: str, spec_ignore: str, sources: Sources) -> bool
     The last matching pattern decides. Unlike in git, it can include a file again below an excluded folder.
     """
     path_parts = os.path.relpath(file, root).split("/")
-    ignored = any(part in ALWAYS for part in path_parts)
+    ignored = any(part in DEFAULT_IGNORED_NAMES for part in path_parts)
 
     for depth in range(len(path_parts)):
         ignore_file = os.path.join(root, *path_parts[:depth], ".sourceignore")

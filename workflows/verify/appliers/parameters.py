@@ -10,24 +10,24 @@ from collections.abc import Iterator, Sized
 from functools import partial
 from typing import Any
 
-from guards.shared.labels import OPERATORS, meets_expression
-from workflows.verify.appliers.context import Context
-from workflows.yamls.located import Node, Place
-from workflows.yamls.reading import TooMany
+from guards.shared.labels import SELECTOR_OPERATORS, meets_expression
+from workflows.verify.appliers.context import RenderContext
+from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.reading import YamlLimitExceeded
 
-Values = dict[str, Any]
+TemplateValues = dict[str, Any]
 """The nested parameters of one generated Application."""
-MOST = 5_000
+MAX_APPLICATIONS = 5_000
 """The maximum number of Applications that `verify` generates from one ApplicationSet. More raise TooMany."""
-OPEN = re.compile(r"\{\{.*?\}\}", re.DOTALL)
+PLACEHOLDER_PATTERN = re.compile(r"\{\{.*?\}\}", re.DOTALL)
 _FIELD = re.compile(r"\{\{-?\s*\.?([\w.\[\]-]+)\s*-?\}\}")
 """Matches a plain placeholder such as `{{name}}` or `{{ .path.basename }}`."""
-_EMPTY_MAPPING = Node({}, Place("", 0))
+_EMPTY_MAPPING = Node({}, SourceLocation("", 0))
 _INDEXED = re.compile(r"\{\{-?\s*index \.([\w.]+) (\d+)\s*-?\}\}")
 """Matches a Go template lookup such as `{{ index .path.segments 1 }}`."""
 
 
-def values_of(generator: Node, inherited: Values, context: Context) -> list[Values]:
+def evaluate_generator(generator: Node, inherited: TemplateValues, context: RenderContext) -> list[TemplateValues]:
     """Return one set of template parameters for each Application that an ApplicationSet generator produces.
 
     If the repository alone does not determine the parameters, return a single empty set.
@@ -40,7 +40,7 @@ def values_of(generator: Node, inherited: Values, context: Context) -> list[Valu
     return [values for values in parameter_sets if not values or _matches_selector(selector, values)]
 
 
-def _matches_selector(selector: Node, values: Values) -> bool:
+def _matches_selector(selector: Node, values: TemplateValues) -> bool:
     """Return whether the values match the generator's label selector."""
     expressions = [(key, "In", [node]) for key, node in selector.entries("matchLabels").items()]
     for entry in selector.items("matchExpressions"):
@@ -50,21 +50,21 @@ def _matches_selector(selector: Node, values: Values) -> bool:
         value = _look_up(values, key)
         label = None if value is None else _format_value(value)
         listed = [node.value for node in nodes if node.value is not None]
-        if not meets_expression(label, operator if operator in OPERATORS else "NotIn", listed):
+        if not meets_expression(label, operator if operator in SELECTOR_OPERATORS else "NotIn", listed):
             return False
     return True
 
 
-def _unfiltered_values(generator: Node, inherited: Values, context: Context) -> list[Values]:
+def _unfiltered_values(generator: Node, inherited: TemplateValues, context: RenderContext) -> list[TemplateValues]:
     """Return the parameter sets that an ApplicationSet generator produces, before its selector filters them.
 
     Inside a matrix generator, `inherited` holds the parameters from the previous child generator.
     """
-    generator = generator.scalars(partial(filled, values=inherited))
+    generator = generator.map_scalars(partial(fill_placeholders, values=inherited))
     if (entries := generator.at("list")) is not None:
         return _list_values(entries, context)
     if (git := generator.at("git")) is not None:
-        if not context.is_ours(git.text("repoURL")):
+        if not context.is_this_repository(git.text("repoURL")):
             return [{}]
         parameter_sets = _directory_values(git, context) if git.items("directories") else _file_values(git, context)
         return [_with_extra_values(values, git) for values in parameter_sets]
@@ -75,23 +75,23 @@ def _unfiltered_values(generator: Node, inherited: Values, context: Context) -> 
     return [{}]
 
 
-def _list_values(entries: Node, context: Context) -> list[Values]:
+def _list_values(entries: Node, context: RenderContext) -> list[TemplateValues]:
     """Return the parameter sets of an ApplicationSet's list generator, from `elements` and `elementsYaml`.
 
     If `elementsYaml` has an unresolved variable, such as another generator's output, return one empty set.
     """
     text = entries.at("elementsYaml")
-    if text is not None and OPEN.search(str(text.value)):
+    if text is not None and PLACEHOLDER_PATTERN.search(str(text.value)):
         return [{}]
 
     elements = list(entries.items("elements"))
     if text is not None:
-        for document in context.sources.inline(text):
+        for document in context.sources.parse_inline(text):
             elements += document.items()
-    return [element.plain() for element in elements if element.entries()]
+    return [element.to_python() for element in elements if element.entries()]
 
 
-def _directory_values(git: Node, context: Context) -> Iterator[Values]:
+def _directory_values(git: Node, context: RenderContext) -> Iterator[TemplateValues]:
     """Yield the template parameters for each folder that a git directory generator selects."""
     included, excluded = _split_patterns(git.items("directories"))
     excluded_folders = set(_folders_matching(excluded, context))
@@ -101,13 +101,13 @@ def _directory_values(git: Node, context: Context) -> Iterator[Values]:
             yield _path_values(git, path)
 
 
-def _folders_matching(patterns: list[str], context: Context) -> Iterator[str]:
+def _folders_matching(patterns: list[str], context: RenderContext) -> Iterator[str]:
     for pattern in patterns:
-        for path, _ in context.places.matching(pattern):
+        for path, _ in context.repo_paths.match_folders(pattern):
             yield path
 
 
-def _file_values(git: Node, context: Context) -> Iterator[Values]:
+def _file_values(git: Node, context: RenderContext) -> Iterator[TemplateValues]:
     """Yield the template parameters that an ApplicationSet's git file generator produces.
 
     Each mapping in a matching file gives one set: its own keys, plus parameters such as `path.basename`. An empty file
@@ -122,13 +122,13 @@ def _file_values(git: Node, context: Context) -> Iterator[Values]:
         documents = context.sources.documents(file)
         content = documents[0] if documents else _EMPTY_MAPPING
         for mapping in content.items() or [content]:
-            entries = {key: node.plain() for key, node in mapping.entries().items()}
+            entries = {key: node.to_python() for key, node in mapping.entries().items()}
             yield entries | _path_values(git, os.path.dirname(path) or ".", filename=os.path.basename(path))
 
 
-def _path_matching(file: str, patterns: list[str], context: Context) -> str | None:
+def _path_matching(file: str, patterns: list[str], context: RenderContext) -> str | None:
     for pattern in patterns:
-        if path := context.places.path_of(file, pattern):
+        if path := context.repo_paths.match_file(file, pattern):
             return path
     return None
 
@@ -140,7 +140,7 @@ def _split_patterns(entries: list[Node]) -> tuple[list[str], list[str]]:
     return included, excluded
 
 
-def _path_values(git: Node, path: str, **more: str) -> Values:
+def _path_values(git: Node, path: str, **more: str) -> TemplateValues:
     """Return a git generator's `path` parameters. The key "" holds the value of a plain `{{path}}`."""
     more["basename"] = os.path.basename(path)
     more |= {f"{key}Normalized": re.sub("[^-a-z0-9.]", "-", name.lower()).strip("-.") for key, name in more.items()}
@@ -149,52 +149,54 @@ def _path_values(git: Node, path: str, **more: str) -> Values:
     return {prefix: {"path": names}} if prefix else {"path": names}
 
 
-def _with_extra_values(values: Values, generator: Node) -> Values:
-    extra = {key: _format_value(filled(node, values).value) for key, node in generator.entries("values").items()}
+def _with_extra_values(values: TemplateValues, generator: Node) -> TemplateValues:
+    extra = {
+        key: _format_value(fill_placeholders(node, values).value) for key, node in generator.entries("values").items()
+    }
     return {**values, "values": extra} if extra else values
 
 
-def _matrix_values(generators: list[Node], context: Context) -> list[Values]:
+def _matrix_values(generators: list[Node], context: RenderContext) -> list[TemplateValues]:
     """Return all parameter combinations of a matrix generator's child generators.
 
     The second child may use the first one's values, which take precedence.
     """
-    combinations: list[Values] = [{}]
+    combinations: list[TemplateValues] = [{}]
     for generator in generators:
         before, combinations = combinations, []
         for left in before:
-            combinations += [_deep_merge(right, left) for right in values_of(generator, left, context)]
-            bounded(combinations)
+            combinations += [_deep_merge(right, left) for right in evaluate_generator(generator, left, context)]
+            check_application_limit(combinations)
     return combinations
 
 
-def bounded(applications: Sized) -> None:
+def check_application_limit(applications: Sized) -> None:
     """Raise TooMany if an ApplicationSet generates more Applications than the limit."""
-    if len(applications) > MOST:
-        raise TooMany(f"{MOST:,} Applications in one ApplicationSet")
+    if len(applications) > MAX_APPLICATIONS:
+        raise YamlLimitExceeded(f"{MAX_APPLICATIONS:,} Applications in one ApplicationSet")
 
 
-def _merge_values(merge: Node, context: Context) -> list[Values]:
+def _merge_values(merge: Node, context: RenderContext) -> list[TemplateValues]:
     """Evaluate an ApplicationSet's merge generator, and return its parameter sets.
 
     Each set of the first child generator is merged with the other children's sets that have the same values for
     `mergeKeys`.
     """
     keys = [str(key.value) for key in merge.items("mergeKeys")]
-    first, *others = [values_of(generator, {}, context) for generator in merge.items("generators")] or [[]]
+    first, *others = [evaluate_generator(generator, {}, context) for generator in merge.items("generators")] or [[]]
     for other in others:
         first = [_merge_matching(values, other, keys) for values in first]
     return first
 
 
-def _merge_matching(values: Values, others: list[Values], keys: list[str]) -> Values:
+def _merge_matching(values: TemplateValues, others: list[TemplateValues], keys: list[str]) -> TemplateValues:
     for other in others:
         if all(_look_up(other, key) == _look_up(values, key) for key in keys):
             values = _deep_merge(values, other)
     return values
 
 
-def _deep_merge(base: Values, override: Values) -> Values:
+def _deep_merge(base: TemplateValues, override: TemplateValues) -> TemplateValues:
     """Merge `override` over `base` recursively."""
     merged = base | override
     for key, value in override.items():
@@ -203,7 +205,7 @@ def _deep_merge(base: Values, override: Values) -> Values:
     return merged
 
 
-def filled(node: Node, values: Values) -> Node:
+def fill_placeholders(node: Node, values: TemplateValues) -> Node:
     """Replace the `{{ }}` placeholders in a scalar with their values. Unknown placeholders stay as they are."""
     if not isinstance(node.value, str) or "{{" not in node.value:
         return node
@@ -212,7 +214,7 @@ def filled(node: Node, values: Values) -> Node:
     return Node(text, node.place, node.style)
 
 
-def _resolve_placeholder(match: re.Match[str], values: Values, path: str) -> str:
+def _resolve_placeholder(match: re.Match[str], values: TemplateValues, path: str) -> str:
     value = _look_up(values, path)
     if isinstance(value, dict):
         value = value.get("")  # `{{path}}` is the path itself

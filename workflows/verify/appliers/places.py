@@ -9,11 +9,11 @@ import re
 from collections.abc import Callable, Iterable
 from fnmatch import fnmatchcase
 
-UPWARDS = 8
+MAX_PARENT_LEVELS = 8
 """The number of parent folders to try as the repository root if git does not report it."""
 
 
-class Places:
+class RepoPaths:
     """Finds the local folder for a path in the Git repository, such as an Argo CD Application's source path.
 
     The constructor takes the local path of the repository root as `top`, if known, and the repository's URLs as
@@ -23,10 +23,10 @@ class Places:
     def __init__(self, folder: str, paths: Iterable[str], top: str | None, remotes: Iterable[str]) -> None:
         self._real_folder = os.path.realpath(folder)
         self._folder = os.path.normpath(folder)
-        ancestors = [os.path.normpath(f"{self._real_folder}/{'../' * levels}") for levels in range(UPWARDS)]
+        ancestors = [os.path.normpath(f"{self._real_folder}/{'../' * levels}") for levels in range(MAX_PARENT_LEVELS)]
         self._top = top
         self._candidate_roots = [top, *ancestors] if top else ancestors
-        self.remotes = {address(url) for url in remotes}
+        self.remotes = {normalize_repo_url(url) for url in remotes}
 
         self._by_real_path: dict[str, str] = {}
         """The path of each non-empty folder being verified, as the caller wrote it, keyed by the folder's real path."""
@@ -38,7 +38,7 @@ class Places:
     def _real_path(self, path: str) -> str:
         return os.path.normpath(f"{self._real_folder}/{os.path.relpath(path, self._folder)}")
 
-    def find(self, path: str) -> str | None:
+    def find_folder(self, path: str) -> str | None:
         """Return the local folder for a repository path, or None."""
         for root in self._candidate_roots:
             candidate = os.path.normpath(f"{root}/{path}")
@@ -50,40 +50,40 @@ class Places:
         matches = [local for real, local in self._by_real_path.items() if real.endswith(suffix)]
         return matches[0] if len(matches) == 1 else None
 
-    def file(self, path: str) -> str | None:
+    def find_file(self, path: str) -> str | None:
         """Return the local path for a file's repository path, or None if its folder is unknown.
 
         The file may not exist.
         """
-        folder = self.find(os.path.dirname(path) or ".")
+        folder = self.find_folder(os.path.dirname(path) or ".")
         return os.path.normpath(f"{folder}/{os.path.basename(path)}") if folder else None
 
-    def lacks(self, path: str, exists: Callable[[str], bool] = os.path.lexists) -> bool:
+    def is_missing(self, path: str, exists: Callable[[str], bool] = os.path.lexists) -> bool:
         """Return whether the path is missing from the repository. False if the repository root is unknown."""
         return self._top is not None and not exists(f"{self._top}/{path}")
 
-    def matching(self, pattern: str) -> list[tuple[str, str]]:
+    def match_folders(self, pattern: str) -> list[tuple[str, str]]:
         """Return (repository path, local folder) for each folder that matches the pattern."""
         for root in self._candidate_roots:
             folders = [(os.path.relpath(real, root), folder) for real, folder in self._by_real_path.items()]
-            if matches := sorted((path, folder) for path, folder in folders if fits(path, pattern)):
+            if matches := sorted((path, folder) for path, folder in folders if matches_go_glob(path, pattern)):
                 return matches
         return []
 
-    def path_of(self, file: str, pattern: str) -> str | None:
+    def match_file(self, file: str, pattern: str) -> str | None:
         """Return the file's repository path if it matches the pattern, else None. As in git, `*` also matches `/`."""
         paths = (os.path.relpath(self._real_path(file), root) for root in self._candidate_roots)
         return next((path for path in paths if fnmatchcase(path, os.path.normpath(pattern))), None)
 
 
-def fits(path: str, pattern: str) -> bool:
+def matches_go_glob(path: str, pattern: str) -> bool:
     """Return whether the path matches the pattern as in Go's path.Match, where `*` does not match `/`."""
     names = path.split("/")
     pattern_parts = os.path.normpath(pattern).replace("[^", "[!").split("/")
     return len(names) == len(pattern_parts) and all(map(fnmatchcase, names, pattern_parts))
 
 
-def address(url: str) -> str:
+def normalize_repo_url(url: str) -> str:
     """Normalize a repository URL to host/owner/name."""
     scheme, _, rest = url.rpartition("://")
     rest = re.sub(r"^[^@/]*@", "", rest)

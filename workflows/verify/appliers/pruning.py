@@ -6,18 +6,18 @@ An object's *applier* is the Application, Kustomization or HelmRelease that appl
 from enum import Enum, auto
 from typing import NamedTuple
 
-from workflows.verify.objects import FLUX, Object
+from workflows.verify.objects import FLUX_KUSTOMIZE_GROUP, Object
 
-CASCADES = "resources-finalizer.argocd.argoproj.io"
+CASCADE_FINALIZER = "resources-finalizer.argocd.argoproj.io"
 """The finalizer with which a deleted Application deletes its objects."""
 _AUTOMATED = "spec", "syncPolicy", "automated"
 _SYNC_OPTIONS = "argocd.argoproj.io/sync-options"
 
-PRUNES = {"Application": (*_AUTOMATED, "prune"), "Kustomization": ("spec", "prune")}
+PRUNE_FIELDS = {"Application": (*_AUTOMATED, "prune"), "Kustomization": ("spec", "prune")}
 """The field path of the prune setting, by the applier's kind. A HelmRelease has none, and always prunes."""
 
 
-class Fate(Enum):
+class PruneOutcome(Enum):
     """What happens to a live object after its manifest is no longer applied."""
 
     KEPT = auto()
@@ -26,7 +26,7 @@ class Fate(Enum):
     DELETED = auto()
 
 
-class Mark(NamedTuple):
+class KeepAnnotation(NamedTuple):
     """An annotation that keeps an object, whether it leaves git or its applier is deleted."""
 
     key: str
@@ -36,16 +36,20 @@ class Mark(NamedTuple):
         return f"{self.key}: {self.value}"
 
 
-MARKS = {
-    "Application": Mark(_SYNC_OPTIONS, "Prune=false,Delete=false"),
-    "Kustomization": Mark(f"{FLUX}/prune", "disabled"),
-    "HelmRelease": Mark("helm.sh/resource-policy", "keep"),
+KEEP_ANNOTATIONS = {
+    "Application": KeepAnnotation(_SYNC_OPTIONS, "Prune=false,Delete=false"),
+    "Kustomization": KeepAnnotation(f"{FLUX_KUSTOMIZE_GROUP}/prune", "disabled"),
+    "HelmRelease": KeepAnnotation("helm.sh/resource-policy", "keep"),
 }
 """The annotation that stops pruning, by the applier's kind."""
-_KEPT_BY_FLUX = MARKS["Kustomization"], Mark(f"{FLUX}/reconcile", "disabled"), Mark(f"{FLUX}/ssa", "ignore")
+_KEPT_BY_FLUX = (
+    KEEP_ANNOTATIONS["Kustomization"],
+    KeepAnnotation(f"{FLUX_KUSTOMIZE_GROUP}/reconcile", "disabled"),
+    KeepAnnotation(f"{FLUX_KUSTOMIZE_GROUP}/ssa", "ignore"),
+)
 
 
-def fate(item: Object, before: Object | None, after: Object | None) -> Fate:
+def predict_pruning(item: Object, before: Object | None, after: Object | None) -> PruneOutcome:
     """Return what happens to `item`, as it was last applied, once its applier no longer applies it.
 
     `before` and `after` are the Application, Kustomization or HelmRelease in the two commits. If only `after` is
@@ -55,14 +59,14 @@ def fate(item: Object, before: Object | None, after: Object | None) -> Fate:
     """
     if before is None:
         is_protected = "Prune=false" in _sync_options(item) or _is_kept_by_flux(item) or _is_kept_by_helm(item)
-        return Fate.KEPT if is_protected else Fate.DELETED
+        return PruneOutcome.KEPT if is_protected else PruneOutcome.DELETED
     if before.kind == "Application":
         return _predict_argo_cd_pruning(item, before, after)
     if before.kind == "HelmRelease":
-        return Fate.KEPT if _is_kept_by_helm(item) else Fate.DELETED
+        return PruneOutcome.KEPT if _is_kept_by_helm(item) else PruneOutcome.DELETED
 
     deletes = (_has_pruning_enabled(before) or _has_pruning_enabled(after)) if after else _deletes_its_objects(before)
-    return Fate.DELETED if deletes and not _is_kept_by_flux(item) else Fate.KEPT
+    return PruneOutcome.DELETED if deletes and not _is_kept_by_flux(item) else PruneOutcome.KEPT
 
 
 def _deletes_its_objects(kustomization: Object) -> bool:
@@ -72,20 +76,26 @@ def _deletes_its_objects(kustomization: Object) -> bool:
     return deletes and kustomization.root.text("spec", "suspend") != "True"
 
 
-def _predict_argo_cd_pruning(item: Object, before: Object, after: Object | None) -> Fate:
+def _predict_argo_cd_pruning(item: Object, before: Object, after: Object | None) -> PruneOutcome:
     """Return what Argo CD does with an object that left its Application, or whose Application is deleted."""
     if after is None:
-        cascades = any(node.text().startswith(CASCADES) for node in before.root.items("metadata", "finalizers"))
+        cascades = any(
+            node.text().startswith(CASCADE_FINALIZER) for node in before.root.items("metadata", "finalizers")
+        )
         if not cascades or _is_kept_by_helm(item) or item.kind == "CustomResourceDefinition":
-            return Fate.KEPT
+            return PruneOutcome.KEPT
         option, automatic = "Delete", True
     else:
         option = "Prune"
         automatic = _prunes_automatically(before) or _prunes_automatically(after)
 
     if f"{option}=false" in _sync_options(item):
-        return Fate.KEPT
-    return Fate.DELETED if automatic and f"{option}=confirm" not in _sync_options(item) else Fate.ON_REQUEST
+        return PruneOutcome.KEPT
+    return (
+        PruneOutcome.DELETED
+        if automatic and f"{option}=confirm" not in _sync_options(item)
+        else PruneOutcome.ON_REQUEST
+    )
 
 
 def _prunes_automatically(application: Object) -> bool:
@@ -93,7 +103,7 @@ def _prunes_automatically(application: Object) -> bool:
 
 
 def _has_pruning_enabled(applier: Object) -> bool:
-    return applier.root.text(*PRUNES[applier.kind]) == "True"
+    return applier.root.text(*PRUNE_FIELDS[applier.kind]) == "True"
 
 
 def _sync_options(item: Object) -> list[str]:
@@ -108,5 +118,5 @@ def _is_kept_by_flux(item: Object) -> bool:
 
 
 def _is_kept_by_helm(item: Object) -> bool:
-    key, value = MARKS["HelmRelease"]
+    key, value = KEEP_ANNOTATIONS["HelmRelease"]
     return item.root.text("metadata", "annotations", key) == value

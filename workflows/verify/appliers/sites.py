@@ -15,17 +15,21 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from guards.kube.access import CLUSTER, WORKFLOW_TEMPLATE_KIND
-from workflows.verify.appliers.argo_cds import SETTINGS
+from workflows.verify.appliers.argo_cds import ARGO_CD_CONFIG_MAP
 from workflows.verify.appliers.model import Applier
-from workflows.verify.objects import APPLIERS, Key, Object
+from workflows.verify.objects import APPLIER_KINDS, Object, ObjectKey
 
-ONCE = {*APPLIERS, *((kind.group, kind.name) for kind in (CLUSTER, WORKFLOW_TEMPLATE_KIND)), ("", "ConfigMap")}
+SINGLETON_KINDS = {
+    *APPLIER_KINDS,
+    *((kind.group, kind.name) for kind in (CLUSTER, WORKFLOW_TEMPLATE_KIND)),
+    ("", "ConfigMap"),
+}
 """The kinds of objects that a management cluster never defines twice under one name. Among ConfigMaps, only argocd-cm
 counts.
 
 Two files that define the same such object must be meant for different management clusters.
 """
-Brought = dict[tuple[str, Key], str]
+DefinitionPaths = dict[tuple[str, ObjectKey], str]
 """A mapping that shows where each object is defined.
 
 The key is the object's destination cluster and its (group, kind, namespace, name). The value is a kustomization or a
@@ -34,52 +38,52 @@ file.
 
 
 @dataclass(frozen=True, eq=False)
-class Root:
+class RootApplier:
     """A top-level Application or Kustomization, which a user applies by hand."""
 
     item: Object
-    home: str
+    folder: str
     """The folder of this top-level Argo CD Application or Flux Kustomization."""
-    start: str
+    entry_point: str
     """The path that a user passes to `kubectl apply` to create this top-level Application or Kustomization.
 
     It is a file or a kustomization folder.
     """
     appliers: list[Applier]
     """This Application or Kustomization, and all those that it deploys directly or indirectly."""
-    brings: bool
+    has_children: bool
     """Whether it deploys further Applications, Kustomizations or HelmReleases."""
 
 
-def sites(roots: list[Root]) -> dict[Root, str]:
+def assign_management_clusters(roots: list[RootApplier]) -> dict[RootApplier, str]:
     """Map each top-level Application or Kustomization to an identifier of its management cluster.
 
     The identifier is "" if the clusters cannot be distinguished.
     """
     has_several_clusters = _span_several_clusters(roots)
-    groups: dict[str, dict[str, list[Root]]] = {}
+    groups: dict[str, dict[str, list[RootApplier]]] = {}
     for root in roots:
-        folder = root.home if has_several_clusters else ""
-        groups.setdefault(folder, {}).setdefault(root.start, []).append(root)
+        folder = root.folder if has_several_clusters else ""
+        groups.setdefault(folder, {}).setdefault(root.entry_point, []).append(root)
 
-    cluster_by_root: dict[Root, str] = {}
+    cluster_by_root: dict[RootApplier, str] = {}
     for folder, entry_points in groups.items():
         for entry_point, cluster_id in _cluster_ids(folder, entry_points).items():
             cluster_by_root |= dict.fromkeys(entry_points[entry_point], cluster_id)
     return cluster_by_root
 
 
-def _span_several_clusters(roots: list[Root]) -> bool:
+def _span_several_clusters(roots: list[RootApplier]) -> bool:
     """Return whether the top-level Applications or Kustomizations belong to more than one management cluster.
 
     That is assumed if two of them have the same name, or if more than one folder holds an app-of-apps (one that deploys
     further Applications or Kustomizations).
     """
     keys = {root.item.key for root in roots}
-    return len(keys) < len(roots) or len({root.home for root in roots if root.brings}) > 1
+    return len(keys) < len(roots) or len({root.folder for root in roots if root.has_children}) > 1
 
 
-def _cluster_ids(folder: str, entry_points: dict[str, list[Root]]) -> dict[str, str]:
+def _cluster_ids(folder: str, entry_points: dict[str, list[RootApplier]]) -> dict[str, str]:
     """Map each manually applied file or kustomization in `folder` to an ID of its guessed management cluster.
 
     The repository does not name these clusters. The first cluster's ID is the folder's name, so it stays the same when
@@ -91,7 +95,7 @@ def _cluster_ids(folder: str, entry_points: dict[str, list[Root]]) -> dict[str, 
     if not _have_conflicting_singletons(list(all_definitions.values())):
         return dict.fromkeys(entry_points, folder)
 
-    clusters: dict[str, set[tuple[str, Key]]] = {folder: set()}
+    clusters: dict[str, set[tuple[str, ObjectKey]]] = {folder: set()}
     cluster_ids = {}
     for entry_point, objects in all_definitions.items():
         without_clash = (cluster_id for cluster_id, existing in clusters.items() if existing.isdisjoint(objects))
@@ -100,27 +104,27 @@ def _cluster_ids(folder: str, entry_points: dict[str, list[Root]]) -> dict[str, 
     return cluster_ids
 
 
-def _definitions(roots: list[Root]) -> Iterator[tuple[tuple[str, Key], str]]:
+def _definitions(roots: list[RootApplier]) -> Iterator[tuple[tuple[str, ObjectKey], str]]:
     """Yield ((destination, object key), defining path) for the roots and the relevant objects that they deploy."""
     for root in roots:
-        yield ("", root.item.key), root.start
+        yield ("", root.item.key), root.entry_point
         for applier in root.appliers:
-            if applier.suspended:
+            if applier.is_suspended:
                 continue
             for build in applier.builds:
                 for item in build.objects:
-                    if item.judged or _is_singleton(item.key):
+                    if item.is_checked_kind or _is_singleton(item.key):
                         source = build.folder if build.folders else item.path
-                        yield (applier.realm, applier.key(item)), source
+                        yield (applier.destination, applier.object_key(item)), source
 
 
-def _have_conflicting_singletons(all_definitions: list[Brought]) -> bool:
+def _have_conflicting_singletons(all_definitions: list[DefinitionPaths]) -> bool:
     """Return whether these top-level Applications or Kustomizations must belong to different management clusters.
 
     They must if each has its own definition of an object that exists only once per cluster, such as the ConfigMap
     argocd-cm.
     """
-    seen: Brought = {}
+    seen: DefinitionPaths = {}
     for definitions in all_definitions:
         singletons = {key: place for key, place in definitions.items() if _is_singleton(key[1])}
         if any(seen.get(key, place) != place for key, place in singletons.items()):
@@ -129,6 +133,6 @@ def _have_conflicting_singletons(all_definitions: list[Brought]) -> bool:
     return False
 
 
-def _is_singleton(key: Key) -> bool:
+def _is_singleton(key: ObjectKey) -> bool:
     group, kind, _, name = key
-    return (group, kind) in ONCE and (kind != "ConfigMap" or name == SETTINGS)
+    return (group, kind) in SINGLETON_KINDS and (kind != "ConfigMap" or name == ARGO_CD_CONFIG_MAP)

@@ -8,42 +8,42 @@ import re
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 
-from workflows.verify.objects import Key, Object
+from workflows.verify.objects import Object, ObjectKey
 from workflows.yamls.located import Node
-from workflows.yamls.reading import plain_value
+from workflows.yamls.reading import parse_plain_scalar
 
 _ARGUMENT = r"(?:[^$}]|\$(?!\{))"
 _VARIABLE = re.compile(rf"\$\$|\$\{{(\w+)(?:(\^\^?|,,?)|(:[=?+-]|=)({_ARGUMENT}*)|(//?|##?|%%?|:)({_ARGUMENT}+))?\}}")
 """Matches `$$` or an innermost variable. Groups: name, case operator, default operator, default, function, argument."""
-NESTED = 5
+MAX_NESTING = 5
 """The maximum depth to which variables may be nested in default values, as in `${A:=${B:=x}}`."""
 _LITERAL_DOLLAR, _UNRESOLVED_DOLLAR = "\0", "\1"
 """Placeholders during substitution for a literal `$` and for the `$` of an unresolved variable."""
 _OPT_OUT_KEY = "kustomize.toolkit.fluxcd.io/substitute"
 
-Source = tuple[Node, Object | None]
+VariableSource = tuple[Node, Object | None]
 """A Flux `substituteFrom` entry, and the ConfigMap or Secret that it names (None if that is not in the repository)."""
 
 
 class Variables:
     """The postBuild variables of a Flux Kustomization, and the problems found while substituting them."""
 
-    def __init__(self, kustomization: Node, sources: Iterable[Source] = ()) -> None:
+    def __init__(self, kustomization: Node, sources: Iterable[VariableSource] = ()) -> None:
         self.values: dict[str, str] = {}
-        self.unknown: list[str] = []
-        self.guessed: set[str] = set()
+        self.unreadable_sources: list[str] = []
+        self.uncertain_names: set[str] = set()
         """The variables of checked objects that an unreadable `substituteFrom` source, such as a Secret, may set."""
-        self.broken: list[Node] = []
+        self.invalid_nodes: list[Node] = []
         """Strings with invalid variable syntax, on which Flux fails."""
         self.unset: dict[str, Node] = {}
         """Variables without a value or a default, and where each is first used."""
-        self.unresolved: set[Key] = set()
+        self.unresolved: set[ObjectKey] = set()
         """The objects in which a variable is left, because only an unreadable source can have its value."""
         self._has_unresolved = False
 
         for entry, source in sources:
             if source is None or source.kind != "ConfigMap":
-                self.unknown.append(f"{entry.text('kind')} {entry.text('name')}")
+                self.unreadable_sources.append(f"{entry.text('kind')} {entry.text('name')}")
             else:
                 self._add_values(source.root.entries("data"))
         self._add_values(kustomization.entries("spec", "postBuild", "substitute"))
@@ -51,17 +51,17 @@ class Variables:
     def _add_values(self, pairs: dict[str, Node]) -> None:
         self.values |= {key: _format_scalar(node).replace("\n", "") for key, node in pairs.items()}
 
-    def put_into(self, item: Object) -> Object:
+    def substitute(self, item: Object) -> Object:
         """Return the object with its variables substituted, and record those that are invalid, unset or unknown."""
         opt_outs = [item.root.text("metadata", field, _OPT_OUT_KEY) for field in ("labels", "annotations")]
-        if "disabled" in opt_outs or not (self.values or self.unknown):  # Flux skips this without variables
+        if "disabled" in opt_outs or not (self.values or self.unreadable_sources):  # Flux skips this without variables
             return item
 
-        uncertain_before = set(self.guessed)
+        uncertain_before = set(self.uncertain_names)
         self._has_unresolved = False
-        filled = Object(item.root.scalars(self._substitute_scalar), item.names)
-        if not item.judged:
-            self.guessed = uncertain_before
+        filled = Object(item.root.map_scalars(self._substitute_scalar), item.former_names)
+        if not item.is_checked_kind:
+            self.uncertain_names = uncertain_before
         if self._has_unresolved:
             self.unresolved.add(filled.key)
         return filled
@@ -75,20 +75,20 @@ class Variables:
             return node
 
         text = node.value
-        for _ in range(NESTED):
+        for _ in range(MAX_NESTING):
             text = _VARIABLE.sub(lambda match: self._expand_variable(match, node), text)
         if "${" in text:
-            self.broken.append(node)
+            self.invalid_nodes.append(node)
         text = text.replace(_LITERAL_DOLLAR, "$").replace(_UNRESOLVED_DOLLAR, "$")
-        return Node(plain_value(text), node.place, node.style)
+        return Node(parse_plain_scalar(text), node.place, node.style)
 
     def _expand_variable(self, match: re.Match[str], node: Node) -> str:
         name, case, default_operator, default, function, argument = match.groups()
         if name is None:
             return _LITERAL_DOLLAR
 
-        if name not in self.values and self.unknown:
-            self.guessed.add(name)
+        if name not in self.values and self.unreadable_sources:
+            self.uncertain_names.add(name)
             if not default:
                 self._has_unresolved = True
                 return _UNRESOLVED_DOLLAR + match[0][1:]

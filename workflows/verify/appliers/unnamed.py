@@ -3,14 +3,14 @@
 import os
 from collections import Counter
 
-from workflows.verify.appliers.context import Context
+from workflows.verify.appliers.context import RenderContext
 from workflows.verify.appliers.model import Applier, Engine
 from workflows.verify.kustomize.build import Build
-from workflows.verify.kustomize.transforms import Identity, identity
-from workflows.verify.objects import Object, grouped
+from workflows.verify.kustomize.transforms import Identity, object_identity
+from workflows.verify.objects import Object, group_pairs
 
 
-def unnamed(context: Context, roots: list[str], plain_files: list[str], top: str) -> list[Applier]:
+def build_manual_appliers(context: RenderContext, roots: list[str], plain_files: list[str], top: str) -> list[Applier]:
     """Build the kustomizations and manifest folders that nothing in the repository refers to.
 
     A user may apply any of them by hand, so each is returned as a separate source of deployed objects.
@@ -22,7 +22,7 @@ def unnamed(context: Context, roots: list[str], plain_files: list[str], top: str
     return appliers
 
 
-def _group_files(context: Context, paths: list[str], top: str) -> dict[str, list[str]]:
+def _group_files(context: RenderContext, paths: list[str], top: str) -> dict[str, list[str]]:
     """Split the files into groups that a user may apply together, keyed by folder.
 
     Normally all files form one group. But two folders that define the same object are assumed to be separate
@@ -31,11 +31,11 @@ def _group_files(context: Context, paths: list[str], top: str) -> dict[str, list
     For example, if `sites/a` and `sites/b` define the same object, there are up to four groups: `sites/a`, `sites/b`,
     the rest of `sites`, and the files outside `sites`.
     """
-    by_folder = grouped((_first_folder(path, top), path) for path in paths)
+    by_folder = group_pairs((_first_folder(path, top), path) for path in paths)
     identities = {}
     definition_counts = Counter[Identity]()
     for folder, files in by_folder.items():
-        identities[folder] = [identity(item) for item in _read_objects(context, files) if item.judged]
+        identities[folder] = [object_identity(item) for item in _read_objects(context, files) if item.is_checked_kind]
         definition_counts.update(identities[folder])
 
     common_files: list[str] = []
@@ -54,7 +54,7 @@ def _first_folder(path: str, top: str) -> str:
     return os.path.normpath(f"{top}/{first}") if slash else top
 
 
-def _read_objects(context: Context, paths: list[str]) -> list[Object]:
+def _read_objects(context: RenderContext, paths: list[str]) -> list[Object]:
     objects = []
     for path in paths:
         objects += context.sources.objects(path)

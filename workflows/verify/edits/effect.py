@@ -16,13 +16,18 @@ from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.capi.rows import deployment_strategy_path, rollout_after_path
 from guards.shared.naming import PAUSED_ANNOTATION, REMEDIATE_MACHINE
 from workflows.verify.edits import kubeadm
-from workflows.verify.edits.schema import instant
-from workflows.verify.edits.stored import KUBEADM_CONFIG, admitted, kubeadm_config, talos_config
-from workflows.verify.edits.values import Path, at, differing, dotted
+from workflows.verify.edits.schema import parse_timestamp
+from workflows.verify.edits.stored import (
+    KUBEADM_CONFIG_PATHS,
+    defaulted_spec,
+    normalize_talos_config,
+    stored_kubeadm_config,
+)
+from workflows.verify.edits.values import FieldPath, find_differences, format_field_path, value_at
 from workflows.verify.objects import Object
 
 _TEMPLATE = ("spec", "template", "spec")
-RESTART = timedelta(days=1)
+IMMEDIATE_ROLLOUT_WINDOW = timedelta(days=1)
 """A `rollout.after` within this distance of the present is taken to mean "replace all machines now"."""
 
 
@@ -41,37 +46,37 @@ class Consequence:
     """An edited field of a pool, and its effect on the machines."""
 
     effect: Effect
-    path: Path
+    path: FieldPath
     text: str
     """The field, and if that is not obvious, why it has this effect. It quotes no value that may be secret."""
 
 
-def consequences(item: Object, old: Object) -> list[Consequence]:
+def predict_consequences(item: Object, old: Object) -> list[Consequence]:
     """Return what the edit of a MachineDeployment or a supported control plane does to its machines."""
-    if item.is_empty or old.is_empty:
+    if item.is_scaled_to_zero or old.is_scaled_to_zero:
         return []
 
     effects = [
         *_field_effects(item, old),
         *_rollout_after_effects(item, old),
-        *of_a_release(item, old),
+        *find_resume_effects(item, old),
         *_remediation_effects(item, old),
     ]
-    if item.adapter and item.kind in KUBEADM_CONFIG:
+    if item.adapter and item.kind in KUBEADM_CONFIG_PATHS:
         effects += [*_kubeadm_effects(item, old, item.adapter.config_path), *_certificate_effects(item, old)]
     elif item.adapter:
         effects += _talos_effects(item, old, item.adapter)
     return list(dict.fromkeys(effects))
 
 
-def field_name(path: Path) -> str:
+def short_field_name(path: FieldPath) -> str:
     """Return a short name that ends at the first list index, because a Talos patch may hold secrets in its keys."""
-    head, bracket, _ = dotted(path).partition("]")
+    head, bracket, _ = format_field_path(path).partition("]")
     return head.removeprefix("spec.").removeprefix("template.spec.") + bracket
 
 
-def version_of(pool: Object) -> str:
-    return str(at(admitted(pool), *_version_path(pool)[1:]) or "")
+def pool_version(pool: Object) -> str:
+    return str(value_at(defaulted_spec(pool), *_version_path(pool)[1:]) or "")
 
 
 def _version_path(pool: Object) -> tuple[str, ...]:
@@ -81,13 +86,13 @@ def _version_path(pool: Object) -> tuple[str, ...]:
 def _field_effects(item: Object, old: Object) -> Iterator[Consequence]:
     for (path, value), (_, old_value) in zip(_compared_fields(item), _compared_fields(old), strict=True):
         if value != old_value:
-            text = f"{field_name(path)} {old_value or 'absent'} → {value or 'absent'}"
+            text = f"{short_field_name(path)} {old_value or 'absent'} → {value or 'absent'}"
             yield Consequence(Effect.REPLACES, path, text)
 
 
-def _compared_fields(pool: Object) -> Iterator[tuple[Path, str]]:
+def _compared_fields(pool: Object) -> Iterator[tuple[FieldPath, str]]:
     """Yield the fields outside the bootstrap configuration that a controller compares with its machines."""
-    yield _version_path(pool), version_of(pool)
+    yield _version_path(pool), pool_version(pool)
 
     worker_references = [(*_TEMPLATE, "bootstrap", "configRef"), (*_TEMPLATE, "infrastructureRef")]
     references = [pool.adapter.infrastructure_path] if pool.adapter else worker_references
@@ -116,36 +121,36 @@ def _rollout_after_effects(item: Object, old: Object) -> Iterator[Consequence]:
     if not path or not value or value == old_value:
         return
 
-    date = instant(value)
-    if date and date == instant(old_value):  # the same time, written differently
+    date = parse_timestamp(value)
+    if date and date == parse_timestamp(old_value):  # the same time, written differently
         return
-    if date and abs(date - datetime.fromtimestamp(time(), UTC)) <= RESTART:
-        yield Consequence(Effect.REPLACES, path, f"{field_name(path)} {old_value or 'absent'} → {value}")
+    if date and abs(date - datetime.fromtimestamp(time(), UTC)) <= IMMEDIATE_ROLLOUT_WINDOW:
+        yield Consequence(Effect.REPLACES, path, f"{short_field_name(path)} {old_value or 'absent'} → {value}")
     else:
-        text = f"{field_name(path)} is {value[:40]}: once that time has passed, every older machine is replaced"
+        text = f"{short_field_name(path)} is {value[:40]}: once that time has passed, every older machine is replaced"
         yield Consequence(Effect.MAY_REPLACE, path, text)
 
 
-def _rollout_after_path(pool: Object) -> Path:
+def _rollout_after_path(pool: Object) -> FieldPath:
     return pool.adapter.rollout_after_path if pool.adapter else rollout_after_path(pool.version)
 
 
-def of_a_release(item: Object, old: Object) -> Iterator[Consequence]:
+def find_resume_effects(item: Object, old: Object) -> Iterator[Consequence]:
     """Yield the end of a pause or of OnDelete, which starts a rollout if an earlier change is still pending."""
-    for find_hold_field in (pause_of, _find_on_delete_field):
+    for find_hold_field in (find_pause_field, _find_on_delete_field):
         if (path := find_hold_field(old)) and not find_hold_field(item):
-            text = f"{field_name(path)} no longer holds it back: machines that an earlier change outdated are replaced"
+            text = f"{short_field_name(path)} no longer holds it back: machines that an earlier change outdated are replaced"
             yield Consequence(Effect.MAY_REPLACE, path, text)
 
 
-def pause_of(item: Object) -> Path:
+def find_pause_field(item: Object) -> FieldPath:
     """Return the path of the field that pauses a Cluster or a pool. Empty if it is not paused."""
     if item.annotation(PAUSED_ANNOTATION):
         return "metadata", "annotations", PAUSED_ANNOTATION
-    return ("spec", "paused") if at(item.plain, "spec", "paused") is True else ()
+    return ("spec", "paused") if value_at(item.plain, "spec", "paused") is True else ()
 
 
-def _find_on_delete_field(pool: Object) -> Path:
+def _find_on_delete_field(pool: Object) -> FieldPath:
     strategy_path = pool.adapter.strategy_path if pool.adapter else deployment_strategy_path(pool.version)
     path = (*strategy_path, "type")
     return path if pool.root.text(*path) == "OnDelete" else ()
@@ -159,58 +164,62 @@ def _remediation_effects(item: Object, old: Object) -> Iterator[Consequence]:
 
 
 def _certificate_effects(item: Object, old: Object) -> Iterator[Consequence]:
-    path, days = expiry_days(item)
-    _, old_days = expiry_days(old)
+    path, days = read_expiry_days(item)
+    _, old_days = read_expiry_days(old)
     is_lowered = type(days) is int and type(old_days) is int and days < old_days
     if days and days != old_days and not is_lowered:
-        text = f"{field_name(path)} is new or higher: machines whose certificates expire that soon are replaced"
+        text = f"{short_field_name(path)} is new or higher: machines whose certificates expire that soon are replaced"
         yield Consequence(Effect.MAY_REPLACE, path, text)
 
 
-def expiry_days(pool: Object) -> tuple[Path, Any]:
+def read_expiry_days(pool: Object) -> tuple[FieldPath, Any]:
     """Return the path and the value of a kubeadm control plane's `certificatesExpiryDays`."""
     before = ("rolloutBefore",) if pool.version == "v1beta1" else ("rollout", "before")
     path = ("spec", *before, "certificatesExpiryDays")
-    return path, at(pool.plain, *path)
+    return path, value_at(pool.plain, *path)
 
 
-def _kubeadm_effects(item: Object, old: Object, root: Path) -> Iterator[Consequence]:
+def _kubeadm_effects(item: Object, old: Object, root: FieldPath) -> Iterator[Consequence]:
     """Yield the effects of an edited kubeadm configuration, which is at the path `root`.
 
     The first machine ran `kubeadm init`, so it is compared by `initConfiguration`. The other machines joined, and are
     compared by `joinConfiguration`.
     """
-    config = kubeadm_config(item, old)
-    old_config = kubeadm_config(old)
-    version = version_of(item)
+    config = stored_kubeadm_config(item, old)
+    old_config = stored_kubeadm_config(old)
+    version = pool_version(item)
 
-    def differences(machine_config: Any, *, first: bool) -> list[Path]:
-        desired = kubeadm.of_a_machine(config, version, first=first)
-        actual = kubeadm.of_a_machine(machine_config, version, first=first)
-        return list(differing(desired, actual, root))
+    def differences(machine_config: Any, *, first: bool) -> list[FieldPath]:
+        desired = kubeadm.comparable_machine_config(config, version, first=first)
+        actual = kubeadm.comparable_machine_config(machine_config, version, first=first)
+        return list(find_differences(desired, actual, root))
 
     join_differences = differences(old_config, first=False)
     init_differences = differences(old_config, first=True)
     # The first machine also stays if its init settings equal the new join settings.
-    replaces_first = bool(init_differences and differences(kubeadm.as_if_joined(old_config, config), first=False))
+    replaces_first = bool(
+        init_differences and differences(kubeadm.convert_init_to_join(old_config, config), first=False)
+    )
 
     if join_differences:
         exception = "" if replaces_first else " (not the machine that ran kubeadm init, if it still exists)"
         for path in join_differences:
-            fields = [(*root, *field) for field in kubeadm.by_name(config, old_config, path[len(root) :])]
+            fields = [
+                (*root, *field) for field in kubeadm.find_changed_arguments(config, old_config, path[len(root) :])
+            ]
             for field in fields:
-                yield Consequence(Effect.REPLACES, field, field_name(field) + exception)
+                yield Consequence(Effect.REPLACES, field, short_field_name(field) + exception)
             if not fields:
-                text = f"{kubeadm.about_the_order(path[1:], old.version)}, to keep the machines"
-                yield Consequence(Effect.REPLACES, kubeadm.arguments_at(path), text)
+                text = f"{kubeadm.describe_reordering(path[1:], old.version)}, to keep the machines"
+                yield Consequence(Effect.REPLACES, kubeadm.argument_list_path(path), text)
     elif replaces_first:
         path = init_differences[0]
-        text = f"{field_name(path)} has changed: the machine that ran kubeadm init is replaced if it still exists"
+        text = f"{short_field_name(path)} has changed: the machine that ran kubeadm init is replaced if it still exists"
         yield Consequence(Effect.MAY_REPLACE, path, text)
     else:
-        for_new_machines = kubeadm.without_in_place(config, version)
-        for path in differing(for_new_machines, kubeadm.without_in_place(old_config, version), root):
-            yield Consequence(Effect.NOT_APPLIED, path, field_name(path))
+        for_new_machines = kubeadm.drop_in_place_fields(config, version)
+        for path in find_differences(for_new_machines, kubeadm.drop_in_place_fields(old_config, version), root):
+            yield Consequence(Effect.NOT_APPLIED, path, short_field_name(path))
 
 
 def _talos_effects(item: Object, old: Object, adapter: Adapter) -> Iterator[Consequence]:
@@ -219,7 +228,7 @@ def _talos_effects(item: Object, old: Object, adapter: Adapter) -> Iterator[Cons
         (Effect.REPLACES, adapter.config_path),
         (Effect.NOT_APPLIED, (*adapter.config_path[:-1], "init")),
     ):
-        config = talos_config(at(item.plain, *root) or {})
-        old_config = talos_config(at(old.plain, *root) or {})
-        for path in differing(config, old_config, root):
-            yield Consequence(effect, path, field_name(path))
+        config = normalize_talos_config(value_at(item.plain, *root) or {})
+        old_config = normalize_talos_config(value_at(old.plain, *root) or {})
+        for path in find_differences(config, old_config, root):
+            yield Consequence(effect, path, short_field_name(path))

@@ -7,25 +7,25 @@ some of the webhooks' rules offline, and yields an `Objection` for each violatio
 from collections.abc import Iterator
 from typing import Any
 
-from guards.core.gate.machines.versions import numbers
+from guards.core.gate.machines.versions import parse_version_numbers
 from workflows.verify.edits import kubeadm
-from workflows.verify.edits.effect import expiry_days
-from workflows.verify.edits.kubeadm import CLUSTER, HEALTH_TIMEOUT, INIT, JOIN
+from workflows.verify.edits.effect import read_expiry_days
+from workflows.verify.edits.kubeadm import CLUSTER_CONFIG, HEALTH_TIMEOUT_PATH, INIT_CONFIG, JOIN_CONFIG
 from workflows.verify.edits.schema import Objection, needs_feature_gate
-from workflows.verify.edits.stored import kubeadm_config
-from workflows.verify.edits.values import Path, at, is_open, items
+from workflows.verify.edits.stored import stored_kubeadm_config
+from workflows.verify.edits.values import FieldPath, has_placeholder, list_at, value_at
 from workflows.verify.objects import Object
 
 _IMMUTABLE_CLUSTER_FIELDS = ("controlPlaneEndpoint", "certificatesDir", "caCertificateValidityPeriodDays")
 """The fields of clusterConfiguration that the webhook's list of editable paths leaves out."""
 _UNIQUE_KEYS = {
-    (CLUSTER, "apiServer", "extraArgs"): "name",
-    (CLUSTER, "controllerManager", "extraArgs"): "name",
-    (CLUSTER, "scheduler", "extraArgs"): "name",
-    (CLUSTER, "etcd", "local", "extraArgs"): "name",
+    (CLUSTER_CONFIG, "apiServer", "extraArgs"): "name",
+    (CLUSTER_CONFIG, "controllerManager", "extraArgs"): "name",
+    (CLUSTER_CONFIG, "scheduler", "extraArgs"): "name",
+    (CLUSTER_CONFIG, "etcd", "local", "extraArgs"): "name",
     ("files",): "path",
-    (INIT, "nodeRegistration", "kubeletExtraArgs"): "name",
-    (JOIN, "nodeRegistration", "kubeletExtraArgs"): "name",
+    (INIT_CONFIG, "nodeRegistration", "kubeletExtraArgs"): "name",
+    (JOIN_CONFIG, "nodeRegistration", "kubeletExtraArgs"): "name",
 }
 """The lists of a kubeadm config, each with the key in which its items must differ."""
 _DEFAULT_CA_DAYS = 3650
@@ -33,75 +33,75 @@ _NEWEST_COREDNS = [1, 14, 7]
 """The newest CoreDNS to which the provider can migrate a Corefile."""
 
 
-def check_kubeadm_config(item: Object, config: Any, root: Path) -> Iterator[Objection]:
+def check_kubeadm_config(item: Object, config: Any, root: FieldPath) -> Iterator[Objection]:
     """Yield the objections to a KubeadmConfigSpec, which is at the path `root` of the object."""
     yield from _check_alternatives(config, root)
     yield from _check_duplicates(config, root)
     yield from _check_partitions(item, config, root)
 
-    if at(config, "format") == "ignition":
+    if value_at(config, "format") == "ignition":
         yield needs_feature_gate((*root, "format"), "KubeadmBootstrapFormatIgnition")
-    elif at(kubeadm.typed(config), "ignition"):
+    elif value_at(kubeadm.normalize_config(config), "ignition"):
         yield Objection((*root, "ignition"), "needs format: ignition")
 
     if item.kind == "KubeadmConfigTemplate":  # the remaining rules are those of a control plane
         return
-    if at(config, INIT, *HEALTH_TIMEOUT) != at(config, JOIN, *HEALTH_TIMEOUT):
-        yield Objection((*root, JOIN, *HEALTH_TIMEOUT), f"must equal that of {INIT}")
+    if value_at(config, INIT_CONFIG, *HEALTH_TIMEOUT_PATH) != value_at(config, JOIN_CONFIG, *HEALTH_TIMEOUT_PATH):
+        yield Objection((*root, JOIN_CONFIG, *HEALTH_TIMEOUT_PATH), f"must equal that of {INIT_CONFIG}")
 
-    days = at(config, CLUSTER, "certificateValidityPeriodDays")
-    ca_days = at(config, CLUSTER, "caCertificateValidityPeriodDays")
+    days = value_at(config, CLUSTER_CONFIG, "certificateValidityPeriodDays")
+    ca_days = value_at(config, CLUSTER_CONFIG, "caCertificateValidityPeriodDays")
     if type(ca_days) is not int:
         ca_days = _DEFAULT_CA_DAYS
     if type(days) is int and days > ca_days:
-        yield Objection((*root, CLUSTER, "certificateValidityPeriodDays"), "must not exceed that of the CA")
+        yield Objection((*root, CLUSTER_CONFIG, "certificateValidityPeriodDays"), "must not exceed that of the CA")
 
 
-def _check_duplicates(config: Any, root: Path) -> Iterator[Objection]:
+def _check_duplicates(config: Any, root: FieldPath) -> Iterator[Objection]:
     for path, key in _UNIQUE_KEYS.items():
-        values = [str(at(entry, key)) for entry in items(config, *path)]
+        values = [str(value_at(entry, key)) for entry in list_at(config, *path)]
         if len(set(values)) < len(values):
             yield Objection((*root, *path), f"has two items with the same {key}")
 
 
-def _check_partitions(item: Object, config: Any, root: Path) -> Iterator[Objection]:
-    partitions = items(config, "diskSetup", "partitions")
+def _check_partitions(item: Object, config: Any, root: FieldPath) -> Iterator[Objection]:
+    partitions = list_at(config, "diskSetup", "partitions")
     if item.version == "v1beta2":
         for number, partition in enumerate(partitions):
-            if (at(partition, "layout") is None) == (at(partition, "diskLayout") is None):
+            if (value_at(partition, "layout") is None) == (value_at(partition, "diskLayout") is None):
                 yield Objection((*root, "diskSetup", "partitions", number), "must have either layout or diskLayout")
 
     for number, partition in enumerate(partitions):
-        shares = [at(part, "percentage") for part in items(partition, "diskLayout")]
+        shares = [value_at(part, "percentage") for part in list_at(partition, "diskLayout")]
         if sum(share for share in shares if type(share) is int) > 100:
             yield Objection((*root, "diskSetup", "partitions", number, "diskLayout"), "must not exceed 100% in sum")
 
 
-def _check_alternatives(config: Any, root: Path) -> Iterator[Objection]:
+def _check_alternatives(config: Any, root: FieldPath) -> Iterator[Objection]:
     """Object to each pair of mutually exclusive fields that are both set."""
 
-    def item_paths(*path: str) -> list[Path]:
-        return [(*path, number) for number in range(len(items(config, *path)))]
+    def item_paths(*path: str) -> list[FieldPath]:
+        return [(*path, number) for number in range(len(list_at(config, *path)))]
 
     alternatives = (
         (item_paths("files"), "content", "contentFrom"),
         (item_paths("users"), "passwd", "passwdFrom"),
-        ([(CLUSTER, "etcd")], "local", "external"),
-        ([(JOIN, "discovery", "file", "kubeConfig", "user")], "authProvider", "exec"),
+        ([(CLUSTER_CONFIG, "etcd")], "local", "external"),
+        ([(JOIN_CONFIG, "discovery", "file", "kubeConfig", "user")], "authProvider", "exec"),
     )
     for paths, field, alternative in alternatives:
         for path in paths:
-            if at(config, *path, field) and at(config, *path, alternative):
+            if value_at(config, *path, field) and value_at(config, *path, alternative):
                 yield Objection((*root, *path), f"must not have both {field} and {alternative}")
 
 
 def check_kubeadm_control_plane(item: Object) -> Iterator[Objection]:
     """Check a KubeadmControlPlane's replicas, maxSurge, certificate expiry and infrastructure reference."""
     assert item.adapter
-    config = kubeadm_config(item)
+    config = stored_kubeadm_config(item)
 
-    replicas = at(item.plain, "spec", "replicas")
-    runs_etcd = not at(config, CLUSTER, "etcd", "external")
+    replicas = value_at(item.plain, "spec", "replicas")
+    runs_etcd = not value_at(config, CLUSTER_CONFIG, "etcd", "external")
     if type(replicas) is int and (replicas < 1 or (runs_etcd and replicas % 2 == 0)):
         yield Objection(("spec", "replicas"), "must be positive, and odd unless etcd is external")
 
@@ -109,8 +109,8 @@ def check_kubeadm_control_plane(item: Object) -> Iterator[Objection]:
     if item.root.text(*surge_path).isdecimal() and item.root.text(*surge_path) not in ("0", "1"):
         yield Objection(surge_path, "must be 0 or 1")
 
-    expiry_path, days = expiry_days(item)
-    valid_days = at(config, CLUSTER, "certificateValidityPeriodDays")
+    expiry_path, days = read_expiry_days(item)
+    valid_days = value_at(config, CLUSTER_CONFIG, "certificateValidityPeriodDays")
     if type(days) is int and type(valid_days) is int and days >= valid_days:
         yield Objection(expiry_path, "must be less than certificateValidityPeriodDays")
 
@@ -126,32 +126,36 @@ def check_kubeadm_control_plane(item: Object) -> Iterator[Objection]:
 def check_kubeadm_update(item: Object, old: Object) -> Iterator[Objection]:
     """Object to the edits that are forbidden once a KubeadmControlPlane exists."""
     root = ("spec", "kubeadmConfigSpec")
-    config = kubeadm.without_empty(kubeadm_config(item, old))
-    old_config = kubeadm.without_empty(kubeadm_config(old))
+    config = kubeadm.drop_empty_fields(stored_kubeadm_config(item, old))
+    old_config = kubeadm.drop_empty_fields(stored_kubeadm_config(old))
 
-    for part in (CLUSTER, INIT, JOIN):
-        if at(old_config, part) and not at(config, part):
+    for part in (CLUSTER_CONFIG, INIT_CONFIG, JOIN_CONFIG):
+        if value_at(old_config, part) and not value_at(config, part):
             problem = "must keep at least one field in a control plane that exists"
             yield Objection((*root, part), problem, rule="immutable")
 
     for field in _IMMUTABLE_CLUSTER_FIELDS:
-        value = at(config, CLUSTER, field)
-        old_value = at(old_config, CLUSTER, field)
+        value = value_at(config, CLUSTER_CONFIG, field)
+        old_value = value_at(old_config, CLUSTER_CONFIG, field)
         if value != old_value:
-            is_certain = not is_open(value) and not is_open(old_value)  # a variable may stand for the same value
+            is_certain = not has_placeholder(value) and not has_placeholder(
+                old_value
+            )  # a variable may stand for the same value
             problem = "must not change in a control plane that exists"
-            yield Objection((*root, CLUSTER, field), problem, is_certain=is_certain, rule="immutable")
+            yield Objection((*root, CLUSTER_CONFIG, field), problem, is_certain=is_certain, rule="immutable")
 
-    if bool(at(config, CLUSTER, "etcd", "external")) != bool(at(old_config, CLUSTER, "etcd", "external")):
-        yield Objection((*root, CLUSTER, "etcd"), "must not change between local and external", rule="immutable")
+    if bool(value_at(config, CLUSTER_CONFIG, "etcd", "external")) != bool(
+        value_at(old_config, CLUSTER_CONFIG, "etcd", "external")
+    ):
+        yield Objection((*root, CLUSTER_CONFIG, "etcd"), "must not change between local and external", rule="immutable")
     if not item.annotation("controlplane.cluster.x-k8s.io/skip-coredns"):
         yield from _check_coredns_update(config, old_config, root)
 
 
-def _check_coredns_update(config: Any, old_config: Any, root: Path) -> Iterator[Objection]:
-    path = (CLUSTER, "dns", "imageTag")
-    version = numbers(str(at(config, *path) or ""))
-    old_version = numbers(str(at(old_config, *path) or ""))
+def _check_coredns_update(config: Any, old_config: Any, root: FieldPath) -> Iterator[Objection]:
+    path = (CLUSTER_CONFIG, "dns", "imageTag")
+    version = parse_version_numbers(str(value_at(config, *path) or ""))
+    old_version = parse_version_numbers(str(value_at(old_config, *path) or ""))
     if not version or not old_version or version == old_version:
         return
 

@@ -10,7 +10,7 @@ from functools import cache
 from importlib.resources import files
 from typing import Any
 
-from workflows.verify.edits.values import Path, dotted, entries, is_open, items
+from workflows.verify.edits.values import FieldPath, dict_at, format_field_path, has_placeholder, list_at
 
 Schema = dict[str, Any]
 
@@ -31,7 +31,7 @@ _SIZE_KEYWORDS: dict[type, str] = {dict: "Properties", list: "Items", str: "Leng
 class Objection:
     """A reason for the API server to reject an object."""
 
-    path: Path
+    path: FieldPath
     problem: str
     """Completes a sentence that begins with the field's path."""
     is_certain: bool = True
@@ -39,10 +39,10 @@ class Objection:
     rule: str = "malformed"
 
     def __str__(self) -> str:
-        return f"{dotted(self.path)} {self.problem}"
+        return f"{format_field_path(self.path)} {self.problem}"
 
 
-def needs_feature_gate(path: Path, gate: str) -> Objection:
+def needs_feature_gate(path: FieldPath, gate: str) -> Objection:
     """Return the objection to a field that is rejected unless a feature gate is on, which git does not show."""
     return Objection(path, f"needs Cluster API's feature gate {gate}", is_certain=False)
 
@@ -66,12 +66,12 @@ def _load_schemas() -> dict[str, dict[str, Schema]]:
     return by_kind
 
 
-def schema_of(kind: str, version: str) -> Schema:
+def get_spec_schema(kind: str, version: str) -> Schema:
     """Return the schema of a spec. Empty, which admits anything, if it is unknown."""
     return _load_schemas().get(kind, {}).get(version, {})
 
 
-def is_field(schema: Schema, path: Path) -> bool:
+def has_field(schema: Schema, path: FieldPath) -> bool:
     """Return whether a schema has the field at the path. Below a field of free form, it has any."""
     if not schema:
         return False
@@ -82,13 +82,13 @@ def is_field(schema: Schema, path: Path) -> bool:
     return True
 
 
-def defaulted(schema: Schema, value: Any, *, add_required: bool = False) -> Any:
+def apply_schema_defaults(schema: Schema, value: Any, *, add_required: bool = False) -> Any:
     """Return the value without its null fields, and with the schema's defaults.
 
     `add_required` also adds the required fields, empty, as a webhook does whose Go types never omit them.
     """
     if isinstance(value, list) and "items" in schema:
-        return [defaulted(schema["items"], item, add_required=add_required) for item in value]
+        return [apply_schema_defaults(schema["items"], item, add_required=add_required) for item in value]
     fields = schema.get("properties")
     if not isinstance(value, dict) or not fields:
         return value
@@ -99,21 +99,24 @@ def defaulted(schema: Schema, value: Any, *, add_required: bool = False) -> Any:
             python_type, _ = _TYPES[fields[key]["type"]]
             content[key] = python_type()
     content |= {key: child for key, child in value.items() if child is not None}
-    return {key: defaulted(fields.get(key, {}), child, add_required=add_required) for key, child in content.items()}
+    return {
+        key: apply_schema_defaults(fields.get(key, {}), child, add_required=add_required)
+        for key, child in content.items()
+    }
 
 
-def objections(kind: str, version: str, spec: Any) -> Iterator[Objection]:
+def validate_spec(kind: str, version: str, spec: Any) -> Iterator[Objection]:
     """Return each way in which a spec violates the schema of its kind and API version."""
     other_versions = [schema for name, schema in _load_schemas().get(kind, {}).items() if name != version]
-    return _validate_value(schema_of(kind, version), other_versions, spec, ("spec",))
+    return _validate_value(get_spec_schema(kind, version), other_versions, spec, ("spec",))
 
 
-def _validate_value(schema: Schema, other_versions: list[Schema], value: Any, path: Path) -> Iterator[Objection]:
+def _validate_value(schema: Schema, other_versions: list[Schema], value: Any, path: FieldPath) -> Iterator[Objection]:
     """Yield each way in which the value at `path` violates its schema.
 
     `other_versions` are the schemas of the same path in the kind's other API versions.
     """
-    if not schema or is_open(value):
+    if not schema or has_placeholder(value):
         return
     if problem := _check_type(schema, value) or _check_size(schema, value) or _check_format(schema, value):
         yield Objection(path, problem)
@@ -126,7 +129,7 @@ def _validate_value(schema: Schema, other_versions: list[Schema], value: Any, pa
 
 
 def _validate_mapping(
-    schema: Schema, other_versions: list[Schema], mapping: dict[str, Any], path: Path
+    schema: Schema, other_versions: list[Schema], mapping: dict[str, Any], path: FieldPath
 ) -> Iterator[Objection]:
     for key in schema.get("required", ()):
         if key not in mapping:
@@ -141,23 +144,23 @@ def _validate_mapping(
             yield from _validate_value(field, _subschemas(other_versions, "properties", key), value, (*path, key))
 
 
-def nulls(schema: Schema, value: Any, path: Path) -> Iterator[Objection]:
+def check_null_fields(schema: Schema, value: Any, path: FieldPath) -> Iterator[Objection]:
     """Yield the known fields that are written without a value. A client-side apply drops them."""
-    children: list[tuple[Any, Any]] = [*entries(value).items(), *enumerate(items(value))]
+    children: list[tuple[Any, Any]] = [*dict_at(value).items(), *enumerate(list_at(value))]
     for key, child in children:
         field = schema.get("items") or schema.get("additionalProperties") or schema.get("properties", {}).get(key, {})
         if child is None and "type" in field and isinstance(key, str):
             yield Objection((*path, key), "has no value, which a server-side apply does not admit", is_certain=False)
         elif field:
-            yield from nulls(field, child, (*path, key))
+            yield from check_null_fields(field, child, (*path, key))
 
 
 def _subschemas(schemas: list[Schema], *path: str) -> list[Schema]:
-    children = [entries(schema, *path) for schema in schemas]
+    children = [dict_at(schema, *path) for schema in schemas]
     return [child for child in children if child]
 
 
-def _report_unknown_field(fields: dict[str, Schema], other_versions: list[Schema], path: Path) -> Objection:
+def _report_unknown_field(fields: dict[str, Schema], other_versions: list[Schema], path: FieldPath) -> Objection:
     """Return the objection to a field that the schema lacks.
 
     It is certain if the field is misplaced, misspelt or from another API version. Any other field may have been added
@@ -204,14 +207,14 @@ def _check_format(schema: Schema, value: Any) -> str:
     """Return the problem if the value violates `enum`, `format` or `pattern`, or else an empty string."""
     if "enum" in schema and value not in schema["enum"]:
         return f"must be one of {', '.join(schema['enum'])}"
-    if schema.get("format") == "date-time" and instant(value) is None:
+    if schema.get("format") == "date-time" and parse_timestamp(value) is None:
         return "must be a time such as 2030-01-31T12:00:00Z"
     if isinstance(value, str) and not re.search(schema.get("pattern", ""), value):
         return "is not of the required form"
     return ""
 
 
-def instant(value: Any) -> datetime | None:
+def parse_timestamp(value: Any) -> datetime | None:
     """Parse an ISO 8601 time. Return None if it is invalid or has no time zone."""
     try:
         moment = datetime.fromisoformat(str(value))

@@ -10,11 +10,11 @@ from typing import Any
 from guards.kube.access import CLUSTER
 from guards.shared.naming import CLUSTER_LABEL
 from workflows.verify.edits import kubeadm
-from workflows.verify.edits.schema import defaulted, schema_of
-from workflows.verify.edits.values import at, entries, put, with_defaults
+from workflows.verify.edits.schema import apply_schema_defaults, get_spec_schema
+from workflows.verify.edits.values import dict_at, value_at, with_defaults, with_value
 from workflows.verify.objects import Object
 
-KUBEADM_CONFIG = {
+KUBEADM_CONFIG_PATHS = {
     "KubeadmControlPlane": ("kubeadmConfigSpec",),
     "KubeadmControlPlaneTemplate": ("template", "spec", "kubeadmConfigSpec"),
     "KubeadmConfigTemplate": ("template", "spec"),
@@ -38,67 +38,69 @@ _ADDED_BY_WEBHOOK: dict[tuple[str, str], dict[str, Any]] = {
 """The fields that a webhook adds before the schema is checked."""
 
 
-def is_of_cluster_api(item: Object) -> bool:
+def is_cluster_api_object(item: Object) -> bool:
     return f".{item.group}".endswith(f".{CLUSTER.group}")
 
 
-def admitted(item: Object) -> dict[str, Any]:
+def defaulted_spec(item: Object) -> dict[str, Any]:
     """Return the spec after the schema's defaults and the mutating webhook, in the manifest's own API version."""
-    schema = schema_of(item.kind, item.version)
-    spec = defaulted(schema, entries(item.plain, "spec"), add_required=item.kind == "TalosControlPlane")
+    schema = get_spec_schema(item.kind, item.version)
+    spec = apply_schema_defaults(schema, dict_at(item.plain, "spec"), add_required=item.kind == "TalosControlPlane")
     spec = with_defaults(spec, _ADDED_BY_WEBHOOK.get((item.kind, item.version), {}))
 
     if path := _VERSION_PATHS.get(item.kind):
-        version = at(spec, *path)
+        version = value_at(spec, *path)
         if isinstance(version, str) and version[:1].isdecimal():
-            spec = put(spec, path, f"v{version}")
+            spec = with_value(spec, path, f"v{version}")
 
     if item.kind == "KubeadmControlPlane" and item.adapter:
         strategy_path = item.adapter.strategy_path[1:]
-        if entries(spec, *strategy_path):
+        if dict_at(spec, *strategy_path):
             # The webhook overwrites any other type.
-            spec = put(spec, (*strategy_path, "type"), "RollingUpdate")
-    return entries(spec)
+            spec = with_value(spec, (*strategy_path, "type"), "RollingUpdate")
+    return dict_at(spec)
 
 
-def kubeadm_config(item: Object, old: Object | None = None) -> Any:
+def stored_kubeadm_config(item: Object, old: Object | None = None) -> Any:
     """Return the object's KubeadmConfigSpec in v1beta2, when it is applied over `old`."""
-    config = entries(admitted(item), *KUBEADM_CONFIG[item.kind])
-    return kubeadm.from_v1beta1(config, old and kubeadm_config(old)) if item.version == "v1beta1" else config
+    config = dict_at(defaulted_spec(item), *KUBEADM_CONFIG_PATHS[item.kind])
+    return kubeadm.from_v1beta1(config, old and stored_kubeadm_config(old)) if item.version == "v1beta1" else config
 
 
-def comparable(item: Object, old: Object | None = None) -> dict[str, Any]:
+def comparable_spec(item: Object, old: Object | None = None) -> dict[str, Any]:
     """Return a template's spec, with its bootstrap configuration in a form that is equal if its meaning is."""
-    spec = admitted(item)
-    if item.kind in KUBEADM_CONFIG:
-        spec = put(spec, KUBEADM_CONFIG[item.kind], kubeadm.typed(kubeadm_config(item, old)))
+    spec = defaulted_spec(item)
+    if item.kind in KUBEADM_CONFIG_PATHS:
+        spec = with_value(
+            spec, KUBEADM_CONFIG_PATHS[item.kind], kubeadm.normalize_config(stored_kubeadm_config(item, old))
+        )
     if (item.kind, item.version) == ("KubeadmControlPlaneTemplate", "v1beta1"):
         # The conversion to v1beta2 adds the strategy type.
         spec = with_defaults(spec, {"template": {"spec": {"rolloutStrategy": _ROLLING_UPDATE}}})
     if item.kind == "TalosConfigTemplate":
-        spec = put(spec, ("template", "spec"), talos_config(at(spec, "template", "spec")))
+        spec = with_value(spec, ("template", "spec"), normalize_talos_config(value_at(spec, "template", "spec")))
 
-    old_rollout = at(old.plain, "spec", *_TEMPLATE_ROLLOUT_PATH) if old else None
+    old_rollout = value_at(old.plain, "spec", *_TEMPLATE_ROLLOUT_PATH) if old else None
     had_default_rollout = old_rollout == _DEFAULT_ROLLOUT["rollout"]
     if item.kind == "KubeadmControlPlaneTemplate" and had_default_rollout:
         # Removing a `rollout` that only repeated the default does not count as an edit.
-        spec = with_defaults(spec, put({}, _TEMPLATE_ROLLOUT_PATH, _DEFAULT_ROLLOUT["rollout"]))
+        spec = with_defaults(spec, with_value({}, _TEMPLATE_ROLLOUT_PATH, _DEFAULT_ROLLOUT["rollout"]))
     return spec
 
 
-def talos_config(config: Any, name: str = "") -> Any:
+def normalize_talos_config(config: Any, name: str = "") -> Any:
     """Return a TalosConfigSpec as its Go type keeps it. The providers tell an empty list from an absent one."""
     # The `value` of a patch is kept as raw JSON. There a null field differs from an absent one, and 1.0 equals 1.
     if name == "value" and config is not None:
         return json.dumps(json.loads(json.dumps(config), parse_float=_parse_number), sort_keys=True)
     if isinstance(config, list):
-        return [talos_config(item) for item in config]
+        return [normalize_talos_config(item) for item in config]
     if not isinstance(config, dict):
         return config
 
     fields = {}
     for key, child in config.items():
-        value = talos_config(child, key)
+        value = normalize_talos_config(child, key)
         is_pointer = key in ("value", "imageFactory")  # Go keeps an empty value behind a pointer
         if value is not None and (is_pointer or value not in ("", {})):
             fields[key] = value

@@ -4,14 +4,14 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
 
-from guards.shared.durations import go_seconds
+from guards.shared.durations import parse_go_seconds
 
-Path = tuple[str | int, ...]
+FieldPath = tuple[str | int, ...]
 _PLACEHOLDER_MARKERS = ("${", "ENC[", "<path:")
 """The beginnings of a Flux or clusterctl variable, a SOPS-encrypted value, and an Argo CD Vault plugin reference."""
 
 
-def at(value: Any, *path: str | int) -> Any:
+def value_at(value: Any, *path: str | int) -> Any:
     """Return the value at the path, or None if there is none."""
     for key in path:
         if isinstance(value, dict):
@@ -23,23 +23,23 @@ def at(value: Any, *path: str | int) -> Any:
     return value
 
 
-def entries(value: Any, *path: str | int) -> dict[str, Any]:
-    content = at(value, *path)
+def dict_at(value: Any, *path: str | int) -> dict[str, Any]:
+    content = value_at(value, *path)
     return content if isinstance(content, dict) else {}
 
 
-def items(value: Any, *path: str | int) -> list[Any]:
-    content = at(value, *path)
+def list_at(value: Any, *path: str | int) -> list[Any]:
+    content = value_at(value, *path)
     return content if isinstance(content, list) else []
 
 
-def put(value: Any, path: tuple[str, ...], content: Any) -> Any:
+def with_value(value: Any, path: tuple[str, ...], content: Any) -> Any:
     """Return a copy with `content` at the path. None removes the field."""
     if not path:
         return content
-    changed = put(at(value, path[0]), path[1:], content)
+    changed = with_value(value_at(value, path[0]), path[1:], content)
     if changed is not None:
-        return entries(value) | {path[0]: changed}
+        return dict_at(value) | {path[0]: changed}
     if isinstance(value, dict):
         return {key: child for key, child in value.items() if key != path[0]}
     return value
@@ -52,32 +52,32 @@ def with_defaults(value: Any, defaults: Any) -> Any:
     return defaults if value in (None, "") else value
 
 
-def seconds(value: Any) -> Any:
+def normalize_duration(value: Any) -> Any:
     """Return the seconds of a Go duration, and any other value as it is."""
     with suppress(ValueError):
-        return int(go_seconds(value)) if isinstance(value, str) and value != "0" else value
+        return int(parse_go_seconds(value)) if isinstance(value, str) and value != "0" else value
     return value
 
 
-def is_open(value: Any) -> bool:
+def has_placeholder(value: Any) -> bool:
     """Return whether something replaces this value before it is applied."""
     return isinstance(value, str) and any(mark in value for mark in _PLACEHOLDER_MARKERS)
 
 
-def differing(new: Any, old: Any, path: Path = ()) -> Iterator[Path]:
+def find_differences(new: Any, old: Any, path: FieldPath = ()) -> Iterator[FieldPath]:
     """Yield the path of each difference. A field that is null counts as absent."""
     if type(new) is not type(old):
         yield path
     elif isinstance(new, dict):
         for key in new | old:
-            yield from differing(new.get(key), old.get(key), (*path, key))
+            yield from find_differences(new.get(key), old.get(key), (*path, key))
     elif isinstance(new, list) and len(new) == len(old):  # after an insertion, all later items would differ
         for number, (item, old_item) in enumerate(zip(new, old, strict=True)):
-            yield from differing(item, old_item, (*path, number))
+            yield from find_differences(item, old_item, (*path, number))
     elif new != old:
         yield path
 
 
-def dotted(path: Path) -> str:
+def format_field_path(path: FieldPath) -> str:
     """Format a path like `spec.files[0].path`."""
     return "".join(f"[{key}]" if isinstance(key, int) else f".{key}" for key in path).removeprefix(".")

@@ -19,8 +19,13 @@ from workflows.verify.edits.kubeadm_webhooks import (
     check_kubeadm_update,
 )
 from workflows.verify.edits.schema import Objection, needs_feature_gate
-from workflows.verify.edits.stored import KUBEADM_CONFIG, admitted, is_of_cluster_api, kubeadm_config
-from workflows.verify.edits.values import Path, at, entries, is_open, items
+from workflows.verify.edits.stored import (
+    KUBEADM_CONFIG_PATHS,
+    defaulted_spec,
+    is_cluster_api_object,
+    stored_kubeadm_config,
+)
+from workflows.verify.edits.values import FieldPath, dict_at, has_placeholder, list_at, value_at
 from workflows.verify.objects import Object
 
 DEPLOYMENT_LABEL = "cluster.x-k8s.io/deployment-name"
@@ -54,10 +59,10 @@ _PREFLIGHT_CHECKS = {
 _LABELS_PATH = ("spec", "template", "metadata", "labels")
 
 
-def objections(item: Object, old: Object | None) -> list[Objection]:
+def find_objections(item: Object, old: Object | None) -> list[Objection]:
     """Return why the API server rejects `item` when it is applied over `old`. Problems that `old` had are omitted."""
-    has_rules = schema.schema_of(item.kind, item.version) or item.is_machine_template
-    if not is_of_cluster_api(item) or not has_rules:
+    has_rules = schema.get_spec_schema(item.kind, item.version) or item.is_machine_template
+    if not is_cluster_api_object(item) or not has_rules:
         return []
     if old and old.plain == item.plain:
         return []
@@ -72,20 +77,24 @@ def objections(item: Object, old: Object | None) -> list[Objection]:
 
 
 def _check_object(item: Object, old: Object | None = None) -> Iterator[Objection]:
-    spec = admitted(item)
+    spec = defaulted_spec(item)
     if item.is_machine_template:  # of a provider's schema, only Cluster API's own part is known
-        if item.version == "v1beta2" and at(spec, "template", "metadata") == {}:
+        if item.version == "v1beta2" and value_at(spec, "template", "metadata") == {}:
             yield Objection(("spec", "template", "metadata"), "must not be empty; leave it out", is_certain=False)
         return
 
-    yield from schema.objections(item.kind, item.version, spec)
+    yield from schema.validate_spec(item.kind, item.version, spec)
     yield from _check_strings(spec, ("spec",))
     yield from _check_labels(spec)
     if item.kind != "MachineDeployment":  # its webhook rewrites the object, which drops null fields
-        yield from schema.nulls(schema.schema_of(item.kind, item.version), at(item.plain, "spec"), ("spec",))
+        yield from schema.check_null_fields(
+            schema.get_spec_schema(item.kind, item.version), value_at(item.plain, "spec"), ("spec",)
+        )
 
-    if item.kind in KUBEADM_CONFIG:
-        yield from check_kubeadm_config(item, kubeadm_config(item, old), ("spec", *KUBEADM_CONFIG[item.kind]))
+    if item.kind in KUBEADM_CONFIG_PATHS:
+        yield from check_kubeadm_config(
+            item, stored_kubeadm_config(item, old), ("spec", *KUBEADM_CONFIG_PATHS[item.kind])
+        )
     if item.kind == "KubeadmControlPlane":
         yield from check_kubeadm_control_plane(item)
     elif item.kind == "MachineDeployment":
@@ -98,28 +107,28 @@ def _check_object(item: Object, old: Object | None = None) -> Iterator[Objection
 def _check_taints(spec: Any) -> Iterator[Objection]:
     for parent in (("machineTemplate",), ("template", "spec"), ("template", "spec", "machineTemplate")):
         for path in ((*parent, "taints"), (*parent, "spec", "taints")):
-            if at(spec, *path):
+            if value_at(spec, *path):
                 gate = "MachineTaintPropagation, which is off by default before 1.15"
                 yield needs_feature_gate(("spec", *path), gate)
 
 
-def _check_strings(value: Any, path: Path) -> Iterator[Objection]:
-    if isinstance(value, str) and not is_open(value):
+def _check_strings(value: Any, path: FieldPath) -> Iterator[Objection]:
+    if isinstance(value, str) and not has_placeholder(value):
         path_text = ".".join(map(str, path))
         for field, (pattern, problem) in _STRING_FORMATS.items():
             if re.search(field, path_text) and not re.fullmatch(pattern, value):
                 yield Objection(path, problem)
-    elif path[-1] not in (*kubeadm.ARGUMENTS, "metadata", "value"):  # their keys are the user's
-        children: list[tuple[str | int, Any]] = [*entries(value).items(), *enumerate(items(value))]
+    elif path[-1] not in (*kubeadm.ARGUMENT_KEYS, "metadata", "value"):  # their keys are the user's
+        children: list[tuple[str | int, Any]] = [*dict_at(value).items(), *enumerate(list_at(value))]
         for key, child in children:
             yield from _check_strings(child, (*path, key))
 
 
 def _check_labels(spec: Any) -> Iterator[Objection]:
     for path in (("template", "metadata", "labels"), ("machineTemplate", "metadata", "labels")):
-        for key, value in entries(spec, *path).items():
+        for key, value in dict_at(spec, *path).items():
             texts = ((key, _LABEL_KEY), (value if isinstance(value, str) else "", f"({_LABEL_NAME})?"))
-            if not all(is_open(text) or re.fullmatch(form, text, re.ASCII) for text, form in texts):
+            if not all(has_placeholder(text) or re.fullmatch(form, text, re.ASCII) for text, form in texts):
                 yield Objection(("spec", *path, key), "is not a valid label")
 
 
@@ -127,32 +136,34 @@ def _check_machine_deployment(item: Object) -> Iterator[Objection]:
     template = ("spec", "template", "spec")
     if item.root.text("spec", "clusterName") != item.root.text(*template, "clusterName"):
         yield Objection((*template, "clusterName"), "must equal spec.clusterName")
-    if not any(entries(item.plain, *template, "bootstrap").values()):
+    if not any(dict_at(item.plain, *template, "bootstrap").values()):
         yield Objection((*template, "bootstrap"), "must have configRef or dataSecretName")
 
     skipped = item.root.text(*_SKIP_CHECKS_PATH).replace(" ", "").split(",")
-    if any(name and name not in _PREFLIGHT_CHECKS and not is_open(name) for name in skipped):
+    if any(name and name not in _PREFLIGHT_CHECKS and not has_placeholder(name) for name in skipped):
         yield Objection(_SKIP_CHECKS_PATH, f"must name only {', '.join(sorted(_PREFLIGHT_CHECKS))}")
 
     update_path = (*deployment_strategy_path(item.version), "rollingUpdate")
-    if at(item.plain, *update_path, "maxSurge") == 0 and not at(item.plain, *update_path, "maxUnavailable"):
+    if value_at(item.plain, *update_path, "maxSurge") == 0 and not value_at(item.plain, *update_path, "maxUnavailable"):
         yield Objection(update_path, "must not have both maxSurge and maxUnavailable at 0, the latter's default")
     yield from _check_selector(item)
 
 
 def _check_selector(item: Object) -> Iterator[Objection]:
-    spec = admitted(item)
+    spec = defaulted_spec(item)
     # The webhook adds the labels that name the MachineDeployment and its cluster.
-    labels = entries(spec, "template", "metadata", "labels") | {DEPLOYMENT_LABEL: item.name}
-    match_labels = entries(spec, "selector", "matchLabels")
+    labels = dict_at(spec, "template", "metadata", "labels") | {DEPLOYMENT_LABEL: item.name}
+    match_labels = dict_at(spec, "selector", "matchLabels")
     matches = [
-        labels.get(key) == value or is_open(value) for key, value in match_labels.items() if key != CLUSTER_LABEL
+        labels.get(key) == value or has_placeholder(value)
+        for key, value in match_labels.items()
+        if key != CLUSTER_LABEL
     ]
 
-    for number, expression in enumerate(items(spec, "selector", "matchExpressions")):
-        key = str(at(expression, "key"))
-        operator = at(expression, "operator")
-        values = items(expression, "values")
+    for number, expression in enumerate(list_at(spec, "selector", "matchExpressions")):
+        key = str(value_at(expression, "key"))
+        operator = value_at(expression, "operator")
+        values = list_at(expression, "values")
         fitting_operators = ("In", "NotIn") if values else ("Exists", "DoesNotExist")
         if operator not in fitting_operators:
             path = ("spec", "selector", "matchExpressions", number)
@@ -176,5 +187,5 @@ def _check_dropped_labels(item: Object, old: Object) -> Iterator[Objection]:
 
 
 def _check_talos_control_plane(spec: Any) -> Iterator[Objection]:
-    if at(spec, "rolloutStrategy", "type") not in (None, "", "RollingUpdate", "OnDelete"):
+    if value_at(spec, "rolloutStrategy", "type") not in (None, "", "RollingUpdate", "OnDelete"):
         yield Objection(("spec", "rolloutStrategy", "type"), "must be RollingUpdate or OnDelete")

@@ -3,11 +3,11 @@
 from dataclasses import dataclass, field, replace
 
 from workflows.verify import shell
-from workflows.verify.findings import Finding, Level, finding, verify_what
-from workflows.verify.kustomize.merge import Absent, NoFit
-from workflows.verify.kustomize.transforms import Move
-from workflows.verify.objects import Key, Object
-from workflows.yamls.located import Node, Place
+from workflows.verify.findings import Level, VerifyFinding, build_and_verify_command, make_error
+from workflows.verify.kustomize.merge import KustomizeError, MissingTarget
+from workflows.verify.kustomize.transforms import NamespaceMove
+from workflows.verify.objects import Object, ObjectKey
+from workflows.yamls.located import Node, SourceLocation
 
 Overlay = dict[str, Node]
 """Fields that an Application or Flux Kustomization writes into the kustomization before the build, by key."""
@@ -21,70 +21,70 @@ class Build:
     objects: list[Object] = field(default_factory=list)
     generators: list[Object] = field(default_factory=list)
     """The ksops (SOPS-encrypted Secret) generators of this kustomization and of its bases."""
-    moves: list[Move] = field(default_factory=list)
+    namespace_moves: list[NamespaceMove] = field(default_factory=list)
     """The objects whose explicit namespace a kustomization has overridden."""
-    problems: list[Finding] = field(default_factory=list)
+    problems: list[VerifyFinding] = field(default_factory=list)
     """Findings for errors that would fail kustomize, and for features that verify cannot evaluate."""
     folders: set[str] = field(default_factory=set)
     """The folders of all kustomizations in this build."""
     files: set[str] = field(default_factory=set)
     """All files that the build reads."""
-    partial: bool = False
+    is_partial: bool = False
     """Whether the build may lack objects, because some come from sources that `verify` does not read."""
-    remote: bool = False
+    has_remote_source: bool = False
     """Whether one of those sources is a URL or another repository."""
     by_kustomize: bool = False
     """Whether the objects come from the real kustomize, which follows every feature."""
     is_chart: bool = False
     """Whether the folder is a Helm chart, which may read any of its files."""
-    depends_on: str = ""
+    external_input: str = ""
     """What can make the chart render differently when it is deployed, such as "the cluster". Empty if nothing can."""
     by_plugin: bool = False
     """Whether an Argo CD plugin makes the objects, in which case `objects` are only what the folder contains."""
-    values: set[str] = field(default_factory=set)
+    values_files: set[str] = field(default_factory=set)
     """The values files that a chart is given."""
-    unfilled: list[Object] = field(default_factory=list)
+    unsubstituted_objects: list[Object] = field(default_factory=list)
     """The objects before Flux substitutes its variables, in the order of `objects`. Empty if there are no variables."""
-    unresolved: set[Key] = field(default_factory=set)
+    unresolved: set[ObjectKey] = field(default_factory=set)
     """The objects that still have a variable for Flux to substitute."""
-    supplied: list[tuple[Node, Object | None]] = field(default_factory=list)
+    value_sources: list[tuple[Node, Object | None]] = field(default_factory=list)
     """Each `substituteFrom` or `valuesFrom` entry, with the object that was taken for it, if any."""
-    prints: str = ""
+    build_command: str = ""
     """The shell command that reproduces this build's output. Empty if that is plain `kustomize build` of the folder."""
     _added: set[int] = field(default_factory=set, compare=False)
 
-    def add(self, other: "Build") -> None:
+    def merge_details(self, other: "Build") -> None:
         """Merge another build's problems, files and other details, but not its objects, into this build.
 
         Duplicates are skipped, because a base may be included several times.
         """
         self.generators += [generator for generator in other.generators if id(generator) not in self._added]
-        self.moves += [move for move in other.moves if id(move) not in self._added]
+        self.namespace_moves += [move for move in other.namespace_moves if id(move) not in self._added]
         self.problems += [problem for problem in other.problems if id(problem) not in self._added]
-        self._added.update(map(id, (*other.generators, *other.moves, *other.problems)))
+        self._added.update(map(id, (*other.generators, *other.namespace_moves, *other.problems)))
         self.folders |= other.folders
         self.files |= other.files
-        self.partial |= other.partial
-        self.remote |= other.remote
+        self.is_partial |= other.is_partial
+        self.has_remote_source |= other.has_remote_source
 
-    def stop(self, place: Place, text: str) -> None:
+    def add_error(self, place: SourceLocation, text: str) -> None:
         """Record an error at which kustomize would stop. This build goes on, in order to find further problems."""
         command = ""  # the default opens the file in an editor
-        if place.path in self.files and not self.prints:
-            command = f"kustomize build {shell.path(self.folder)}"
-        self.problems.append(finding("build", place.path, place, text, next=command))
+        if place.path in self.files and not self.build_command:
+            command = f"kustomize build {shell.quote_path(self.folder)}"
+        self.problems.append(make_error("build", place.path, place, text, next=command))
 
-    def misfit(self, place: Place, error: NoFit, prefix: str = "") -> None:
+    def add_kustomize_error(self, place: SourceLocation, error: KustomizeError, prefix: str = "") -> None:
         """Record `error` as a build error, unless it may be a false alarm.
 
         An error about a missing object is ignored if the build has sources that `verify` does not read, because the
         object may be defined there.
         """
-        if not (isinstance(error, Absent) and self.partial):
-            self.stop(place, f"{prefix}{error}")
+        if not (isinstance(error, MissingTarget) and self.is_partial):
+            self.add_error(place, f"{prefix}{error}")
 
-    def unread(self, place: Place, text: str, level: Level = Level.ERROR) -> None:
+    def add_unsupported(self, place: SourceLocation, text: str, level: Level = Level.ERROR) -> None:
         """Record a feature or source that `verify` cannot evaluate. A warning also marks the build as partial."""
-        self.partial |= level is Level.WARNING
-        command = verify_what(self.prints or f"kustomize build {shell.path(self.folder)}")
-        self.problems.append(replace(finding("unread", place.path, place, text, next=command), level=level))
+        self.is_partial |= level is Level.WARNING
+        command = build_and_verify_command(self.build_command or f"kustomize build {shell.quote_path(self.folder)}")
+        self.problems.append(replace(make_error("unread", place.path, place, text, next=command), level=level))

@@ -12,9 +12,9 @@ from workflows.verify import kustomization_form
 from workflows.verify.findings import Level
 from workflows.verify.kustomize import fallback, generators, limits, transforms
 from workflows.verify.kustomize.build import Build, Overlay
-from workflows.verify.kustomize.merge import NoFit
+from workflows.verify.kustomize.merge import KustomizeError
 from workflows.verify.kustomize.private_copy import PrivateCopy
-from workflows.verify.kustomize.reader import Reader, contains
+from workflows.verify.kustomize.reader import Reader, folder_contains
 from workflows.verify.objects import Object, objects_in
 from workflows.verify.sources import Sources
 from workflows.yamls.located import Node
@@ -47,35 +47,41 @@ class Builder:
         if overlay is None and folder in self._final_builds:
             return self._final_builds[folder]
 
-        build = self.own(folder, overlay, content, command)
+        build = self.build_without_fallback(folder, overlay, content, command)
         content = content or self.sources.kustomization(folder)
         if self._kustomize_command is not None and content is not None:
             copy = PrivateCopy(self.sources, restricted=self._restricted)
-            build = fallback.rebuilt(build, _with_overlay(content, overlay or {}), copy, self._kustomize_command)
+            build = fallback.rebuild_with_kustomize(
+                build, _with_overlay(content, overlay or {}), copy, self._kustomize_command
+            )
 
         if overlay is None:
             self._final_builds[folder] = build
         return build
 
-    def own(self, folder: str, overlay: Overlay | None = None, content: Node | None = None, command: str = "") -> Build:
+    def build_without_fallback(
+        self, folder: str, overlay: Overlay | None = None, content: Node | None = None, command: str = ""
+    ) -> Build:
         """Build the kustomization with this reimplementation only, never with the real kustomize."""
         is_cacheable = overlay is None
         if is_cacheable and folder in self._builtin_builds:
             return self._builtin_builds[folder]
 
-        build = Build(folder, prints=command)
+        build = Build(folder, build_command=command)
         self._in_progress.append(folder)
         content = content or self._read_kustomization(folder, build, "Kustomization")
         if content is not None:
             self._accumulate(folder, _with_overlay(content, overlay or {}), build)
-            self._try_transform(build, content, transforms.apart)  # JSON patches may have produced duplicate names
+            self._try_transform(
+                build, content, transforms.require_unique
+            )  # JSON patches may have produced duplicate names
         self._in_progress.pop()
 
         if is_cacheable:
             self._builtin_builds[folder] = build
         return build
 
-    def transformed(self, build: Build, content: Node) -> Build:
+    def apply_transformers(self, build: Build, content: Node) -> Build:
         """Apply the transformers of the kustomization `content` to existing objects, such as a rendered Helm chart.
 
         Return the result as a new Build.
@@ -86,15 +92,15 @@ class Builder:
 
     def _accumulate(self, folder: str, content: Node, build: Build) -> None:
         """Add the objects of one kustomization or component to `build`, and apply its transformers."""
-        by_identity = {transforms.identity(item): item for item in build.objects}
+        by_identity = {transforms.object_identity(item): item for item in build.objects}
         inherited_count = len(by_identity)
         for entry in (*content.items("resources"), *content.items("bases")):
-            if duplicates := generators.appended(by_identity, self._load_resource(folder, entry, build)):
+            if duplicates := generators.add_unique_objects(by_identity, self._load_resource(folder, entry, build)):
                 _, message = duplicates[0]
-                build.stop(entry.place, f"{entry.value}: {message}")
+                build.add_error(entry.place, f"{entry.value}: {message}")
         build.objects += list(by_identity.values())[inherited_count:]
 
-        for key, kind in generators.KINDS.items():
+        for key, kind in generators.GENERATED_KINDS.items():
             for entry in content.items(key):
                 self._generate(folder, kind, entry, content.at("generatorOptions"), build)
         for entry in content.items("generators"):
@@ -103,7 +109,7 @@ class Builder:
             self._apply_component(folder, entry, build)
 
         self._check_files(folder, content, build)
-        limits.unfollowed(self.sources, folder, content, build)
+        limits.report_unsupported_features(self.sources, folder, content, build)
         self._transform(folder, content, build)
 
     def _read_kustomization(self, folder: str, build: Build, kind: str) -> Node | None:
@@ -117,32 +123,32 @@ class Builder:
         first, *others = by_path
         content = by_path[first]
         if others:
-            build.stop(content.place, f"is beside {', '.join(others)}, must be the only one")
-        for place, text in kustomization_form.problems(content):
-            build.stop(place, text)
+            build.add_error(content.place, f"is beside {', '.join(others)}, must be the only one")
+        for place, text in kustomization_form.find_violations(content):
+            build.add_error(place, text)
 
         actual_kind = content.text("kind") or "Kustomization"
-        if actual_kind != kind and actual_kind in kustomization_form.VERSIONS:
+        if actual_kind != kind and actual_kind in kustomization_form.API_VERSIONS:
             expected_list = "components" if actual_kind == "Component" else "resources"
-            build.stop(content.place, f"is a {actual_kind}, used as a {kind}; it must be in `{expected_list}`")
+            build.add_error(content.place, f"is a {actual_kind}, used as a {kind}; it must be in `{expected_list}`")
         return content
 
     def _load_resource(self, folder: str, entry: Node, build: Build) -> list[Object]:
-        path = self._reader.path(folder, entry, build)
+        path = self._reader.resolve_path(folder, entry, build)
         if path is None:
             return []
-        items = None if self.sources.kustomizations(path) else self._reader.resource(folder, path, entry, build)
+        items = None if self.sources.kustomizations(path) else self._reader.read_resource(folder, path, entry, build)
         return self._build_base(path, entry, build) if items is None else items
 
     def _build_base(self, path: str, entry: Node, build: Build) -> list[Object]:
         if not self._check_folder(path, entry, build):
             return []
-        base = self.own(path)
-        build.add(base)
+        base = self.build_without_fallback(path)
+        build.merge_details(base)
         return base.objects
 
     def _apply_component(self, folder: str, entry: Node, build: Build) -> None:
-        path = self._reader.path(folder, entry, build)
+        path = self._reader.resolve_path(folder, entry, build)
         if path is not None and self._check_folder(path, entry, build):
             self._in_progress.append(path)
             if (content := self._read_kustomization(path, build, "Component")) is not None:
@@ -152,38 +158,38 @@ class Builder:
     def _check_folder(self, path: str, entry: Node, build: Build) -> bool:
         """Return whether the path is a usable kustomization folder, and record a build error if not."""
         if not self.sources.kustomizations(path):
-            build.stop(entry.place, f"{entry.value} is neither a file nor a kustomization folder in this tree")
+            build.add_error(entry.place, f"{entry.value} is neither a file nor a kustomization folder in this tree")
             return False
-        if any(contains(path, including) for including in self._in_progress):
-            build.stop(entry.place, f"{entry.value} is a kustomization that contains itself")
+        if any(folder_contains(path, including) for including in self._in_progress):
+            build.add_error(entry.place, f"{entry.value} is a kustomization that contains itself")
             return False
         if str(entry.value).startswith("/"):
-            build.stop(entry.place, f"{entry.value} is an absolute path, must be relative")
+            build.add_error(entry.place, f"{entry.value} is an absolute path, must be relative")
             return False
         return True
 
     def _generate(self, folder: str, kind: str, entry: Node, options: Node | None, build: Build) -> None:
         if not entry.text("name"):
-            build.stop(entry.place, f"a {kind} to generate has no name")
-        for source, _, file in generators.sources(entry):
-            self._reader.there(folder, file, source, build)
+            build.add_error(entry.place, f"a {kind} to generate has no name")
+        for source, _, file in generators.list_source_files(entry):
+            self._reader.require_file(folder, file, source, build)
         for literal in entry.items("literals"):
             if "=" not in str(literal.value):
-                build.stop(literal.place, "a literal has no `=`")
+                build.add_error(literal.place, "a literal has no `=`")
 
         try:
-            item = generators.generated(kind, entry, options, partial(self._reader.text, folder))
-            build.objects = generators.taken_in(build.objects, item, entry.text("behavior"))
-        except NoFit as error:
-            build.misfit(entry.place, error)
+            item = generators.generate_object(kind, entry, options, partial(self._reader.read_text, folder))
+            build.objects = generators.add_generated_object(build.objects, item, entry.text("behavior"))
+        except KustomizeError as error:
+            build.add_kustomize_error(entry.place, error)
 
     def _add_generator_plugin(self, folder: str, entry: Node, build: Build) -> None:
         """Record an entry of `generators`. ksops is understood, and any other plugin gets a warning."""
-        path = entry.place.path if entry.block else self._reader.path(folder, entry, build)
+        path = entry.place.path if entry.is_block else self._reader.resolve_path(folder, entry, build)
         if path is None:
             return
 
-        documents = self.sources.inline(entry) if entry.block else self.sources.documents(path)
+        documents = self.sources.parse_inline(entry) if entry.is_block else self.sources.documents(path)
         if documents is None:  # a folder, whose build yields the generators
             configs = self._build_base(path, entry, build)
         else:
@@ -193,17 +199,17 @@ class Builder:
                 configs += objects_in(document)
 
         for config in configs:
-            if (config.kind, config.group) == generators.KSOPS:
+            if (config.kind, config.group) == generators.KSOPS_KIND:
                 build.generators.append(config)
                 build.files.update(path for _, path in generators.encrypted_files(config))
             else:
-                build.unread(entry.place, f"generator {config}: what it makes is not verified", Level.WARNING)
+                build.add_unsupported(entry.place, f"generator {config}: what it makes is not verified", Level.WARNING)
 
     def _check_files(self, folder: str, content: Node, build: Build) -> None:
         for entry in (*content.items("configurations"), *content.items("crds")):
-            self._reader.there(folder, str(entry.value), entry, build)
+            self._reader.require_file(folder, str(entry.value), entry, build)
         if path := content.at("openapi", "path"):
-            self._reader.there(folder, str(path.value), path, build)
+            self._reader.require_file(folder, str(path.value), path, build)
 
     def _transform(self, folder: str, content: Node, build: Build) -> None:
         for entry in content.items("patchesStrategicMerge"):
@@ -213,13 +219,13 @@ class Builder:
         self._set_metadata(content, build)
         for entry in content.items("patchesJson6902"):
             if not entry.text("target", "name"):
-                build.stop(entry.place, "patchesJson6902 has a target without a name, must have one")
+                build.add_error(entry.place, "patchesJson6902 has a target without a name, must have one")
             self._apply_patch(folder, entry, build)
 
-        if "replicas" in limits.configured(self.sources, folder, content, build):
+        if "replicas" in limits.find_customized_keys(self.sources, folder, content, build):
             return  # a `configurations` file lets `replicas` scale any kind, which is reported as unsupported
         for replica in content.items("replicas"):
-            self._try_transform(build, replica, partial(transforms.scaled, replica=replica))
+            self._try_transform(build, replica, partial(transforms.set_replicas, replica=replica))
 
     def _set_metadata(self, content: Node, build: Build) -> None:
         namespace = content.at("namespace")
@@ -229,36 +235,36 @@ class Builder:
         prefix = content.text("namePrefix")
         suffix = content.text("nameSuffix")
         if prefix or suffix:
-            build.objects = [transforms.renamed(item, prefix, suffix) for item in build.objects]
+            build.objects = [transforms.add_name_affixes(item, prefix, suffix) for item in build.objects]
 
-        build.objects = [transforms.labelled(item, content) for item in build.objects]
+        build.objects = [transforms.add_labels(item, content) for item in build.objects]
         annotations = content.entries("commonAnnotations")
-        build.objects = [transforms.with_pairs(item, "annotations", annotations) for item in build.objects]
+        build.objects = [transforms.add_metadata_entries(item, "annotations", annotations) for item in build.objects]
 
     def _set_namespace(self, build: Build, items: list[Object], namespace: Node) -> list[Object]:
-        objects, moves = transforms.moved(items, namespace)
-        build.moves += moves
+        objects, moves = transforms.set_namespace(items, namespace)
+        build.namespace_moves += moves
         return objects
 
     def _try_transform(self, build: Build, node: Node, change: Callable[[list[Object]], list[Object]]) -> None:
         try:
             build.objects = change(build.objects)
-        except NoFit as error:
-            build.misfit(node.place, error)
+        except KustomizeError as error:
+            build.add_kustomize_error(node.place, error)
 
     def _apply_patch(self, folder: str, entry: Node, build: Build, *, stringify: bool = False) -> None:
         """Apply one patch entry. With `stringify`, its labels and annotations become strings even without a target."""
         target = entry.at("target")
         options = entry.at("options")
-        documents = self._reader.patch_documents(folder, entry, build)
+        documents = self._reader.read_patch(folder, entry, build)
         if target is not None and sum(isinstance(document.value, dict) for document in documents) > 1:
-            build.stop(entry.place, "has a target and several merge patches, must have one")
+            build.add_error(entry.place, "has a target and several merge patches, must have one")
 
         for patch in documents:
             try:
-                build.objects = transforms.patched(build.objects, target, patch, options, stringify=stringify)
-            except NoFit as error:
-                build.misfit(patch.place, error, "the patch does not fit: ")
+                build.objects = transforms.apply_patch(build.objects, target, patch, options, stringify=stringify)
+            except KustomizeError as error:
+                build.add_kustomize_error(patch.place, error, "the patch does not fit: ")
 
 
 def _with_overlay(content: Node, overlay: Overlay) -> Node:

@@ -3,19 +3,19 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
-from workflows.verify.findings import Finding, Level
+from workflows.verify.findings import Level, VerifyFinding
 from workflows.verify.kustomize import program
 from workflows.verify.kustomize.build import Build
-from workflows.verify.kustomize.private_copy import NotCopied, PrivateCopy
-from workflows.verify.kustomize.transforms import identity
-from workflows.verify.objects import Object, grouped, objects_in
-from workflows.yamls.located import Node, Place, written
-from workflows.yamls.reading import NotYaml, documents
+from workflows.verify.kustomize.private_copy import CopyError, PrivateCopy
+from workflows.verify.kustomize.transforms import object_identity
+from workflows.verify.objects import Object, group_pairs, objects_in
+from workflows.yamls.located import Node, SourceLocation, to_node
+from workflows.yamls.reading import InvalidYaml, parse_documents
 
-INSTALL = "install kustomize or kubectl, and it is built with that"
+INSTALL_HINT = "install kustomize or kubectl, and it is built with that"
 
 
-def rebuilt(build: Build, content: Node, copy: PrivateCopy, command: Sequence[str]) -> Build:
+def rebuild_with_kustomize(build: Build, content: Node, copy: PrivateCopy, command: Sequence[str]) -> Build:
     """Return the build with kustomize's objects in place of its errors. If that fails too, the errors stay.
 
     `content` is the kustomization that was built. `command` is empty if no program is installed.
@@ -25,11 +25,11 @@ def rebuilt(build: Build, content: Node, copy: PrivateCopy, command: Sequence[st
         return build
 
     try:
-        folder = copy.add(build.folder, content)
+        folder = copy.add_kustomization(build.folder, content)
         if not command:
-            return replace(build, problems=[_with_hint(problem, INSTALL) for problem in build.problems])
-        output = list(documents(program.run(command, copy.texts, folder), "the output of kustomize"))
-    except (NotCopied, program.Failed, NotYaml) as error:
+            return replace(build, problems=[_with_hint(problem, INSTALL_HINT) for problem in build.problems])
+        output = list(parse_documents(program.run_build(command, copy.texts, folder), "the output of kustomize"))
+    except (CopyError, program.BuildFailed, InvalidYaml) as error:
         hint = f"kustomize cannot take over: {error}"
         problems = [_with_hint(problem, hint) if problem.rule == "unread" else problem for problem in build.problems]
         return replace(build, problems=problems)
@@ -37,41 +37,41 @@ def rebuilt(build: Build, content: Node, copy: PrivateCopy, command: Sequence[st
     real = []
     for document in output:
         real += objects_in(document)
-    objects = located(real, build.objects, errors[0].place)
+    objects = restore_locations(real, build.objects, errors[0].place)
     warnings = [problem for problem in build.problems if problem.level is not Level.ERROR]
-    return replace(build, objects=objects, problems=warnings, files=build.files | copy.read, by_kustomize=True)
+    return replace(build, objects=objects, problems=warnings, files=build.files | copy.source_paths, by_kustomize=True)
 
 
-def _with_hint(problem: Finding, text: str) -> Finding:
+def _with_hint(problem: VerifyFinding, text: str) -> VerifyFinding:
     return replace(problem, text=f"{problem.text}; {text}") if problem.level is Level.ERROR else problem
 
 
-def located(real: list[Object], built: list[Object], error_place: Place) -> list[Object]:
+def restore_locations(real: list[Object], built: list[Object], error_place: SourceLocation) -> list[Object]:
     """Return kustomize's `real` objects with the files and lines of the objects that `Builder` has `built`.
 
     A value that differs is located at `error_place`. Objects that kustomize names differently are paired by their order
     within their kind.
     """
-    by_identity = {identity(item): item for item in built}
-    real_identities = set(map(identity, real))
-    renamed = grouped((item.kind, item) for item in reversed(built) if identity(item) not in real_identities)
+    by_identity = {object_identity(item): item for item in built}
+    real_identities = set(map(object_identity, real))
+    renamed = group_pairs((item.kind, item) for item in reversed(built) if object_identity(item) not in real_identities)
 
     objects = []
     for item in real:
-        counterpart = by_identity.get(identity(item))
+        counterpart = by_identity.get(object_identity(item))
         if counterpart is None and renamed.get(item.kind):
             counterpart = renamed[item.kind].pop()
         if counterpart is None:
             objects.append(Object(_copy_locations(item.root, None, error_place)))
         else:
-            objects.append(Object(_copy_locations(item.root, counterpart.root, error_place), counterpart.names))
+            objects.append(Object(_copy_locations(item.root, counterpart.root, error_place), counterpart.former_names))
     return objects
 
 
-def _copy_locations(real: Node, counterpart: Node | None, error_place: Place) -> Node:
+def _copy_locations(real: Node, counterpart: Node | None, error_place: SourceLocation) -> Node:
     """Return kustomize's value with the locations of `counterpart`, the same value in the built-in build."""
     if counterpart is None or type(real.value) is not type(counterpart.value):
-        return written(real.plain(), error_place)
+        return to_node(real.to_python(), error_place)
     if isinstance(real.value, dict):
         fields = {
             key: _copy_locations(node, counterpart.value.get(key), error_place) for key, node in real.value.items()

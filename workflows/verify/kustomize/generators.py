@@ -4,28 +4,28 @@ import os
 import re
 from collections.abc import Callable, Iterator
 
-from workflows.verify.kustomize.merge import Absent, NoFit
-from workflows.verify.kustomize.transforms import Identity, identities, identity
+from workflows.verify.kustomize.merge import KustomizeError, MissingTarget
+from workflows.verify.kustomize.transforms import Identity, all_identities, object_identity
 from workflows.verify.objects import Object
 from workflows.yamls.located import Node
-from workflows.yamls.reading import TooMany
+from workflows.yamls.reading import YamlLimitExceeded
 
-KSOPS = ("ksops", "viaduct.ai")
+KSOPS_KIND = ("ksops", "viaduct.ai")
 """The kind and API group of a generator of ksops, the plugin that decrypts Secrets."""
-EXEC = "config.kubernetes.io/function"
-KINDS = {"configMapGenerator": "ConfigMap", "secretGenerator": "Secret"}
+FUNCTION_ANNOTATION = "config.kubernetes.io/function"
+GENERATED_KINDS = {"configMapGenerator": "ConfigMap", "secretGenerator": "Secret"}
 _ENV_LINE = re.compile(r"^[ \t]*([\w.-]+)=([^\r\n]*)", re.MULTILINE)
-MOST = 50_000
+MAX_OBJECTS = 50_000
 """The maximum number of objects in one kustomize build.
 
 The count can grow exponentially: it doubles with each nested overlay that includes its base twice, under two name
 prefixes.
 """
-HASHED = "-<hash>"
+HASH_SUFFIX = "-<hash>"
 """A placeholder for the content hash that kustomize appends to a generated object's name."""
 
 
-def sources(entry: Node) -> Iterator[tuple[Node, str, str]]:
+def list_source_files(entry: Node) -> Iterator[tuple[Node, str, str]]:
     """Yield (entry, key, file) for each of a generator's `files` and `envs`. The key is empty for an env file."""
     for node in entry.items("files"):
         key, _, file = str(node.value).rpartition("=")
@@ -36,7 +36,9 @@ def sources(entry: Node) -> Iterator[tuple[Node, str, str]]:
         yield env, "", str(env.value)
 
 
-def generated(kind: str, entry: Node, options: Node | None, read: Callable[[str], str] = lambda file: "") -> Object:
+def generate_object(
+    kind: str, entry: Node, options: Node | None, read: Callable[[str], str] = lambda file: ""
+) -> Object:
     """Return the ConfigMap or Secret that one kustomize generator entry produces. Raise NoFit if kustomize would fail.
 
     `read` returns a file's text. Files are read only for ConfigMaps, because Flux takes variables and Helm values from
@@ -45,7 +47,7 @@ def generated(kind: str, entry: Node, options: Node | None, read: Callable[[str]
     _require_unique_keys(kind, entry)
 
     name = entry.text("name")
-    suffix = HASHED if _gets_hash(entry, options) else ""
+    suffix = HASH_SUFFIX if _gets_hash(entry, options) else ""
     metadata = {"name": Node(name + suffix, entry.place)}
     if namespace := entry.at("namespace"):
         metadata["namespace"] = namespace
@@ -53,14 +55,14 @@ def generated(kind: str, entry: Node, options: Node | None, read: Callable[[str]
     fields = {"apiVersion": "v1", "kind": kind, "metadata": metadata, "data": _generate_data(kind, entry, read)}
     root = Node({key: Node(value, entry.place) for key, value in fields.items()}, entry.place)
     # Patches and later generators refer to it by the name without the hash.
-    return Object(root, names=((entry.text("namespace"), name),))
+    return Object(root, former_names=((entry.text("namespace"), name),))
 
 
 def _require_unique_keys(kind: str, entry: Node) -> None:
     keys = [str(literal.value).partition("=")[0] for literal in entry.items("literals")]
-    keys += [key for _, key, _ in sources(entry) if key]
+    keys += [key for _, key, _ in list_source_files(entry) if key]
     if duplicate := next((key for key in keys if keys.count(key) > 1), None):
-        raise NoFit(f"{kind} {entry.text('name')} has the key {duplicate!r} twice")
+        raise KustomizeError(f"{kind} {entry.text('name')} has the key {duplicate!r} twice")
 
 
 def _gets_hash(entry: Node, common_options: Node | None) -> bool:
@@ -76,7 +78,7 @@ def _generate_data(kind: str, entry: Node, read: Callable[[str], str]) -> dict[s
         key, _, value = str(literal.value).partition("=")
         data[key] = Node(value, literal.place)
 
-    for source, key, file in sources(entry):
+    for source, key, file in list_source_files(entry):
         text = read(file) if kind == "ConfigMap" else ""
         if key:
             data[key] = Node(text, source.place)
@@ -86,19 +88,19 @@ def _generate_data(kind: str, entry: Node, read: Callable[[str], str]) -> dict[s
     return data
 
 
-def taken_in(items: list[Object], new: Object, behavior: str) -> list[Object]:
+def add_generated_object(items: list[Object], new: Object, behavior: str) -> list[Object]:
     """Return the build's objects with a generated ConfigMap or Secret included.
 
     The generator's `behavior` decides whether it is added, is merged into an existing object or replaces one. Raise
     NoFit if kustomize would fail.
     """
-    existing = [item for item in items if identities(item) & identities(new)]
+    existing = [item for item in items if all_identities(item) & all_identities(new)]
     if behavior in ("merge", "replace"):
         if len(existing) != 1:
-            raise Absent(f"behavior {behavior} needs one {new}, and there are {len(existing)}")
+            raise MissingTarget(f"behavior {behavior} needs one {new}, and there are {len(existing)}")
         return [_with_generated_data(item, new, behavior) if item is existing[0] else item for item in items]
     if existing:
-        raise NoFit(f"{new.kind} {new.names[0][1]} exists already; behavior must be merge or replace")
+        raise KustomizeError(f"{new.kind} {new.former_names[0][1]} exists already; behavior must be merge or replace")
     return [*items, new]
 
 
@@ -106,7 +108,7 @@ def _with_generated_data(item: Object, new: Object, behavior: str) -> Object:
     data = new.root.value["data"]
     if behavior == "merge":
         data = Node(item.root.entries("data") | data.value, data.place)
-    return Object(Node({**item.root.value, "data": data}, item.root.place), item.names)
+    return Object(Node({**item.root.value, "data": data}, item.root.place), item.former_names)
 
 
 def encrypted_files(generator: Object) -> Iterator[tuple[Node, str]]:
@@ -118,18 +120,18 @@ def encrypted_files(generator: Object) -> Iterator[tuple[Node, str]]:
             yield entry, os.path.normpath(f"{folder}/{file}")
 
 
-def appended(by_identity: dict[Identity, Object], items: list[Object]) -> list[tuple[Object, str]]:
+def add_unique_objects(by_identity: dict[Identity, Object], items: list[Object]) -> list[tuple[Object, str]]:
     """Add the objects in `items` to the dictionary `by_identity`, and return the duplicates that were already in it.
 
     Each duplicate comes with a message that gives the file and line of its first definition. Raises TooMany if the
     build has too many objects.
     """
-    if len(by_identity) + len(items) > MOST:
-        raise TooMany(f"{MOST:,} objects in one build")
+    if len(by_identity) + len(items) > MAX_OBJECTS:
+        raise YamlLimitExceeded(f"{MAX_OBJECTS:,} objects in one build")
 
     duplicates = []
     for item in items:
-        key = identity(item)
+        key = object_identity(item)
         if first := by_identity.get(key):
             duplicates.append((item, f"{item} is there already, from {first.path}:{first.root.place.line}"))
         by_identity.setdefault(key, item)

@@ -2,20 +2,20 @@
 
 import os
 
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from workflows.verify.findings import Level
 from workflows.verify.kustomize.build import Build
-from workflows.verify.kustomize.merge import NoFit
-from workflows.verify.kustomize.selectors import selects
+from workflows.verify.kustomize.merge import KustomizeError
+from workflows.verify.kustomize.selectors import matches_target
 from workflows.verify.objects import Object
 from workflows.verify.sources import Sources
 from workflows.yamls.located import Node
 
-CANNOT_FOLLOW = ("vars", "transformers")
+UNSUPPORTED_KEYS = ("vars", "transformers")
 """Unsupported kustomization keys that may change any field of any object."""
-ADD_UNSEEN = ("helmCharts", "helmChartInflationGenerator")
+HELM_CHART_KEYS = ("helmCharts", "helmChartInflationGenerator")
 """The kustomization keys that add objects from Helm charts, whose manifests are not in the repository's files."""
-CONFIGURED = {
+KEY_BY_CONFIG_SECTION = {
     **{key: key for key in ("namePrefix", "nameSuffix", "namespace", "commonAnnotations", "replicas")},
     **dict.fromkeys(("commonLabels", "labels", "templateLabels"), "labels"),
 }
@@ -24,21 +24,21 @@ CONFIGURED = {
 For example, a `namePrefix` section makes `namePrefix` change more fields. The sections for images and variable
 references are omitted, because they cannot change a machine's fields.
 """
-RENAMES = ("namePrefix", "nameSuffix")
+RENAMING_KEYS = ("namePrefix", "nameSuffix")
 """The kustomization keys that rename objects.
 
 If kustomize's `nameReference` is configured, references to those objects are renamed too.
 """
 
 
-def unfollowed(sources: Sources, folder: str, content: Node, build: Build) -> None:
+def report_unsupported_features(sources: Sources, folder: str, content: Node, build: Build) -> None:
     """Add a finding to `build` for each feature in use that `verify` cannot evaluate and that may affect objects."""
-    checked = [item for item in build.objects if item.judged]
+    checked = [item for item in build.objects if item.is_checked_kind]
     _report_copied_values(sources, folder, content, build, checked)
-    for key in ADD_UNSEEN:
+    for key in HELM_CHART_KEYS:
         node = content.at(key)
         if node and node.value:  # only a warning, because a chart changes none of the other objects
-            build.unread(node.place, f"{key}: what the charts hold is not verified", Level.WARNING)
+            build.add_unsupported(node.place, f"{key}: what the charts hold is not verified", Level.WARNING)
     if checked:
         _report_custom_fields(sources, folder, content, build, checked)
 
@@ -55,26 +55,30 @@ def _report_copied_values(sources: Sources, folder: str, content: Node, build: B
             replaced.append(str(item))
     if replaced:
         place = content.value["replacements"].place
-        build.unread(place, f"replacements may change {few(replaced)}: their values are not known here")
+        build.add_unsupported(
+            place, f"replacements may change {join_truncated(replaced)}: their values are not known here"
+        )
 
-    for key in CANNOT_FOLLOW:
+    for key in UNSUPPORTED_KEYS:
         node = content.at(key)
         if checked and node and node.value:
-            names = few(list(map(str, checked)))
-            build.unread(node.place, f"{key} may change {names}: their values are not known here")
+            names = join_truncated(list(map(str, checked)))
+            build.add_unsupported(node.place, f"{key} may change {names}: their values are not known here")
 
 
 def _report_custom_fields(sources: Sources, folder: str, content: Node, build: Build, checked: list[Object]) -> None:
     """Report the settings that make a known feature write other fields than usual."""
-    names = few(list(map(str, checked)))
-    for key in configured(sources, folder, content, build):
-        build.unread(content.value[key].place, f"with `configurations`, {key} may change any field of {names}")
+    names = join_truncated(list(map(str, checked)))
+    for key in find_customized_keys(sources, folder, content, build):
+        build.add_unsupported(content.value[key].place, f"with `configurations`, {key} may change any field of {names}")
     for entry in content.items("labels"):
         if fields := entry.at("fields"):
-            build.unread(fields.place, f"labels are put into fields that may be those of {names}")
+            build.add_unsupported(fields.place, f"labels are put into fields that may be those of {names}")
     has_patches = content.at("patches") or content.at("patchesStrategicMerge")
     if has_patches and content.at("openapi", "path"):
-        build.unread(content.value["openapi"].place, f"with a schema of their own, patches may merge lists of {names}")
+        build.add_unsupported(
+            content.value["openapi"].place, f"with a schema of their own, patches may merge lists of {names}"
+        )
 
 
 def may_rewrite(sources: Sources, build: Build, item: Object) -> bool:
@@ -85,7 +89,7 @@ def may_rewrite(sources: Sources, build: Build, item: Object) -> bool:
         content = sources.kustomization(folder)
         if content is None:
             continue
-        if any(map(content.items, CANNOT_FOLLOW)):
+        if any(map(content.items, UNSUPPORTED_KEYS)):
             return True
         for entry in content.items("replacements"):
             if any(_is_target(target, item) for target in _replacement_targets(sources, folder, entry)):
@@ -109,13 +113,13 @@ def _replacement_targets(sources: Sources, folder: str, entry: Node) -> list[Nod
 
 def _is_target(target: Node, item: Object) -> bool:
     try:
-        selected = selects(target.at("select") or Node({}, target.place), item)
-        return selected and not any(selects(rejected, item) for rejected in target.items("reject"))
-    except NoFit:
+        selected = matches_target(target.at("select") or Node({}, target.place), item)
+        return selected and not any(matches_target(rejected, item) for rejected in target.items("reject"))
+    except KustomizeError:
         return True
 
 
-def configured(sources: Sources, folder: str, content: Node, build: Build) -> list[str]:
+def find_customized_keys(sources: Sources, folder: str, content: Node, build: Build) -> list[str]:
     """Return the kustomization's keys, such as `namePrefix`, whose effect is customized by a `configurations` file.
 
     Such a file makes the key change additional fields. The `configurations` files of the kustomization's bases count
@@ -129,9 +133,9 @@ def configured(sources: Sources, folder: str, content: Node, build: Build) -> li
         if kustomization is None:
             continue
         sections = _configured_sections(sources, base, kustomization)
-        keys.update(CONFIGURED[section] for section in sections if section in CONFIGURED)
+        keys.update(KEY_BY_CONFIG_SECTION[section] for section in sections if section in KEY_BY_CONFIG_SECTION)
         if "nameReference" in sections or kustomization.items("crds"):  # `crds` can declare references too
-            keys.update(RENAMES)
+            keys.update(RENAMING_KEYS)
 
     if "labels" in keys:
         keys.add("commonLabels")

@@ -3,32 +3,32 @@
 from workflows.yamls.located import Node
 
 
-class NoFit(Exception):
+class KustomizeError(Exception):
     """Raised where kustomize would fail. The message gives the reason."""
 
 
-class Absent(NoFit):
+class MissingTarget(KustomizeError):
     """Raised if a target object is missing from the build. It may come from a source that verify does not read."""
 
 
-def merged(base: Node, patch: Node) -> Node | None:
+def strategic_merge(base: Node, patch: Node) -> Node | None:
     """Apply a strategic merge patch to a value. Return None if the patch deletes it. Raises NoFit."""
     if not isinstance(patch.value, dict):
         if patch.value is not None and base.value is not None and _type_name(patch) != _type_name(base):
-            raise NoFit(
+            raise KustomizeError(
                 f"the patch has {_type_name(patch)} at line {patch.place.line}, the object has {_type_name(base)}"
             )
-        return _to_quoted_string(patch) if base.quoted else patch
+        return _to_quoted_string(patch) if base.is_quoted else patch
 
     directive = patch.text("$patch")
     if directive not in ("", "delete", "replace", "merge"):
-        raise NoFit(f"$patch is {directive!r}, expected delete, replace or merge")
+        raise KustomizeError(f"$patch is {directive!r}, expected delete, replace or merge")
     if directive == "delete":
         return None
 
     content = {key: node for key, node in patch.value.items() if key != "$patch"}
     if base.value is not None and not isinstance(base.value, dict):
-        raise NoFit(f"the patch has a mapping at line {patch.place.line}, the object has {_type_name(base)}")
+        raise KustomizeError(f"the patch has a mapping at line {patch.place.line}, the object has {_type_name(base)}")
     if directive == "replace":
         return Node(content, patch.place)
     return _merge_fields(base, content)
@@ -41,7 +41,7 @@ def _merge_fields(base: Node, fields: dict[str, Node]) -> Node:
         if node.value is None:  # null deletes the field
             continue
         # A new field is merged too, which drops the nulls and the directives in it.
-        new = merged(old or Node(None, node.place), node)
+        new = strategic_merge(old or Node(None, node.place), node)
         if new is not None:
             result[key] = new
     return Node(result, base.place)

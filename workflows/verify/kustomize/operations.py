@@ -2,19 +2,19 @@
 
 from typing import Any
 
-from guards.judge.talos.patches import VERBS
-from workflows.verify.kustomize.merge import NoFit
+from guards.judge.talos.patches import JSON6902_VERBS
+from workflows.verify.kustomize.merge import KustomizeError
 from workflows.yamls.located import Node
-from workflows.yamls.reading import TooMany
+from workflows.yamls.reading import YamlLimitExceeded
 
-COPIED = 100_000
+MAX_COPIED_VALUES = 100_000
 """The maximum number of values that one JSON patch operation may copy.
 
 Without a limit, repeatedly copying a value into itself would double its size each time.
 """
 
 
-def operated(target: Node, operations: Node) -> Node:
+def apply_operations(target: Node, operations: Node) -> Node:
     """Apply JSON6902 operations to an object and return the result. Raises NoFit."""
     for operation in operations.value:
         target = _apply(target, operation)
@@ -23,8 +23,10 @@ def operated(target: Node, operations: Node) -> Node:
 
 def _apply(target: Node, operation: Node) -> Node:
     verb = operation.text("op")
-    if verb not in VERBS or "path" not in operation.entries():
-        raise NoFit(f"operation {verb!r} on {operation.text('path')!r}, expected {', '.join(VERBS)} and a path")
+    if verb not in JSON6902_VERBS or "path" not in operation.entries():
+        raise KustomizeError(
+            f"operation {verb!r} on {operation.text('path')!r}, expected {', '.join(JSON6902_VERBS)} and a path"
+        )
 
     path = _parse_pointer(operation.text("path"))
     value = operation.entries().get("value", Node(None, operation.place))
@@ -32,19 +34,19 @@ def _apply(target: Node, operation: Node) -> Node:
     if verb in ("move", "copy"):
         origin = _parse_pointer(operation.text("from"))
         value = _get(target, origin)
-        if _size(value) > COPIED:
-            raise TooMany(f"{COPIED:,} values that one operation copies")
+        if _size(value) > MAX_COPIED_VALUES:
+            raise YamlLimitExceeded(f"{MAX_COPIED_VALUES:,} values that one operation copies")
         if verb == "move":
             target = _set(target, origin, None)
         verb = "add"
 
     if verb == "test":
         if not path or not _is_json_equal(_get(target, path), value):
-            raise NoFit(f"test of {operation.text('path')!r} fails")
+            raise KustomizeError(f"test of {operation.text('path')!r} fails")
         return target
 
     if not path:
-        raise NoFit(f"operation {verb!r} on the whole object is not one that verify can follow")
+        raise KustomizeError(f"operation {verb!r} on the whole object is not one that verify can follow")
     return _set(target, path, None if verb == "remove" else value, add=verb == "add")
 
 
@@ -64,7 +66,7 @@ def _get(node: Node, path: list[str]) -> Node:
         elif isinstance(node.value, dict) and (key in node.value or i == len(path) - 1):
             node = node.value.get(key, Node(None, node.place))
         else:
-            raise NoFit(f"there is nothing at {key!r}")
+            raise KustomizeError(f"there is nothing at {key!r}")
     return node
 
 
@@ -74,9 +76,9 @@ def _parse_index(node: Node, key: str, *, allow_end: bool = False) -> int:
     try:
         index = int(key)
     except ValueError as error:
-        raise NoFit(f"there is no item {key!r}") from error
+        raise KustomizeError(f"there is no item {key!r}") from error
     if not -size <= index < size:
-        raise NoFit(f"there is no item {key!r}")
+        raise KustomizeError(f"there is no item {key!r}")
     return index % size
 
 
@@ -91,7 +93,7 @@ def _set(node: Node, path: list[str], value: Node | None, *, add: bool = False) 
 
     key_must_exist = bool(rest) or value is None
     if not isinstance(node.value, dict) or (key_must_exist and key not in node.value):
-        raise NoFit(f"there is nothing at {key!r}")
+        raise KustomizeError(f"there is nothing at {key!r}")
 
     content = dict(node.value)
     if rest:
@@ -120,7 +122,7 @@ def _set_item(node: Node, key: str, rest: list[str], value: Node | None, add: bo
 
 def _is_json_equal(node: Node, other: Node) -> bool:
     """Return whether two nodes are equal as JSON, where 1 differs from true."""
-    return bool(_tag_booleans(node.plain()) == _tag_booleans(other.plain()))
+    return bool(_tag_booleans(node.to_python()) == _tag_booleans(other.to_python()))
 
 
 def _tag_booleans(value: Any) -> Any:

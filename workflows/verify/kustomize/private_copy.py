@@ -10,18 +10,18 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from workflows.verify import kustomization_form
-from workflows.verify.files import Unreadable
-from workflows.verify.kustomize.limits import ADD_UNSEEN
-from workflows.verify.kustomize.reader import contains, is_inline, is_remote
+from workflows.verify.files import UnreadableFile
+from workflows.verify.kustomize.limits import HELM_CHART_KEYS
+from workflows.verify.kustomize.reader import folder_contains, is_inline, is_remote
 from workflows.verify.objects import objects_in
 from workflows.verify.sources import Sources
 from workflows.yamls.located import Node
 
-MOST = 64 * 2**20
+MAX_COPY_CHARS = 64 * 2**20
 """The maximum size of one copy, in characters."""
-LEFT_OUT = (*ADD_UNSEEN, "helmGlobals", "validators", "metadata", "buildMetadata", "sortOptions")
+OMITTED_KEYS = (*HELM_CHART_KEYS, "helmGlobals", "validators", "metadata", "buildMetadata", "sortOptions")
 """The kustomization keys that are not copied. They run programs, or do not affect an object's spec."""
-TRANSFORMERS = frozenset(
+BUILTIN_TRANSFORMERS = frozenset(
     f"{name}Transformer"
     for name in (
         *("Annotations", "ImageTag", "Label", "Namespace", "Prefix", "PrefixSuffix", "Suffix", "ReplicaCount"),
@@ -33,7 +33,7 @@ TRANSFORMERS = frozenset(
 Rewrite = Callable[[Node], Any]
 
 
-class NotCopied(Exception):
+class CopyError(Exception):
     """Raised if a kustomization cannot be handed to kustomize. The message gives the reason."""
 
 
@@ -48,38 +48,38 @@ class PrivateCopy:
         self.restricted = restricted
         self.texts: dict[str, str] = {}
         """The content of the copy, by relative path."""
-        self.read: set[str] = set()
+        self.source_paths: set[str] = set()
         """The files of the tree that were copied."""
         self._names: dict[str, str] = {}
         self._in_progress: list[str] = []
         self._size = 0
 
-    def add(self, folder: str, content: Node | None = None) -> str:
+    def add_kustomization(self, folder: str, content: Node | None = None) -> str:
         """Copy a kustomization, or `content` in its place, and return its folder in the copy. Raises NotCopied."""
-        if any(contains(folder, including) for including in self._in_progress):
-            raise NotCopied(f"{folder} contains itself")
+        if any(folder_contains(folder, including) for including in self._in_progress):
+            raise CopyError(f"{folder} contains itself")
         if folder in self._names:
             return self._names[folder]
 
         originals = list(self.sources.kustomizations(folder).values())
-        if len(originals) > 1 or any(any(kustomization_form.problems(original)) for original in originals):
-            raise NotCopied(f"the kustomization in {folder} is invalid")
+        if len(originals) > 1 or any(any(kustomization_form.find_violations(original)) for original in originals):
+            raise CopyError(f"the kustomization in {folder} is invalid")
 
         name = f"k{len(self._names)}"
         self._names[folder] = name
         self._in_progress.append(folder)
-        rewritten = _Folder(self, folder, name).kustomization(content or originals[0])
+        rewritten = _Folder(self, folder, name).rewrite(content or originals[0])
         self._in_progress.pop()
 
         # The outermost kustomization keeps the objects in input order, so that they can be paired with `Builder`'s.
         order = {} if self._in_progress else {"sortOptions": {"order": "fifo"}}
-        self.keep(f"{name}/kustomization.yaml", _to_json({"resources": []} | rewritten | order))
+        self.add_file(f"{name}/kustomization.yaml", _to_json({"resources": []} | rewritten | order))
         return name
 
-    def keep(self, path: str, text: str) -> None:
+    def add_file(self, path: str, text: str) -> None:
         self._size += len(text)
-        if self._size > MOST:
-            raise NotCopied(f"its files have more than {MOST:,} characters")
+        if self._size > MAX_COPY_CHARS:
+            raise CopyError(f"its files have more than {MAX_COPY_CHARS:,} characters")
         self.texts[path] = text
 
 
@@ -92,7 +92,7 @@ class _Folder:
         self._folder = folder
         self._name = name
 
-    def kustomization(self, content: Node) -> dict[str, Any]:
+    def rewrite(self, content: Node) -> dict[str, Any]:
         """Copy the files that the kustomization names, and return it with their new paths."""
         # Generators are plugins, so they are left out of the copy. Their files must still exist.
         for entry in content.items("generators"):
@@ -118,7 +118,7 @@ class _Folder:
             transformers=_list_rewriter(self._copy_transformers),
             openapi=_mapping_rewriter("version", path=self._copy_file),
         )
-        return rewrite(_without(content, *LEFT_OUT, "generators"))
+        return rewrite(_without(content, *OMITTED_KEYS, "generators"))
 
     def _copy_resources(self, entries: Node) -> list[str]:
         """Copy the local resources and return their new paths. Remote ones are left out, and `Builder` reports them."""
@@ -126,7 +126,9 @@ class _Folder:
 
     def _copy_resource(self, entry: Node) -> str:
         path = self._resolve_path(entry)
-        return f"../{self._copy.add(path)}" if self._sources.kustomizations(path) else self._copy_file(entry)
+        return (
+            f"../{self._copy.add_kustomization(path)}" if self._sources.kustomizations(path) else self._copy_file(entry)
+        )
 
     def _copy_replacements(self, entries: Node) -> list[Any]:
         return _list_rewriter(_mapping_rewriter("source sourceValue targets", path=self._copy_file))(entries)
@@ -136,10 +138,10 @@ class _Folder:
 
     def _copy_transformers(self, entry: Node) -> str:
         text = entry.text() if is_inline(entry) else self._read_if_allowed(self._resolve_path(entry))
-        documents, broken = self._sources.try_inline(Node(text, entry.place))
+        documents, broken = self._sources.try_parse_inline(Node(text, entry.place))
         per_document = [objects_in(document) for document in documents if document.value]
         if broken or not all(per_document):
-            raise NotCopied(f"the transformer at {_format_location(entry)} is invalid")
+            raise CopyError(f"the transformer at {_format_location(entry)} is invalid")
 
         texts = []
         for transformers in per_document:
@@ -147,8 +149,8 @@ class _Folder:
         return self._store("\n---\n".join(texts))
 
     def _rewrite_transformer(self, config: Node) -> dict[str, Any]:
-        if config.text("apiVersion") != "builtin" or config.text("kind") not in TRANSFORMERS:
-            raise NotCopied(f"the transformer {config.text('kind')} is not run")
+        if config.text("apiVersion") != "builtin" or config.text("kind") not in BUILTIN_TRANSFORMERS:
+            raise CopyError(f"the transformer {config.text('kind')} is not run")
         rewrite = _mapping_rewriter(
             "apiVersion kind annotations labels imageTag prefix suffix replica fieldSpecs unsetOnly "
             "setRoleBindingSubjects target options patch patches jsonOp",
@@ -173,28 +175,28 @@ class _Folder:
     def _resolve_path(self, entry: Node) -> str:
         text = entry.text()
         if not text or text.startswith("/") or is_remote(text):
-            raise NotCopied(f"{_format_location(entry)} names no file of this tree")
+            raise CopyError(f"{_format_location(entry)} names no file of this tree")
         return os.path.normpath(f"{self._folder}/{text}")
 
     def _read_if_allowed(self, path: str) -> str:
-        if self._copy.restricted and not contains(os.path.realpath(self._folder), os.path.realpath(path)):
-            raise NotCopied(f"{path} is not in or below {self._folder}")
+        if self._copy.restricted and not folder_contains(os.path.realpath(self._folder), os.path.realpath(path)):
+            raise CopyError(f"{path} is not in or below {self._folder}")
         return self._read_text(path)
 
     def _read_text(self, path: str) -> str:
         try:
-            text = self._sources.files.text(path)
-        except Unreadable as error:
-            raise NotCopied(f"{path} cannot be read ({error})") from error
+            text = self._sources.files.read_text(path)
+        except UnreadableFile as error:
+            raise CopyError(f"{path} cannot be read ({error})") from error
         if text is None:
-            raise NotCopied(f"{path} is not a file")
-        self._copy.read.add(path)
+            raise CopyError(f"{path} is not a file")
+        self._copy.source_paths.add(path)
         return text
 
     def _store(self, text: str) -> str:
         """Add a file with this text to the copy, and return its generated name."""
         name = f"f{len(self._copy.texts)}"
-        self._copy.keep(f"{self._name}/{name}", text)
+        self._copy.add_file(f"{self._name}/{name}", text)
         return name
 
 
@@ -203,11 +205,11 @@ def _mapping_rewriter(plain: str, **rewritten: Rewrite) -> Callable[[Node], dict
 
     The space-separated keys in `plain` are copied unchanged. Each keyword argument gives the function for its key.
     """
-    known: Mapping[str, Rewrite] = dict.fromkeys(plain.split(), Node.plain) | rewritten
+    known: Mapping[str, Rewrite] = dict.fromkeys(plain.split(), Node.to_python) | rewritten
 
     def rewrite(node: Node) -> dict[str, Any]:
         if not isinstance(node.value, dict) or node.value.keys() - known.keys():
-            raise NotCopied(f"{_format_location(node)} has an unknown key")
+            raise CopyError(f"{_format_location(node)} has an unknown key")
         return {key: known[key](child) for key, child in node.value.items() if child.value not in (None, "")}
 
     return rewrite
@@ -216,7 +218,7 @@ def _mapping_rewriter(plain: str, **rewritten: Rewrite) -> Callable[[Node], dict
 def _list_rewriter(rewrite: Rewrite) -> Callable[[Node], list[Any]]:
     def rewrite_list(node: Node) -> list[Any]:
         if not isinstance(node.value, list):
-            raise NotCopied(f"{_format_location(node)} is not a list")
+            raise CopyError(f"{_format_location(node)} is not a list")
         return [rewrite(item) for item in node.value]
 
     return rewrite_list
@@ -228,7 +230,7 @@ def _without(node: Node, *keys: str) -> Node:
 
 def _patch_text(node: Node) -> str:
     """Return a patch as text, which kustomize requires. Older Flux Kustomizations have it as an object."""
-    return node.text() or _to_json(node.plain())
+    return node.text() or _to_json(node.to_python())
 
 
 def _to_json(content: Any) -> str:

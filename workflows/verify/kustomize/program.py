@@ -7,32 +7,32 @@ import tempfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from workflows.verify.files import within
+from workflows.verify.files import is_within
 
-SWITCH = "CAPI_ROLLOUT_KUSTOMIZE"
+OFF_SWITCH_VARIABLE = "CAPI_ROLLOUT_KUSTOMIZE"
 """The environment variable that, if `off`, leaves every build to `Builder`."""
 PROGRAMS = {"kustomize": "build", "kubectl": "kustomize"}
 """The subcommand of each program, in order of preference."""
-SECONDS = 60
-MOST = 64 * 2**20
+BUILD_TIMEOUT_SECONDS = 60
+MAX_OUTPUT_BYTES = 64 * 2**20
 """The maximum size of one build's output, in bytes."""
 
 
-class Failed(Exception):
+class BuildFailed(Exception):
     """Raised if the program produces no output that can be verified. The message gives the reason."""
 
 
-def installed(top: str) -> Sequence[str] | None:
+def find_build_command(top: str) -> Sequence[str] | None:
     """Return the command that builds a folder: empty if there is none, None if it is turned off.
 
     A program that the tree in `top` could have supplied is never chosen.
     """
-    if os.environ.get(SWITCH) == "off":
+    if os.environ.get(OFF_SWITCH_VARIABLE) == "off":
         return None
     tree = os.path.realpath(top)
 
     def is_outside(path: str) -> bool:
-        return os.path.isabs(path) and not within(os.path.realpath(path), tree)
+        return os.path.isabs(path) and not is_within(os.path.realpath(path), tree)
 
     folders = [folder for folder in os.get_exec_path() if is_outside(folder)]
     for name, subcommand in PROGRAMS.items():
@@ -43,7 +43,7 @@ def installed(top: str) -> Sequence[str] | None:
     return ()
 
 
-def run(command: Sequence[str], texts: Mapping[str, str], folder: str) -> str:
+def run_build(command: Sequence[str], texts: Mapping[str, str], folder: str) -> str:
     """Write the files to a temporary folder, and return what the command prints for `folder`. Raises Failed.
 
     Its error output is dropped, because it may quote a Secret.
@@ -64,20 +64,20 @@ def run(command: Sequence[str], texts: Mapping[str, str], folder: str) -> str:
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=subprocess.DEVNULL,
-                timeout=SECONDS,
+                timeout=BUILD_TIMEOUT_SECONDS,
             )
         except subprocess.TimeoutExpired as error:
-            raise Failed(f"{name} takes longer than {SECONDS} s") from error
+            raise BuildFailed(f"{name} takes longer than {BUILD_TIMEOUT_SECONDS} s") from error
         except OSError as error:
-            raise Failed(f"{command[0]} cannot be started ({error.strerror})") from error
+            raise BuildFailed(f"{command[0]} cannot be started ({error.strerror})") from error
         if exit_code:
-            raise Failed(f"{name} fails on it too, with exit code {exit_code}")
+            raise BuildFailed(f"{name} fails on it too, with exit code {exit_code}")
 
         output.seek(0)
-        manifests = output.read(MOST + 1)
+        manifests = output.read(MAX_OUTPUT_BYTES + 1)
 
-    if len(manifests) > MOST:
-        raise Failed(f"{name} prints more than {MOST:,} bytes")
+    if len(manifests) > MAX_OUTPUT_BYTES:
+        raise BuildFailed(f"{name} prints more than {MAX_OUTPUT_BYTES:,} bytes")
     return manifests.decode(errors="replace")
 
 

@@ -6,13 +6,13 @@ import re
 
 from workflows.verify.findings import Level
 from workflows.verify.kustomize.build import Build
-from workflows.verify.kustomize.transforms import as_text
+from workflows.verify.kustomize.transforms import stringify_metadata
 from workflows.verify.objects import Object
 from workflows.verify.sources import Sources
-from workflows.yamls.located import Node, Place
+from workflows.yamls.located import Node, SourceLocation
 
-REMOTE = ("github.com", "git@", "gitlab.com", "bitbucket.org", "ssh.")
-FILES = (".yaml", ".yml", ".json")
+REMOTE_PREFIXES = ("github.com", "git@", "gitlab.com", "bitbucket.org", "ssh.")
+MANIFEST_SUFFIXES = (".yaml", ".yml", ".json")
 _SEPARATOR_WITH_CONTENT = re.compile(r"^---[ \t]+[^#\s]", re.MULTILINE)
 
 
@@ -26,21 +26,23 @@ class Reader:
         self.sources = sources
         self._restricted = restricted
 
-    def path(self, folder: str, entry: Node, build: Build) -> str | None:
+    def resolve_path(self, folder: str, entry: Node, build: Build) -> str | None:
         """Return the local path that an entry names. If it is empty or remote, record a problem and return None."""
         text = str(entry.value or "")
         if not text:
-            build.stop(entry.place, "an entry is empty, expected a path")
+            build.add_error(entry.place, "an entry is empty, expected a path")
             return None
         if is_remote(text):
-            build.remote = True
-            build.unread(entry.place, f"{text} is not on this disk; its objects are not verified", Level.WARNING)
+            build.has_remote_source = True
+            build.add_unsupported(
+                entry.place, f"{text} is not on this disk; its objects are not verified", Level.WARNING
+            )
             return None
         return os.path.normpath(f"{folder}/{text}") if not text.startswith("/") else text
 
-    def resource(self, folder: str, path: str, entry: Node, build: Build) -> list[Object] | None:
+    def read_resource(self, folder: str, path: str, entry: Node, build: Build) -> list[Object] | None:
         """Return the objects in a resource file, or None if the file does not exist."""
-        if path.endswith(FILES) and not self.contained(folder, path, entry, build):
+        if path.endswith(MANIFEST_SUFFIXES) and not self.check_load_allowed(folder, path, entry, build):
             return []
         documents = self.sources.documents(path)
         if documents is None:
@@ -51,33 +53,35 @@ class Reader:
 
         text = self.sources.text(path) or ""
         if text.startswith("%"):
-            build.stop(Place(path, 1), "begins with a directive of YAML, which kustomize does not take")
+            build.add_error(SourceLocation(path, 1), "begins with a directive of YAML, which kustomize does not take")
         if separator := _SEPARATOR_WITH_CONTENT.search(text):
             line = text[: separator.start()].count("\n") + 1
-            build.stop(Place(path, line), "`---` is not alone on its line")
-        return [Object(as_text(item.root, "annotations")) for item in self.sources.objects(path)]
+            build.add_error(SourceLocation(path, line), "`---` is not alone on its line")
+        return [Object(stringify_metadata(item.root, "annotations")) for item in self.sources.objects(path)]
 
-    def contained(self, folder: str, path: str, entry: Node, build: Build) -> bool:
+    def check_load_allowed(self, folder: str, path: str, entry: Node, build: Build) -> bool:
         """Return whether kustomize may load the file, and record a build error if not.
 
         Unless its load restrictions are off, kustomize loads only files in or below the kustomization's folder.
         """
-        if self._restricted and not contains(os.path.realpath(folder), os.path.realpath(path)):
-            build.stop(entry.place, f"{path} is not in or below {folder}, as kustomize wants files (folders may be)")
+        if self._restricted and not folder_contains(os.path.realpath(folder), os.path.realpath(path)):
+            build.add_error(
+                entry.place, f"{path} is not in or below {folder}, as kustomize wants files (folders may be)"
+            )
             return False
         return True
 
-    def there(self, folder: str, file: str, entry: Node, build: Build) -> None:
+    def require_file(self, folder: str, file: str, entry: Node, build: Build) -> None:
         """Record a file as an input of the build, or record why it cannot be loaded."""
         path = os.path.normpath(f"{folder}/{file}")
-        if _report_if_url(file, entry, build, Level.WARNING) or not self.contained(folder, path, entry, build):
+        if _report_if_url(file, entry, build, Level.WARNING) or not self.check_load_allowed(folder, path, entry, build):
             return
         if self.sources.text(path) is None:
-            build.stop(entry.place, f"{file} does not exist")
+            build.add_error(entry.place, f"{file} does not exist")
         else:
             build.files.add(path)
 
-    def text(self, folder: str, file: str) -> str:
+    def read_text(self, folder: str, file: str) -> str:
         return self.sources.text(os.path.normpath(f"{folder}/{file}")) or ""
 
     def _record_input(self, path: str, entry: Node, build: Build) -> None:
@@ -85,9 +89,9 @@ class Reader:
         for problem in self.sources.problems.get(path, []):
             # A parse error at a placeholder is only a warning, since the file may be a template. kustomize fails on it.
             if problem.level is Level.WARNING:
-                build.stop(entry.place, f"{entry.value} {problem.text}")
+                build.add_error(entry.place, f"{entry.value} {problem.text}")
 
-    def patch_documents(self, folder: str, entry: Node, build: Build) -> list[Node]:
+    def read_patch(self, folder: str, entry: Node, build: Build) -> list[Node]:
         """Return the documents of a patch entry, inline or from its file. Record an error if the entry is invalid."""
         if not entry.entries():  # `patchesStrategicMerge` has the text or the path itself
             if is_inline(entry):
@@ -97,55 +101,57 @@ class Reader:
         inline = entry.at("patch")
         path = entry.at("path")
         if inline and path:
-            build.stop(entry.place, "a patch has `patch` and `path`, must have one of both")
+            build.add_error(entry.place, "a patch has `patch` and `path`, must have one of both")
             return []
         if inline:
             return self._read_inline_patch(inline, build)
         if path:
             return self._read_patch_file(folder, entry, path, build)
-        build.stop(entry.place, "a patch has neither `patch` nor `path`")
+        build.add_error(entry.place, "a patch has neither `patch` nor `path`")
         return []
 
     def _read_inline_patch(self, patch: Node, build: Build) -> list[Node]:
         if isinstance(patch.value, dict | list):
             return [patch]  # the format of older Flux Kustomizations
         _check_json_patch(str(patch.value).lstrip(), patch.place, build)
-        return self.sources.inline(patch)
+        return self.sources.parse_inline(patch)
 
     def _read_patch_file(self, folder: str, entry: Node, path: Node, build: Build) -> list[Node]:
         file = os.path.normpath(f"{folder}/{path.value}")
-        level = Level.ERROR if any(item.judged for item in build.objects) else Level.WARNING
-        if _report_if_url(str(path.value), path, build, level) or not self.contained(folder, file, path, build):
+        level = Level.ERROR if any(item.is_checked_kind for item in build.objects) else Level.WARNING
+        if _report_if_url(str(path.value), path, build, level) or not self.check_load_allowed(
+            folder, file, path, build
+        ):
             return []
 
         documents = self.sources.documents(file)
         if documents is None:
-            build.stop(entry.place, f"patch {path.value} does not exist")
+            build.add_error(entry.place, f"patch {path.value} does not exist")
             return []
 
         self._record_input(file, path, build)
-        _check_json_patch(self.sources.text(file) or "", Place(file, 1), build)
+        _check_json_patch(self.sources.text(file) or "", SourceLocation(file, 1), build)
         if not documents and not entry.entries():
-            build.stop(entry.place, f"patch {path.value} is empty")
+            build.add_error(entry.place, f"patch {path.value} is empty")
         return documents
 
 
 def is_remote(entry: str) -> bool:
-    return "://" in entry or "?ref=" in entry or entry.startswith(REMOTE)
+    return "://" in entry or "?ref=" in entry or entry.startswith(REMOTE_PREFIXES)
 
 
 def _report_if_url(file: str, entry: Node, build: Build, level: Level) -> bool:
     """Return whether the file is a URL, and if so record that it was not read. kustomize would download it."""
     if remote := file.startswith(("http://", "https://")):
-        build.unread(entry.place, f"{file} is not on this disk, and is not read", level)
+        build.add_unsupported(entry.place, f"{file} is not on this disk, and is not read", level)
     return remote
 
 
 def is_inline(entry: Node) -> bool:
-    return entry.block or "\n" in str(entry.value)
+    return entry.is_block or "\n" in str(entry.value)
 
 
-def _check_json_patch(patch: str, place: Place, build: Build) -> None:
+def _check_json_patch(patch: str, place: SourceLocation, build: Build) -> None:
     """Record a build error if a patch starts with `[` but is not JSON, such as `[{op: add}]`.
 
     kustomize parses such a patch as JSON. A patch file that starts with an empty line is parsed as YAML.
@@ -154,10 +160,10 @@ def _check_json_patch(patch: str, place: Place, build: Build) -> None:
         try:
             json.loads(patch)
         except (ValueError, RecursionError):
-            build.stop(place, "the patch begins with `[` and is not JSON; write each operation behind a `- `")
+            build.add_error(place, "the patch begins with `[` and is not JSON; write each operation behind a `- `")
 
 
-def contains(folder: str, path: str) -> bool:
+def folder_contains(folder: str, path: str) -> bool:
     """Whether the path is the folder, or in or below it."""
     return (
         path == folder
@@ -172,12 +178,12 @@ def _check_resources(documents: list[Node], entry: Node, build: Build) -> None:
         for item in _unpack_list(document):
             reason = _why_invalid(item)
             if reason and item.value:
-                build.stop(item.place, f"{reason}, and is in `resources` at {entry.place.path}:{entry.place.line}")
+                build.add_error(item.place, f"{reason}, and is in `resources` at {entry.place.path}:{entry.place.line}")
 
 
 def _unpack_list(document: Node) -> list[Node]:
     """Return the items of a List, or else the document itself."""
-    is_list = document.text("kind").endswith("List") and isinstance(document.nearest("items")[0].value, list)
+    is_list = document.text("kind").endswith("List") and isinstance(document.find_nearest("items")[0].value, list)
     return document.items("items") if is_list else [document]
 
 

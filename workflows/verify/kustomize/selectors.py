@@ -2,8 +2,8 @@
 
 import re
 
-from guards.shared.labels import meets_requirement
-from workflows.verify.kustomize.merge import NoFit
+from guards.shared.labels import meets_host_requirement
+from workflows.verify.kustomize.merge import KustomizeError
 from workflows.verify.objects import Object
 from workflows.yamls.located import Node
 
@@ -39,7 +39,7 @@ A pattern with too many is rejected, because Python's regex engine could hang on
 """
 
 
-def effective(item: Object, namespace: str) -> str:
+def effective_namespace(item: Object, namespace: str) -> str:
     """Return the namespace by which kustomize identifies the object.
 
     An empty `namespace` becomes `default`. A cluster-scoped object gets a fixed placeholder.
@@ -47,18 +47,18 @@ def effective(item: Object, namespace: str) -> str:
     return "_non_namespaceable_" if (item.group, item.kind) in CLUSTER_SCOPED else namespace or "default"
 
 
-def selects(target: Node, item: Object) -> bool:
+def matches_target(target: Node, item: Object) -> bool:
     """Return whether a patch target selects the object. Raises NoFit for an invalid selector.
 
     Fields are anchored regular expressions, and an absent field matches everything.
     """
-    original_namespace, original_name = item.names[0] if item.names else (item.namespace, item.name)
+    original_namespace, original_name = item.former_names[0] if item.former_names else (item.namespace, item.name)
     fields = {
         "group": [item.group],
         "version": [item.version],
         "kind": [item.kind],
         "name": [original_name, item.name],
-        "namespace": [effective(item, original_namespace), effective(item, item.namespace)],
+        "namespace": [effective_namespace(item, original_namespace), effective_namespace(item, item.namespace)],
     }
     # Every pattern is tried, so that an invalid one raises even if another has already failed to match.
     matches = [_matches_pattern(target.text(field), values) for field, values in fields.items()]
@@ -73,11 +73,11 @@ def _matches_pattern(pattern: str, values: list[str]) -> bool:
     if not pattern:
         return True
     if _BACKTRACKING_SYNTAX.search(pattern) or len(_REPETITION.findall(pattern)) > 3:
-        raise NoFit(f"target {pattern[:60]!r} is not one that verify can follow")
+        raise KustomizeError(f"target {pattern[:60]!r} is not one that verify can follow")
     try:
         return any(re.fullmatch(pattern, value) is not None for value in values)
     except re.error as error:
-        raise NoFit(f"target {pattern!r} is not a regular expression") from error
+        raise KustomizeError(f"target {pattern!r} is not a regular expression") from error
 
 
 def _matches_selector(selector: str, labels: dict[str, Node]) -> bool:
@@ -90,12 +90,12 @@ def _matches_selector(selector: str, labels: dict[str, Node]) -> bool:
 def _matches_term(selector: str, term: str, labels: dict[str, Node]) -> bool:
     match = _SELECTOR_TERM.fullmatch(term)
     if match is None:
-        raise NoFit(f"selector {selector!r} is not valid")
+        raise KustomizeError(f"selector {selector!r} is not valid")
 
     key = match["absent"] or match["key"]
     label = str(labels[key].value) if key in labels else None
     if match["sign"]:
-        return meets_requirement(label, match["sign"], (match["value"],))
+        return meets_host_requirement(label, match["sign"], (match["value"],))
     if match["set"]:
-        return meets_requirement(label, match["set"], tuple(value.strip() for value in match["values"].split(",")))
-    return meets_requirement(label, match["no"] or "exists", ())
+        return meets_host_requirement(label, match["set"], tuple(value.strip() for value in match["values"].split(",")))
+    return meets_host_requirement(label, match["no"] or "exists", ())

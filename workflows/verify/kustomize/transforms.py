@@ -3,44 +3,44 @@
 from dataclasses import dataclass
 from typing import Any
 
-from workflows.verify.kustomize.merge import Absent, NoFit, merged
-from workflows.verify.kustomize.operations import operated
-from workflows.verify.kustomize.selectors import CLUSTER_SCOPED, effective, selects
+from workflows.verify.kustomize.merge import KustomizeError, MissingTarget, strategic_merge
+from workflows.verify.kustomize.operations import apply_operations
+from workflows.verify.kustomize.selectors import CLUSTER_SCOPED, effective_namespace, matches_target
 from workflows.verify.objects import Object
 from workflows.yamls.located import Node
 
-OUTSIDE_OF_ANY = frozenset(("ServerClass", "Server", "Environment", "ClusterIssuer"))
+CLUSTER_SCOPED_CUSTOM_KINDS = frozenset(("ServerClass", "Server", "Environment", "ClusterIssuer"))
 """Cluster-scoped custom resources. The API server drops the namespace that kustomize sets on them."""
-NOT_RENAMED = frozenset(("CustomResourceDefinition", "APIService", "Namespace"))
-SCALED = frozenset(("Deployment", "ReplicationController", "ReplicaSet", "StatefulSet"))
+NEVER_RENAMED_KINDS = frozenset(("CustomResourceDefinition", "APIService", "Namespace"))
+SCALABLE_KINDS = frozenset(("Deployment", "ReplicationController", "ReplicaSet", "StatefulSet"))
 """The kinds that a kustomization's `replicas:` can scale."""
 
 
 @dataclass(frozen=True, slots=True)
-class Move:
+class NamespaceMove:
     """A record that a kustomization's `namespace:` overrode an object's explicit namespace."""
 
     item: Object
-    to: Node
+    namespace: Node
 
 
 Identity = tuple[str, str, str, str, str]
 
 
-def identities(item: Object) -> set[Identity]:
+def all_identities(item: Object) -> set[Identity]:
     """Return the object's current and earlier kustomize identities: (group, version, kind, namespace, name)."""
-    return {_identity(item, namespace, name) for namespace, name in (*item.names, (item.namespace, item.name))}
+    return {_identity(item, namespace, name) for namespace, name in (*item.former_names, (item.namespace, item.name))}
 
 
-def identity(item: Object) -> Identity:
+def object_identity(item: Object) -> Identity:
     return _identity(item, item.namespace, item.name)
 
 
 def _identity(item: Object, namespace: str, name: str) -> Identity:
-    return item.group, item.version, item.kind, effective(item, namespace), name
+    return item.group, item.version, item.kind, effective_namespace(item, namespace), name
 
 
-def patched(
+def apply_patch(
     items: list[Object], target: Node | None, patch: Node, options: Node | None = None, *, stringify: bool = False
 ) -> list[Object]:
     """Apply a kustomize patch, and return all objects except those that `$patch: delete` removes. Raises NoFit.
@@ -51,33 +51,33 @@ def patched(
     if isinstance(patch.value, list):
         return _apply_json_patch(items, target, patch)
     if not isinstance(patch.value, dict):
-        raise NoFit("it is neither an object nor a list of operations")
+        raise KustomizeError("it is neither an object nor a list of operations")
     if not patch.text("kind") or not patch.text("metadata", "name"):
-        raise NoFit("it has no kind or no metadata.name; a merge patch has both")
+        raise KustomizeError("it has no kind or no metadata.name; a merge patch has both")
 
     if stringify or target is not None:
-        patch = as_text(patch, "labels", "annotations")
+        patch = stringify_metadata(patch, "labels", "annotations")
 
     if target is None:
         selected = _find_patch_target(items, Object(patch))
     else:
-        selected = [item for item in items if selects(target, item)]
+        selected = [item for item in items if matches_target(target, item)]
     selected_ids = {id(item) for item in selected}
     changed = [_apply_merge_patch(item, patch, options) if id(item) in selected_ids else item for item in items]
-    return apart([item for item in changed if item is not None])
+    return require_unique([item for item in changed if item is not None])
 
 
-def apart(items: list[Object]) -> list[Object]:
+def require_unique(items: list[Object]) -> list[Object]:
     """Return the objects unchanged, or raise NoFit if two have the same apiVersion, kind, namespace and name."""
     seen = set[Identity]()
     for item in items:
-        if identity(item) in seen:
-            raise NoFit(f"two objects become {item}")
-        seen.add(identity(item))
+        if object_identity(item) in seen:
+            raise KustomizeError(f"two objects become {item}")
+        seen.add(object_identity(item))
     return items
 
 
-def as_text(root: Node, *fields: str) -> Node:
+def stringify_metadata(root: Node, *fields: str) -> Node:
     """Convert the values of the given metadata fields to strings, as kustomize does: -1 to "-1", and null to "null"."""
     metadata = dict(root.entries("metadata"))
     for field in fields:
@@ -97,33 +97,35 @@ def _format_scalar(value: Any) -> str:
 
 def _apply_json_patch(items: list[Object], target: Node | None, patch: Node) -> list[Object]:
     if target is None:
-        raise NoFit("it is a list of operations, and there is no target")
+        raise KustomizeError("it is a list of operations, and there is no target")
     return [
-        item.changed(as_text(operated(item.root, patch), "annotations")) if selects(target, item) else item
+        item.with_root(stringify_metadata(apply_operations(item.root, patch), "annotations"))
+        if matches_target(target, item)
+        else item
         for item in items
     ]
 
 
 def _find_patch_target(items: list[Object], patch: Object) -> list[Object]:
     """Return the one object that a patch without a `target` names by its own kind and name. Raises NoFit."""
-    matches = [item for item in items if identity(patch) in identities(item)]
+    matches = [item for item in items if object_identity(patch) in all_identities(item)]
     if len(matches) == 1:
         return matches
     if matches:
-        raise NoFit(f"{len(matches)} objects are meant by {patch}")
+        raise KustomizeError(f"{len(matches)} objects are meant by {patch}")
 
     similar = [item for item in items if (item.kind, item.name) == (patch.kind, patch.name)]
     hint = f"; there is {similar[0].root.text('apiVersion')} {similar[0]}" if similar else ""
-    raise Absent(f"there is no {patch.root.text('apiVersion')} {patch} to patch{hint}")
+    raise MissingTarget(f"there is no {patch.root.text('apiVersion')} {patch} to patch{hint}")
 
 
 def _apply_merge_patch(item: Object, patch: Node, options: Node | None) -> Object | None:
     allowed = () if options is None else tuple(key for key in ("allowNameChange", "allowKindChange") if options.at(key))
-    root = merged(item.root, _without_identity(patch, allowed))
+    root = strategic_merge(item.root, _without_identity(patch, allowed))
     if root is None or not root.value:
         return None
-    root = as_text(root, "annotations")
-    return item.changed(root) if allowed else Object(root, item.names)
+    root = stringify_metadata(root, "annotations")
+    return item.with_root(root) if allowed else Object(root, item.former_names)
 
 
 def _without_identity(patch: Node, allowed: tuple[str, ...]) -> Node:
@@ -140,7 +142,7 @@ def _without_identity(patch: Node, allowed: tuple[str, ...]) -> Node:
     return Node(content, patch.place)
 
 
-def moved(items: list[Object], namespace: Node) -> tuple[list[Object], list[Move]]:
+def set_namespace(items: list[Object], namespace: Node) -> tuple[list[Object], list[NamespaceMove]]:
     """Apply a kustomization's `namespace` field to the objects.
 
     Return the updated objects, and a Move for each one that had specified a different namespace. As in kustomize,
@@ -149,58 +151,60 @@ def moved(items: list[Object], namespace: Node) -> tuple[list[Object], list[Move
     result, moves = [], []
     for item in items:
         if (item.group, item.kind) == ("", "Namespace"):
-            result.append(item.changed(_with_metadata(item, "name", namespace)))
+            result.append(item.with_root(_with_metadata(item, "name", namespace)))
         elif (item.group, item.kind) in CLUSTER_SCOPED:
             result.append(item)
         else:
-            result.append(item.changed(_with_metadata(item, "namespace", namespace)))
-            if item.namespace not in ("", str(namespace.value)) and item.kind not in OUTSIDE_OF_ANY:
-                moves.append(Move(item, namespace))
-    return apart(result), moves
+            result.append(item.with_root(_with_metadata(item, "namespace", namespace)))
+            if item.namespace not in ("", str(namespace.value)) and item.kind not in CLUSTER_SCOPED_CUSTOM_KINDS:
+                moves.append(NamespaceMove(item, namespace))
+    return require_unique(result), moves
 
 
-def renamed(item: Object, prefix: str, suffix: str) -> Object:
+def add_name_affixes(item: Object, prefix: str, suffix: str) -> Object:
     old = item.root.at("metadata", "name")
-    if item.kind in NOT_RENAMED or old is None:
+    if item.kind in NEVER_RENAMED_KINDS or old is None:
         return item
-    return item.changed(_with_metadata(item, "name", Node(f"{prefix}{old.value}{suffix}", old.place)))
+    return item.with_root(_with_metadata(item, "name", Node(f"{prefix}{old.value}{suffix}", old.place)))
 
 
-def scaled(items: list[Object], replica: Node) -> list[Object]:
+def set_replicas(items: list[Object], replica: Node) -> list[Object]:
     """Apply one entry of a kustomization's `replicas:` list.
 
     Raises NoFit if no object that kustomize can scale has the entry's name. kustomize cannot scale MachineDeployments.
     """
     name = replica.text("name")
     count = replica.entries().get("count", Node(0, replica.place))
-    selected = [item for item in items if item.kind in SCALED and _has_had_name(item, name)]
+    selected = [item for item in items if item.kind in SCALABLE_KINDS and _has_had_name(item, name)]
     if not selected:
-        raise Absent(f"`replicas` of {name!r} fits none of {', '.join(sorted(SCALED))}; patch other kinds")
+        raise MissingTarget(
+            f"`replicas` of {name!r} fits none of {', '.join(sorted(SCALABLE_KINDS))}; patch other kinds"
+        )
     return [_with_replicas(item, count) if item in selected else item for item in items]
 
 
 def _with_replicas(item: Object, count: Node) -> Object:
     old_spec = item.root.at("spec") or Node({}, item.root.place)
     spec = Node({**old_spec.value, "replicas": count}, old_spec.place)
-    return Object(Node({**item.root.value, "spec": spec}, item.root.place), item.names)
+    return Object(Node({**item.root.value, "spec": spec}, item.root.place), item.former_names)
 
 
 def _has_had_name(item: Object, name: str) -> bool:
-    return name == item.name or any(name == earlier for _, earlier in item.names)
+    return name == item.name or any(name == earlier for _, earlier in item.former_names)
 
 
-def labelled(item: Object, content: Node) -> Object:
+def add_labels(item: Object, content: Node) -> Object:
     for entry in content.items("labels"):
-        item = with_pairs(item, "labels", entry.entries("pairs"))
-    return with_pairs(item, "labels", content.entries("commonLabels"))
+        item = add_metadata_entries(item, "labels", entry.entries("pairs"))
+    return add_metadata_entries(item, "labels", content.entries("commonLabels"))
 
 
-def with_pairs(item: Object, field: str, pairs: dict[str, Node]) -> Object:
+def add_metadata_entries(item: Object, field: str, pairs: dict[str, Node]) -> Object:
     """Return the object with `pairs` added to a metadata field, which is "labels" or "annotations"."""
     if not pairs:
         return item
     old = item.root.entries("metadata", field)
-    return Object(_with_metadata(item, field, Node(old | pairs, item.place("metadata", field))), item.names)
+    return Object(_with_metadata(item, field, Node(old | pairs, item.place("metadata", field))), item.former_names)
 
 
 def _with_metadata(item: Object, key: str, value: Node) -> Node:

@@ -9,19 +9,19 @@ An object's *applier* is the Argo CD Application, Flux object or plain folder th
 import os
 from collections.abc import Iterator
 
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.kube.access import CLUSTER
 from guards.shared.cli_hints import cli_hint
 from workflows.verify import shell
 from workflows.verify.appliers.arrivals import is_applier
-from workflows.verify.appliers.model import Applier, Elsewhere
-from workflows.verify.findings import Finding, finding, warning
-from workflows.verify.objects import Key, Object, grouped, objects_in
+from workflows.verify.appliers.model import Applier, ExternalSource
+from workflows.verify.findings import VerifyFinding, make_error, make_warning
+from workflows.verify.objects import Object, ObjectKey, group_pairs, objects_in
 from workflows.verify.rules import topology
 from workflows.verify.tree import Tree, folders_above, is_component
-from workflows.yamls.located import Node, Place
+from workflows.yamls.located import Node, SourceLocation
 
-OTHERS = frozenset(
+UNSUPPORTED_APPLIER_KINDS = frozenset(
     {
         ("helm.cattle.io", "HelmChart"),
         ("fleet.cattle.io", "GitRepo"),
@@ -33,115 +33,127 @@ OTHERS = frozenset(
 
 `verify` does not read the manifests that they deploy.
 """
-OURS = "capi-rollout"
+TOOL_NAME = "capi-rollout"
 """The text that occurs in the name of every Kubernetes object that this tool installs, in particular its Roles."""
 
 
-def namespaces(tree: Tree) -> Iterator[Finding]:
+def check_forced_namespaces(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each `namespace:` that moves a checked object, or one of this tool, to another namespace."""
     relevant = []
-    for applier in tree.subjects:
+    for applier in tree.checked_appliers:
         for build in applier.builds:
-            relevant += [move for move in build.moves if move.item.judged or OURS in move.item.name]
+            relevant += [
+                move for move in build.namespace_moves if move.item.is_checked_kind or TOOL_NAME in move.item.name
+            ]
 
-    for moves in grouped((move.to.place, move) for move in relevant).values():
-        yield _namespace_finding(moves[0].to, list(dict.fromkeys(str(move.item) for move in moves)))
+    for moves in group_pairs((move.namespace.place, move) for move in relevant).values():
+        yield _namespace_finding(moves[0].namespace, list(dict.fromkeys(str(move.item) for move in moves)))
 
 
-def _namespace_finding(target: Node, names: list[str]) -> Finding:
+def _namespace_finding(target: Node, names: list[str]) -> VerifyFinding:
     text = (
-        f"`{target.value}` is forced on {few(names)}, must not be: permissions and references would point to another "
+        f"`{target.value}` is forced on {join_truncated(names)}, must not be: permissions and references would point to another "
         "namespace; write metadata.namespace into each object instead"
     )
-    return finding("namespace", target.place.path, target.place, text)
+    return make_error("namespace", target.place.path, target.place, text)
 
 
-def unread(tree: Tree) -> Iterator[Finding]:
+def check_cluster_classes(tree: Tree) -> Iterator[VerifyFinding]:
     """Warn about each Cluster whose pools cannot be fully derived from its ClusterClass."""
-    for applier, item in tree.judged:
+    for applier, item in tree.checked_objects:
         if item.is_a(CLUSTER) and (node := item.root.at("spec", "topology")):
-            for reason in topology.unseen(tree, applier, item):
+            for reason in topology.explain_unverified(tree, applier, item):
                 text = f"its control plane and MachineDeployments are made from a ClusterClass, and {reason}"
-                command = cli_hint("plan", shell.name(item.name, "CLUSTER"))
-                yield warning("unread", item, node.place, text, next=command)
+                command = cli_hint("plan", shell.name_or_placeholder(item.name, "CLUSTER"))
+                yield make_warning("unread", item, node.place, text, next=command)
 
 
-def elsewhere(tree: Tree) -> Iterator[Finding]:
+def check_external_sources(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield warnings about manifests that Argo CD or Flux applies from outside this repository.
 
     To avoid hundreds of warnings, they are grouped by kind: for example, one warning covers all HelmReleases.
     """
     unsupported = [
-        Elsewhere(item, "what it makes", item.root) for item in tree.written if (item.group, item.kind) in OTHERS
+        ExternalSource(item, "what it makes", item.root)
+        for item in tree.raw_objects
+        if (item.group, item.kind) in UNSUPPORTED_APPLIER_KINDS
     ]
-    for kind, sources in grouped((source.by.kind, source) for source in (*tree.elsewhere, *unsupported)).items():
+    for kind, sources in group_pairs(
+        (source.owner.kind, source) for source in (*tree.external_sources, *unsupported)
+    ).items():
         first = sources[0]
-        examples = few([f"{source.by.name}: {source.what}" for source in sources])
+        examples = join_truncated([f"{source.owner.name}: {source.description}" for source in sources])
         text = f"{kind} applies what is not in this tree ({examples}), and verify does not read it"
-        yield warning("unread", first.by, first.at.place, text, next=first.next)
+        yield make_warning("unread", first.owner, first.node.place, text, next=first.next_command)
 
 
-def unlisted(tree: Tree) -> Iterator[Finding]:
+def check_unlisted_manifests(tree: Tree) -> Iterator[VerifyFinding]:
     """Warn about each relevant manifest that lies below a kustomization, but that no kustomization lists."""
     orphans = set()  # the paths of the pools that no Argo CD or Flux object applies
-    for applier, item in tree.applied:
-        if item.is_pool and not applier.by:
+    for applier, item in tree.applied_objects:
+        if item.is_pool and not applier.manifest:
             orphans |= {f"/{item.path}/", f"/{applier.folder}/"}
 
     for document in tree.documents:
         path = document.place.path
-        if path in tree.used or not tree.governed(path) or os.path.realpath(path) in tree.used_behind_links:
+        if (
+            path in tree.used_files
+            or not tree.is_under_kustomization(path)
+            or os.path.realpath(path) in tree.used_real_paths
+        ):
             continue
 
-        nearest = next(folder for folder in folders_above(path, tree.folder) if folder in tree.kustomized)
+        nearest = next(folder for folder in folders_above(path, tree.folder) if folder in tree.kustomize_folders)
         for item in objects_in(document):
             source_path = (item.root.text("spec", "path") or item.root.text("spec", "source", "path")).strip("./")
             would_apply_pool = is_applier(item) and any(f"/{source_path}/" in orphan for orphan in orphans)
-            is_relevant = item.judged or would_apply_pool
+            is_relevant = item.is_checked_kind or would_apply_pool
             if is_relevant and not is_component(tree.sources, nearest):
                 text = f"is in no kustomization, expected in `resources` of {nearest}: it is never applied"
-                yield warning("unlisted", item, item.root.place, text)
+                yield make_warning("unlisted", item, item.root.place, text)
 
 
-def ignored(tree: Tree) -> Iterator[Finding]:
+def check_git_ignored_files(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each build that needs a git-ignored file, because the build would fail in any other clone.
 
     Two kinds of file may be git-ignored: Helm charts, which are fetched, and the secret inputs of a build that a user
     applies by hand.
     """
-    if not tree.in_git(tree.folder):
+    if not tree.is_trackable(tree.folder):
         return
 
-    for applier in tree.subjects:
+    for applier in tree.checked_appliers:
         for build in applier.builds:
-            needed = build.files if applier.by else {item.path for item in build.objects}
-            ignored_paths = sorted(path for path in needed if not tree.in_git(path) and not tree.charts.of(path))
+            needed = build.files if applier.manifest else {item.path for item in build.objects}
+            ignored_paths = sorted(
+                path for path in needed if not tree.is_trackable(path) and not tree.charts.find_chart(path)
+            )
             if ignored_paths:
                 kustomization = tree.sources.kustomization(build.folder)
-                place = kustomization.place if kustomization else Place(ignored_paths[0], 1)
-                text = f"needs {few(ignored_paths)}, which git ignores, must be in git: no other clone can build it"
-                command = f"git check-ignore -v {shell.path(ignored_paths[0])}"
-                yield finding("build", applier.label, place, text, next=command)
+                place = kustomization.place if kustomization else SourceLocation(ignored_paths[0], 1)
+                text = f"needs {join_truncated(ignored_paths)}, which git ignores, must be in git: no other clone can build it"
+                command = f"git check-ignore -v {shell.quote_path(ignored_paths[0])}"
+                yield make_error("build", applier.label, place, text, next=command)
 
 
-def twice(tree: Tree) -> Iterator[Finding]:
+def check_applied_twice(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for objects that are applied twice.
 
     Two Applications or Kustomizations would overwrite each other forever.
     """
-    seen: dict[tuple[str, Key], tuple[Applier, Object]] = {}
+    seen: dict[tuple[str, ObjectKey], tuple[Applier, Object]] = {}
     clashes_by_pair: dict[tuple[str, str], list[tuple[Applier, Applier, Object]]] = {}
-    for applier, item in tree.judged:
-        if not item.judged or applier.suspended:
+    for applier, item in tree.checked_objects:
+        if not item.is_checked_kind or applier.is_suspended:
             continue
 
-        first, earlier = seen.setdefault((_destination(applier), applier.key(item)), (applier, item))
+        first, earlier = seen.setdefault((_destination(applier), applier.object_key(item)), (applier, item))
         if first is not applier:
             clashes_by_pair.setdefault((first.identity, applier.identity), []).append((first, applier, item))
         elif earlier is not item and applier.label.startswith("folder "):  # in a kustomization, this is a build error
             place = earlier.root.place
             text = f"is also in {place.path}:{place.line}, must be defined once: the last one applied wins"
-            yield finding("twice", item, item.root.place, text)
+            yield make_error("twice", item, item.root.place, text)
 
     for clashes in clashes_by_pair.values():
         yield _clash_finding(clashes)
@@ -152,12 +164,12 @@ def _destination(applier: Applier) -> str:
 
     Each folder that nothing refers to gets its own key, since it may be meant for a different cluster.
     """
-    return applier.label if applier.by is None else applier.realm + applier.guess
+    return applier.label if applier.manifest is None else applier.destination + applier.guess_id
 
 
-def _clash_finding(clashes: list[tuple[Applier, Applier, Object]]) -> Finding:
+def _clash_finding(clashes: list[tuple[Applier, Applier, Object]]) -> VerifyFinding:
     first, second, _ = clashes[0]
-    assert second.by is not None
-    names = few([str(item) for *_, item in clashes])
+    assert second.manifest is not None
+    names = join_truncated([str(item) for *_, item in clashes])
     text = f"applies {names}, which {first.label} applies too, must be applied by one of them"
-    return finding("twice", second.by, second.by.root.place, text)
+    return make_error("twice", second.manifest, second.manifest.root.place, text)

@@ -8,15 +8,15 @@ pools that have no others, so that the caller can compare the two numbers.
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from guards.core.wording import few, plural
+from guards.core.wording import format_count, join_truncated
 from guards.kube.access import CLUSTER
-from guards.shared.labels import HOST_OPERATORS, meets_requirement
-from workflows.verify.edits.values import is_open
-from workflows.verify.objects import HOSTS, Object, same_namespace
+from guards.shared.labels import HOST_OPERATORS, meets_host_requirement
+from workflows.verify.edits.values import has_placeholder
+from workflows.verify.objects import MACHINE_KIND_BY_HOST, Object, may_be_same_namespace
 from workflows.verify.rules import topology
 from workflows.verify.rules.losses import is_same_cluster
-from workflows.verify.rules.references import TEMPLATE, references_of, templates_of
-from workflows.verify.tree import Applied, Tree
+from workflows.verify.rules.references import TEMPLATE_SPEC_PATH, class_template_refs, list_references
+from workflows.verify.tree import AppliedObject, Tree
 
 
 class Pool(NamedTuple):
@@ -26,9 +26,9 @@ class Pool(NamedTuple):
     size: int
     template: Object | None
 
-    def selects(self, host: Object) -> bool:
+    def can_use_host(self, host: Object) -> bool:
         """Return whether the template's `hostSelector` matches the host. An unknown template or operator matches."""
-        selector = self.template.root.at(*TEMPLATE, "hostSelector") if self.template else None
+        selector = self.template.root.at(*TEMPLATE_SPEC_PATH, "hostSelector") if self.template else None
         if selector is None:
             return True
 
@@ -40,9 +40,9 @@ class Pool(NamedTuple):
         for key, operator, nodes in requirements:
             label = labels[key].text() if key in labels else None
             values = tuple(node.text() for node in nodes)
-            if operator in ("gt", "lt") and any(map(is_open, (label, *values))):
+            if operator in ("gt", "lt") and any(map(has_placeholder, (label, *values))):
                 continue  # a variable may stand for any number
-            if operator in HOST_OPERATORS and not meets_requirement(label, operator, values):
+            if operator in HOST_OPERATORS and not meets_host_requirement(label, operator, values):
                 return False
         return True
 
@@ -54,14 +54,14 @@ class Demand(NamedTuple):
     hosts: set[str]
 
     @property
-    def machines(self) -> int:
+    def machine_count(self) -> int:
         return sum(pool.size for pool in self.pools)
 
     def __str__(self) -> str:
-        return f"the {plural(self.machines, 'machine')} of {few(dict.fromkeys(pool.name for pool in self.pools))}"
+        return f"the {format_count(self.machine_count, 'machine')} of {join_truncated(dict.fromkeys(pool.name for pool in self.pools))}"
 
 
-def around(tree: Tree, applied: Applied) -> tuple[list[Pool], list[Object]]:
+def find_pools_and_hosts(tree: Tree, applied: AppliedObject) -> tuple[list[Pool], list[Object]]:
     """Return the pools that compete for the given host, and all hosts of the same kind and namespace."""
     applier, host = applied
     is_cluster_scoped = host.kind == "Server"
@@ -69,21 +69,25 @@ def around(tree: Tree, applied: Applied) -> tuple[list[Pool], list[Object]]:
 
     pools = []
     hosts = []
-    for owner, item in tree.applied:
-        if not owner.reached or not is_same_cluster(applier, owner):
+    for owner, item in tree.applied_objects:
+        if not owner.is_deployed or not is_same_cluster(applier, owner):
             continue
-        if is_cluster_scoped or same_namespace(item.namespace or owner.namespace, namespace):
-            pools += [pool for pool in _find_pools(tree, (owner, item), HOSTS[host.group, host.kind]) if pool.size]
+        if is_cluster_scoped or may_be_same_namespace(item.namespace or owner.namespace, namespace):
+            pools += [
+                pool
+                for pool in _find_pools(tree, (owner, item), MACHINE_KIND_BY_HOST[host.group, host.kind])
+                if pool.size
+            ]
             if (item.group, item.kind) == (host.group, host.kind):
                 hosts.append(item)
     return pools, hosts
 
 
-def demands(pools: Sequence[Pool], hosts: Sequence[Object]) -> Iterator[Demand]:
+def compute_demands(pools: Sequence[Pool], hosts: Sequence[Object]) -> Iterator[Demand]:
     """Yield the demand on the hosts that each pool selects, and then on all hosts."""
     selections = []
     for pool in pools:
-        selections.append({host.name for host in hosts if pool.selects(host)})
+        selections.append({host.name for host in hosts if pool.can_use_host(host)})
 
     for names in selections:
         confined = []
@@ -95,17 +99,19 @@ def demands(pools: Sequence[Pool], hosts: Sequence[Object]) -> Iterator[Demand]:
     yield Demand(list(pools), {host.name for host in hosts})
 
 
-def _find_pools(tree: Tree, applied: Applied, machine_kind: str) -> Iterator[Pool]:
+def _find_pools(tree: Tree, applied: AppliedObject, machine_kind: str) -> Iterator[Pool]:
     """Yield each pool that the object defines on hosts for `machine_kind`."""
     applier, item = applied
-    if item.is_a(CLUSTER) and (cluster_class := topology.class_of(tree, applier, item)):
+    if item.is_a(CLUSTER) and (cluster_class := topology.find_cluster_class(tree, applier, item)):
         # A ClusterClass keys its templates by (worker class, role). For the control plane, the class is empty.
-        sizes = [(("", "machineInfrastructure"), item.root.text(*topology.TOPOLOGY, "controlPlane", "replicas"))]
-        sizes += [((pool.text("class"), "infrastructure"), pool.text("replicas")) for pool in topology.pools_of(item)]
-        templates = templates_of(cluster_class)
+        sizes = [(("", "machineInfrastructure"), item.root.text(*topology.TOPOLOGY_PATH, "controlPlane", "replicas"))]
+        sizes += [
+            ((pool.text("class"), "infrastructure"), pool.text("replicas")) for pool in topology.list_worker_pools(item)
+        ]
+        templates = class_template_refs(cluster_class)
         references = [(templates[role], size) for role, size in sizes if role in templates]
     elif item.is_a(CLUSTER) or item.is_pool or item.is_machine_kind:
-        references = [(reference, item.root.text("spec", "replicas")) for reference in references_of(item)]
+        references = [(reference, item.root.text("spec", "replicas")) for reference in list_references(item)]
     else:
         return
 
@@ -113,4 +119,4 @@ def _find_pools(tree: Tree, applied: Applied, machine_kind: str) -> Iterator[Poo
         if reference.kind.removesuffix("Template") == machine_kind:
             # Nine digits are enough, and `int` rejects a very long number.
             replicas = int(size[:9]) if size.isdecimal() else 1
-            yield Pool(item.name, replicas, template=topology.there(tree, applier, reference))
+            yield Pool(item.name, replicas, template=topology.find_target(tree, applier, reference))

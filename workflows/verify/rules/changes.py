@@ -1,6 +1,6 @@
 """Detect edits to immutable Cluster API templates, by comparing the repository's manifests with an earlier commit.
 
-`both` pairs each object with its earlier version. The other rules about changes use those pairs too.
+`pair_with_earlier` pairs each object with its earlier version. The other rules about changes use those pairs too.
 
 An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
 """
@@ -12,28 +12,28 @@ from guards.kube.access import TALOS_CONFIG_TEMPLATE
 from guards.kube.capi.control_planes.registry import ADAPTERS
 from workflows.verify import shell
 from workflows.verify.appliers.model import Applier
-from workflows.verify.edits.kubeadm import about_the_order, by_name
-from workflows.verify.edits.stored import KUBEADM_CONFIG, comparable
-from workflows.verify.edits.values import Path, at, differing, dotted, seconds
-from workflows.verify.findings import Finding, finding, warning
-from workflows.verify.objects import Object, same_namespace
-from workflows.verify.tree import Applied, Pair, Tree
-from workflows.yamls.located import Place
+from workflows.verify.edits.kubeadm import describe_reordering, find_changed_arguments
+from workflows.verify.edits.stored import KUBEADM_CONFIG_PATHS, comparable_spec
+from workflows.verify.edits.values import FieldPath, find_differences, format_field_path, normalize_duration, value_at
+from workflows.verify.findings import VerifyFinding, make_error, make_warning
+from workflows.verify.objects import Object, may_be_same_namespace
+from workflows.verify.tree import AppliedObject, ObjectChange, Tree
+from workflows.yamls.located import SourceLocation
 
-TEMPLATES = {
+IMMUTABLE_TEMPLATE_KINDS = {
     *(adapter.template for adapter in ADAPTERS),
     *(adapter.bootstrap_template for adapter in ADAPTERS if adapter.immutable_bootstrap),
 }
-METADATA = "spec.template.metadata"
+TEMPLATE_METADATA_PATH = "spec.template.metadata"
 """The field path that may change in any Cluster API template.
 
 Cluster API's provider contract makes only `spec.template.spec` immutable.
 """
-DATA = "Metal3DataTemplate"
+METAL3_DATA_TEMPLATE = "Metal3DataTemplate"
 """The Metal3 template for a machine's data. Its webhook rejects changes to metaData and networkData."""
-IN_PLACE = {
+MUTABLE_FIELDS = {
     "Metal3MachineTemplate": ("spec.nodeReuse", "spec.template.spec.automatedCleaningMode"),
-    DATA: ("spec.clusterName", "spec.templateReference"),
+    METAL3_DATA_TEMPLATE: ("spec.clusterName", "spec.templateReference"),
 }
 """The fields of an infrastructure template that may be edited without creating a new template, by kind.
 
@@ -42,68 +42,74 @@ without a spare machine) to existing machines.
 """
 
 
-def immutable(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
+def check_template_edits(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Yield an error for each immutable Cluster API template that was edited since the commit `since`.
 
     The provider's webhook rejects such a change; without a webhook, old and new machines would differ silently. A new
     name replaces machines, so it is advised only if the content is known to differ.
     """
-    for (_, item), (_, old) in both(tree, before):
-        paths = refused(item, old)
+    for (_, item), (_, old) in pair_with_earlier(tree, before):
+        paths = find_forbidden_edits(item, old)
         certain_paths = [path for path in paths if _is_real_difference(item, old, path)]
         if certain_paths:
             place = item.place(*certain_paths[0])
             text = _explain_rejection(item, old, certain_paths[0], since)
-            yield finding("immutable", item, place, text, next=diff(since, place))
+            yield make_error("immutable", item, place, text, next=git_diff_command(since, place))
         elif paths:
             place = item.place(*paths[0])
             text = (
-                f"{dotted(paths[0])} is written differently than at {since}: the object is immutable, "
+                f"{format_field_path(paths[0])} is written differently than at {since}: the object is immutable, "
                 "so the API server rejects it unless its provider takes both for the same; "
                 "try it with kubectl apply --dry-run=server"
             )
-            yield warning("immutable", item, place, text, next=diff(since, place))
+            yield make_warning("immutable", item, place, text, next=git_diff_command(since, place))
 
 
-def _explain_rejection(item: Object, old: Object, path: Path, since: str) -> str:
-    if item.kind in KUBEADM_CONFIG and not by_name(comparable(item, old), comparable(old), path[1:]):
-        return f"{about_the_order(path, old.version)}, or the API server rejects the template"
+def _explain_rejection(item: Object, old: Object, path: FieldPath, since: str) -> str:
+    if item.kind in KUBEADM_CONFIG_PATHS and not find_changed_arguments(
+        comparable_spec(item, old), comparable_spec(old), path[1:]
+    ):
+        return f"{describe_reordering(path, old.version)}, or the API server rejects the template"
     return (
-        f"{dotted(path)} differs from {since}: an edit of a template is rejected, or reaches no existing machine; "
+        f"{format_field_path(path)} differs from {since}: an edit of a template is rejected, or reaches no existing machine; "
         "give it a new name"
     )
 
 
 def is_immutable(item: Object) -> bool:
-    return any(map(item.is_a, TEMPLATES)) or item.is_machine_template or item.kind == DATA
+    return (
+        any(map(item.is_a, IMMUTABLE_TEMPLATE_KINDS)) or item.is_machine_template or item.kind == METAL3_DATA_TEMPLATE
+    )
 
 
-def refused(item: Object, old: Object) -> list[Path]:
+def find_forbidden_edits(item: Object, old: Object) -> list[FieldPath]:
     """Return the changed fields of a template that must not change."""
     if not is_immutable(item):
         return []
-    allowed = (METADATA, *IN_PLACE.get(item.kind, ()))
-    return [path for path in edited(item, old) if not dotted(path).startswith(allowed)]
+    allowed = (TEMPLATE_METADATA_PATH, *MUTABLE_FIELDS.get(item.kind, ()))
+    return [path for path in find_template_edits(item, old) if not format_field_path(path).startswith(allowed)]
 
 
-def edited(template: Object, old: Object) -> list[Path]:
+def find_template_edits(template: Object, old: Object) -> list[FieldPath]:
     """Return the paths at which the content of two templates differs, whatever their API versions."""
-    return list(differing(comparable(template, old), comparable(old), ("spec",)))
+    return list(find_differences(comparable_spec(template, old), comparable_spec(old), ("spec",)))
 
 
-def _is_real_difference(item: Object, old: Object, path: Path) -> bool:
+def _is_real_difference(item: Object, old: Object, path: FieldPath) -> bool:
     """Return whether two differently written values certainly differ for the provider's webhook too.
 
     The webhook compares Go values in one API version. To it, `60s` may equal `1m`, and `false` an absent field.
     """
-    if item.kind in KUBEADM_CONFIG and dotted(path).startswith(dotted(("spec", *KUBEADM_CONFIG[item.kind]))):
+    if item.kind in KUBEADM_CONFIG_PATHS and format_field_path(path).startswith(
+        format_field_path(("spec", *KUBEADM_CONFIG_PATHS[item.kind]))
+    ):
         return True
 
-    value = at(item.plain, *path)
-    old_value = at(old.plain, *path)
+    value = value_at(item.plain, *path)
+    old_value = value_at(old.plain, *path)
     if isinstance(value, str) and isinstance(old_value, str):
         same_group = path[-1] == "apiVersion" and value.rpartition("/")[0] == old_value.rpartition("/")[0]
-        if same_group or seconds(value) == seconds(old_value):
+        if same_group or normalize_duration(value) == normalize_duration(old_value):
             return False
 
     if item.version != old.version:  # a field may have moved, or changed its shape
@@ -112,16 +118,16 @@ def _is_real_difference(item: Object, old: Object, path: Path) -> bool:
 
 
 def _is_zero(value: object) -> bool:
-    return all(map(_is_zero, value.values())) if isinstance(value, dict) else not seconds(value)
+    return all(map(_is_zero, value.values())) if isinstance(value, dict) else not normalize_duration(value)
 
 
-def diff(since: str, place: Place) -> str:
+def git_diff_command(since: str, place: SourceLocation) -> str:
     """Return the git command that shows how a file has changed since the commit."""
     merge_base_flag = "" if since == "HEAD" else "--merge-base "  # ignore later commits on the base branch
-    return f"git diff {merge_base_flag}{shell.word(since)} -- {shell.path(place.path)}"
+    return f"git diff {merge_base_flag}{shell.quote_word(since)} -- {shell.quote_path(place.path)}"
 
 
-def both(tree: Tree, before: Tree) -> list[Pair]:
+def pair_with_earlier(tree: Tree, before: Tree) -> list[ObjectChange]:
     """Return each object that also exists in the earlier commit. All rules share the result."""
     for earlier, pairs in tree.comparisons:
         if earlier is before:
@@ -131,7 +137,7 @@ def both(tree: Tree, before: Tree) -> list[Pair]:
     return pairs
 
 
-def _pair_objects(tree: Tree, before: Tree) -> Iterator[Pair]:
+def _pair_objects(tree: Tree, before: Tree) -> Iterator[ObjectChange]:
     """Yield each object together with its version in the earlier commit.
 
     Separate installations may reuse a name, so objects are first paired by file and by the Application or
@@ -141,9 +147,9 @@ def _pair_objects(tree: Tree, before: Tree) -> Iterator[Pair]:
     """
     earlier = dict(_with_unique_keys(before))
     current = dict(_with_unique_keys(tree))
-    subjects = set(tree.subjects)
+    subjects = set(tree.checked_appliers)
 
-    removed: dict[tuple[str, str, str], list[Applied]] = {}
+    removed: dict[tuple[str, str, str], list[AppliedObject]] = {}
     for location, (applier, item) in earlier.items():
         if location not in current:
             removed.setdefault((item.group, item.kind, item.name), []).append((applier, item))
@@ -153,14 +159,14 @@ def _pair_objects(tree: Tree, before: Tree) -> Iterator[Pair]:
             continue
         same_name = removed.get((item.group, item.kind, item.name), [])
         if old := earlier.get(location) or _find_moved_object(applier, item, same_name):
-            yield Pair((applier, item), old)
+            yield ObjectChange((applier, item), old)
 
 
-def _find_moved_object(applier: Applier, item: Object, same_name: list[Applied]) -> Applied | None:
+def _find_moved_object(applier: Applier, item: Object, same_name: list[AppliedObject]) -> AppliedObject | None:
     """Return the earlier version of a moved object: one with its name and namespace, preferably from the same file."""
     namespace = item.namespace or applier.namespace
     candidates = [
-        (owner, old) for owner, old in same_name if same_namespace(old.namespace or owner.namespace, namespace)
+        (owner, old) for owner, old in same_name if may_be_same_namespace(old.namespace or owner.namespace, namespace)
     ]
     for old_applier, old in candidates:
         if old.path == item.path:
@@ -168,10 +174,10 @@ def _find_moved_object(applier: Applier, item: Object, same_name: list[Applied])
     return candidates[0] if candidates else None
 
 
-def _with_unique_keys(tree: Tree) -> Iterator[tuple[object, Applied]]:
+def _with_unique_keys(tree: Tree) -> Iterator[tuple[object, AppliedObject]]:
     """Yield each object with a key that is unique. One applier's manifest may be used for several clusters."""
     seen = Counter[object]()
-    for applier, item in tree.applied:
-        location_key = applier.identity, item.path, applier.key(item)
+    for applier, item in tree.applied_objects:
+        location_key = applier.identity, item.path, applier.object_key(item)
         seen[location_key] += 1
         yield (location_key, seen[location_key]), (applier, item)

@@ -13,16 +13,16 @@ from dataclasses import dataclass
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import Object
 from workflows.verify.rules import topology
-from workflows.verify.rules.changes import edited, refused
-from workflows.verify.rules.references import Reference, templates_of
+from workflows.verify.rules.changes import find_forbidden_edits, find_template_edits
+from workflows.verify.rules.references import Reference, class_template_refs
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Node, Place
+from workflows.yamls.located import Node, SourceLocation
 
-CONCURRENCY = "topology.cluster.x-k8s.io/upgrade-concurrency"
+CONCURRENCY_ANNOTATION = "topology.cluster.x-k8s.io/upgrade-concurrency"
 
 
 @dataclass(frozen=True)
-class Seen:
+class TopologyCluster:
     """A ClusterClass-based Cluster as defined in the repository either before or after the change being verified."""
 
     tree: Tree
@@ -31,56 +31,60 @@ class Seen:
 
     @property
     def version(self) -> Node:
-        return self.cluster.root.nearest(*topology.TOPOLOGY, "version")[0]
+        return self.cluster.root.find_nearest(*topology.TOPOLOGY_PATH, "version")[0]
 
     def failure_domain(self, pool: Node) -> Node:
-        pool_class = topology.pool_class(topology.class_of(self.tree, self.applier, self.cluster), pool)
+        pool_class = topology.find_pool_class(topology.find_cluster_class(self.tree, self.applier, self.cluster), pool)
         return pool.at("failureDomain") or (pool_class and pool_class.at("failureDomain")) or Node(None, pool.place)
 
-    def template(self, pool: Node, role: str) -> tuple[Reference | None, Object | None]:
+    def find_template(self, pool: Node, role: str) -> tuple[Reference | None, Object | None]:
         """Return the ClusterClass's reference to a pool's template, and the template itself.
 
         Either is None if it is not found in the repository.
         """
-        cluster_class = topology.class_of(self.tree, self.applier, self.cluster)
-        reference = templates_of(cluster_class).get((pool.text("class"), role)) if cluster_class else None
-        return reference, topology.there(self.tree, self.applier, reference) if reference else None
+        cluster_class = topology.find_cluster_class(self.tree, self.applier, self.cluster)
+        reference = class_template_refs(cluster_class).get((pool.text("class"), role)) if cluster_class else None
+        return reference, topology.find_target(self.tree, self.applier, reference) if reference else None
 
 
-def rolling(after: Seen, before: Seen) -> Iterator[tuple[Object, Place]]:
+def find_rolling_pools(after: TopologyCluster, before: TopologyCluster) -> Iterator[tuple[Object, SourceLocation]]:
     """Yield each pool that the commit rolls out, with the file and line of the change that causes the rollout."""
-    earlier = {pool.text("name"): pool for pool in topology.pools_of(before.cluster) if pool.text("replicas") != "0"}
-    for pool in topology.pools_of(after.cluster):
+    earlier = {
+        pool.text("name"): pool for pool in topology.list_worker_pools(before.cluster) if pool.text("replicas") != "0"
+    }
+    for pool in topology.list_worker_pools(after.cluster):
         old = earlier.get(pool.text("name"))
         if not old or pool.text("replicas") == "0":
             continue
         if place := next(_find_rollout_causes(after, pool, before, old), None):
-            yield topology.deployment(after.cluster, pool, Node(None, pool.place)), place
+            yield topology.make_deployment(after.cluster, pool, Node(None, pool.place)), place
 
 
-def _find_rollout_causes(after: Seen, pool: Node, before: Seen, old: Node) -> Iterator[Place]:
+def _find_rollout_causes(
+    after: TopologyCluster, pool: Node, before: TopologyCluster, old: Node
+) -> Iterator[SourceLocation]:
     """Yield the file and line of each change that starts a rollout of the pool."""
     if pool.text("rollout", "after") not in ("", old.text("rollout", "after")):
-        yield pool.nearest("rollout", "after")[0].place
+        yield pool.find_nearest("rollout", "after")[0].place
 
     domain = after.failure_domain(pool)
     if domain.value != before.failure_domain(old).value:
         yield domain.place
 
-    concurrency = after.cluster.annotation(CONCURRENCY)
+    concurrency = after.cluster.annotation(CONCURRENCY_ANNOTATION)
     upgrades_in_parallel = concurrency is not None and concurrency.value != "1"
     if upgrades_in_parallel and after.version.value != before.version.value:
         yield after.version.place
 
     for role in ("bootstrap", "infrastructure"):
-        reference, template = after.template(pool, role)
-        old_reference, old_template = before.template(old, role)
+        reference, template = after.find_template(pool, role)
+        old_reference, old_template = before.find_template(old, role)
         yield from _find_template_change(reference, template, old_reference, old_template)
 
 
 def _find_template_change(
     reference: Reference | None, template: Object | None, old_reference: Reference | None, old: Object | None
-) -> Iterator[Place]:
+) -> Iterator[SourceLocation]:
     """Yield the file and line of a change to a ClusterClass template, if that change rolls out the pool.
 
     If the template is not in the repository, its content cannot be compared. A new template name then counts as a
@@ -93,8 +97,8 @@ def _find_template_change(
     if template is None or old is None:
         if renamed:
             yield reference.place
-    elif paths := edited(template, old):
+    elif paths := find_template_edits(template, old):
         if renamed:
             yield reference.place
-        elif not refused(template, old):  # a rejected change starts no rollout
+        elif not find_forbidden_edits(template, old):  # a rejected change starts no rollout
             yield template.place(*paths[0])

@@ -6,20 +6,20 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from workflows.site.config_file import SiteError, read_document
-from workflows.site.model import exportable, load
-from workflows.site.shorthand import PATCHES
+from workflows.site.model import as_exportable_site, load
+from workflows.site.shorthand import PATCHES_KEY
 from workflows.verify import shell
-from workflows.verify.files import Unreadable
-from workflows.verify.findings import Finding, finding, warning
+from workflows.verify.files import UnreadableFile
+from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.generated import CONFIG_FILE
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Node, Place
+from workflows.yamls.located import Node, SourceLocation
 
 _CONFIG_KEY = re.compile(r"^(clusters|enforce):", re.MULTILINE)
 _MANIFEST_KEY = re.compile(r"^kind:", re.MULTILINE)
 
 
-def unloadable(tree: Tree) -> Iterator[Finding]:
+def check_config_loads(tree: Tree) -> Iterator[VerifyFinding]:
     """Load each config file as `export` does. That reads the disk, so `tree` must be the working tree."""
     for path in tree.paths:
         if not _is_config(tree, path):
@@ -30,11 +30,13 @@ def unloadable(tree: Tree) -> Iterator[Finding]:
             if problems := list(_check_patch_files(tree, read_document(Path(path)))):
                 yield from problems
             else:
-                exportable(load(path, for_export=True))
+                as_exportable_site(load(path, for_export=True))
         except SiteError as error:
             reasons = "; ".join(line.strip() for line in str(error).splitlines())
-            command = f"${{EDITOR:-vi}} {shell.path(path)}"
-            yield finding("malformed", "config file", Place(path, 1), f"does not load: {reasons}", next=command)
+            command = f"${{EDITOR:-vi}} {shell.quote_path(path)}"
+            yield make_error(
+                "malformed", "config file", SourceLocation(path, 1), f"does not load: {reasons}", next=command
+            )
 
 
 def _is_config(tree: Tree, path: str) -> bool:
@@ -48,7 +50,7 @@ def _is_config(tree: Tree, path: str) -> bool:
     return bool(_CONFIG_KEY.search(text)) and not _MANIFEST_KEY.search(text)
 
 
-def _check_patch_files(tree: Tree, config: Node) -> Iterator[Finding]:
+def _check_patch_files(tree: Tree, config: Node) -> Iterator[VerifyFinding]:
     """Yield a finding for each patch file that is missing, unreadable or outside the repository."""
     folder = Path(config.place.path).parent
     for entry in _find_patch_entries(config):
@@ -56,13 +58,17 @@ def _check_patch_files(tree: Tree, config: Node) -> Iterator[Finding]:
             continue
         path = str(folder / entry.text("file"))
         try:
-            if "\0" in path or tree.sources.files.text(path) is None:
-                yield finding("malformed", "config file", entry.place, f"the patch {path} is not a file of this tree")
-        except Unreadable as error:
-            yield warning("unread", "config file", entry.place, f"is not verified: {path} cannot be read ({error})")
+            if "\0" in path or tree.sources.files.read_text(path) is None:
+                yield make_error(
+                    "malformed", "config file", entry.place, f"the patch {path} is not a file of this tree"
+                )
+        except UnreadableFile as error:
+            yield make_warning(
+                "unread", "config file", entry.place, f"is not verified: {path} cannot be read ({error})"
+            )
 
 
 def _find_patch_entries(node: Node) -> Iterator[Node]:
-    yield from node.items(PATCHES)
+    yield from node.items(PATCHES_KEY)
     for child in (*node.entries().values(), *node.items()):
         yield from _find_patch_entries(child)

@@ -10,7 +10,7 @@ from contextlib import suppress
 
 from guards.flags import BadInput
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, WORKFLOW_TEMPLATE_KIND, Kind
-from guards.kube.argo.applied import CONFIG_MAP, applied_values
+from guards.kube.argo.applied import CONFIG_MAP, read_installed_parameters
 from guards.kube.errors import Malformed
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
@@ -21,23 +21,25 @@ from workflows.verify.rules.pairs import cluster_of_control_plane
 from workflows.verify.tree import Tree, name_of
 
 
-def run_values(tree: Tree, applier: Applier, namespace: str, cluster: str) -> Mapping[str, str]:
+def find_run_parameters(tree: Tree, applier: Applier, namespace: str, cluster: str) -> Mapping[str, str]:
     """Return the Workflow parameters that runs for a cluster would get from the WorkflowTemplate in the repository.
 
     Empty if no WorkflowTemplate is applied to that cluster's management cluster.
     """
 
     def find(kind: Kind, name: str) -> dict[str, object] | None:
-        candidates = tree.around(applier, name_of).get(name, [])
+        candidates = tree.index_visible_objects(applier, name_of).get(name, [])
         for owner, item in candidates:
-            if owner.realm == applier.realm and item.is_a(kind):
+            if owner.destination == applier.destination and item.is_a(kind):
                 manifest: dict[str, object] = item.plain
                 return manifest
         return None
 
     with suppress(BadInput, Malformed):
         if template := find(WORKFLOW_TEMPLATE_KIND, WORKFLOW_TEMPLATE):
-            return applied_values(template, namespace or "default", cluster, lambda name: find(CONFIG_MAP, name))
+            return read_installed_parameters(
+                template, namespace or "default", cluster, lambda name: find(CONFIG_MAP, name)
+            )
     return {}
 
 
@@ -47,7 +49,7 @@ def is_exempt(tree: Tree, applier: Applier, item: Object, pool: Object) -> bool:
     `item` is the manifest that defines the pool: the pool's own, or a Cluster with a `spec.topology`.
     """
     cluster = item.name if item.is_a(CLUSTER) else cluster_of_control_plane(tree, applier, item)
-    parameters = run_values(tree, applier, item.namespace or applier.namespace, cluster)
+    parameters = find_run_parameters(tree, applier, item.namespace or applier.namespace, cluster)
     exempt_keys = parameters.get("exempt", "").split(",")
     if item.is_a(CLUSTER):  # the topology controller appends a random suffix to the name
         exempt_keys += [key.rpartition("-")[0] for key in exempt_keys]

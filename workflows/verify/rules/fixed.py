@@ -9,16 +9,16 @@ from dataclasses import dataclass
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, Kind
 from guards.kube.capi.control_planes.registry import ADAPTERS
 from guards.shared.naming import CLUSTER_LABEL
-from workflows.verify.findings import Finding, finding
+from workflows.verify.findings import VerifyFinding, make_error
 from workflows.verify.objects import CLUSTER_CLASS, Object
-from workflows.verify.rules.changes import both, diff
-from workflows.verify.rules.references import templates_of
+from workflows.verify.rules.changes import git_diff_command, pair_with_earlier
+from workflows.verify.rules.references import class_template_refs
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Place
+from workflows.yamls.located import SourceLocation
 
 
 @dataclass(frozen=True, slots=True)
-class Fixed:
+class ImmutableField:
     """A field that cannot be changed once its object exists."""
 
     kind: Kind
@@ -29,39 +29,39 @@ class Fixed:
     """Whether the field's value may change, so that only its removal is rejected."""
 
 
-FIXED = (
-    Fixed(MACHINE_DEPLOYMENT, ("spec", "clusterName")),
-    Fixed(MACHINE_HEALTH_CHECK, ("spec", "clusterName")),
-    Fixed(CLUSTER, ("spec", "controlPlaneRef"), may_change=True),
-    Fixed(CLUSTER, ("spec", "infrastructureRef"), may_change=True),
-    Fixed(CLUSTER, ("spec", "topology"), may_change=True),
-    *(Fixed(adapter.kind, field, adapter.version) for adapter in ADAPTERS for field in adapter.immutable),
+IMMUTABLE_FIELDS = (
+    ImmutableField(MACHINE_DEPLOYMENT, ("spec", "clusterName")),
+    ImmutableField(MACHINE_HEALTH_CHECK, ("spec", "clusterName")),
+    ImmutableField(CLUSTER, ("spec", "controlPlaneRef"), may_change=True),
+    ImmutableField(CLUSTER, ("spec", "infrastructureRef"), may_change=True),
+    ImmutableField(CLUSTER, ("spec", "topology"), may_change=True),
+    *(ImmutableField(adapter.kind, field, adapter.version) for adapter in ADAPTERS for field in adapter.immutable),
 )
 """The fields that Cluster API's webhooks treat as immutable. Those with `may_change` can be changed but not removed.
 
 Source: Cluster API 1.10 and 1.14 (internal/webhooks, core/webhooks/admission).
 """
-REBASE = "unsafe.topology.cluster.x-k8s.io/disable-update-class-name-check"
+ALLOW_TOPOLOGY_ANNOTATION = "unsafe.topology.cluster.x-k8s.io/disable-update-class-name-check"
 """The annotation that allows adding a topology to an existing Cluster."""
 DEPLOYMENT_LABEL = "cluster.x-k8s.io/deployment-name"
-SELECTOR = ("spec", "selector", "matchLabels")
-LABELS = ("spec", "template", "metadata", "labels")
+SELECTOR_PATH = ("spec", "selector", "matchLabels")
+MACHINE_LABELS_PATH = ("spec", "template", "metadata", "labels")
 
 
-def fixed(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
+def check_immutable_fields(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Yield an error for each immutable field that has changed since the commit `since`."""
-    for (_, item), (_, old) in both(tree, before):
+    for (_, item), (_, old) in pair_with_earlier(tree, before):
         for place, text in (
             *_rejected_edits(item, old, since),
             *_changed_template_kinds(item, old, since),
             *_orphaning_selectors(item, old),
         ):
-            yield finding("immutable", item, place, text, next=diff(since, place))
+            yield make_error("immutable", item, place, text, next=git_diff_command(since, place))
 
 
-def _rejected_edits(item: Object, old: Object, since: str) -> Iterator[tuple[Place, str]]:
+def _rejected_edits(item: Object, old: Object, since: str) -> Iterator[tuple[SourceLocation, str]]:
     """Yield a location and message for each edit of an immutable field, and for a topology added to a Cluster."""
-    for rule in FIXED:
+    for rule in IMMUTABLE_FIELDS:
         if not item.is_a(rule.kind) or rule.version not in ("", item.version):
             continue
         old_node = old.root.at(*rule.field)
@@ -78,12 +78,12 @@ def _rejected_edits(item: Object, old: Object, since: str) -> Iterator[tuple[Pla
 
     topology = item.root.at("spec", "topology")
     is_new_topology = item.is_a(CLUSTER) and not old.root.at("spec", "topology")
-    if topology and is_new_topology and not item.annotation(REBASE):
+    if topology and is_new_topology and not item.annotation(ALLOW_TOPOLOGY_ANNOTATION):
         text = f"spec.topology is new since {since}, must not be: the API server refuses it for a Cluster that exists"
         yield topology.place, text
 
 
-def _changed_template_kinds(item: Object, old: Object, since: str) -> Iterator[tuple[Place, str]]:
+def _changed_template_kinds(item: Object, old: Object, since: str) -> Iterator[tuple[SourceLocation, str]]:
     """Yield a location and message for each ClusterClass template reference whose kind changed.
 
     Cluster API allows that only for bootstrap templates (ClusterClassesAreCompatible).
@@ -91,15 +91,15 @@ def _changed_template_kinds(item: Object, old: Object, since: str) -> Iterator[t
     if not item.is_a(CLUSTER_CLASS):
         return
 
-    old_references = templates_of(old)
-    for (pool_class, role), reference in templates_of(item).items():
+    old_references = class_template_refs(old)
+    for (pool_class, role), reference in class_template_refs(item).items():
         earlier = old_references.get((pool_class, role), reference)
         if role != "bootstrap" and (earlier.group, earlier.kind) != (reference.group, reference.kind):
             change = f"refers to a {reference.kind}, to a {earlier.kind} at {since}"
             yield reference.place, f"{change}, must not: the API server refuses that; make another ClusterClass"
 
 
-def _orphaning_selectors(item: Object, old: Object) -> Iterator[tuple[Place, str]]:
+def _orphaning_selectors(item: Object, old: Object) -> Iterator[tuple[SourceLocation, str]]:
     """Yield a location and message for each new MachineDeployment selector label that its existing machines lack.
 
     No webhook rejects such a change, but the machines keep their old labels.
@@ -108,10 +108,10 @@ def _orphaning_selectors(item: Object, old: Object) -> Iterator[tuple[Place, str
         return
 
     machine_labels = {CLUSTER_LABEL: old.root.text("spec", "clusterName"), DEPLOYMENT_LABEL: old.name}
-    for source in (old.root.entries(*LABELS), old.root.entries(*SELECTOR)):
+    for source in (old.root.entries(*MACHINE_LABELS_PATH), old.root.entries(*SELECTOR_PATH)):
         machine_labels |= {key: str(node.value) for key, node in source.items()}
 
-    for key, node in item.root.entries(*SELECTOR).items():
+    for key, node in item.root.entries(*SELECTOR_PATH).items():
         if machine_labels.get(key) != str(node.value):
             text = (
                 f"spec.selector asks for {key}, which its machines do not have, must not: "

@@ -16,39 +16,41 @@ from guards.kube.capi.control_planes import registry
 from guards.kube.errors import Malformed
 from guards.parameters import Scope
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL, permit_name, policy_name
-from workflows.holding.deployments import Controller, controller_of, provider_deployments, version_in
-from workflows.holding.gaps import Evidence, Gap, Subject, gap_of
+from workflows.holding.deployments import Controller, find_provider_deployments, parse_image_version, read_controller
+from workflows.holding.gaps import Gap, GatedPool, GateEvidence, find_gap
 from workflows.holding.policy import POLICY, read_policy
 from workflows.verify.appliers.model import Applier
-from workflows.verify.configs import Entry
-from workflows.verify.findings import Finding, edit, finding
-from workflows.verify.generated import export_of
-from workflows.verify.objects import Object, same_namespace
+from workflows.verify.configs import ClusterEntry
+from workflows.verify.findings import VerifyFinding, edit_command, make_error
+from workflows.verify.generated import export_command
+from workflows.verify.objects import Object, may_be_same_namespace
 from workflows.verify.rules import topology
-from workflows.verify.rules.exempt import run_values
-from workflows.verify.rules.pairs import cluster_name
-from workflows.verify.rules.references import referred, templates_of
-from workflows.verify.tree import PLACEHOLDER, Tree, name_of
+from workflows.verify.rules.exempt import find_run_parameters
+from workflows.verify.rules.pairs import find_cluster_name
+from workflows.verify.rules.references import class_template_refs, resolve_references
+from workflows.verify.tree import CLUSTERCTL_VARIABLE, Tree, name_of
 
 
-def ungated(tree: Tree) -> Iterator[Finding]:
+def check_gate_coverage(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each pool that its cluster's gate should hold, but does not."""
-    for applier, item in tree.judged:
-        for gap in gaps_in(tree, applier, item):
+    for applier, item in tree.checked_objects:
+        for gap in find_gaps(tree, applier, item):
             if gap.is_fault:
                 entry = _find_config_entry(tree, applier, item)
-                command = f"{edit(entry.node.place)} && {export_of(entry.node.place.path)}" if entry else ""
+                command = (
+                    f"{edit_command(entry.node.place)} && {export_command(entry.node.place.path)}" if entry else ""
+                )
                 subject = gap.pool if item.is_a(CLUSTER) else "it"
                 text = f"the gate does not hold {subject}: {gap.cause}; {gap.fix}"
-                yield finding("gate", item, item.place("kind"), text, next=command)
+                yield make_error("gate", item, item.place("kind"), text, next=command)
 
 
-def gated(tree: Tree, applier: Applier, item: Object) -> bool:
+def is_gated(tree: Tree, applier: Applier, item: Object) -> bool:
     """Return whether the tree applies a gate for a Cluster or a pool, and nothing in it defeats that gate."""
-    return bool(_find_binding(tree, applier, item)) and not any(gap.is_fault for gap in gaps_in(tree, applier, item))
+    return bool(_find_binding(tree, applier, item)) and not any(gap.is_fault for gap in find_gaps(tree, applier, item))
 
 
-def gaps_in(tree: Tree, applier: Applier, item: Object) -> Iterator[Gap]:
+def find_gaps(tree: Tree, applier: Applier, item: Object) -> Iterator[Gap]:
     """Yield the gaps of the pools that a manifest defines. A cluster in watch mode has none."""
     pools = list(_find_pools(tree, applier, item))
     if not pools:
@@ -63,27 +65,27 @@ def gaps_in(tree: Tree, applier: Applier, item: Object) -> Iterator[Gap]:
 
     for pool in pools:
         controllers = tuple(_find_controllers(tree, applier, item, pool))
-        if gap := gap_of(pool, replace(evidence, controllers=controllers)):
+        if gap := find_gap(pool, replace(evidence, controllers=controllers)):
             yield gap
 
 
-def _find_pools(tree: Tree, applier: Applier, item: Object) -> Iterator[Subject]:
+def _find_pools(tree: Tree, applier: Applier, item: Object) -> Iterator[GatedPool]:
     if item.is_control_plane:
         yield _describe_control_plane(item.kind, item.name, item.version)
     elif item.is_machine_kind:
-        yield Subject(item.kind, item.name, Scope.WORKERS)
+        yield GatedPool(item.kind, item.name, Scope.WORKERS)
     elif item.is_a(CLUSTER):
         yield from _control_plane_without_manifest(tree, applier, item)
         for kind, key in ((MACHINE_DEPLOYMENT.name, "machineDeployments"), ("MachinePool", "machinePools")):
-            for pool in item.root.items(*topology.TOPOLOGY, "workers", key):
-                yield Subject(kind, f"{item.name}-{pool.text('name')}", Scope.WORKERS)
+            for pool in item.root.items(*topology.TOPOLOGY_PATH, "workers", key):
+                yield GatedPool(kind, f"{item.name}-{pool.text('name')}", Scope.WORKERS)
 
 
-def _control_plane_without_manifest(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Subject]:
+def _control_plane_without_manifest(tree: Tree, applier: Applier, cluster: Object) -> Iterator[GatedPool]:
     """Yield a Cluster's control plane if it has no manifest of its own, as when a ClusterClass creates it."""
-    cluster_class = topology.class_of(tree, applier, cluster)
-    if cluster_class and (reference := templates_of(cluster_class).get(("", "controlPlane"))):
-        template = topology.there(tree, applier, reference)
+    cluster_class = topology.find_cluster_class(tree, applier, cluster)
+    if cluster_class and (reference := class_template_refs(cluster_class).get(("", "controlPlane"))):
+        template = topology.find_target(tree, applier, reference)
         kind = reference.kind.removesuffix("Template")
         version = template.version if template else ""
         yield _describe_control_plane(kind, f"{cluster.name}-control-plane", version)
@@ -92,50 +94,50 @@ def _control_plane_without_manifest(tree: Tree, applier: Applier, cluster: Objec
     kind = cluster.root.text("spec", "controlPlaneRef", "kind")
     name = cluster.root.text("spec", "controlPlaneRef", "name")
     version = cluster.root.text("spec", "controlPlaneRef", "apiVersion")
-    has_manifest = any(other.is_control_plane for _, other in referred(tree, applier, cluster))
-    if kind and PLACEHOLDER not in kind and not has_manifest:
+    has_manifest = any(other.is_control_plane for _, other in resolve_references(tree, applier, cluster))
+    if kind and CLUSTERCTL_VARIABLE not in kind and not has_manifest:
         yield _describe_control_plane(kind, name, version.rpartition("/")[2])
 
 
-def _describe_control_plane(kind: str, name: str, version: str) -> Subject:
+def _describe_control_plane(kind: str, name: str, version: str) -> GatedPool:
     """Describe a control plane, with the providers that may be running it.
 
     A provider also serves the older versions of its kind, so only a newer version rules one out.
     """
     providers: list[str] = []
-    for adapter in registry.of_kind(kind):
+    for adapter in registry.adapters_for_kind(kind):
         providers.insert(0, adapter.provider)
         if adapter.version == version:
             break
-    return Subject(kind, name, Scope.CONTROL_PLANE, tuple(dict.fromkeys(providers)))
+    return GatedPool(kind, name, Scope.CONTROL_PLANE, tuple(dict.fromkeys(providers)))
 
 
-def _collect_evidence(tree: Tree, applier: Applier, item: Object) -> Evidence | None:
+def _collect_evidence(tree: Tree, applier: Applier, item: Object) -> GateEvidence | None:
     """Return what the tree shows of the gate of the object's cluster, or None if there is no gate to check."""
     binding = _find_binding(tree, applier, item)
     entry = _find_config_entry(tree, applier, item)
 
-    evidence = Evidence()
+    evidence = GateEvidence()
     if entry:
         provider = entry.setting("controlPlaneProvider")
-        evidence = Evidence(configured=(provider.text() if provider else registry.DEFAULT,))
+        evidence = GateEvidence(configured_providers=(provider.text() if provider else registry.DEFAULT_PROVIDER,))
     if binding is None:  # the gate may be applied from elsewhere
-        return evidence if entry and not entry.enables("exempt", "controlPlane") else None
+        return evidence if entry and not entry.is_enabled("exempt", "controlPlane") else None
 
-    cluster = cluster_name(tree, (applier, item))
+    cluster = find_cluster_name(tree, (applier, item))
     namespace = binding.root.text("spec", "paramRef", "namespace")
-    if values := run_values(tree, applier, namespace, cluster):
-        configured = (*evidence.configured, values.get("controlPlaneProvider", registry.DEFAULT))
+    if values := find_run_parameters(tree, applier, namespace, cluster):
+        configured = (*evidence.configured_providers, values.get("controlPlaneProvider", registry.DEFAULT_PROVIDER))
         exempt = tuple(filter(None, values.get("exempt", "").split(",")))
-        evidence = Evidence(configured=configured, exempt=exempt)
+        evidence = GateEvidence(configured_providers=configured, exempt=exempt)
 
     for policy in _find_objects(tree, applier, POLICY.name, binding.root.text("spec", "policyName")):
         with suppress(Malformed):
             evidence = replace(evidence, policy=read_policy(policy.plain, cluster))
-    return replace(evidence, inactive=why_inactive(tree, applier, binding))
+    return replace(evidence, inactive_reason=explain_inactive_binding(tree, applier, binding))
 
 
-def why_inactive(tree: Tree, applier: Applier, binding: Object) -> str:
+def explain_inactive_binding(tree: Tree, applier: Applier, binding: Object) -> str:
     """Return why a binding of the gate rejects nothing, or "" if it is in effect."""
     policy = binding.root.text("spec", "policyName")
     namespace = binding.root.text("spec", "paramRef", "namespace")
@@ -148,7 +150,7 @@ def why_inactive(tree: Tree, applier: Applier, binding: Object) -> str:
     return ""
 
 
-def permit_of(item: Object) -> str:
+def bound_permit_name(item: Object) -> str:
     """Return the name of the RolloutPermit of a gate's binding. Empty for other objects, also those of `protect`."""
     is_gate = item.kind == f"{POLICY.name}Binding" and policy_name("") in item.root.text("spec", "policyName")
     return item.root.text("spec", "paramRef", "name") if is_gate else ""
@@ -156,47 +158,51 @@ def permit_of(item: Object) -> str:
 
 def _find_binding(tree: Tree, applier: Applier, item: Object) -> Object | None:
     """Return the ValidatingAdmissionPolicyBinding of the gate of the object's cluster, or None."""
-    permit = permit_name(cluster_name(tree, (applier, item)))
-    for owner, binding in tree.around(applier, permit_of).get(permit, []):
+    permit = permit_name(find_cluster_name(tree, (applier, item)))
+    for owner, binding in tree.index_visible_objects(applier, bound_permit_name).get(permit, []):
         namespace = binding.root.text("spec", "paramRef", "namespace")
-        if owner.realm == applier.realm and same_namespace(namespace, item.namespace or applier.namespace):
+        if owner.destination == applier.destination and may_be_same_namespace(
+            namespace, item.namespace or applier.namespace
+        ):
             return binding
     return None
 
 
-def _find_config_entry(tree: Tree, applier: Applier, item: Object) -> Entry | None:
+def _find_config_entry(tree: Tree, applier: Applier, item: Object) -> ClusterEntry | None:
     """Return the cluster's entry in the config file, if it sets `enforce`.
 
     Return None if several entries match, because any of them may belong to another management cluster.
     """
-    candidates = tree.entries.get(cluster_name(tree, (applier, item)), [])
-    entries = [entry for entry in candidates if same_namespace(entry.namespace, item.namespace or applier.namespace)]
-    return entries[0] if len(entries) == 1 and entries[0].enables("enforce") else None
+    candidates = tree.cluster_entries.get(find_cluster_name(tree, (applier, item)), [])
+    entries = [
+        entry for entry in candidates if may_be_same_namespace(entry.namespace, item.namespace or applier.namespace)
+    ]
+    return entries[0] if len(entries) == 1 and entries[0].is_enabled("enforce") else None
 
 
 def _find_objects(tree: Tree, applier: Applier, kind: str, name: str) -> list[Object]:
-    candidates = tree.around(applier, name_of).get(name, [])
-    return [item for owner, item in candidates if owner.realm == applier.realm and item.kind == kind]
+    candidates = tree.index_visible_objects(applier, name_of).get(name, [])
+    return [item for owner, item in candidates if owner.destination == applier.destination and item.kind == kind]
 
 
-def _find_controllers(tree: Tree, applier: Applier, item: Object, pool: Subject) -> Iterator[Controller]:
+def _find_controllers(tree: Tree, applier: Applier, item: Object, pool: GatedPool) -> Iterator[Controller]:
     """Yield the provider's controllers, if the tree installs them itself or through the Cluster API Operator."""
-    adapter = registry.of_provider(pool.providers[0]) if pool.providers else None
+    adapter = registry.adapter_for_provider(pool.providers[0]) if pool.providers else None
     if adapter is None:
         return
 
     for provider in _find_objects(tree, applier, "ControlPlaneProvider", adapter.provider):
         version = provider.root.text("spec", "version")
-        yield Controller(str(provider), version_in(f":{version}"), account="")
+        yield Controller(str(provider), parse_image_version(f":{version}"), service_account="")
 
-    for owner, deployment in tree.around(applier, _provider_image).get(adapter.image, []):
-        if owner.realm != applier.realm:
+    for owner, deployment in tree.index_visible_objects(applier, _provider_image).get(adapter.image, []):
+        if owner.destination != applier.destination:
             continue
         metadata = {"name": deployment.name, "namespace": deployment.namespace or owner.namespace}
         manifest = deployment.plain | {"metadata": metadata}
         with suppress(Malformed):
-            if provider_deployments(adapter, [manifest], item.namespace or applier.namespace):
-                yield controller_of(manifest, adapter)
+            if find_provider_deployments(adapter, [manifest], item.namespace or applier.namespace):
+                yield read_controller(manifest, adapter)
 
 
 def _provider_image(item: Object) -> str:

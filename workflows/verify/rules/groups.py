@@ -6,58 +6,58 @@ from functools import lru_cache
 
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, Kind
 from guards.kube.capi.control_planes import registry
-from workflows.verify.findings import Finding, finding
-from workflows.verify.objects import JUDGED, Object
-from workflows.verify.rules.references import CONFIG, INFRASTRUCTURE
+from workflows.verify.findings import VerifyFinding, make_error
+from workflows.verify.objects import CHECKED_KINDS, Object
+from workflows.verify.rules.references import BOOTSTRAP_REF_PATH, INFRASTRUCTURE_REF_PATH
 from workflows.verify.tree import Tree
 
-KINDS = {kind.name: kind for kind in JUDGED}
-ALIKE = 0.87
+KINDS_BY_NAME = {kind.name: kind for kind in CHECKED_KINDS}
+TYPO_SIMILARITY = 0.87
 """The similarity above which an API group counts as a typo: a letter or two.
 
 Other projects have kinds with the same names, but in less similar groups.
 """
-KUBERMATIC = "cluster.k8s.io/v1alpha1"
+KUBERMATIC_API_VERSION = "cluster.k8s.io/v1alpha1"
 """Kubermatic's API version, which is valid although it looks like a typo of Cluster API's."""
 
 
 def _moved_fields() -> Iterator[tuple[Kind, str, tuple[str, ...], tuple[str, ...]]]:
-    for newest, *older in map(registry.of_kind, registry.KINDS):
+    for newest, *older in map(registry.adapters_for_kind, registry.KINDS):
         for adapter in older:
             yield newest.kind, newest.version, adapter.infrastructure_path, newest.infrastructure_path
-    for path in (CONFIG, INFRASTRUCTURE):
+    for path in (BOOTSTRAP_REF_PATH, INFRASTRUCTURE_REF_PATH):
         yield MACHINE_DEPLOYMENT, "v1beta2", (*path, "apiVersion"), (*path, "apiGroup")
     yield CLUSTER, "v1beta2", ("spec", "controlPlaneRef", "apiVersion"), ("spec", "controlPlaneRef", "apiGroup")
 
 
-MOVED = tuple(_moved_fields())
+MOVED_FIELDS = tuple(_moved_fields())
 """Required fields that moved between API versions, as (kind, API version that moved it, old path, new path)."""
 
 
-def misspelt(tree: Tree) -> Iterator[Finding]:
+def check_spelling(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each object with a mistyped apiVersion or kind, or with a field of another API version."""
-    for _, item in tree.judged:
-        kind = KINDS.get(item.kind)
+    for _, item in tree.checked_objects:
+        kind = KINDS_BY_NAME.get(item.kind)
         api_version = item.root.text("apiVersion")
-        is_unrecognized = not item.judged and api_version != KUBERMATIC
+        is_unrecognized = not item.is_checked_kind and api_version != KUBERMATIC_API_VERSION
         if kind and is_unrecognized and _is_mistyped_version(item, kind):
             text = f"apiVersion is {api_version!r}, expected {kind.group}/VERSION; nothing else of it is verified"
-            yield finding("malformed", item, item.place("apiVersion"), text)
-        elif not item.judged and (intended_kind := _nearest_kind(item.group, item.kind.lower()[:64])):
+            yield make_error("malformed", item, item.place("apiVersion"), text)
+        elif not item.is_checked_kind and (intended_kind := _nearest_kind(item.group, item.kind.lower()[:64])):
             text = f"kind is {item.kind!r}, expected {intended_kind}; nothing else of it is verified"
-            yield finding("malformed", item, item.place("kind"), text)
-        yield from old_shapes(item)
+            yield make_error("malformed", item, item.place("kind"), text)
+        yield from check_moved_fields(item)
 
 
-def old_shapes(item: Object) -> Iterator[Finding]:
+def check_moved_fields(item: Object) -> Iterator[VerifyFinding]:
     """Yield an error for each required field that is written where another API version has it."""
-    for kind, version, old, new in MOVED:
+    for kind, version, old, new in MOVED_FIELDS:
         if not item.is_a(kind):
             continue
         expected, misplaced = (new, old) if item.version == version else (old, new)
         if item.root.at(*misplaced) and not item.root.at(*expected):
             text = f"{item.version} has no field {'.'.join(misplaced)}, expected {'.'.join(expected)}"
-            yield finding("malformed", item, item.place(*misplaced), text)
+            yield make_error("malformed", item, item.place(*misplaced), text)
 
 
 @lru_cache(1024)
@@ -67,7 +67,7 @@ def _nearest_kind(group: str, name: str) -> str | None:
     A name counts as a misspelling if at most two letters are added or dropped. Two different real kinds are never that
     similar.
     """
-    for kind in JUDGED:
+    for kind in CHECKED_KINDS:
         if kind.group == group:
             edits = sum(line[0] in "+-" for line in ndiff(name, kind.name.lower()))
             if edits <= 2:
@@ -82,5 +82,5 @@ def _is_mistyped_version(item: Object, kind: Kind) -> bool:
     """
     group = (item.group or item.version).lower()
     is_cluster_api_group = f".{group}".endswith(f".{CLUSTER.group}")
-    is_similar = bool(get_close_matches(group, [kind.group], cutoff=ALIKE))
+    is_similar = bool(get_close_matches(group, [kind.group], cutoff=TYPO_SIMILARITY))
     return group in kind.versions or is_cluster_api_group or is_similar

@@ -15,39 +15,41 @@ from fnmatch import fnmatchcase
 from guards.kube.access import MACHINE_DEPLOYMENT
 from workflows.manifests import argocd
 from workflows.manifests.metadata import SYNC_WAVE
-from workflows.verify.appliers.argo_cds import SETTINGS, ArgoCd
+from workflows.verify.appliers.argo_cds import ARGO_CD_CONFIG_MAP, ArgoCd
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Finding, finding, warning
+from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object
-from workflows.verify.rules.pairs import depends, pairs, wave
+from workflows.verify.rules.pairs import find_ordered_pairs, get_sync_wave, waits_for
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
 
 _HEALTH_PATCH = argocd.health_patch()
 HEALTH_KEY: str = next(key for key in _HEALTH_PATCH["data"] if key.endswith(f"_{MACHINE_DEPLOYMENT.name}"))
-DEADLOCK = "on a Kubernetes minor upgrade they wait for the control plane, so the sync deadlocks"
-PATCH = f"kubectl -n argocd patch configmap {SETTINGS} --patch-file overlay/management/argo-cd/argocd-cm-health.yaml"
-WAITING = ("Progressing", "Suspended", "Degraded")
-OLD_ENTRY = f"{MACHINE_DEPLOYMENT.group}/{MACHINE_DEPLOYMENT.name}"
+DEADLOCK_REASON = "on a Kubernetes minor upgrade they wait for the control plane, so the sync deadlocks"
+PATCH_COMMAND = f"kubectl -n argocd patch configmap {ARGO_CD_CONFIG_MAP} --patch-file overlay/management/argo-cd/argocd-cm-health.yaml"
+BLOCKING_STATES = ("Progressing", "Suspended", "Degraded")
+LEGACY_HEALTH_KEY = f"{MACHINE_DEPLOYMENT.group}/{MACHINE_DEPLOYMENT.name}"
 
 
-def health(tree: Tree) -> Iterator[Finding]:
+def check_sync_deadlock(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield a finding wherever the control plane is applied only after its MachineDeployments are healthy."""
     checks: dict[ArgoCd | None, Node | None] = {}
-    for (workers_applier, workers), (control_plane_applier, control_plane) in pairs(tree):
+    for (workers_applier, workers), (control_plane_applier, control_plane) in find_ordered_pairs(tree):
         if not workers.is_a(MACHINE_DEPLOYMENT):
             continue
-        if workers_applier.by_flux and control_plane_applier.by_flux:
+        if workers_applier.flux_manifest and control_plane_applier.flux_manifest:
             yield from _check_flux_wait(tree, workers_applier, control_plane_applier)
-        elif workers_applier is control_plane_applier and (wave(workers) or 0) < (wave(control_plane) or 0):
+        elif workers_applier is control_plane_applier and (get_sync_wave(workers) or 0) < (
+            get_sync_wave(control_plane) or 0
+        ):
             yield from _check_argo_cd_wait(tree, workers_applier, workers, checks)
 
 
-def _check_flux_wait(tree: Tree, workers_applier: Applier, control_plane_applier: Applier) -> Iterator[Finding]:
+def _check_flux_wait(tree: Tree, workers_applier: Applier, control_plane_applier: Applier) -> Iterator[VerifyFinding]:
     """Yield an error if the control plane depends on a Kustomization that waits for its MachineDeployments."""
-    kustomization = workers_applier.by
+    kustomization = workers_applier.manifest
     assert kustomization is not None
-    if workers_applier is control_plane_applier or not depends(tree, control_plane_applier, workers_applier):
+    if workers_applier is control_plane_applier or not waits_for(tree, control_plane_applier, workers_applier):
         return
 
     for expression in kustomization.root.items("spec", "healthCheckExprs"):
@@ -58,37 +60,37 @@ def _check_flux_wait(tree: Tree, workers_applier: Applier, control_plane_applier
     has_health_check = any(check.text("kind") == MACHINE_DEPLOYMENT.name for check in health_checks)
     if has_health_check or kustomization.root.text("spec", "wait") == "True":
         place = kustomization.place("spec", "healthChecks" if has_health_check else "wait")
-        text = f"waits until its MachineDeployments are ready, must not: {DEADLOCK}"
-        yield finding("health-override", kustomization, place, text)
+        text = f"waits until its MachineDeployments are ready, must not: {DEADLOCK_REASON}"
+        yield make_error("health-override", kustomization, place, text)
 
 
 def _check_argo_cd_wait(
     tree: Tree, applier: Applier, workers: Object, checks: dict[ArgoCd | None, Node | None]
-) -> Iterator[Finding]:
+) -> Iterator[VerifyFinding]:
     """Yield findings if Argo CD would wait for a MachineDeployment to be healthy before it applies the control plane.
 
     `checks` caches the MachineDeployment health check of each Argo CD instance.
     """
-    for argo_cd in tree.argo_cds.of(applier, workers):
+    for argo_cd in tree.argo_cds.find_instances(applier, workers):
         if argo_cd not in checks:
             checks[argo_cd] = _find_health_check(tree, argo_cd)
 
         # If argocd-cm comes from git, a sync would undo `kubectl patch`. An empty command suggests editing the file.
-        is_config_synced = argo_cd is not None and argo_cd.by.by is not None
-        command = "" if is_config_synced else PATCH
+        is_config_synced = argo_cd is not None and argo_cd.applier.manifest is not None
+        command = "" if is_config_synced else PATCH_COMMAND
         if check := checks[argo_cd]:
-            if any(state in str(check.value) for state in WAITING):
-                states = ", ".join(WAITING)
-                text = f"the health of MachineDeployments may be {states}, must be Healthy at once: {DEADLOCK}"
-                yield finding("health-override", SETTINGS, check.place, text, next=command)
+            if any(state in str(check.value) for state in BLOCKING_STATES):
+                states = ", ".join(BLOCKING_STATES)
+                text = f"the health of MachineDeployments may be {states}, must be Healthy at once: {DEADLOCK_REASON}"
+                yield make_error("health-override", ARGO_CD_CONFIG_MAP, check.place, text, next=command)
         elif argo_cd:
-            text = f"has no {HEALTH_KEY}, must have: Argo CD waits for MachineDeployments, and {DEADLOCK}"
-            yield finding("health-override", argo_cd.config, argo_cd.config.place("data"), text, next=command)
+            text = f"has no {HEALTH_KEY}, must have: Argo CD waits for MachineDeployments, and {DEADLOCK_REASON}"
+            yield make_error("health-override", argo_cd.config, argo_cd.config.place("data"), text, next=command)
         else:
             place = workers.place("metadata", "annotations", SYNC_WAVE)
-            text = f"no {SETTINGS} is in this tree, Argo CD must have {HEALTH_KEY} in it: {DEADLOCK}"
-            inspect_command = f"kubectl -n argocd get configmap {SETTINGS} -o yaml | grep -A6 {HEALTH_KEY}"
-            yield warning("health-override", workers, place, text, next=inspect_command)
+            text = f"no {ARGO_CD_CONFIG_MAP} is in this tree, Argo CD must have {HEALTH_KEY} in it: {DEADLOCK_REASON}"
+            inspect_command = f"kubectl -n argocd get configmap {ARGO_CD_CONFIG_MAP} -o yaml | grep -A6 {HEALTH_KEY}"
+            yield make_warning("health-override", workers, place, text, next=inspect_command)
 
 
 def _find_health_check(tree: Tree, argo_cd: ArgoCd | None) -> Node | None:
@@ -104,11 +106,11 @@ def _legacy_checks(tree: Tree, argo_cd: ArgoCd | None) -> list[Node]:
     exact: list[Node] = []
     by_wildcard: list[Node] = []
     for setting in tree.argo_cds.settings(argo_cd, "resource.customizations"):
-        for document in tree.sources.inline(setting):
+        for document in tree.sources.parse_inline(setting):
             for pattern, entry in document.entries().items():
                 script = entry.text("health.lua")
-                if script and fnmatchcase(OLD_ENTRY, pattern):
-                    matches = exact if pattern == OLD_ENTRY else by_wildcard
+                if script and fnmatchcase(LEGACY_HEALTH_KEY, pattern):
+                    matches = exact if pattern == LEGACY_HEALTH_KEY else by_wildcard
                     matches.append(Node(script, setting.place))
     return exact + by_wildcard  # an exact match takes precedence
 

@@ -1,28 +1,28 @@
 """Find the kubeadm configuration in a template, and the release of the kubeadm provider in a repository."""
 
-from guards.judge.kubeadm import provider_release
+from guards.judge.kubeadm import release_from_images
 from guards.kube.capi.control_planes.kubeadm import KUBEADM
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import Object
-from workflows.verify.rules.references import TEMPLATE
-from workflows.verify.rules.talos_inputs import deployed_images, of_kind
+from workflows.verify.rules.references import TEMPLATE_SPEC_PATH
+from workflows.verify.rules.talos_inputs import deployed_images, find_objects_of_kind
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
 
 _OPERATOR_GROUP = "operator.cluster.x-k8s.io"
 
 
-def configuration(template: Object) -> Node | None:
+def find_kubeadm_config(template: Object) -> Node | None:
     """Return the KubeadmConfig spec in a bootstrap template, or in the control-plane template of a ClusterClass."""
     if template.is_a(KUBEADM.bootstrap_template):
-        return template.root.at(*TEMPLATE)
+        return template.root.at(*TEMPLATE_SPEC_PATH)
     if template.is_a(KUBEADM.template):
         return template.root.at("spec", "template", *KUBEADM.config_path)
     return None
 
 
-def provider(tree: Tree, applier: Applier) -> str:
+def find_provider_release(tree: Tree, applier: Applier) -> str:
     """Return the control-plane provider's release, if the repository has its Deployment or pins it for the operator."""
-    providers = of_kind(tree, applier, _OPERATOR_GROUP, "ControlPlaneProvider")
+    providers = find_objects_of_kind(tree, applier, _OPERATOR_GROUP, "ControlPlaneProvider")
     pinned_versions = [item.root.text("spec", "version") for item in providers if item.name == "kubeadm"]
-    return provider_release(deployed_images(tree, applier), pinned_versions)
+    return release_from_images(deployed_images(tree, applier), pinned_versions)

@@ -5,32 +5,32 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from workflows.verify.objects import Object, objects_in
-from workflows.yamls.located import Node, Place
-from workflows.yamls.reading import NotYaml, documents
+from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.reading import InvalidYaml, parse_documents
 
-SECRET = re.compile(r"""^kind: *["']?Secret\b""", re.MULTILINE)
-COMMENT = re.compile(r"\{\{-? ?/\*.*?(\*/ ?-?\}\}|\Z)", re.DOTALL)
-CONTROL = re.compile(r"^\{\{.*|^ *\{\{-? *(if|else|end|range|with|\$\w+ *:?=)(?!\w).*", re.MULTILINE)
+SECRET_KIND_LINE = re.compile(r"""^kind: *["']?Secret\b""", re.MULTILINE)
+TEMPLATE_COMMENT = re.compile(r"\{\{-? ?/\*.*?(\*/ ?-?\}\}|\Z)", re.DOTALL)
+CONTROL_LINE = re.compile(r"^\{\{.*|^ *\{\{-? *(if|else|end|range|with|\$\w+ *:?=)(?!\w).*", re.MULTILINE)
 """Matches the Helm template lines to ignore.
 
 A statement such as `if` or `end` is ignored because it prints nothing. A line that starts with `{{` is ignored because
 its indentation is known only after rendering.
 """
-CONSTANT = re.compile(r'\{\{-? *("[^"\n]*")( *\| *(b64enc|quote))* *-?\}\}')
+STRING_CONSTANT = re.compile(r'\{\{-? *("[^"\n]*")( *\| *(b64enc|quote))* *-?\}\}')
 """Matches an action that only prints a string, such as `{{ "hunter2" | b64enc }}`."""
-ENTRY = re.compile(r"^( *)[^\s#].*\n(?:\1 .*\n| *\n| *#.*\n)*", re.MULTILINE)
+MAPPING_ENTRY = re.compile(r"^( *)[^\s#].*\n(?:\1 .*\n| *\n| *#.*\n)*", re.MULTILINE)
 """Matches a line together with all lines indented below it."""
 
 
-def secrets_in(template: str, path: str) -> Iterator[Object]:
+def find_literal_secrets(template: str, path: str) -> Iterator[Object]:
     """Yield each Secret in the text of a Helm template, with only the values that are written literally."""
     # A comment is replaced by its line breaks, so that the line numbers stay correct.
-    text = COMMENT.sub(lambda comment: "\n" * comment[0].count("\n"), template.replace("\r\n", "\n"))
-    text = CONSTANT.sub(r"\1", CONTROL.sub("", text))
+    text = TEMPLATE_COMMENT.sub(lambda comment: "\n" * comment[0].count("\n"), template.replace("\r\n", "\n"))
+    text = STRING_CONSTANT.sub(r"\1", CONTROL_LINE.sub("", text))
 
     line_offset = 0
     for part in re.split(r"^---.*", text, flags=re.MULTILINE):
-        if SECRET.search(part):
+        if SECRET_KIND_LINE.search(part):
             yield from objects_in(_literal_fields(f"{part}\n", path, line_offset))
         line_offset += part.count("\n")
 
@@ -41,14 +41,14 @@ def _literal_fields(text: str, path: str, line_offset: int) -> Node:
     Entries are parsed one by one, because the whole template is rarely valid YAML.
     """
     fields: dict[str, Node] = {}
-    for entry in ENTRY.finditer(text):
+    for entry in MAPPING_ENTRY.finditer(text):
         line = line_offset + text.count("\n", 0, entry.start())
         first_line, _, nested_lines = entry[0].partition("\n")
         key = first_line.partition(" #")[0].strip()
         if key in ("metadata:", "labels:", "data:", "stringData:"):
             fields[key[:-1]] = _literal_fields(nested_lines, path, line + 1)
         elif "{{" not in entry[0]:
-            with suppress(NotYaml):
-                for document in documents(entry[0], path, line):
+            with suppress(InvalidYaml):
+                for document in parse_documents(entry[0], path, line):
                     fields |= document.entries()
-    return Node(fields, Place(path, line_offset + 1))
+    return Node(fields, SourceLocation(path, line_offset + 1))

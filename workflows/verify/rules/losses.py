@@ -13,29 +13,29 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from guards.kube.access import (
-    CAPI,
+    CAPI_GROUP,
     CLUSTER,
     MACHINE,
     MACHINE_DEPLOYMENT,
     MACHINE_SET,
     ROLLOUT_PERMIT,
-    SIDERO,
-    pluralized,
+    SIDERO_GROUP,
+    pluralize_kind,
 )
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL, permit_name
-from guards.shared.strict import STEP_LABEL
+from guards.shared.strict import SCALE_DOWN_STEP_LABEL
 from workflows.manifests.admission import deletion, namespaces, protection
 from workflows.verify.appliers.model import Applier
-from workflows.verify.appliers.pruning import Fate, fate
-from workflows.verify.objects import Object, grouped, same_namespace
+from workflows.verify.appliers.pruning import PruneOutcome, predict_pruning
+from workflows.verify.objects import Object, group_pairs, may_be_same_namespace
 from workflows.verify.rules import topology
-from workflows.verify.rules.pairs import cluster_name
-from workflows.verify.rules.pruned import broken_appliers, has_machines
-from workflows.verify.rules.references import references_of
-from workflows.verify.tree import Applied, Tree, name_of
+from workflows.verify.rules.pairs import find_cluster_name
+from workflows.verify.rules.pruned import find_broken_appliers, has_machines
+from workflows.verify.rules.references import list_references
+from workflows.verify.tree import AppliedObject, Tree, name_of
 
-NAMESPACE = ("", "Namespace")
-CRD = ("apiextensions.k8s.io", "CustomResourceDefinition")
+NAMESPACE_KIND = ("", "Namespace")
+CRD_KIND = ("apiextensions.k8s.io", "CustomResourceDefinition")
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,51 +46,53 @@ class Teardown:
     """A Namespace, a CRD, or a Cluster or control plane that also loses its protection."""
     applier: Applier
     """What applied it before the change."""
-    by: Object | None
+    new_manifest: Object | None
     """That Application, Kustomization or HelmRelease after the change. None if it is gone, or was never known."""
-    fate: Fate
-    losses: tuple[Applied, ...]
+    outcome: PruneOutcome
+    lost_objects: tuple[AppliedObject, ...]
     """The Clusters and pools that are deleted with it. A RolloutPermit that is still applied stands for its cluster."""
 
 
-def teardowns(tree: Tree, before: Tree) -> Iterator[Teardown]:
+def find_teardowns(tree: Tree, before: Tree) -> Iterator[Teardown]:
     """Yield the teardowns between two states of a repository. An object that nothing would delete is left out."""
-    permits = {(applier.identity, item.key) for applier, item in tree.applied if item.is_a(ROLLOUT_PERMIT)}
+    permits = {(applier.identity, item.key) for applier, item in tree.applied_objects if item.is_a(ROLLOUT_PERMIT)}
     residents = [
         (applier, item)
-        for applier, item in before.applied
-        if applier.reached and (has_machines(item) or (applier.identity, item.key) in permits)
+        for applier, item in before.applied_objects
+        if applier.is_deployed and (has_machines(item) or (applier.identity, item.key) in permits)
     ]
 
-    for applier, item, new_manifest in released(tree, before, _can_tear_down):
+    for applier, item, new_manifest in find_removed_objects(tree, before, _can_tear_down):
         losses = _find_lost_objects(tree, before, (applier, item), residents)
-        if losses and (outcome := _predict_deletion(applier, item, new_manifest)) is not Fate.KEPT:
-            yield Teardown(item, applier, by=new_manifest, fate=outcome, losses=tuple(losses))
+        if losses and (outcome := _predict_deletion(applier, item, new_manifest)) is not PruneOutcome.KEPT:
+            yield Teardown(item, applier, new_manifest=new_manifest, outcome=outcome, lost_objects=tuple(losses))
 
 
-def _find_lost_objects(tree: Tree, before: Tree, removed: Applied, residents: list[Applied]) -> list[Applied]:
+def _find_lost_objects(
+    tree: Tree, before: Tree, removed: AppliedObject, residents: list[AppliedObject]
+) -> list[AppliedObject]:
     """Return the Clusters and pools that the deletion of one object would take along."""
     applier, item = removed
     in_same_cluster = ((owner, resident) for owner, resident in residents if is_same_cluster(applier, owner))
-    if (item.group, item.kind) == NAMESPACE:
-        if item.name in namespaces.PERMANENT:  # the API server refuses to delete it
+    if (item.group, item.kind) == NAMESPACE_KIND:
+        if item.name in namespaces.UNDELETABLE_NAMESPACES:  # the API server refuses to delete it
             return []
         return [resident for resident in in_same_cluster if _is_in_namespace(applier, item, resident)]
-    if (item.group, item.kind) == CRD:
+    if (item.group, item.kind) == CRD_KIND:
         return [resident for resident in in_same_cluster if item.name in _required_crds(before, resident)]
 
-    cluster = cluster_name(before, removed)
+    cluster = find_cluster_name(before, removed)
     lost_protection = _find_protection(before, applier, item, cluster) - _find_protection(tree, applier, item, cluster)
     return [removed] if lost_protection else []
 
 
-def _predict_deletion(applier: Applier, item: Object, new_manifest: Object | None) -> Fate:
+def _predict_deletion(applier: Applier, item: Object, new_manifest: Object | None) -> PruneOutcome:
     # A control plane is owned by its Cluster, and Argo CD prunes no object that has an owner.
     is_owned = item.is_control_plane and new_manifest is not None and new_manifest.kind == "Application"
-    return Fate.KEPT if is_owned else fate(item, applier.by, new_manifest)
+    return PruneOutcome.KEPT if is_owned else predict_pruning(item, applier.manifest, new_manifest)
 
 
-def released(
+def find_removed_objects(
     tree: Tree, before: Tree, is_relevant: Callable[[Object], bool]
 ) -> Iterator[tuple[Applier, Object, Object | None]]:
     """Yield (old applier, object, the applier's new manifest) for each object that its applier no longer applies.
@@ -98,38 +100,40 @@ def released(
     An object that moves to another applier counts too, because the old applier prunes it unless the new one happens to
     sync first.
     """
-    appliers_by_name = grouped(((applier.label, applier.sign), applier) for applier in tree.appliers)
-    old_counts = Counter((applier.label, applier.sign) for applier in before.appliers)
-    broken = broken_appliers(tree)
-    owners = grouped((_identity(applier, item), applier) for applier, item in tree.applied if is_relevant(item))
+    appliers_by_name = group_pairs(((applier.label, applier.instance_id), applier) for applier in tree.appliers)
+    old_counts = Counter((applier.label, applier.instance_id) for applier in before.appliers)
+    broken = find_broken_appliers(tree)
+    owners = group_pairs(
+        (_identity(applier, item), applier) for applier, item in tree.applied_objects if is_relevant(item)
+    )
 
-    for applier, item in before.applied:
-        if not is_relevant(item) or applier.reached is not tree.reached or applier.identity in broken:
+    for applier, item in before.applied_objects:
+        if not is_relevant(item) or applier.is_deployed is not tree.checks_deployed or applier.identity in broken:
             continue
 
-        same_name = appliers_by_name.get((applier.label, applier.sign), [])
+        same_name = appliers_by_name.get((applier.label, applier.instance_id), [])
         new_appliers = [candidate for candidate in same_name if candidate.identity == applier.identity]
-        if not new_appliers and len(same_name) >= old_counts[applier.label, applier.sign]:
+        if not new_appliers and len(same_name) >= old_counts[applier.label, applier.instance_id]:
             new_appliers = same_name  # no applier of this name was removed, so its manifest has only moved
 
         new_owners = owners.get(_identity(applier, item), [])
-        if applier.by:
+        if applier.manifest:
             is_still_applied = any(owner in new_appliers for owner in new_owners)
         else:
             is_still_applied = any(is_same_cluster(applier, owner) for owner in new_owners)
         if not is_still_applied and item.path not in tree.sources.problems:
-            yield applier, item, new_appliers[0].by if new_appliers else None
+            yield applier, item, new_appliers[0].manifest if new_appliers else None
 
 
 def _can_tear_down(item: Object) -> bool:
     group_kind = item.group, item.kind
-    is_capi_crd = group_kind == CRD and item.name.endswith(f".{CAPI}")
-    return is_capi_crd or group_kind == NAMESPACE or item.is_a(CLUSTER) or item.is_control_plane
+    is_capi_crd = group_kind == CRD_KIND and item.name.endswith(f".{CAPI_GROUP}")
+    return is_capi_crd or group_kind == NAMESPACE_KIND or item.is_a(CLUSTER) or item.is_control_plane
 
 
 def _identity(applier: Applier, item: Object) -> tuple[str, ...]:
-    is_cluster_scoped = (item.group, item.kind) in (NAMESPACE, CRD, (SIDERO, "Server"))
-    return (item.kind, item.name) if is_cluster_scoped else applier.key(item)
+    is_cluster_scoped = (item.group, item.kind) in (NAMESPACE_KIND, CRD_KIND, (SIDERO_GROUP, "Server"))
+    return (item.kind, item.name) if is_cluster_scoped else applier.object_key(item)
 
 
 def is_same_cluster(applier: Applier, other: Applier) -> bool:
@@ -137,11 +141,11 @@ def is_same_cluster(applier: Applier, other: Applier) -> bool:
 
     A folder without an applier is taken to be applied where Argo CD or Flux runs.
     """
-    is_local = applier.realm == applier.seat and other.realm == other.seat
-    return applier.realm == other.realm or (is_local and not (applier.by and other.by))
+    is_local = applier.destination == applier.controller_cluster and other.destination == other.controller_cluster
+    return applier.destination == other.destination or (is_local and not (applier.manifest and other.manifest))
 
 
-def _is_in_namespace(applier: Applier, namespace: Object, resident: Applied) -> bool:
+def _is_in_namespace(applier: Applier, namespace: Object, resident: AppliedObject) -> bool:
     """Return whether a Cluster or a pool is in the Namespace that `applier` applies.
 
     An object without a namespace is taken to be in the Namespace that is applied along with it.
@@ -151,17 +155,17 @@ def _is_in_namespace(applier: Applier, namespace: Object, resident: Applied) -> 
     return name == namespace.name if name else owner is applier
 
 
-def _required_crds(tree: Tree, resident: Applied) -> set[str]:
+def _required_crds(tree: Tree, resident: AppliedObject) -> set[str]:
     """Return the names of the Cluster API CRDs without which the machines of a Cluster or a pool cannot exist."""
     applier, item = resident
-    kinds = {(CAPI, CLUSTER.name), (CAPI, MACHINE.name), (item.group, item.kind)}
-    if item.is_a(MACHINE_DEPLOYMENT) or topology.pools_of(item):
-        kinds |= {(CAPI, MACHINE_DEPLOYMENT.name), (CAPI, MACHINE_SET.name)}
+    kinds = {(CAPI_GROUP, CLUSTER.name), (CAPI_GROUP, MACHINE.name), (item.group, item.kind)}
+    if item.is_a(MACHINE_DEPLOYMENT) or topology.list_worker_pools(item):
+        kinds |= {(CAPI_GROUP, MACHINE_DEPLOYMENT.name), (CAPI_GROUP, MACHINE_SET.name)}
 
-    cluster_class = topology.class_of(tree, applier, item) if item.root.at(*topology.TOPOLOGY) else None
-    references = (*references_of(item), *(references_of(cluster_class) if cluster_class else ()))
+    cluster_class = topology.find_cluster_class(tree, applier, item) if item.root.at(*topology.TOPOLOGY_PATH) else None
+    references = (*list_references(item), *(list_references(cluster_class) if cluster_class else ()))
     kinds |= {(reference.group, reference.kind.removesuffix("Template")) for reference in references}
-    return {f"{pluralized(kind)}.{group}" for group, kind in kinds if not group.startswith("bootstrap.")}
+    return {f"{pluralize_kind(kind)}.{group}" for group, kind in kinds if not group.startswith("bootstrap.")}
 
 
 def _find_protection(tree: Tree, applier: Applier, item: Object, cluster: str) -> set[tuple[str, str, str]]:
@@ -171,23 +175,23 @@ def _find_protection(tree: Tree, applier: Applier, item: Object, cluster: str) -
     """
     namespace = item.namespace or applier.namespace or "default"
 
-    def find_objects(*names: str) -> list[Applied]:
+    def find_objects(*names: str) -> list[AppliedObject]:
         objects = []
         for name in names:
-            objects += tree.around(applier, name_of).get(name, [])
+            objects += tree.index_visible_objects(applier, name_of).get(name, [])
         return [(owner, other) for owner, other in objects if is_same_cluster(applier, owner)]
 
     for _, part in find_objects(namespace):
-        if (part.group, part.kind) == NAMESPACE and part.label(GATE_LABEL) == GATE_DISABLED:
+        if (part.group, part.kind) == NAMESPACE_KIND and part.label(GATE_LABEL) == GATE_DISABLED:
             return set()
 
     settings = set()
     for owner, permit in find_objects(permit_name(cluster)):
-        for key in (protection.BUDGET_LABEL, STEP_LABEL):
-            if permit.label(key) and same_namespace(permit.namespace, namespace):
+        for key in (protection.BUDGET_LABEL, SCALE_DOWN_STEP_LABEL):
+            if permit.label(key) and may_be_same_namespace(permit.namespace, namespace):
                 settings.add((owner.identity, permit.kind, key))
 
     parts = find_objects(protection.binding_name(namespace, cluster))
     if settings or parts:  # the policies serve the whole namespace, so alone they show nothing about this cluster
-        parts += find_objects(protection.policy_name(namespace), deletion.name(namespace))
+        parts += find_objects(protection.policy_name(namespace), deletion.policy_name(namespace))
     return settings | {(part_owner.identity, part.kind, part.name) for part_owner, part in parts}

@@ -9,12 +9,12 @@ from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, ROLLOUT_PERMIT
 from guards.shared.naming import permit_name
 from workflows.manifests.metadata import SYNC_WAVE
 from workflows.verify.appliers.model import Applier
-from workflows.verify.objects import BOOTSTRAP_TEMPLATES, Object, same_namespace
-from workflows.verify.rules.references import cluster_of, references_of, referred
-from workflows.verify.tree import PLACEHOLDER, Applied, Tree, closest
+from workflows.verify.objects import BOOTSTRAP_TEMPLATES, Object, may_be_same_namespace
+from workflows.verify.rules.references import declared_cluster_name, list_references, resolve_references
+from workflows.verify.tree import CLUSTERCTL_VARIABLE, AppliedObject, Tree, closest_candidates
 from workflows.yamls.located import Node
 
-NO_POOL = "\0"
+SKIPPED_KEY = "\0"
 """A dummy key for the objects to skip when objects are grouped by name. It matches no real name.
 
 For example, when MachineDeployments are grouped by cluster name, or Clusters by control-plane name, all other kinds get
@@ -22,24 +22,24 @@ this key.
 """
 
 
-def pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:
+def find_ordered_pairs(tree: Tree) -> Iterator[tuple[AppliedObject, AppliedObject]]:
     """Return each pair of objects (first, second) in which the first must be applied before the second.
 
     The required order is: bootstrap templates, then the MachineDeployments that use them, then the cluster's control
     plane.
     """
     for (first_applier, first), (second_applier, second) in _find_all_pairs(tree):
-        if first_applier.by_unseen_flux or second_applier.by_unseen_flux:
+        if first_applier.has_external_flux or second_applier.has_external_flux:
             continue  # the tree does not show their order
         # A name with an unfilled clusterctl variable links objects only within one template.
-        if first_applier is second_applier or PLACEHOLDER not in second.name:
+        if first_applier is second_applier or CLUSTERCTL_VARIABLE not in second.name:
             yield (first_applier, first), (second_applier, second)
 
 
-def _find_all_pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:
-    for applier, item in tree.judged:
+def _find_all_pairs(tree: Tree) -> Iterator[tuple[AppliedObject, AppliedObject]]:
+    for applier, item in tree.checked_objects:
         if item.is_a(MACHINE_DEPLOYMENT):
-            for owner, template in referred(tree, applier, item):
+            for owner, template in resolve_references(tree, applier, item):
                 if any(map(template.is_a, BOOTSTRAP_TEMPLATES)):
                     yield (owner, template), (applier, item)
         elif item.adapter:
@@ -47,35 +47,35 @@ def _find_all_pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:
                 yield workers, (applier, item)
 
 
-def _find_workers(tree: Tree, applier: Applier, item: Object) -> list[Applied]:
+def _find_workers(tree: Tree, applier: Applier, item: Object) -> list[AppliedObject]:
     """Return the MachineDeployments of a control plane's cluster, including any whose cluster is unknown."""
     cluster = cluster_of_control_plane(tree, applier, item)
-    pools = tree.around(applier, _worker_cluster_key)
-    names = (cluster, "") if cluster else pools.keys() - {NO_POOL}
+    pools = tree.index_visible_objects(applier, _worker_cluster_key)
+    names = (cluster, "") if cluster else pools.keys() - {SKIPPED_KEY}
 
     workers = []
     for name in names:
         for owner, pool in pools.get(name, []):
-            if same_namespace(pool.namespace, item.namespace):
+            if may_be_same_namespace(pool.namespace, item.namespace):
                 workers.append((owner, pool))
-    return closest(applier, workers)
+    return closest_candidates(applier, workers)
 
 
 def _worker_cluster_key(item: Object) -> str:
-    return cluster_of(item) if item.is_a(MACHINE_DEPLOYMENT) else NO_POOL
+    return declared_cluster_name(item) if item.is_a(MACHINE_DEPLOYMENT) else SKIPPED_KEY
 
 
 def cluster_of_control_plane(tree: Tree, applier: Applier, item: Object) -> str:
     """Return a control plane's cluster name, from its label or from the Cluster that refers to it. Empty if unknown."""
-    if name := cluster_of(item):
+    if name := declared_cluster_name(item):
         return name
-    for _, cluster in tree.around(applier, _control_plane_key).get(item.name, []):
-        if any(reference.means(item) for reference in references_of(cluster)):
+    for _, cluster in tree.index_visible_objects(applier, _control_plane_key).get(item.name, []):
+        if any(reference.points_to(item) for reference in list_references(cluster)):
             return cluster.name
     return ""
 
 
-def cluster_name(tree: Tree, applied: Applied) -> str:
+def find_cluster_name(tree: Tree, applied: AppliedObject) -> str:
     """Return the name of the cluster of a Cluster, a pool or a RolloutPermit. Empty if it is unknown."""
     applier, item = applied
     if item.is_a(ROLLOUT_PERMIT):
@@ -84,16 +84,16 @@ def cluster_name(tree: Tree, applied: Applied) -> str:
 
 
 def _control_plane_key(item: Object) -> str:
-    return item.root.text("spec", "controlPlaneRef", "name") if item.is_a(CLUSTER) else NO_POOL
+    return item.root.text("spec", "controlPlaneRef", "name") if item.is_a(CLUSTER) else SKIPPED_KEY
 
 
-def wave(item: Object) -> int | None:
+def get_sync_wave(item: Object) -> int | None:
     """Return the object's Argo CD sync wave: 0 if absent, None if it is not a number."""
     annotation = item.annotation(SYNC_WAVE)
-    return number(annotation) if annotation else 0
+    return parse_int_annotation(annotation) if annotation else 0
 
 
-def number(annotation: Node) -> int | None:
+def parse_int_annotation(annotation: Node) -> int | None:
     """Parse an annotation as an integer.
 
     Return None if it is invalid or unquoted, since annotations must be strings.
@@ -104,19 +104,21 @@ def number(annotation: Node) -> int | None:
         return None
 
 
-def depends(tree: Tree, applier: Applier, other: Applier) -> bool:
+def waits_for(tree: Tree, applier: Applier, other: Applier) -> bool:
     """Whether a Flux Kustomization or HelmRelease waits for another one, directly or not."""
     seen: set[str] = set()
     pending = [applier]
     while pending:
-        manifest = pending.pop().by
+        manifest = pending.pop().manifest
         if manifest is None:
             continue
         names = {entry.text("name") for entry in manifest.root.items("spec", "dependsOn")} - seen
         seen |= names
-        pending += [peer for peer in tree.appliers if peer.realm == applier.realm and _is_named(peer, names)]
-    return other.by is not None and other.by.name in seen
+        pending += [
+            peer for peer in tree.appliers if peer.destination == applier.destination and _is_named(peer, names)
+        ]
+    return other.manifest is not None and other.manifest.name in seen
 
 
 def _is_named(applier: Applier, names: set[str]) -> bool:
-    return applier.by_flux is not None and applier.by_flux.name in names
+    return applier.flux_manifest is not None and applier.flux_manifest.name in names

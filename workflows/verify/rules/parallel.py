@@ -5,20 +5,20 @@ Cluster API applies `maxUnavailable` to each of them separately, so their unavai
 
 from collections.abc import Iterator
 
-from guards.core.rollout.rules.strategy import in_parallel
+from guards.core.rollout.rules.strategy import parallel_rollout_finding
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
 from guards.shared import sentences
 from workflows.verify.edits.effect import Effect
-from workflows.verify.edits.values import Path
-from workflows.verify.findings import Finding, finding
+from workflows.verify.edits.values import FieldPath
+from workflows.verify.findings import VerifyFinding, make_error
 from workflows.verify.objects import Object
-from workflows.verify.rules.changes import both, diff
-from workflows.verify.rules.class_changes import Seen, rolling
+from workflows.verify.rules.changes import git_diff_command, pair_with_earlier
+from workflows.verify.rules.class_changes import TopologyCluster, find_rolling_pools
 from workflows.verify.rules.exempt import is_exempt
-from workflows.verify.rules.gate import gated
-from workflows.verify.rules.references import cluster_of
-from workflows.verify.tree import Pair, Tree
-from workflows.yamls.located import Place
+from workflows.verify.rules.gate import is_gated
+from workflows.verify.rules.references import declared_cluster_name
+from workflows.verify.tree import ObjectChange, Tree
+from workflows.yamls.located import SourceLocation
 
 _SEPARATE_CLASSES_HINT = "give each pool a class of its own in the ClusterClass first"
 _SEPARATE_PATCHES_HINT = (
@@ -26,30 +26,32 @@ _SEPARATE_PATCHES_HINT = (
 )
 
 
-def parallel(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
+def check_parallel_rollouts(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Yield an error for each MachineDeployment that rolls out together with another, unless a gate orders them."""
     # A cluster is identified by (management cluster, namespace, name).
-    rolling_pools: dict[tuple[str, str, str], list[tuple[Object, Place]]] = {}
+    rolling_pools: dict[tuple[str, str, str], list[tuple[Object, SourceLocation]]] = {}
     topology_clusters: set[tuple[str, str, str]] = set()
 
-    for pair in both(tree, before):
+    for pair in pair_with_earlier(tree, before):
         (applier, item), (old_applier, old) = pair
         if not (item.is_a(MACHINE_DEPLOYMENT) or item.is_a(CLUSTER)):
             continue
         # Behind a gate, a run takes the pools in turn. The gate must exist before the change too, because one that
         # arrives in the same commit may be applied after the pools.
-        if gated(tree, applier, item) and gated(before, old_applier, old):
+        if is_gated(tree, applier, item) and is_gated(before, old_applier, old):
             continue
 
         namespace = item.namespace or applier.namespace
         if item.is_a(MACHINE_DEPLOYMENT):
-            fields = rolls(pair)
+            fields = find_rollout_fields(pair)
             if fields and not is_exempt(tree, applier, item, item):
-                cluster = applier.realm, namespace, cluster_of(item)
+                cluster = applier.destination, namespace, declared_cluster_name(item)
                 rolling_pools.setdefault(cluster, []).append((item, item.place(*fields[0])))
         else:
-            cluster = applier.realm, namespace, item.name
-            changes = rolling(Seen(tree, applier, item), Seen(before, old_applier, old))
+            cluster = applier.destination, namespace, item.name
+            changes = find_rolling_pools(
+                TopologyCluster(tree, applier, item), TopologyCluster(before, old_applier, old)
+            )
             pools = [(pool, place) for pool, place in changes if not is_exempt(tree, applier, item, pool)]
             rolling_pools.setdefault(cluster, []).extend(pools)
             if item.root.at("spec", "topology"):
@@ -59,20 +61,22 @@ def parallel(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
         yield from _cluster_findings(pools, since, has_class=cluster in topology_clusters)
 
 
-def _cluster_findings(pools: list[tuple[Object, Place]], since: str, *, has_class: bool) -> Iterator[Finding]:
+def _cluster_findings(
+    pools: list[tuple[Object, SourceLocation]], since: str, *, has_class: bool
+) -> Iterator[VerifyFinding]:
     names = list(dict.fromkeys(pool.name for pool, _ in pools))
     if len(names) < 2:
         return
 
-    violation = in_parallel(names, f"change since {since}", 1)
-    text = sentences.with_fix(violation.text, violation.remedies)
+    violation = parallel_rollout_finding(names, f"change since {since}", 1)
+    text = sentences.format_with_fix(violation.text, violation.remedies)
     if len({place for _, place in pools}) < len(names):  # one line changes several, so the commit cannot be split
         text = f"{text}; to do so, {_SEPARATE_CLASSES_HINT if has_class else _SEPARATE_PATCHES_HINT}"
 
     for pool, place in pools:
-        yield finding("parallel-deployments", pool, place, text, next=diff(since, place))
+        yield make_error("parallel-deployments", pool, place, text, next=git_diff_command(since, place))
 
 
-def rolls(pair: Pair) -> list[Path]:
+def find_rollout_fields(pair: ObjectChange) -> list[FieldPath]:
     """Return the changed fields that trigger a rollout of the pool, now or later."""
-    return pair.paths(Effect.REPLACES, Effect.MAY_REPLACE)
+    return pair.paths_with_effect(Effect.REPLACES, Effect.MAY_REPLACE)

@@ -6,35 +6,35 @@ import re
 from collections.abc import Iterator
 
 from workflows.verify import shell
-from workflows.verify.files import Unreadable
-from workflows.verify.findings import Finding, finding
-from workflows.verify.kustomization_form import normal
-from workflows.verify.kustomize.generators import KSOPS, encrypted_files, sources
+from workflows.verify.files import UnreadableFile
+from workflows.verify.findings import VerifyFinding, make_error
+from workflows.verify.kustomization_form import normalize_keys
+from workflows.verify.kustomize.generators import KSOPS_KIND, encrypted_files, list_source_files
 from workflows.verify.objects import Object, objects_in
-from workflows.verify.rules.literals import secrets_in
+from workflows.verify.rules.literals import find_literal_secrets
 from workflows.verify.rules.provider_settings import is_provider_setting
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Node, Place
-from workflows.yamls.reading import NotYaml, documents
+from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.reading import InvalidYaml, parse_documents
 
-ELSEWHERE = re.compile(
+SECRET_PLACEHOLDER = re.compile(
     r"\$\{\w+(:?[=-][^}]*)?\}|\$\(\w+\)|<[^>]*>|\{\{.*\}\}|(vault:|ref\+|op://)\S+",
     re.DOTALL,
 )
 """Matches placeholders that Flux, Argo CD's vault plugin, a template, vals, bank-vaults or 1Password fills in."""
-ENCRYPTED = re.compile(r"ENC\[|-----BEGIN (AGE ENCRYPTED FILE|PGP MESSAGE)-----|\$ANSIBLE_VAULT;")
-PUBLIC = re.compile(
+ENCRYPTED_VALUE = re.compile(r"ENC\[|-----BEGIN (AGE ENCRYPTED FILE|PGP MESSAGE)-----|\$ANSIBLE_VAULT;")
+PUBLIC_KEY_MATERIAL = re.compile(
     r"\s*(-----BEGIN (CERTIFICATE|PUBLIC KEY)-----[\w+/=\s]+-----END (CERTIFICATE|PUBLIC KEY)-----\s*)+"
     r"|((\S+ )?(ssh|ecdsa|sk)-\S+ AAAA[\w+/=]++(?> [^\n]*|)\s*+)+"
 )
 """Matches certificates and public keys, which are not secret."""
-KEPT = "--encrypted-regex '^(data|stringData)$'"
+SOPS_DATA_ONLY_FLAG = "--encrypted-regex '^(data|stringData)$'"
 """The sops flag that encrypts only a Secret's data.
 
 Without it, kind and name are encrypted too and the file cannot be applied.
 """
-ARGO_CD = "argocd.argoproj.io/secret-type"
-OPEN_TO_ARGO_CD = frozenset(
+ARGO_CD_SECRET_LABEL = "argocd.argoproj.io/secret-type"  # noqa: S105 - a name
+ARGO_CD_HARMLESS_KEYS = frozenset(
     {
         *("type", "url", "name", "project", "server", "namespaces", "clusterResources", "shard", "depth", "proxy"),
         *("insecure", "insecureOCIForceHttp", "forceHttpBasicAuth", "enableLfs", "enableOCI", "noProxy"),
@@ -42,36 +42,36 @@ OPEN_TO_ARGO_CD = frozenset(
     }
 )
 """Keys of an Argo CD repository or cluster Secret that are not sensitive."""
-NO_LOGIN = re.compile(r'([\s{}:,]|"tlsClientConfig"|"insecure"|true|false|"(caData|serverName)"\s*:\s*"[^"]*")*')
+TLS_ONLY_CONFIG = re.compile(r'([\s{}:,]|"tlsClientConfig"|"insecure"|true|false|"(caData|serverName)"\s*:\s*"[^"]*")*')
 """Matches the `config` of an Argo CD cluster Secret that has only TLS trust settings and no credentials."""
-USER = re.compile(r"://[^/@\s]*:[^/@\s]+@")
+URL_PASSWORD = re.compile(r"://[^/@\s]*:[^/@\s]+@")
 """Matches a password in a URL."""
-ENTRY = re.compile(r"([\w.-]+)=(.*)")
+ENV_LINE = re.compile(r"([\w.-]+)=(.*)")
 """Matches a KEY=value line of an environment file."""
-RESOURCE_SET = "addons.cluster.x-k8s.io/resource-set"
+RESOURCE_SET_TYPE = "addons.cluster.x-k8s.io/resource-set"
 """The type of a Secret that holds the manifests of a ClusterResourceSet."""
-MUST = "unencrypted in git, must be encrypted and rotated"
+PLAINTEXT_MESSAGE = "unencrypted in git, must be encrypted and rotated"
 
 
-def plaintext(tree: Tree) -> Iterator[Finding]:
+def check_plaintext_secrets(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each plaintext secret in a generator, a manifest, a patch or a Helm template."""
-    seen: set[Place] = set()
-    secret_files = {item.path for item in tree.written if item.kind == "Secret"}
+    seen: set[SourceLocation] = set()
+    secret_files = {item.path for item in tree.raw_objects if item.kind == "Secret"}
     for document in (*tree.documents, *_outside_kustomizations(tree)):
-        for entry in normal(document).items("secretGenerator"):
+        for entry in normalize_keys(document).items("secretGenerator"):
             yield from _check_generator(tree, entry, f"secretGenerator {entry.text('name')}", seen, secret_files)
 
-    for item in tree.written:
-        if (item.kind, item.group) == KSOPS or (item.kind, item.version) == ("SecretGenerator", "builtin"):
+    for item in tree.raw_objects:
+        if (item.kind, item.group) == KSOPS_KIND or (item.kind, item.version) == ("SecretGenerator", "builtin"):
             yield from _check_generator(tree, item.root, str(item), seen, secret_files)
         yield from _check_secret(tree, item, seen, is_raw=True)
 
-    for _, item in tree.applied:  # catches values added by patches
+    for _, item in tree.applied_objects:  # catches values added by patches
         if not tree.charts.is_template(item.path):
             yield from _check_secret(tree, item, seen, is_raw=False)
 
-    for path in sorted(tree.templates):
-        for item in secrets_in(tree.sources.text(path) or "", path):
+    for path in sorted(tree.chart_templates):
+        for item in find_literal_secrets(tree.sources.text(path) or "", path):
             yield from _check_secret(tree, item, seen, is_raw=False)
 
 
@@ -79,13 +79,13 @@ def _outside_kustomizations(tree: Tree) -> Iterator[Node]:
     """Yield the kustomizations that a build uses, but that are not among the verified files."""
     folders = set()
     for applier in tree.appliers:
-        folders |= applier.kustomized
-    for folder in sorted(folders - tree.kustomized):
+        folders |= applier.kustomize_folders
+    for folder in sorted(folders - tree.kustomize_folders):
         if kustomization := tree.sources.kustomization(folder):
             yield kustomization
 
 
-def _check_secret(tree: Tree, item: Object, seen: set[Place], *, is_raw: bool) -> Iterator[Finding]:
+def _check_secret(tree: Tree, item: Object, seen: set[SourceLocation], *, is_raw: bool) -> Iterator[VerifyFinding]:
     """Yield an error if a Secret has plaintext values. `seen` holds the locations that are already reported.
 
     `is_raw` is true if the Secret is taken straight from its file, so that encrypting that file can be suggested.
@@ -94,44 +94,44 @@ def _check_secret(tree: Tree, item: Object, seen: set[Place], *, is_raw: bool) -
         return
 
     unreported = [
-        (key, place) for key, place in _plaintext_keys(item) if place not in seen and tree.is_open(place.path)
+        (key, place) for key, place in _plaintext_keys(item) if place not in seen and tree.is_plaintext(place.path)
     ]
     seen |= {place for _, place in unreported}
     if unreported:
         _, place = unreported[0]
-        text = f"{', '.join(key for key, _ in unreported)} {MUST}"
-        yield finding("plaintext-secret", item, place, text, next=_encrypt_command(item, place) if is_raw else "")
+        text = f"{', '.join(key for key, _ in unreported)} {PLAINTEXT_MESSAGE}"
+        yield make_error("plaintext-secret", item, place, text, next=_encrypt_command(item, place) if is_raw else "")
 
 
-def _encrypt_command(item: Object, place: Place) -> str:
+def _encrypt_command(item: Object, place: SourceLocation) -> str:
     """Return the shell command with which a user can encrypt the Secret's file.
 
     sops cannot encrypt a file that is already partly encrypted. For such a file, the command opens an editor in which
     the user deletes the plaintext value, and then opens sops, in which the user enters it again.
     """
-    file = shell.path(item.path)
+    file = shell.quote_path(item.path)
     if item.root.at("sops"):
         return f"${{EDITOR:-vi}} +{place.line} {file} && sops {file}"
-    return f"sops --encrypt {KEPT} --in-place {file}"
+    return f"sops --encrypt {SOPS_DATA_ONLY_FLAG} --in-place {file}"
 
 
-def _plaintext_keys(item: Object) -> Iterator[tuple[str, Place]]:
+def _plaintext_keys(item: Object) -> Iterator[tuple[str, SourceLocation]]:
     for part in ("data", "stringData"):
         for key, node in item.root.entries(part).items():
             text = "" if node.value is None else str(node.value)
             if part == "data":
                 text = _decode_base64(text)
-            if _is_secret(key, text, item.label(ARGO_CD)) and not _holds_only_manifests(item.root, text):
+            if _is_secret(key, text, item.label(ARGO_CD_SECRET_LABEL)) and not _holds_only_manifests(item.root, text):
                 yield key, node.place
 
 
 def _holds_only_manifests(secret: Node, text: str) -> bool:
     """Return whether this is a ClusterResourceSet Secret that holds only manifests without plaintext secrets."""
-    if secret.text("type") != RESOURCE_SET:
+    if secret.text("type") != RESOURCE_SET_TYPE:
         return False
     try:
-        manifests = list(documents(text, secret.place.path))
-    except NotYaml:
+        manifests = list(parse_documents(text, secret.place.path))
+    except InvalidYaml:
         return False
 
     for manifest in manifests:
@@ -143,18 +143,20 @@ def _holds_only_manifests(secret: Node, text: str) -> bool:
 
 def _is_secret(key: str, text: str, argo_cd_type: str) -> bool:
     """Return whether a value is a plaintext secret. `argo_cd_type` is the Secret's Argo CD type label, if any."""
-    if is_closed(text) or is_provider_setting(key, text):
+    if is_safe_to_commit(text) or is_provider_setting(key, text):
         return False
     if not argo_cd_type:
         return True
     if key == "config":
-        return not NO_LOGIN.fullmatch(text)
-    return key not in OPEN_TO_ARGO_CD or bool(USER.search(text))
+        return not TLS_ONLY_CONFIG.fullmatch(text)
+    return key not in ARGO_CD_HARMLESS_KEYS or bool(URL_PASSWORD.search(text))
 
 
-def is_closed(text: str) -> bool:
+def is_safe_to_commit(text: str) -> bool:
     """Return whether a value is safe to commit: empty, a placeholder, encrypted, or a certificate or public key."""
-    match = ELSEWHERE.fullmatch(text.strip()) or ENCRYPTED.match(text) or PUBLIC.fullmatch(text)
+    match = (
+        SECRET_PLACEHOLDER.fullmatch(text.strip()) or ENCRYPTED_VALUE.match(text) or PUBLIC_KEY_MATERIAL.fullmatch(text)
+    )
     return not text.strip() or match is not None
 
 
@@ -167,8 +169,8 @@ def _decode_base64(text: str) -> str:
 
 
 def _check_generator(
-    tree: Tree, entry: Node, subject: str, seen: set[Place], secret_files: set[str]
-) -> Iterator[Finding]:
+    tree: Tree, entry: Node, subject: str, seen: set[SourceLocation], secret_files: set[str]
+) -> Iterator[VerifyFinding]:
     """Yield an error for each plaintext literal or file of a generator.
 
     `secret_files` are the files that contain a Secret manifest.
@@ -176,31 +178,31 @@ def _check_generator(
     for literal in entry.items("literals"):
         key, _, value = str(literal.value).partition("=")
         seen.add(literal.place)
-        is_secret = _is_secret(key, value.strip("'\""), entry.text("options", "labels", ARGO_CD))
-        if is_secret and tree.is_open(literal.place.path):
-            yield finding("plaintext-secret", subject, literal.place, f"literal {key} {MUST}")
+        is_secret = _is_secret(key, value.strip("'\""), entry.text("options", "labels", ARGO_CD_SECRET_LABEL))
+        if is_secret and tree.is_plaintext(literal.place.path):
+            yield make_error("plaintext-secret", subject, literal.place, f"literal {key} {PLAINTEXT_MESSAGE}")
 
     env_files = []
     for generator in (entry, *entry.items("secretFrom")):
-        env_files += [node for node, key, _ in sources(generator) if not key]
+        env_files += [node for node, key, _ in list_source_files(generator) if not key]
 
-    is_ksops = entry.text("kind") == KSOPS[0]
-    files = encrypted_files(Object(entry)) if is_ksops else files_of(entry)
+    is_ksops = entry.text("kind") == KSOPS_KIND[0]
+    files = encrypted_files(Object(entry)) if is_ksops else list_generator_files(entry)
     for node, file in files:
         if is_ksops and file in secret_files:  # a Secret's manifest gets a finding of its own
             continue
         if _holds_only_manifests(entry, tree.sources.text(file) or ""):
             continue
         if _has_plaintext(tree, file, environment=node in env_files):
-            command = f"sops --encrypt --in-place {shell.path(file)}"
+            command = f"sops --encrypt --in-place {shell.quote_path(file)}"
             name = str(node.value).rpartition("=")[2]
-            yield finding("plaintext-secret", subject, node.place, f"{name} {MUST}", next=command)
+            yield make_error("plaintext-secret", subject, node.place, f"{name} {PLAINTEXT_MESSAGE}", next=command)
 
 
-def files_of(entry: Node) -> list[tuple[Node, str]]:
+def list_generator_files(entry: Node) -> list[tuple[Node, str]]:
     """Return (node, path) for each file that a secretGenerator entry reads."""
     folder = os.path.dirname(entry.place.path) or "."
-    return [(node, os.path.normpath(f"{folder}/{name}")) for node, _, name in sources(entry)]
+    return [(node, os.path.normpath(f"{folder}/{name}")) for node, _, name in list_source_files(entry)]
 
 
 def _has_plaintext(tree: Tree, file: str, *, environment: bool) -> bool:
@@ -209,13 +211,13 @@ def _has_plaintext(tree: Tree, file: str, *, environment: bool) -> bool:
     With `environment`, the file is read as KEY=value lines. Otherwise its whole content is one value.
     """
     try:
-        text = tree.sources.files.text(file)
-    except Unreadable:
-        return tree.is_open(file)  # binary, so not encrypted by sops, which writes text
+        text = tree.sources.files.read_text(file)
+    except UnreadableFile:
+        return tree.is_plaintext(file)  # binary, so not encrypted by sops, which writes text
     if text is None or is_encrypted(text):
         return False
     variables = _parse_env_file(text) if environment else [("", text)]
-    return any(_is_secret(key, value, argo_cd_type="") for key, value in variables) and tree.is_open(file)
+    return any(_is_secret(key, value, argo_cd_type="") for key, value in variables) and tree.is_plaintext(file)
 
 
 def is_encrypted(text: str) -> bool:
@@ -230,5 +232,5 @@ def _parse_env_file(environment: str) -> Iterator[tuple[str, str]]:
     """Yield the keys and values in an environment file. A line that is not KEY=value is a value without a key."""
     for line in map(str.strip, environment.splitlines()):
         if not line.startswith(("#", "sops_")):
-            pair = ENTRY.fullmatch(line)
+            pair = ENV_LINE.fullmatch(line)
             yield (pair[1], pair[2]) if pair else ("", line)

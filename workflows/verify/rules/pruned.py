@@ -9,61 +9,74 @@ from collections.abc import Iterator
 
 from guards.kube.access import CLUSTER
 from workflows.verify.appliers.model import Applier
-from workflows.verify.appliers.pruning import PRUNES, Fate, fate
-from workflows.verify.findings import Finding, Level, warning
-from workflows.verify.objects import Object, same_namespace
-from workflows.verify.rules.changes import diff
+from workflows.verify.appliers.pruning import PRUNE_FIELDS, PruneOutcome, predict_pruning
+from workflows.verify.findings import Level, VerifyFinding, make_warning
+from workflows.verify.objects import Object, may_be_same_namespace
+from workflows.verify.rules.changes import git_diff_command
 from workflows.verify.tree import Tree, name_of
 
-DELETED = "and prunes: that deletes all its machines at once"
-OWNED = "but Argo CD prunes nothing that has an owner: it keeps its machines until you delete it"
-UNKNOWN = "which this tree does not show"
+PRUNED_CLAUSE = "and prunes: that deletes all its machines at once"
+OWNED_CLAUSE = "but Argo CD prunes nothing that has an owner: it keeps its machines until you delete it"
+PRUNING_UNKNOWN_CLAUSE = "which this tree does not show"
 
 
-def pruned(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
+def check_pruned_pools(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Warn about each Cluster or pool that the change drops from an applier that prunes automatically."""
-    for applier, item, new_manifest in dropped(tree, before):
-        if applier.reached is not tree.reached or fate(item, applier.by, new_manifest) is not Fate.DELETED:
+    for applier, item, new_manifest in find_dropped_pools(tree, before):
+        if (
+            applier.is_deployed is not tree.checks_deployed
+            or predict_pruning(item, applier.manifest, new_manifest) is not PruneOutcome.DELETED
+        ):
             continue
 
-        command = diff(since, item.place())
+        command = git_diff_command(since, item.place())
         if new_manifest:
-            consequence = DELETED if deletes(applier, item, new_manifest) else OWNED
+            consequence = PRUNED_CLAUSE if is_deleted_automatically(applier, item, new_manifest) else OWNED_CLAUSE
             text = f"no longer applies {item}, {consequence}"
-            place = new_manifest.place(*PRUNES[new_manifest.kind])
-            yield warning("parallel-deployments", new_manifest, place, text, next=command)
+            place = new_manifest.place(*PRUNE_FIELDS[new_manifest.kind])
+            yield make_warning("parallel-deployments", new_manifest, place, text, next=command)
         else:
-            yield warning("parallel-deployments", item, item.place(), without_applier(applier, item), next=command)
+            yield make_warning(
+                "parallel-deployments", item, item.place(), describe_removal(applier, item), next=command
+            )
 
 
-def without_applier(applier: Applier, item: Object) -> str:
+def describe_removal(applier: Applier, item: Object) -> str:
     """Describe the removal of a pool whose applier is deleted with it, is a HelmRelease, or is not in the tree."""
-    if applier.by:
+    if applier.manifest:
         return f"{item} leaves {applier.label}, which deletes all its machines at once"
-    return f"{item} is no longer applied: all its machines are deleted at once if it is pruned, {UNKNOWN}"
+    return (
+        f"{item} is no longer applied: all its machines are deleted at once if it is pruned, {PRUNING_UNKNOWN_CLAUSE}"
+    )
 
 
-def dropped(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, Object | None]]:
+def find_dropped_pools(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, Object | None]]:
     """Yield each Cluster or pool that Argo CD or Flux applied before the change, but no longer applies.
 
     `before` is the old repository and `tree` the new one. Each item has three parts: the Application or Kustomization
     that used to apply the object, the object itself, and the new manifest of that Application or Kustomization.
     """
-    manifests = {applier.identity: applier.by for applier in tree.appliers if applier.by and applier.by.kind in PRUNES}
-    broken = broken_appliers(tree)
-    for applier, item in before.applied:
-        if not applier.reached or not has_machines(item):
+    manifests = {
+        applier.identity: applier.manifest
+        for applier in tree.appliers
+        if applier.manifest and applier.manifest.kind in PRUNE_FIELDS
+    }
+    broken = find_broken_appliers(tree)
+    for applier, item in before.applied_objects:
+        if not applier.is_deployed or not has_machines(item):
             continue
         if applier.identity in broken or item.path in tree.sources.problems:
             continue  # a failed build prunes nothing
 
         # A cluster's identifier can change between commits, so the object must also reach fewer clusters than before.
         destinations = _find_destinations(tree, applier, item)
-        if applier.realm not in destinations and len(destinations) < len(_find_destinations(before, applier, item)):
+        if applier.destination not in destinations and len(destinations) < len(
+            _find_destinations(before, applier, item)
+        ):
             yield applier, item, manifests.get(applier.identity)
 
 
-def broken_appliers(tree: Tree) -> set[str]:
+def find_broken_appliers(tree: Tree) -> set[str]:
     """Return the identities of the appliers whose build has an error."""
     identities = set()
     for applier in tree.appliers:
@@ -78,12 +91,12 @@ def _find_destinations(tree: Tree, applier: Applier, item: Object) -> list[str]:
     A leftover copy of its manifest that no Application or Kustomization refers to is not counted.
     """
     destinations = []
-    for owner, other in tree.around(applier, name_of).get(item.name, []):
-        is_leftover = applier.by and not owner.by
+    for owner, other in tree.index_visible_objects(applier, name_of).get(item.name, []):
+        is_leftover = applier.manifest and not owner.manifest
         if is_leftover or (other.group, other.kind) != (item.group, item.kind):
             continue
-        if same_namespace(other.namespace or owner.namespace, item.namespace or applier.namespace):
-            destinations.append(owner.realm)
+        if may_be_same_namespace(other.namespace or owner.namespace, item.namespace or applier.namespace):
+            destinations.append(owner.destination)
     return destinations
 
 
@@ -91,11 +104,11 @@ def has_machines(item: Object) -> bool:
     return item.is_a(CLUSTER) or item.is_machine_kind or item.is_control_plane
 
 
-def deletes(applier: Applier, item: Object, new_manifest: Object | None) -> bool:
+def is_deleted_automatically(applier: Applier, item: Object, new_manifest: Object | None) -> bool:
     """Return whether a Cluster or pool that is no longer applied is deleted without a person's request.
 
     An unknown applier counts as pruning. Argo CD prunes only Clusters. It does not prune a pool, because the pool is
     owned by its Cluster.
     """
     is_owned = new_manifest is not None and new_manifest.kind == "Application" and not item.is_a(CLUSTER)
-    return not is_owned and fate(item, applier.by, new_manifest) is Fate.DELETED
+    return not is_owned and predict_pruning(item, applier.manifest, new_manifest) is PruneOutcome.DELETED

@@ -3,47 +3,49 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from guards.core.wording import few
-from guards.kube.access import BOOTSTRAP, CLUSTER, CONTROL_PLANE
+from guards.core.wording import join_truncated
+from guards.kube.access import BOOTSTRAP_GROUP, CLUSTER, CONTROL_PLANE_GROUP
 from guards.shared.naming import CLUSTER_LABEL
 from workflows.verify import shell
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Finding, Level, finding, warning
-from workflows.verify.objects import CLUSTER_CLASS, Object, same_namespace
-from workflows.verify.tree import Applied, Tree
-from workflows.yamls.located import Place
+from workflows.verify.findings import Level, VerifyFinding, make_error, make_warning
+from workflows.verify.objects import CLUSTER_CLASS, Object, may_be_same_namespace
+from workflows.verify.tree import AppliedObject, Tree
+from workflows.yamls.located import SourceLocation
 
-TEMPLATE = ("spec", "template", "spec")
-CONFIG = (*TEMPLATE, "bootstrap", "configRef")
-INFRASTRUCTURE = (*TEMPLATE, "infrastructureRef")
+TEMPLATE_SPEC_PATH = ("spec", "template", "spec")
+BOOTSTRAP_REF_PATH = (*TEMPLATE_SPEC_PATH, "bootstrap", "configRef")
+INFRASTRUCTURE_REF_PATH = (*TEMPLATE_SPEC_PATH, "infrastructureRef")
 
 
 @dataclass(frozen=True, slots=True)
 class Reference:
     """A reference from one object to another that must exist. `place` is where the reference is written."""
 
-    of: Object
-    place: Place
+    referrer: Object
+    place: SourceLocation
     group: str
     kind: str
     namespace: str
     name: str
 
-    def means(self, item: Object) -> bool:
+    def points_to(self, item: Object) -> bool:
         """Return whether this reference points to the object."""
-        return self.is_kind_of(item) and item.name == self.name and same_namespace(self.namespace, item.namespace)
+        return (
+            self.matches_kind(item) and item.name == self.name and may_be_same_namespace(self.namespace, item.namespace)
+        )
 
-    def is_kind_of(self, item: Object) -> bool:
+    def matches_kind(self, item: Object) -> bool:
         return item.kind == self.kind and item.group == self.group
 
     def __str__(self) -> str:
         return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
 
 
-def references_of(item: Object) -> Iterator[Reference]:
+def list_references(item: Object) -> Iterator[Reference]:
     """Yield the references of a pool, a Machine, a Cluster or a ClusterClass. Other kinds have none."""
     if item.is_machine_kind:
-        spec = ("spec",) if item.kind == "Machine" else TEMPLATE
+        spec = ("spec",) if item.kind == "Machine" else TEMPLATE_SPEC_PATH
         yield from _read_reference(item, *spec, "bootstrap", "configRef")
         yield from _read_reference(item, *spec, "infrastructureRef")
         yield from _cluster_references(item)
@@ -54,19 +56,19 @@ def references_of(item: Object) -> Iterator[Reference]:
         yield from _read_reference(item, "spec", "controlPlaneRef")
         yield from _read_reference(item, "spec", "infrastructureRef")
     elif item.is_a(CLUSTER_CLASS):
-        yield from templates_of(item).values()
+        yield from class_template_refs(item).values()
 
 
-def referred(tree: Tree, applier: Applier, item: Object) -> list[Applied]:
+def resolve_references(tree: Tree, applier: Applier, item: Object) -> list[AppliedObject]:
     """Return the objects in the repository that `item` refers to."""
     targets = []
-    for reference in references_of(item):
-        if candidates := tree.meant(applier, reference.name, reference.means):
+    for reference in list_references(item):
+        if candidates := tree.resolve_reference(applier, reference.name, reference.points_to):
             targets.append(candidates[0])
     return targets
 
 
-def templates_of(cluster_class: Object) -> dict[tuple[str, str], Reference]:
+def class_template_refs(cluster_class: Object) -> dict[tuple[str, str], Reference]:
     """Return a ClusterClass's template references, by (pool class or "", role of the template).
 
     v1beta1 uses `ref` instead of `templateRef`.
@@ -79,13 +81,13 @@ def templates_of(cluster_class: Object) -> dict[tuple[str, str], Reference]:
     return templates
 
 
-def inline_templates_of(cluster_class: Object) -> dict[tuple[str, str], object]:
+def class_inline_templates(cluster_class: Object) -> dict[tuple[str, str], object]:
     """Return the machines' templates that a ClusterClass contains itself, as Cluster API 1.15 allows."""
     templates = {}
     for role, path in _template_paths(cluster_class).items():
         template = cluster_class.root.at(*path, "template")
         if template and role != ("", "infrastructure"):
-            templates[role] = template.plain()
+            templates[role] = template.to_python()
     return templates
 
 
@@ -103,16 +105,16 @@ def _template_paths(cluster_class: Object) -> dict[tuple[str, str], tuple[str | 
     return paths
 
 
-def secrets_of(item: Object) -> Iterator[str]:
+def list_secret_names(item: Object) -> Iterator[str]:
     """Yield the names of the Secrets from which a kubeadm configuration takes files and passwords."""
-    for spec in filter(None, (item.root.at("spec", "kubeadmConfigSpec"), item.root.at(*TEMPLATE))):
+    for spec in filter(None, (item.root.at("spec", "kubeadmConfigSpec"), item.root.at(*TEMPLATE_SPEC_PATH))):
         for field, source in (("files", "contentFrom"), ("users", "passwdFrom")):
             for entry in spec.items(field):
                 if name := entry.text(source, "secret", "name"):
                     yield name
 
 
-def cluster_of(item: Object) -> str:
+def declared_cluster_name(item: Object) -> str:
     """Return the name of the object's Cluster. Empty if the object does not specify it."""
     return item.root.text("spec", "clusterName") or item.label(CLUSTER_LABEL)
 
@@ -120,7 +122,7 @@ def cluster_of(item: Object) -> str:
 def _cluster_references(item: Object) -> Iterator[Reference]:
     """Yield one reference for each distinct Cluster name in the object."""
     seen = {""}
-    for path in (("spec", "clusterName"), (*TEMPLATE, "clusterName"), ("metadata", "labels", CLUSTER_LABEL)):
+    for path in (("spec", "clusterName"), (*TEMPLATE_SPEC_PATH, "clusterName"), ("metadata", "labels", CLUSTER_LABEL)):
         if (name := item.root.text(*path)) not in seen:
             seen.add(name)
             yield Reference(
@@ -151,37 +153,39 @@ def _read_reference(item: Object, *path: str | int) -> Iterator[Reference]:
     )
 
 
-def references(tree: Tree) -> Iterator[Finding]:
+def check_references(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield a finding for each reference to a Cluster API object that is not in the repository.
 
     A kustomize build is skipped if it uses features that `verify` cannot evaluate. Such features, for example
     `replacements` or name references, may rewrite the referenced names.
     """
-    for applier in tree.subjects:
+    for applier in tree.checked_appliers:
         if any(problem.rule == "unread" and problem.level is Level.ERROR for problem in applier.problems):
             continue
         for item in applier.objects:
-            for reference in references_of(item):
-                if not tree.meant(applier, reference.name, reference.means):
-                    yield replace(_dangling_finding(tree, reference), missing=reference.kind)
+            for reference in list_references(item):
+                if not tree.resolve_reference(applier, reference.name, reference.points_to):
+                    yield replace(_dangling_finding(tree, reference), missing_kind=reference.kind)
 
 
-def _dangling_finding(tree: Tree, reference: Reference) -> Finding:
+def _dangling_finding(tree: Tree, reference: Reference) -> VerifyFinding:
     """Return an error if the missing target belongs in this repository, and a warning if it may come from elsewhere."""
-    if unapplied := next((item for _, item in tree.applied if reference.means(item)), None):
+    if unapplied := next((item for _, item in tree.applied_objects if reference.points_to(item)), None):
         where = f"{unapplied.root.place.path}:{unapplied.root.place.line}"
         text = f"refers to {reference}, which is in {where}, but nothing in this tree applies it"
-        return warning("reference", reference.of, reference.place, text)
+        return make_warning("reference", reference.referrer, reference.place, text)
 
-    same_kind = sorted({str(item) for _, item in tree.applied if reference.is_kind_of(item)})
-    if same_kind or reference.group in (BOOTSTRAP, CONTROL_PLANE):
-        hint = f"the tree has {few(same_kind, 4)}" if same_kind else "the tree has none"
-        return finding("reference", reference.of, reference.place, f"refers to {reference}, which must exist; {hint}")
-    return not_checked(reference, f"no {reference.kind} is in this tree")
+    same_kind = sorted({str(item) for _, item in tree.applied_objects if reference.matches_kind(item)})
+    if same_kind or reference.group in (BOOTSTRAP_GROUP, CONTROL_PLANE_GROUP):
+        hint = f"the tree has {join_truncated(same_kind, 4)}" if same_kind else "the tree has none"
+        return make_error(
+            "reference", reference.referrer, reference.place, f"refers to {reference}, which must exist; {hint}"
+        )
+    return report_unchecked_reference(reference, f"no {reference.kind} is in this tree")
 
 
-def not_checked(reference: Reference, why: str) -> Finding:
-    kind = shell.name(f"{reference.kind.lower()}.{reference.group}".removesuffix("."), "KIND")
-    command = f"kubectl -n {shell.name(reference.namespace, 'NAMESPACE')} get {kind} {shell.name(reference.name)}"
+def report_unchecked_reference(reference: Reference, why: str) -> VerifyFinding:
+    kind = shell.name_or_placeholder(f"{reference.kind.lower()}.{reference.group}".removesuffix("."), "KIND")
+    command = f"kubectl -n {shell.name_or_placeholder(reference.namespace, 'NAMESPACE')} get {kind} {shell.name_or_placeholder(reference.name)}"
     text = f"refers to {reference}, which cannot be checked: {why}"
-    return warning("reference", reference.of, reference.place, text, next=command)
+    return make_warning("reference", reference.referrer, reference.place, text, next=command)

@@ -5,9 +5,9 @@ A key that is explicitly `false` is the user's choice, and is not reported.
 
 from collections.abc import Iterator
 
-from guards.core.wording import few
-from workflows.verify.configs import Entry, entries_in
-from workflows.verify.findings import Finding, warning
+from guards.core.wording import join_truncated
+from workflows.verify.configs import ClusterEntry, find_cluster_entries
+from workflows.verify.findings import VerifyFinding, make_warning
 from workflows.verify.tree import Tree
 
 _ESSENTIAL_KEYS = ("protect", "preconditions.allVolumes")
@@ -32,39 +32,39 @@ _SAFEGUARD_KEYS = (
 )
 
 
-def dropped(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
+def check_dropped_safeguards(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Warn about each cluster with a safeguard that was on before the change, and whose key is now missing."""
-    earlier = {(entry.file.place.path, str(entry)): entry for entry in entries_in(before.documents)}
-    for entry in entries_in(tree.documents):
+    earlier = {(entry.file.place.path, str(entry)): entry for entry in find_cluster_entries(before.documents)}
+    for entry in find_cluster_entries(tree.documents):
         old = earlier.get((entry.file.place.path, str(entry)))
         if old is None or _chooses_watch_mode(entry):
             continue
 
-        if keys := [key for key in _SAFEGUARD_KEYS if old.enables(*key.split(".")) and _is_unset(entry, key)]:
+        if keys := [key for key in _SAFEGUARD_KEYS if old.is_enabled(*key.split(".")) and _is_unset(entry, key)]:
             text = f"has lost {', '.join(keys)} since {since}; restore what you did not mean to turn off"
-            yield warning("safeguard", f"Cluster {entry}", entry.node.place, text)
+            yield make_warning("safeguard", f"Cluster {entry}", entry.node.place, text)
 
 
-def unset(tree: Tree) -> Iterator[str]:
+def describe_unset_safeguards(tree: Tree) -> Iterator[str]:
     """Yield a note on the important safeguards that the config file does not mention.
 
     These are not findings, because a valid config file of an earlier release lacks the keys too.
     """
     clusters: dict[str, list[str]] = {}
-    for entry in entries_in(tree.documents):
-        expected = _ESSENTIAL_KEYS if entry.enables("enforce") else ("enforce",)
+    for entry in find_cluster_entries(tree.documents):
+        expected = _ESSENTIAL_KEYS if entry.is_enabled("enforce") else ("enforce",)
         if keys := [key for key in expected if _is_unset(entry, key)]:
             clusters.setdefault(", ".join(keys), []).append(str(entry))
 
     for missing, names in clusters.items():
-        yield f"not set, and so off for {few(names)}: {missing} (docs/configuration.md)"
+        yield f"not set, and so off for {join_truncated(names)}: {missing} (docs/configuration.md)"
 
 
-def _chooses_watch_mode(entry: Entry) -> bool:
-    return entry.setting("enforce") is not None and not entry.enables("enforce")
+def _chooses_watch_mode(entry: ClusterEntry) -> bool:
+    return entry.setting("enforce") is not None and not entry.is_enabled("enforce")
 
 
-def _is_unset(entry: Entry, key: str) -> bool:
-    if key == "preconditions.localVolumes" and entry.enables("preconditions", "allVolumes"):
+def _is_unset(entry: ClusterEntry, key: str) -> bool:
+    if key == "preconditions.localVolumes" and entry.is_enabled("preconditions", "allVolumes"):
         return False  # allVolumes includes the local volumes
     return entry.setting(*key.split(".")) is None

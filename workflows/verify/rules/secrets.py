@@ -10,36 +10,36 @@ An object's *applier* is the Argo CD Application, Flux object or plain folder th
 from collections.abc import Iterator
 
 from workflows.verify import shell
-from workflows.verify.appliers.argo_cds import SETTINGS
+from workflows.verify.appliers.argo_cds import ARGO_CD_CONFIG_MAP
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Finding, finding, warning
-from workflows.verify.kustomize.generators import EXEC, KSOPS, encrypted_files
+from workflows.verify.findings import VerifyFinding, make_error, make_warning
+from workflows.verify.kustomize.generators import FUNCTION_ANNOTATION, KSOPS_KIND, encrypted_files
 from workflows.verify.objects import Object
-from workflows.verify.rules.plaintext import files_of, is_encrypted
-from workflows.verify.tree import OPTIONS, Tree
+from workflows.verify.rules.plaintext import is_encrypted, list_generator_files
+from workflows.verify.tree import BUILD_OPTIONS_KEY, Tree
 
-FLAGS = ("--enable-alpha-plugins", "--enable-exec")
-DROPPED = "without them kustomize leaves the Secrets out, and `kubectl kustomize` still exits with code 0"
-KSOPS_FROM = "kustomize decrypts nothing, it must be in `secretFrom` of a ksops generator instead"
+PLUGIN_FLAGS = ("--enable-alpha-plugins", "--enable-exec")
+MISSING_FLAGS_EFFECT = "without them kustomize leaves the Secrets out, and `kubectl kustomize` still exits with code 0"
+USE_KSOPS_HINT = "kustomize decrypts nothing, it must be in `secretFrom` of a ksops generator instead"
 
 
-def build(tree: Tree) -> Iterator[Finding]:
+def check_decryption(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield a finding for each encrypted Secret that would not reach the cluster decrypted."""
     yield from _check_unlisted(tree)
 
     gitops_folders = set()
     for applier in tree.appliers:
-        if applier.by:
-            gitops_folders |= applier.kustomized
+        if applier.manifest:
+            gitops_folders |= applier.kustomize_folders
 
-    for applier in tree.subjects:
+    for applier in tree.checked_appliers:
         for generator in applier.generators:
             yield from _check_ksops_generator(tree, applier, generator)
         # A folder that Argo CD or Flux applies is judged by their settings, whatever else includes it.
-        yield from _check_secret_generators(tree, applier, set() if applier.by else gitops_folders)
+        yield from _check_secret_generators(tree, applier, set() if applier.manifest else gitops_folders)
 
 
-def _check_unlisted(tree: Tree) -> Iterator[Finding]:
+def _check_unlisted(tree: Tree) -> Iterator[VerifyFinding]:
     """Check the encrypted Secrets that no ksops generator lists, and the generators that no kustomization lists."""
     by_file: dict[str, list[Applier]] = {}
     used_generators = set()
@@ -51,34 +51,36 @@ def _check_unlisted(tree: Tree) -> Iterator[Finding]:
             used_generators.add(generator.root.place)
             decrypted_files.update(path for _, path in encrypted_files(generator))
 
-    subjects = set(tree.subjects)
-    for item in tree.written:
+    subjects = set(tree.checked_appliers)
+    for item in tree.raw_objects:
         if item.kind == "Secret" and item.root.at("sops") and item.path not in decrypted_files:
             yield from _check_encrypted_secret(subjects, item, by_file.get(item.path, []))
-        if (item.kind, item.group) == KSOPS and item.root.place not in used_generators:
+        if (item.kind, item.group) == KSOPS_KIND and item.root.place not in used_generators:
             text = "is in `generators` of no kustomization, must be: its Secrets are not made at all"
-            yield finding("secret-build", item, item.root.place, text)
+            yield make_error("secret-build", item, item.root.place, text)
 
 
-def _check_secret_generators(tree: Tree, applier: Applier, skipped: set[str]) -> Iterator[Finding]:
+def _check_secret_generators(tree: Tree, applier: Applier, skipped: set[str]) -> Iterator[VerifyFinding]:
     """Yield a finding for each encrypted file that a secretGenerator reads without it being decrypted first.
 
     Only Flux can decrypt such files.
     """
-    if applier.by_unseen_flux or (applier.by_flux is not None and _has_sops_decryption(applier.by_flux)):
+    if applier.has_external_flux or (applier.flux_manifest is not None and _has_sops_decryption(applier.flux_manifest)):
         return
 
     entries = []
-    for folder in sorted(applier.kustomized - skipped):
+    for folder in sorted(applier.kustomize_folders - skipped):
         if kustomization := tree.sources.kustomization(folder):
             entries += kustomization.items("secretGenerator")
 
     for entry in entries:
-        for node, file in files_of(entry):
+        for node, file in list_generator_files(entry):
             if (text := tree.sources.text(file)) and is_encrypted(text):
-                remedy = "its Kustomization must have decryption.provider: sops" if applier.by_flux else KSOPS_FROM
+                remedy = (
+                    "its Kustomization must have decryption.provider: sops" if applier.flux_manifest else USE_KSOPS_HINT
+                )
                 message = f"{node.value} is included without being decrypted: {remedy}"
-                report = finding if applier.by else warning  # an external Flux may apply it
+                report = make_error if applier.manifest else make_warning  # an external Flux may apply it
                 yield report("secret-build", f"secretGenerator {entry.text('name')}", node.place, message)
 
 
@@ -86,48 +88,48 @@ def _has_sops_decryption(flux_object: Object) -> bool:
     return flux_object.root.text("spec", "decryption", "provider") == "sops"
 
 
-def _check_encrypted_secret(checked: set[Applier], item: Object, appliers: list[Applier]) -> Iterator[Finding]:
+def _check_encrypted_secret(checked: set[Applier], item: Object, appliers: list[Applier]) -> Iterator[VerifyFinding]:
     """Yield errors for an encrypted Secret that is in no build, or that would be applied without being decrypted."""
     # If Argo CD or Flux applies the file, a plain folder that also contains it is irrelevant.
-    gitops_appliers = [applier for applier in appliers if applier.by]
+    gitops_appliers = [applier for applier in appliers if applier.manifest]
     subjects = [applier for applier in gitops_appliers or appliers if applier in checked]
 
     if not appliers and checked:
         text = "is encrypted and in no build, must be in `files` of a ksops generator (with Flux: in `resources`)"
-        yield finding("secret-build", item, item.place("sops"), text)
-    elif any(applier.by_flux is None and not applier.by_unseen_flux for applier in subjects):
+        yield make_error("secret-build", item, item.place("sops"), text)
+    elif any(applier.flux_manifest is None and not applier.has_external_flux for applier in subjects):
         text = "is applied still encrypted, must be in `files` of a ksops generator instead: Argo CD decrypts nothing"
-        yield finding("secret-build", item, item.place("sops"), text)
+        yield make_error("secret-build", item, item.place("sops"), text)
 
-    for flux_object in (applier.by_flux for applier in subjects):
+    for flux_object in (applier.flux_manifest for applier in subjects):
         if flux_object is not None and not _has_sops_decryption(flux_object):
             text = f"applies {item} still encrypted, must have decryption.provider: sops"
-            yield finding("secret-build", flux_object, flux_object.place("spec", "decryption"), text)
+            yield make_error("secret-build", flux_object, flux_object.place("spec", "decryption"), text)
 
 
-def _check_ksops_generator(tree: Tree, applier: Applier, generator: Object) -> Iterator[Finding]:
+def _check_ksops_generator(tree: Tree, applier: Applier, generator: Object) -> Iterator[VerifyFinding]:
     """Check that a ksops generator's files exist, and that the tool that builds it can run the plugin."""
     for entry, path in encrypted_files(generator):
         if tree.sources.text(path) is None:
-            yield finding("secret-build", generator, entry.place, f"lists {entry.value}, which does not exist")
+            yield make_error("secret-build", generator, entry.place, f"lists {entry.value}, which does not exist")
 
-    if applier.by_flux:
+    if applier.flux_manifest:
         text = "Flux runs no exec generators, expected the encrypted files in `resources` and spec.decryption"
-        yield finding("secret-build", generator, generator.root.place, text)
-    elif EXEC in generator.root.entries("metadata", "annotations"):
+        yield make_error("secret-build", generator, generator.root.place, text)
+    elif FUNCTION_ANNOTATION in generator.root.entries("metadata", "annotations"):
         folder = next(build.folder for build in applier.builds if generator in build.generators)
         yield from _check_build_options(tree, applier, generator, folder)
 
 
-def _check_build_options(tree: Tree, applier: Applier, generator: Object, folder: str) -> Iterator[Finding]:
+def _check_build_options(tree: Tree, applier: Applier, generator: Object, folder: str) -> Iterator[VerifyFinding]:
     """Check that each Argo CD instance that may build the generator runs kustomize with plugins enabled."""
-    flags = " ".join(FLAGS)
-    command = f"kustomize build {flags} {shell.path(folder)} | grep -A3 'kind: Secret'"
-    for argo_cd in tree.argo_cds.of(applier, generator):
-        options = tree.argo_cds.settings(argo_cd, OPTIONS)
+    flags = " ".join(PLUGIN_FLAGS)
+    command = f"kustomize build {flags} {shell.quote_path(folder)} | grep -A3 'kind: Secret'"
+    for argo_cd in tree.argo_cds.find_instances(applier, generator):
+        options = tree.argo_cds.settings(argo_cd, BUILD_OPTIONS_KEY)
         if not options:
-            text = f"Argo CD must build with {flags}, and no {OPTIONS} is in this tree to see it: {DROPPED}"
-            yield warning("secret-build", generator, generator.root.place, text, next=command)
-        elif not all(flag in str(options[0].value).split() for flag in FLAGS):
-            text = f"{OPTIONS} is {options[0].value!r}, must hold {flags}, for {generator}: {DROPPED}"
-            yield finding("secret-build", SETTINGS, options[0].place, text, next=command)
+            text = f"Argo CD must build with {flags}, and no {BUILD_OPTIONS_KEY} is in this tree to see it: {MISSING_FLAGS_EFFECT}"
+            yield make_warning("secret-build", generator, generator.root.place, text, next=command)
+        elif not all(flag in str(options[0].value).split() for flag in PLUGIN_FLAGS):
+            text = f"{BUILD_OPTIONS_KEY} is {options[0].value!r}, must hold {flags}, for {generator}: {MISSING_FLAGS_EFFECT}"
+            yield make_error("secret-build", ARGO_CD_CONFIG_MAP, options[0].place, text, next=command)

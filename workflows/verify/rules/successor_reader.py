@@ -1,23 +1,29 @@
 """Describe the next machine of each pool from a repository's manifests, as input for the rules of `guards.judge`.
 
-Such a description is a `Successor`. It consists of `Part`s: the specs of the pool, of its templates, and of the Sidero
+Such a description is a `Successor`. It consists of `ConfigObject`s: the specs of the pool, of its templates, and of the Sidero
 Servers that the machine may be given.
 """
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 
-from guards.judge.successor import Means, Part, Successor
-from guards.kube.access import BOOTSTRAP, CLUSTER, MACHINE_DEPLOYMENT, SIDERO
-from guards.kube.capi.rows import skipped_checks
+from guards.judge.successor import Capabilities, ConfigObject, Successor
+from guards.kube.access import BOOTSTRAP_GROUP, CLUSTER, MACHINE_DEPLOYMENT, SIDERO_GROUP
+from guards.kube.capi.rows import parse_skipped_checks
 from guards.shared.naming import SKIP_CHECKS
 from workflows.verify.appliers.model import Applier
-from workflows.verify.objects import Object, same_namespace
+from workflows.verify.objects import Object, may_be_same_namespace
 from workflows.verify.rules import kubeadm_inputs, talos_inputs, topology
 from workflows.verify.rules.pairs import cluster_of_control_plane
-from workflows.verify.rules.references import TEMPLATE, Reference, cluster_of, references_of, templates_of
-from workflows.verify.rules.talos import configurations
-from workflows.verify.tree import Tree, closest
+from workflows.verify.rules.references import (
+    TEMPLATE_SPEC_PATH,
+    Reference,
+    class_template_refs,
+    declared_cluster_name,
+    list_references,
+)
+from workflows.verify.rules.talos import find_talos_configs
+from workflows.verify.tree import Tree, closest_candidates
 from workflows.yamls.located import Node
 
 
@@ -26,13 +32,13 @@ class SuccessorReader:
     """Builds the successors of a tree's pools, and remembers which object each of their parts came from."""
 
     tree: Tree
-    means: Means
+    means: Capabilities
     """The tools that the rules may use, such as talosctl."""
-    _owners: dict[int, tuple[Part, Object]] = field(default_factory=dict)
+    _owners: dict[int, tuple[ConfigObject, Object]] = field(default_factory=dict)
     """The object of each Part, by the Part's identity."""
     _used_objects: set[int] = field(default_factory=set)
 
-    def owner_of(self, part: Part) -> Object:
+    def owner_of(self, part: ConfigObject) -> Object:
         """Return the manifest from which this reader took the part."""
         return self._owners[id(part)][1]
 
@@ -42,18 +48,18 @@ class SuccessorReader:
             yield from self._topology_successors(applier, item)
         elif item.is_a(MACHINE_DEPLOYMENT):
             machine = self._make_successor(
-                applier, item, (*TEMPLATE, "version"), references_of(item), is_control_plane=False
+                applier, item, (*TEMPLATE_SPEC_PATH, "version"), list_references(item), is_control_plane=False
             )
-            skipped = skipped_checks(item.plain) if item.root.text("metadata", "annotations", SKIP_CHECKS) else ()
-            control_plane = None if item.is_empty else self._find_control_plane(applier, item)
+            skipped = parse_skipped_checks(item.plain) if item.root.text("metadata", "annotations", SKIP_CHECKS) else ()
+            control_plane = None if item.is_scaled_to_zero else self._find_control_plane(applier, item)
             yield replace(machine, skipped_checks=skipped, control_plane=control_plane)
         elif item.is_control_plane:
             path = item.adapter.version_path if item.adapter else ("spec", "version")
-            machine = self._make_successor(applier, item, path, references_of(item), is_control_plane=True)
+            machine = self._make_successor(applier, item, path, list_references(item), is_control_plane=True)
             if item.adapter is None:
                 yield machine
                 return
-            for spec in configurations(item) or [_node_at(item, *item.adapter.config_path)]:
+            for spec in find_talos_configs(item) or [_node_at(item, *item.adapter.config_path)]:
                 bootstrap = self._make_part(item, spec)
                 kind = item.adapter.bootstrap.name
                 yield replace(machine, bootstrap=bootstrap, bootstrap_kind=kind, provider=item.adapter.provider)
@@ -64,37 +70,37 @@ class SuccessorReader:
             return
 
         no_version = Node("", item.root.place)
-        for part in (self._make_part(item, spec) for spec in configurations(item)):
+        for part in (self._make_part(item, spec) for spec in find_talos_configs(item)):
             yield Successor(
                 part,
-                is_control_plane=item.group != BOOTSTRAP,
+                is_control_plane=item.group != BOOTSTRAP_GROUP,
                 version=no_version,
                 bootstrap_kind="TalosConfig",
                 bootstrap=part,
-                means=self.means,
+                capabilities=self.means,
             )
-        if item.group == SIDERO and item.kind in ("ServerClass", "Server"):
+        if item.group == SIDERO_GROUP and item.kind in ("ServerClass", "Server"):
             part = self._make_part(item, _node_at(item, "spec"))
             machine = Successor(
-                part, is_control_plane=False, version=no_version, bootstrap_kind="TalosConfig", means=self.means
+                part, is_control_plane=False, version=no_version, bootstrap_kind="TalosConfig", capabilities=self.means
             )
             yield replace(machine, servers=(part,)) if item.kind == "Server" else replace(machine, server_class=part)
 
     def _topology_successors(self, applier: Applier, cluster: Object) -> Iterator[Successor]:
         """Yield a successor for the control plane and for each worker class of a ClusterClass-based Cluster."""
-        if cluster.root.at(*topology.TOPOLOGY) is None:
+        if cluster.root.at(*topology.TOPOLOGY_PATH) is None:
             return
 
-        cluster_class = topology.class_of(self.tree, applier, cluster)
-        templates = templates_of(cluster_class) if cluster_class else {}
-        certain = not any(topology.unseen(self.tree, applier, cluster))
+        cluster_class = topology.find_cluster_class(self.tree, applier, cluster)
+        templates = class_template_refs(cluster_class) if cluster_class else {}
+        certain = not any(topology.explain_unverified(self.tree, applier, cluster))
 
         # A ClusterClass keys its templates by (worker class, role). For the control plane, the class is empty.
         roles = [("", "controlPlane", "machineInfrastructure")]
-        roles += [(pool.text("class"), "bootstrap", "infrastructure") for pool in topology.pools_of(cluster)]
+        roles += [(pool.text("class"), "bootstrap", "infrastructure") for pool in topology.list_worker_pools(cluster)]
         for pool_class, *pool_roles in dict.fromkeys(roles):
             references = [templates[pool_class, role] for role in pool_roles if (pool_class, role) in templates]
-            version_path = (*topology.TOPOLOGY, "version")
+            version_path = (*topology.TOPOLOGY_PATH, "version")
             machine = self._make_successor(
                 applier, cluster, version_path, references, is_control_plane=not pool_class, certain=certain
             )
@@ -115,14 +121,18 @@ class SuccessorReader:
         `certain` is false if the templates may differ in the cluster, as when a ClusterClass patches them.
         """
         pool = self._make_part(item, _node_at(item, "spec"))
-        machine = Successor(pool, is_control_plane, _node_at(item, *version_path), means=self.means)
+        machine = Successor(pool, is_control_plane, _node_at(item, *version_path), capabilities=self.means)
 
         for reference in references:
             if reference.kind == CLUSTER.name:
                 continue
-            template = topology.there(self.tree, applier, reference)
+            template = topology.find_target(self.tree, applier, reference)
             if reference.kind.endswith("MachineTemplate"):
-                part = self._make_part(template, _node_at(template, *TEMPLATE), certain=certain) if template else None
+                part = (
+                    self._make_part(template, _node_at(template, *TEMPLATE_SPEC_PATH), certain=certain)
+                    if template
+                    else None
+                )
                 machine = replace(machine, infrastructure_kind=reference.kind, infrastructure=part)
             else:
                 kind, spec = _find_bootstrap_config(template) or (reference.kind.removesuffix("Template"), None)
@@ -132,8 +142,8 @@ class SuccessorReader:
         cluster = self._find_cluster(applier, item)
         return replace(
             self._with_servers(applier, machine),
-            provider_talos=talos_inputs.provider_talos(self.tree, applier),
-            kubeadm_provider=kubeadm_inputs.provider(self.tree, applier) if is_control_plane else "",
+            provider_talos=talos_inputs.find_provider_talos_version(self.tree, applier),
+            kubeadm_provider=kubeadm_inputs.find_provider_release(self.tree, applier) if is_control_plane else "",
             network=_node_at(cluster, "spec", "clusterNetwork") if cluster else None,
         )
 
@@ -142,18 +152,22 @@ class SuccessorReader:
         server_class = self._find_server_class(applier, machine.infrastructure)
         servers = []
         if machine.infrastructure and machine.infrastructure_kind == "MetalMachineTemplate":
-            for server, certain in talos_inputs.servers(self.tree, applier, machine.infrastructure, server_class):
+            for server, certain in talos_inputs.find_candidate_servers(
+                self.tree, applier, machine.infrastructure, server_class
+            ):
                 servers.append(self._make_part(server, _node_at(server, "spec"), certain=certain))
 
         environments = {}
         if server_class or servers:
-            for environment in talos_inputs.environments(self.tree, applier):
+            for environment in talos_inputs.find_environments(self.tree, applier):
                 environments[environment.name] = self._make_part(environment, _node_at(environment, "spec"))
         return replace(machine, server_class=server_class, servers=tuple(servers) or None, environments=environments)
 
-    def _find_server_class(self, applier: Applier, template: Part | None) -> Part | None:
+    def _find_server_class(self, applier: Applier, template: ConfigObject | None) -> ConfigObject | None:
         name = template.spec.text("serverClassRef", "name") if template and not template.spec.at("serverRef") else ""
-        candidates = self.tree.meant(applier, name, lambda item: (item.group, item.kind) == (SIDERO, "ServerClass"))
+        candidates = self.tree.resolve_reference(
+            applier, name, lambda item: (item.group, item.kind) == (SIDERO_GROUP, "ServerClass")
+        )
         if not candidates:
             return None
         _, server_class = candidates[0]
@@ -161,9 +175,9 @@ class SuccessorReader:
 
     def _find_cluster(self, applier: Applier, item: Object) -> Object | None:
         def is_match(other: Object) -> bool:
-            return other.is_a(CLUSTER) and same_namespace(other.namespace, item.namespace)
+            return other.is_a(CLUSTER) and may_be_same_namespace(other.namespace, item.namespace)
 
-        candidates = self.tree.meant(applier, self.cluster_name(applier, item), is_match)
+        candidates = self.tree.resolve_reference(applier, self.cluster_name(applier, item), is_match)
         return next((cluster for _, cluster in candidates), None)
 
     def cluster_name(self, applier: Applier, item: Object) -> str:
@@ -173,31 +187,35 @@ class SuccessorReader:
         """Return the control plane of a MachineDeployment's cluster, or None if it is missing or ambiguous."""
         cluster = self._find_cluster(applier, workers)
         name = cluster.root.text("spec", "controlPlaneRef", "name") if cluster else ""
-        candidates = self.tree.meant(applier, name, lambda item: item.adapter is not None) if name else []
+        candidates = self.tree.resolve_reference(applier, name, lambda item: item.adapter is not None) if name else []
         # Fall back on the cluster label. "\0" matches nothing, whereas "" would match every unlabelled object.
-        candidates = candidates or self.tree.around(applier, _cluster_label).get(cluster_of(workers) or "\0", [])
-        candidates = [(owner, item) for owner, item in candidates if same_namespace(item.namespace, workers.namespace)]
-        candidates = closest(applier, candidates)
+        candidates = candidates or self.tree.index_visible_objects(applier, _cluster_label).get(
+            declared_cluster_name(workers) or "\0", []
+        )
+        candidates = [
+            (owner, item) for owner, item in candidates if may_be_same_namespace(item.namespace, workers.namespace)
+        ]
+        candidates = closest_candidates(applier, candidates)
         if len(candidates) != 1:
             return None
 
         _, item = candidates[0]
         if item.adapter is None:
             return None
-        pool = Part(item.kind, item.name, _node_at(item, "spec"))
+        pool = ConfigObject(item.kind, item.name, _node_at(item, "spec"))
         return Successor(pool, is_control_plane=True, version=_node_at(item, *item.adapter.version_path))
 
-    def _make_part(self, item: Object, spec: Node, *, certain: bool = True) -> Part:
+    def _make_part(self, item: Object, spec: Node, *, certain: bool = True) -> ConfigObject:
         configs = item.root.at("spec", "controlPlaneConfig")
         # `init` configures only the first machine, unless a YAML alias gives `controlplane` the same spec.
         is_init_only = configs is not None and spec is configs.at("init") and spec is not configs.at("controlplane")
-        part = Part(
+        part = ConfigObject(
             item.kind,
             item.name,
             spec,
             certain=certain,
             is_substituted=self.tree.is_substituted(item),
-            only_founds=is_init_only,
+            is_init_config=is_init_only,
         )
         self._owners[id(part)] = part, item
         self._used_objects.add(id(item))
@@ -206,14 +224,14 @@ class SuccessorReader:
 
 def _find_bootstrap_config(template: Object | None) -> tuple[str, Node] | None:
     """Return the kind and the spec of the bootstrap configuration in a template."""
-    if template and (specs := configurations(template)):
+    if template and (specs := find_talos_configs(template)):
         return "TalosConfig", specs[0]
-    spec = kubeadm_inputs.configuration(template) if template else None
+    spec = kubeadm_inputs.find_kubeadm_config(template) if template else None
     return ("KubeadmConfig", spec) if spec else None
 
 
 def _cluster_label(item: Object) -> str:
-    return cluster_of(item) if item.adapter else ""
+    return declared_cluster_name(item) if item.adapter else ""
 
 
 def _node_at(item: Object, *path: str) -> Node:

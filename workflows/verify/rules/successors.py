@@ -10,33 +10,33 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 
 from guards.judge import findings
-from guards.judge.rules import OF_A_CHANGE, RULES, STEPS, judge
-from guards.judge.successor import Means, NotYaml, Successor
+from guards.judge.rules import COMPARISON_RULES, RULES, VERSION_STEP_RULES, judge
+from guards.judge.successor import Capabilities, NotYaml, Successor
 from guards.judge.talos import rules as talos
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
 from guards.talos import talosctl
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Finding, finding, warning
+from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object
 from workflows.verify.rules import parallel, topology
-from workflows.verify.rules.changes import both
-from workflows.verify.rules.exempt import run_values
+from workflows.verify.rules.changes import pair_with_earlier
+from workflows.verify.rules.exempt import find_run_parameters
 from workflows.verify.rules.successor_reader import SuccessorReader
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
 
-TALOSCTL_SECONDS = 120
+TALOSCTL_BUDGET_SECONDS = 120
 """How long talosctl may validate the configurations of one repository, which may have thousands."""
 
 
-def rules(tree: Tree) -> Iterator[Finding]:
+def check_successors(tree: Tree) -> Iterator[VerifyFinding]:
     """Return the findings about each pool's next machine, and about the Talos patches that no pool uses."""
-    selected_rules = [rule for rule in RULES if rule not in STEPS]
-    results: list[Finding] = []
+    selected_rules = [rule for rule in RULES if rule not in VERSION_STEP_RULES]
+    results: list[VerifyFinding] = []
     with _open_tools(tree) as means:
         reader = SuccessorReader(tree, means)
         evaluator = _Evaluator(reader)
-        pools = [(applier, item, list(reader.successors(applier, item))) for applier, item in tree.judged]
+        pools = [(applier, item, list(reader.successors(applier, item))) for applier, item in tree.checked_objects]
 
         # A finding about a Server depends on whether any other pool can use it.
         for _, _, successors in pools:
@@ -44,28 +44,28 @@ def rules(tree: Tree) -> Iterator[Finding]:
 
         for applier, item, successors in pools:
             results += evaluator.evaluate(applier, item, successors, selected_rules)
-        for applier, item in tree.judged:
+        for applier, item in tree.checked_objects:
             results += evaluator.evaluate(applier, item, reader.unused_successors(item), selected_rules)
     return iter(dict.fromkeys(results))  # pools share templates
 
 
-def steps(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
+def check_version_steps(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Yield the version changes that Kubernetes or Cluster API does not support."""
-    reader = SuccessorReader(tree, Means())
-    old_reader = SuccessorReader(before, Means())
+    reader = SuccessorReader(tree, Capabilities())
+    old_reader = SuccessorReader(before, Capabilities())
     evaluator = _Evaluator(reader)
 
-    for pair in both(tree, before):
+    for pair in pair_with_earlier(tree, before):
         (applier, item), (old_applier, old) = pair
         if item.is_a(MACHINE_DEPLOYMENT):
             machines = reader.successors(applier, item)
-            changed = [replace(machine, rolls=True) for machine in machines if parallel.rolls(pair)]
-        elif item.is_a(CLUSTER) and _chains_upgrades(topology.class_of(tree, applier, item)):
+            changed = [replace(machine, is_rolling=True) for machine in machines if parallel.find_rollout_fields(pair)]
+        elif item.is_a(CLUSTER) and _chains_upgrades(topology.find_cluster_class(tree, applier, item)):
             changed = []
         else:
             pairs = zip(reader.successors(applier, item), old_reader.successors(old_applier, old), strict=False)
-            changed = [replace(new, before=earlier) for new, earlier in pairs if new.is_control_plane][:1]
-        yield from evaluator.evaluate(applier, item, changed, OF_A_CHANGE)
+            changed = [replace(new, before_change=earlier) for new, earlier in pairs if new.is_control_plane][:1]
+        yield from evaluator.evaluate(applier, item, changed, COMPARISON_RULES)
 
 
 def _chains_upgrades(cluster_class: Object | None) -> bool:
@@ -76,28 +76,30 @@ def _chains_upgrades(cluster_class: Object | None) -> bool:
 
 
 @contextmanager
-def _open_tools(tree: Tree) -> Iterator[Means]:
+def _open_tools(tree: Tree) -> Iterator[Capabilities]:
     """Provide the rules with a YAML parser and, if it is installed, with talosctl."""
 
     def documents(text: Node) -> list[Node]:
-        parsed, broken = tree.sources.try_inline(text)
+        parsed, broken = tree.sources.try_parse_inline(text)
         if broken:
             raise NotYaml(broken.text, broken.place)
         return parsed
 
     with ExitStack() as stack:
         program = None
-        with suppress(talosctl.Unavailable):
-            program = _with_deadline(stack.enter_context(talosctl.session()))
-        yield Means(documents, talosctl=program, unfinished=True, kept=tree.verdicts)
+        with suppress(talosctl.TalosctlUnavailable):
+            program = _with_deadline(stack.enter_context(talosctl.talosctl_session()))
+        yield Capabilities(documents, talosctl=program, may_have_placeholders=True, cache=tree.talosctl_cache)
 
 
 def _with_deadline(program: talosctl.Talosctl) -> Callable[[], talosctl.Talosctl]:
-    deadline = time.monotonic() + TALOSCTL_SECONDS
+    deadline = time.monotonic() + TALOSCTL_BUDGET_SECONDS
 
     def get() -> talosctl.Talosctl:
         if time.monotonic() > deadline:
-            raise talosctl.Unavailable(f"talosctl has had its {TALOSCTL_SECONDS} seconds; verify a smaller folder")
+            raise talosctl.TalosctlUnavailable(
+                f"talosctl has had its {TALOSCTL_BUDGET_SECONDS} seconds; verify a smaller folder"
+            )
         return program
 
     return get
@@ -117,36 +119,36 @@ class _Evaluator:
             if not successor.servers:
                 continue
             problems = judge(successor, talos.RULES)
-            broken = {id(problem.of) for _, problem in problems if problem.level is findings.Level.ERROR}
+            broken = {id(problem.part) for _, problem in problems if problem.level is findings.Level.ERROR}
             usable = [server for server in successor.servers if id(server) not in broken]
             self._usable_servers |= {id(self.reader.owner_of(server)) for server in usable}
 
     def evaluate(
         self, applier: Applier, item: Object, successors: Iterable[Successor], selected_rules: Iterable[findings.Rule]
-    ) -> Iterator[Finding]:
+    ) -> Iterator[VerifyFinding]:
         """Evaluate the rules for each successor, and attribute each finding to the object with the faulty part."""
         for successor in successors:
             for rule, problem in judge(successor, selected_rules):
                 waivers = self._waivers(applier, item) if problem.level is findings.Level.ERROR else []
-                level, text = findings.offline(rule, problem, waivers)
+                level, text = findings.format_for_offline(rule, problem, waivers)
 
                 # A Server that suits another pool may never be given to this one.
                 suits_other_pool = (
-                    not problem.of.certain and id(self.reader.owner_of(problem.of)) in self._usable_servers
+                    not problem.part.certain and id(self.reader.owner_of(problem.part)) in self._usable_servers
                 )
                 if level is findings.Level.ERROR and suits_other_pool:
                     level = findings.Level.WARNING
                     text = f"if {item.kind} {item.name} is given it: {problem.text}"
 
                 if level is not findings.Level.NOT_CHECKED:
-                    report = finding if level is findings.Level.ERROR else warning
-                    rule_id = rule.in_verify or rule.precondition
-                    yield report(rule_id, self.reader.owner_of(problem.of), problem.at.place, text)
-                elif applier.reached:
+                    report = make_error if level is findings.Level.ERROR else make_warning
+                    rule_id = rule.verify_id or rule.precondition
+                    yield report(rule_id, self.reader.owner_of(problem.part), problem.node.place, text)
+                elif applier.is_deployed:
                     self.reader.tree.not_checked.append(problem)
 
     def _waivers(self, applier: Applier, item: Object) -> list[str]:
         namespace = item.namespace or applier.namespace
         cluster = self.reader.cluster_name(applier, item)
-        parameters = run_values(self.reader.tree, applier, namespace, cluster)
+        parameters = find_run_parameters(self.reader.tree, applier, namespace, cluster)
         return parameters.get("waive", "").split(",")

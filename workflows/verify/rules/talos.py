@@ -3,18 +3,18 @@
 from guards.kube.access import TALOS_CONFIG_TEMPLATE, TALOS_CONTROL_PLANE
 from guards.kube.capi.control_planes.talos import TALOS
 from workflows.verify.objects import Object
-from workflows.verify.rules.references import TEMPLATE
+from workflows.verify.rules.references import TEMPLATE_SPEC_PATH
 from workflows.yamls.located import Node
 
 
-def configurations(item: Object) -> list[Node]:
+def find_talos_configs(item: Object) -> list[Node]:
     """Return the TalosConfig specs in an object."""
     if item.is_a(TALOS_CONFIG_TEMPLATE):
         specs = [item.root.at("spec", "template", "spec")]
     elif item.is_a(TALOS_CONTROL_PLANE):
         specs = [item.root.at("spec", "controlPlaneConfig", role) for role in ("controlplane", "init")]
     elif item.is_a(TALOS.template):
-        specs = [item.root.at(*TEMPLATE, "controlPlaneConfig", "controlplane")]
+        specs = [item.root.at(*TEMPLATE_SPEC_PATH, "controlPlaneConfig", "controlplane")]
     else:
         return []
     return [spec for spec in specs if spec is not None]

@@ -5,21 +5,23 @@ An object's *applier* is the Argo CD Application, Flux object or plain folder th
 
 from collections.abc import Iterator
 
-from guards.judge.successor import Part
-from guards.judge.talos.releases import PROVIDER_IMAGE, built_on
-from guards.kube.access import SIDERO
-from guards.talos.versions import Minor
+from guards.judge.successor import ConfigObject
+from guards.judge.talos.releases import PROVIDER_IMAGE, talos_of_provider_image
+from guards.kube.access import SIDERO_GROUP
+from guards.talos.versions import MinorVersion
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import Object
 from workflows.verify.tree import Tree
 
 
-def servers(tree: Tree, applier: Applier, template: Part, server_class: Part | None) -> Iterator[tuple[Object, bool]]:
+def find_candidate_servers(
+    tree: Tree, applier: Applier, template: ConfigObject, server_class: ConfigObject | None
+) -> Iterator[tuple[Object, bool]]:
     """Yield the Servers that a pool may be given, each with whether the pool certainly selects it.
 
     A Server that lacks a selected label is still a candidate, because the label may be set outside git.
     """
-    all_servers = of_kind(tree, applier, SIDERO, "Server")
+    all_servers = find_objects_of_kind(tree, applier, SIDERO_GROUP, "Server")
     if pinned_name := template.spec.text("serverRef", "name"):
         yield from ((server, True) for server in all_servers if server.name == pinned_name)
         return
@@ -39,26 +41,26 @@ def _is_allocatable(server: Object) -> bool:
     return server.root.text("spec", "cordoned") != "True" and server.root.text("spec", "accepted") != "False"
 
 
-def environments(tree: Tree, applier: Applier) -> list[Object]:
-    return of_kind(tree, applier, SIDERO, "Environment")
+def find_environments(tree: Tree, applier: Applier) -> list[Object]:
+    return find_objects_of_kind(tree, applier, SIDERO_GROUP, "Environment")
 
 
-def provider_talos(tree: Tree, applier: Applier) -> Minor | None:
+def find_provider_talos_version(tree: Tree, applier: Applier) -> MinorVersion | None:
     """Return the Talos version that the bootstrap provider is built on, if the repository has its Deployment."""
-    versions = {built_on(image) for image in deployed_images(tree, applier) if PROVIDER_IMAGE in image}
+    versions = {talos_of_provider_image(image) for image in deployed_images(tree, applier) if PROVIDER_IMAGE in image}
     return versions.pop() if len(versions) == 1 else None
 
 
 def deployed_images(tree: Tree, applier: Applier) -> Iterator[str]:
-    for deployment in of_kind(tree, applier, "apps", "Deployment"):
+    for deployment in find_objects_of_kind(tree, applier, "apps", "Deployment"):
         for container in deployment.root.items("spec", "template", "spec", "containers"):
             yield container.text("image")
 
 
-def of_kind(tree: Tree, applier: Applier, group: str, kind: str) -> list[Object]:
+def find_objects_of_kind(tree: Tree, applier: Applier, group: str, kind: str) -> list[Object]:
     """Return the objects of a kind that are deployed to the same cluster as the applier's objects."""
-    candidates = tree.around(applier, _kind).get(kind, [])
-    return [item for owner, item in candidates if item.group == group and owner.realm == applier.realm]
+    candidates = tree.index_visible_objects(applier, _kind).get(kind, [])
+    return [item for owner, item in candidates if item.group == group and owner.destination == applier.destination]
 
 
 def _kind(item: Object) -> str:

@@ -6,111 +6,113 @@ overridden as a whole, not field by field. Source: computeMachineDeployment in C
 
 from collections.abc import Iterator
 
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, Kind
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.rows import deployment_strategy_path
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import CLUSTER_CLASS, CONTROL_PLANE_TEMPLATES, Object
-from workflows.verify.rules.references import Reference, inline_templates_of, templates_of
+from workflows.verify.rules.references import Reference, class_inline_templates, class_template_refs
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Node, written
+from workflows.yamls.located import Node, to_node
 
-TOPOLOGY = ("spec", "topology")
-POOLS = ("workers", "machineDeployments")
+TOPOLOGY_PATH = ("spec", "topology")
+WORKER_POOLS_PATH = ("workers", "machineDeployments")
 NO_SURGE = {"rollingUpdate": {"maxSurge": 0}}
 """A valid strategy to assume if the manifests do not determine one, so that the pool's size can still be checked."""
-HEALTH = ("healthCheck", "machineHealthCheck")
-ON = ("enabled", "enable")
+HEALTH_CHECK_KEYS = ("healthCheck", "machineHealthCheck")
+ENABLED_KEYS = ("enabled", "enable")
 """The key that enables a MachineHealthCheck in a Cluster's topology: `enabled` in v1beta2, `enable` in v1beta1."""
-NO_MACHINES = {"infrastructureCluster", "machinePoolClass"}
+HARMLESS_PATCH_TARGETS = {"infrastructureCluster", "machinePoolClass"}
 """ClusterClass patch targets that do not affect the control plane or MachineDeployments."""
 
 
-def pools_of(cluster: Object) -> list[Node]:
-    return cluster.root.items(*TOPOLOGY, *POOLS)
+def list_worker_pools(cluster: Object) -> list[Node]:
+    return cluster.root.items(*TOPOLOGY_PATH, *WORKER_POOLS_PATH)
 
 
-def class_of(tree: Tree, applier: Applier, cluster: Object) -> Object | None:
-    topology = cluster.root.at(*TOPOLOGY) or cluster.root
+def find_cluster_class(tree: Tree, applier: Applier, cluster: Object) -> Object | None:
+    topology = cluster.root.at(*TOPOLOGY_PATH) or cluster.root
     name = topology.text("classRef", "name") or topology.text("class")
     namespace = topology.text("classRef", "namespace") or topology.text("classNamespace") or cluster.namespace
     reference = Reference(cluster, topology.place, CLUSTER.group, CLUSTER_CLASS.name, namespace, name)
-    return there(tree, applier, reference)
+    return find_target(tree, applier, reference)
 
 
-def pool_class(cluster_class: Object | None, pool: Node) -> Node | None:
+def find_pool_class(cluster_class: Object | None, pool: Node) -> Node | None:
     """Return the ClusterClass's MachineDeployment class for a pool, or None."""
-    classes = cluster_class.root.items("spec", *POOLS) if cluster_class else []
+    classes = cluster_class.root.items("spec", *WORKER_POOLS_PATH) if cluster_class else []
     return next((entry for entry in classes if entry.text("class") == pool.text("class")), None)
 
 
-def there(tree: Tree, applier: Applier, reference: Reference) -> Object | None:
+def find_target(tree: Tree, applier: Applier, reference: Reference) -> Object | None:
     """Return the object that a reference points to, or None if the tree does not have it."""
-    return next((item for _, item in tree.meant(applier, reference.name, reference.means)), None)
+    return next((item for _, item in tree.resolve_reference(applier, reference.name, reference.points_to)), None)
 
 
-def unseen(tree: Tree, applier: Applier, cluster: Object) -> Iterator[str]:
+def explain_unverified(tree: Tree, applier: Applier, cluster: Object) -> Iterator[str]:
     """Yield the reasons why the pools of a ClusterClass-based Cluster cannot be fully verified.
 
     ClusterClass patches are one such reason. They are not evaluated, since a runtime extension may supply them.
     """
-    cluster_class = class_of(tree, applier, cluster)
+    cluster_class = find_cluster_class(tree, applier, cluster)
     if cluster_class is None:
         yield "that is not in this tree"
         return
 
-    missing = [pool.text("class") for pool in pools_of(cluster) if pool_class(cluster_class, pool) is None]
+    missing = [
+        pool.text("class") for pool in list_worker_pools(cluster) if find_pool_class(cluster_class, pool) is None
+    ]
     for name in dict.fromkeys(missing):
         yield f"{cluster_class} has no class {name} of MachineDeployments"
-    if inline_templates_of(cluster_class):
+    if class_inline_templates(cluster_class):
         yield f"the inline templates of {cluster_class} are not read"
 
     patches = [patch.text("name") for patch in cluster_class.root.items("spec", "patches") if _touches_machines(patch)]
     if patches:
-        yield f"patches of {cluster_class} may change templates and strategies ({few(patches)})"
+        yield f"patches of {cluster_class} may change templates and strategies ({join_truncated(patches)})"
 
 
 def _touches_machines(patch: Node) -> bool:
     """Return whether a ClusterClass patch may affect machines. An external patch always may."""
     matches = [definition.entries("selector", "matchResources") for definition in patch.items("definitions")]
-    return not matches or any(targets.keys() - NO_MACHINES for targets in matches)
+    return not matches or any(targets.keys() - HARMLESS_PATCH_TARGETS for targets in matches)
 
 
-def deployments(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
+def derive_deployments(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
     """Yield the MachineDeployments that a Cluster's topology describes.
 
     Each takes its rollout strategy from the Cluster, else from the ClusterClass, else the default.
     """
-    cluster_class = class_of(tree, applier, cluster)
-    for pool in pools_of(cluster):
-        class_settings = pool_class(cluster_class, pool)
+    cluster_class = find_cluster_class(tree, applier, cluster)
+    for pool in list_worker_pools(cluster):
+        class_settings = find_pool_class(cluster_class, pool)
         strategy = _strategy(pool, cluster.version)
         if strategy is None and pool.entries("rollout"):
             strategy = Node(None, pool.value["rollout"].place)
         if strategy is None and cluster_class and class_settings:
             strategy = _strategy(class_settings, cluster_class.version) or Node(None, pool.place)
         if strategy is not None:  # else the class is missing, which a separate rule reports
-            yield deployment(cluster, pool, strategy)
+            yield make_deployment(cluster, pool, strategy)
 
 
-def control_plane(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
+def derive_control_plane(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
     """Yield the control plane of a Cluster's topology, with the Cluster's replicas and the template's strategy."""
-    replicas = cluster.root.at(*TOPOLOGY, "controlPlane", "replicas")
-    cluster_class = class_of(tree, applier, cluster)
-    reference = templates_of(cluster_class).get(("", "controlPlane")) if cluster_class else None
+    replicas = cluster.root.at(*TOPOLOGY_PATH, "controlPlane", "replicas")
+    cluster_class = find_cluster_class(tree, applier, cluster)
+    reference = class_template_refs(cluster_class).get(("", "controlPlane")) if cluster_class else None
     kind = CONTROL_PLANE_TEMPLATES.get(reference.kind) if reference else None
     if not replicas or not reference or not kind:
         return
 
-    template = there(tree, applier, reference)
-    adapter = (template and registry.of_version(kind, template.version)) or registry.of_kind(kind)[0]
+    template = find_target(tree, applier, reference)
+    adapter = (template and registry.adapter_for_version(kind, template.version)) or registry.adapters_for_kind(kind)[0]
     strategy = template.root.at("spec", "template", *adapter.strategy_path) if template else None
     if strategy is None:
         if template and cluster_class and not cluster_class.root.items("spec", "patches"):
             strategy = Node(None, template.place("spec"))  # the provider's default
         else:  # the template is missing, or a patch may set it
-            strategy = written(NO_SURGE, replicas.place)
+            strategy = to_node(NO_SURGE, replicas.place)
 
     # The adapter's paths start with "spec", and only the content of the spec is built here.
     replicas_field = _nest_under(adapter.replicas_path[1:], replicas)
@@ -126,26 +128,26 @@ def _nest_under(path: tuple[str, ...], content: Node) -> Node:
     return content
 
 
-def health_checks(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
+def derive_health_checks(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
     """Yield the MachineHealthChecks that Cluster API would create for a Cluster that uses a ClusterClass.
 
     The control plane gets one only if the ClusterClass sets `machineInfrastructure`.
     """
-    cluster_class = class_of(tree, applier, cluster)
+    cluster_class = find_cluster_class(tree, applier, cluster)
     # Each pool's name, its settings in the Cluster, and its settings in the ClusterClass.
     parts: list[tuple[str, Node | None, Node | None]] = [
-        (pool.text("name"), pool, pool_class(cluster_class, pool)) for pool in pools_of(cluster)
+        (pool.text("name"), pool, find_pool_class(cluster_class, pool)) for pool in list_worker_pools(cluster)
     ]
     class_settings = cluster_class.root.at("spec", "controlPlane") if cluster_class else None
     if class_settings is None or class_settings.at("machineInfrastructure"):
-        parts.append(("control-plane", cluster.root.at(*TOPOLOGY, "controlPlane"), class_settings))
+        parts.append(("control-plane", cluster.root.at(*TOPOLOGY_PATH, "controlPlane"), class_settings))
 
     for name, pool, inherited in parts:
         override = _health_check(pool)
-        if override and any(override.text(key) == "False" for key in ON):
+        if override and any(override.text(key) == "False" for key in ENABLED_KEYS):
             continue
 
-        content = {key: node for key, node in override.entries().items() if key not in ON} if override else {}
+        content = {key: node for key, node in override.entries().items() if key not in ENABLED_KEYS} if override else {}
         if content:  # any setting in the Cluster replaces the whole check of the class
             source: Object | None = cluster
             check = override
@@ -161,7 +163,7 @@ def health_checks(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Obj
 
 
 def _health_check(part: Node | None) -> Node | None:
-    for key in HEALTH:
+    for key in HEALTH_CHECK_KEYS:
         if part and (check := part.at(key)):
             return check
     return None
@@ -171,7 +173,7 @@ def _strategy(pool: Node, version: str) -> Node | None:
     return pool.at(*deployment_strategy_path(version)[1:])
 
 
-def deployment(cluster: Object, pool: Node, strategy: Node) -> Object:
+def make_deployment(cluster: Object, pool: Node, strategy: Node) -> Object:
     """Return the MachineDeployment that Cluster API creates for a topology pool."""
     content = _nest_under(deployment_strategy_path(cluster.version)[1:], strategy)
     replicas = pool.at("replicas") or Node(None, pool.place)
@@ -185,5 +187,5 @@ def _make_derived_object(cluster: Object, kind: Kind, name: str, version: str, s
     The values in `spec` keep their files and lines.
     """
     metadata = {"name": f"{cluster.name}-{name}", "namespace": cluster.namespace}
-    head = written({"apiVersion": version, "kind": kind.name, "metadata": metadata}, spec.place)
+    head = to_node({"apiVersion": version, "kind": kind.name, "metadata": metadata}, spec.place)
     return Object(Node({**head.value, "spec": spec}, spec.place))

@@ -7,18 +7,18 @@ preparation until the permit is granted, and in the replacement's record from th
 from dataclasses import replace
 
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.machines.tracking import tracked
+from guards.core.gate.machines.tracking import tracked_records
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
-from guards.core.workloads import FRESH, Baseline
+from guards.core.workloads import MAX_READING_AGE, Baseline
 
 
-def kept_baseline(poll: Poll, machine_name: str) -> Baseline | None:
+def find_stored_baseline(poll: Poll, machine_name: str) -> Baseline | None:
     """Return the baseline that was stored with the machine's permit, or before its hooks, which may drain the Node."""
     stored = _stored_record(poll, machine_name)
     # A stopped run leaves the record of an unused permit behind. Its baseline can be of any age, so it counts only
     # if this poll still tracks the record.
-    is_tracked = any(record.name == machine_name for record in tracked(poll).replacements)
+    is_tracked = any(record.name == machine_name for record in tracked_records(poll).replacements)
     if stored and stored.baseline:
         is_permit_unused = stored.departed_at is None
         if is_permit_unused and is_tracked:
@@ -28,16 +28,16 @@ def kept_baseline(poll: Poll, machine_name: str) -> Baseline | None:
     return preparation.baseline if preparation else None
 
 
-def known_baseline(poll: Poll, machine_name: str) -> Baseline | None:
+def find_baseline(poll: Poll, machine_name: str) -> Baseline | None:
     """Return the machine's kept baseline, or else one that has just been read."""
-    if baseline := kept_baseline(poll, machine_name):
+    if baseline := find_stored_baseline(poll, machine_name):
         return baseline
 
     for machine in poll.snapshot.machines:
         if machine.name != machine_name:
             continue
         reading = poll.snapshot.workloads.baselines.get(machine.node)
-        if reading and poll.now - reading.read_at <= FRESH:
+        if reading and poll.now - reading.read_at <= MAX_READING_AGE:
             return reading.baseline
     return None
 
@@ -55,7 +55,7 @@ def with_baseline(poll: Poll, record: Replacement) -> Replacement:
         is_new = _stored_record(poll, record.name) is None and record.departed == record.name
         if not is_new:
             return record
-    return replace(record, baseline=known_baseline(poll, record.name))
+    return replace(record, baseline=find_baseline(poll, record.name))
 
 
 def _stored_record(poll: Poll, name: str) -> Replacement | None:

@@ -7,34 +7,34 @@ machine. The status message names the hook in that case. No permit depends on th
 from collections.abc import Iterable
 from dataclasses import replace
 
-from guards.core.gate.conditions.checks import is_failing
+from guards.core.gate.conditions.checks import is_failing_check
 from guards.core.model import Machine
 from guards.core.poll import Poll
-from guards.core.rounds import blame
+from guards.core.rounds import describe_suspected_hooks
 from guards.core.verdict import Wait
-from guards.shared.rules import traits
+from guards.shared.rules import look_up_rule
 
 
-def with_blame(poll: Poll, wait: Wait, machines: Iterable[Machine] = ()) -> Wait:
+def with_suspected_hooks(poll: Poll, wait: Wait, machines: Iterable[Machine] = ()) -> Wait:
     """Return the wait, with a remark that names the before hooks which may have caused it.
 
     Hooks that an earlier poll has suspected take precedence over those that have just run for `machines`.
     """
-    key = subject_of(wait)
+    key = blame_key(wait)
     suspected_hooks = ""
     if key:
         suspected_hooks = poll.run_state.blamed.get(key, _describe_recent_hooks(poll, machines))
 
-    details = [text for text in (blame(suspected_hooks), wait.seen) if text]
+    details = [text for text in (describe_suspected_hooks(suspected_hooks), wait.seen) if text]
     return replace(wait, seen="; ".join(details))
 
 
-def subject_of(wait: Wait) -> str:
+def blame_key(wait: Wait) -> str:
     """Return the key of this wait in `RunState.blamed`, or "" if no hook can be its cause."""
     if wait.rule == "check":
         check_key, _, _occasion = wait.key.partition(" ")
-        return f"check {check_key}" if is_failing(wait) else ""
-    return wait.rule if traits(wait.rule).blames_hooks else ""
+        return f"check {check_key}" if is_failing_check(wait) else ""
+    return wait.rule if look_up_rule(wait.rule).may_be_caused_by_hooks else ""
 
 
 def _describe_recent_hooks(poll: Poll, machines: Iterable[Machine]) -> str:

@@ -9,37 +9,39 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.checks import ROUTINE
-from guards.core.gate.conditions.hooks import successor_of
+from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
+from guards.core.gate.conditions.hooks import find_successor
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
-from guards.core.workloads import FRESH, STABLE_FOR, Comparison, ComparisonReading, Regression
+from guards.core.workloads import COMPARISON_STABLE_FOR, MAX_READING_AGE, Comparison, ComparisonReading, Regression
 from guards.shared.durations import format_duration
-from guards.shared.preconditions import how_to_waive
-from guards.shared.remedies import Remedy, Risk, Step, new_run, safe
+from guards.shared.preconditions import waiver_instructions
+from guards.shared.remedies import Remedy, Risk, Step, new_run_remedy, safe_remedy
 
-REVERTING = safe("if a commit has broken the workload, revert it, and commit a correction only once that is rolled out")
+REVERT_COMMIT_REMEDY = safe_remedy(
+    "if a commit has broken the workload, revert it, and commit a correction only once that is rolled out"
+)
 """The revert must come first, because it replaces the broken successor.
 
 A corrected commit would make Cluster API remove another working machine before that successor.
 """
 
 
-def owes_workloads(poll: Poll, record: Replacement) -> bool:
+def needs_workload_comparison(poll: Poll, record: Replacement) -> bool:
     """Return whether the replacement is complete only once its baseline works again."""
     if not poll.parameters.compares_workloads or record.scale_down:
         return False
     return record.baseline is not None and bool(record.baseline.workloads)
 
 
-def comparison_of(poll: Poll, record: Replacement) -> Comparison | None:
+def build_comparison(poll: Poll, record: Replacement) -> Comparison | None:
     """Return the comparison that the record needs now, or None.
 
     There is none until the `afterMachine` hooks have succeeded, because a workload may depend on their work.
     """
-    successor = successor_of(poll, record)
-    if not owes_workloads(poll, record) or record.pending or successor is None:
+    successor = find_successor(poll, record)
+    if not needs_workload_comparison(poll, record) or record.pending or successor is None:
         return None
     if record.baseline is None or record.available_at is None:
         return None
@@ -47,43 +49,43 @@ def comparison_of(poll: Poll, record: Replacement) -> Comparison | None:
     return Comparison(record.baseline, successor.node, available_at)
 
 
-def regressions_of(poll: Poll, record: Replacement) -> tuple[Regression, ...]:
+def latest_regressions(poll: Poll, record: Replacement) -> tuple[Regression, ...]:
     """Return what worked before the replacement, and did not work at the latest comparison."""
     reading = _latest_reading(poll, record)
     return reading.regressions if reading else ()
 
 
 def comparison_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
-    """Yield a reason to wait until the record's baseline has worked for `STABLE_FOR`."""
-    if record.baseline is None or not owes_workloads(poll, record):
+    """Yield a reason to wait until the record's baseline has worked for `COMPARISON_STABLE_FOR`."""
+    if record.baseline is None or not needs_workload_comparison(poll, record):
         return
 
     subject = f"the workloads of Node {record.baseline.node}"
     reading = _latest_reading(poll, record)
     if reading is None:
-        yield Wait("workload", f"{subject} have not been compared yet", key=ROUTINE, about=subject)
+        yield Wait("workload", f"{subject} have not been compared yet", key=ROUTINE_WAIT_KEY, about=subject)
     elif not reading.passes:
         yield _failed_comparison_wait(poll, record, reading, subject)
-    elif poll.now - reading.read_at > FRESH:
+    elif poll.now - reading.read_at > MAX_READING_AGE:
         yield Wait("workload", f"{subject} have no current result", key=record.name, about=subject)
     elif not reading.is_stable:
-        reason = f"{subject} work again, and must do so for {format_duration(STABLE_FOR)}"
-        yield Wait("workload", reason, key=ROUTINE, about=subject)
+        reason = f"{subject} work again, and must do so for {format_duration(COMPARISON_STABLE_FOR)}"
+        yield Wait("workload", reason, key=ROUTINE_WAIT_KEY, about=subject)
 
 
-def connecting(poll: Poll) -> Remedy:
+def connect_cluster_remedy(poll: Poll) -> Remedy:
     """Return the remedy for a workload cluster that the run cannot read."""
-    return safe("if access is missing, connect the cluster", commands.cli(poll, "connect"))
+    return safe_remedy("if access is missing, connect the cluster", commands.cli(poll, "connect"))
 
 
-def accepting_the_loss(poll: Poll, record: Replacement) -> Remedy:
+def skip_workloads_remedy(poll: Poll, record: Replacement) -> Remedy:
     """Return the remedy that lets the replacement complete although its workloads do not work."""
     text = f"stop waiting for the workloads of {record.name}, which keeps any hooks, soak time and checks"
-    return Remedy(text, f"{commands.close(poll, record)} --workloads", Risk.SAFEGUARDS)
+    return Remedy(text, f"{commands.close_replacement(poll, record)} --workloads", Risk.SAFEGUARDS)
 
 
 def _latest_reading(poll: Poll, record: Replacement) -> ComparisonReading | None:
-    comparison = comparison_of(poll, record)
+    comparison = build_comparison(poll, record)
     return poll.snapshot.workloads.comparisons.get(comparison) if comparison else None
 
 
@@ -92,23 +94,23 @@ def _failed_comparison_wait(poll: Poll, record: Replacement, reading: Comparison
     # A comparison fails at first on every new Node, which must pull its images. So page only after `stuckAfter`.
     is_stuck = poll.now - reading.since >= poll.parameters.stuck_after
     wait = Wait("workload", "", key=record.name, urgent=is_stuck, about=about)
-    stop_waiting = accepting_the_loss(poll, record)
+    stop_waiting = skip_workloads_remedy(poll, record)
     if reading.error:
         reason = f"{about} cannot be compared"
-        return replace(wait, reason=reason, seen=reading.error, remedies=(connecting(poll), stop_waiting))
+        return replace(wait, reason=reason, seen=reading.error, remedies=(connect_cluster_remedy(poll), stop_waiting))
 
     first, *further_regressions = reading.regressions
     remedies = list(first.remedies)
     for regression in further_regressions:
         # The first remedy of each regression is a `kubectl describe`, and one of those is enough. The rest fix claims.
         remedies += regression.remedies[1:]
-    remedies += [REVERTING, stop_waiting, _waiver_remedy(poll, first)]
+    remedies += [REVERT_COMMIT_REMEDY, stop_waiting, _waiver_remedy(poll, first)]
     reason = "; ".join(regression.text for regression in reading.regressions)
     return replace(wait, reason=reason, remedies=tuple(remedies))
 
 
 def _waiver_remedy(poll: Poll, regression: Regression) -> Remedy:
     """Return the remedy that waives a regression. It starts a new run, because a run never rereads its settings."""
-    waive = Step(how_to_waive("workload", regression.name))
+    waive = Step(waiver_instructions("workload", regression.name))
     stop = Step("stop the run", commands.cli(poll, "stop"))
-    return new_run(commands.submit(poll), waive, stop, loss=Risk.SAFEGUARDS)
+    return new_run_remedy(commands.submit(poll), waive, stop, loss=Risk.SAFEGUARDS)

@@ -3,25 +3,25 @@
 from collections.abc import Mapping
 from datetime import timedelta
 
-from guards.core.gate.conditions.data_safety import most_open
-from guards.core.gate.conditions.records import is_guarded
+from guards.core.gate.conditions.data_safety import max_open_replacements
+from guards.core.gate.conditions.records import has_data_safeguards
 from guards.core.gate.machines.order import pools_in_order
-from guards.core.gate.machines.roster import key_of
+from guards.core.gate.machines.roster import pool_key_of
 from guards.core.model import Pool
 from guards.core.poll import Poll, budget_of
 from guards.parameters import Scope
 
 
-def pools_at_once(poll: Poll, pool: Pool) -> int:
+def max_parallel_pools(poll: Poll, pool: Pool) -> int:
     """Return how many pools may roll while this one does, including itself. Each replaces one machine at a time."""
     if pool.scope is Scope.CONTROL_PLANE:
         return 1
-    if is_guarded(poll, key_of(pool)):
-        return most_open(poll, Scope.WORKERS)
+    if has_data_safeguards(poll, pool_key_of(pool)):
+        return max_open_replacements(poll, Scope.WORKERS)
     return budget_of(poll, Scope.WORKERS)
 
 
-def total_time(poll: Poll, times: Mapping[Pool, timedelta]) -> timedelta:
+def estimate_total_time(poll: Poll, times: Mapping[Pool, timedelta]) -> timedelta:
     """Return how long a run takes for these pools, given how long each would take on its own.
 
     Pools that must roll alone add up. The others roll in parallel, in as many lanes as the budget allows, and each
@@ -32,7 +32,7 @@ def total_time(poll: Poll, times: Mapping[Pool, timedelta]) -> timedelta:
     for pool in pools_in_order(poll):
         if pool not in times:
             continue
-        if pools_at_once(poll, pool) == 1:
+        if max_parallel_pools(poll, pool) == 1:
             sequential_time += times[pool]
         else:
             first_free_lane = lanes.index(min(lanes))

@@ -10,22 +10,22 @@ The inputs are a `Departure` in the replacement's record:
 from dataclasses import replace
 
 from guards.core.gate.conditions.hooks import (
+    configured_hooks,
     find_before_machine_run,
     find_hook_run_in_round,
     find_machine,
     has_finished_after_hooks,
     has_succeeded_for,
-    hooks_in,
 )
-from guards.core.gate.machines.accounting import expected_to_go, gate_of
-from guards.core.gate.machines.roster import key_of
+from guards.core.gate.machines.accounting import gate_of, machines_about_to_go
+from guards.core.gate.machines.roster import pool_key_of
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_ready
 from guards.core.replacements import Departure, Replacement
 from guards.shared.hooks import Phase
 
 
-def departure_of(poll: Poll, name: str) -> Departure:
+def build_departure(poll: Poll, name: str) -> Departure:
     """Return the input of a Machine's hooks: its Node, addresses and version, and the `beforeMachine` results."""
     results = _before_machine_results(poll, name)
     machine = find_machine(poll, name)
@@ -60,7 +60,7 @@ def _before_machine_results(poll: Poll, name: str) -> dict[str, str]:
 
 def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
     """Return the record with `permitted` and `pending` updated for this poll."""
-    if not hooks_in(poll, record.pool, Phase.AFTER_MACHINE):
+    if not configured_hooks(poll, record.pool, Phase.AFTER_MACHINE):
         return replace(record, permitted=None, pending=())
     stored_records = gate_of(poll.snapshot).records.replacements
     stored = next((other for other in stored_records if other.name == record.name), None)
@@ -73,7 +73,7 @@ def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
         if permitted and permitted.machine == departed_name:  # its Machine may be gone by now
             pending.append(permitted)
         else:
-            pending.append(departure_of(poll, departed_name))
+            pending.append(build_departure(poll, departed_name))
 
     available_at = record.available_at
     hooks_just_finished = bool(was_pending) and not pending
@@ -125,14 +125,14 @@ def _permitted_departure(poll: Poll, record: Replacement, stored: Departure | No
     `stored` has the inputs that an earlier poll saved. They are kept if the `beforeMachine` results are no longer
     available because the Machine's round has ended: a controller may still use the permit, even after its revocation.
     """
-    pool = next((pool for pool in poll.snapshot.pools if key_of(pool) == record.pool), None)
+    pool = next((pool for pool in poll.snapshot.pools if pool_key_of(pool) == record.pool), None)
     name = record.successor if record.departed_at else record.name
     if pool is None or not _is_about_to_go(poll, pool, name):
         return None
-    current = departure_of(poll, name)
+    current = build_departure(poll, name)
     is_saved = stored is not None and stored.machine == name
     return stored if is_saved and not current.prepared else current
 
 
 def _is_about_to_go(poll: Poll, pool: Pool, name: str) -> bool:
-    return any(machine.name == name for machine in expected_to_go(poll, pool))
+    return any(machine.name == name for machine in machines_about_to_go(poll, pool))

@@ -8,19 +8,19 @@ from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.gate.machines.removals import Loss, Removal, loss_of
+from guards.core.gate.machines.removals import Loss, Removal, classify_loss
 from guards.core.model import Machine, Pool, Ready
-from guards.core.poll import Poll, is_hidden, others
+from guards.core.poll import Poll, find_unavailable_machines, is_hidden
 from guards.core.run_state import Downtime, RunState
 from guards.core.verdict import Wait
-from guards.core.wording import names
+from guards.core.wording import join_machine_names
 from guards.shared.durations import format_duration
 
 MAX_CONFIRMATION_TIME = timedelta(minutes=5)
 """How long runs must see a machine down before its repair, unless `repairAfter` is shorter."""
 
 
-def note_downtimes(poll: Poll) -> RunState:
+def record_downtimes(poll: Poll) -> RunState:
     """Return the run state with the time since the last poll added for each machine that is still down."""
     run_state = poll.run_state
     if not poll.parameters.enforce:
@@ -28,7 +28,7 @@ def note_downtimes(poll: Poll) -> RunState:
 
     elapsed = poll.now - (run_state.looked_at or poll.now)
     downtimes = {}
-    for machine in filter(_lacks_a_ready_node, others(poll.snapshot)):
+    for machine in filter(_lacks_a_ready_node, find_unavailable_machines(poll.snapshot)):
         last_transition = machine.node_ready_since if machine.node else machine.ready_since
         failed_at = last_transition or machine.created_at
         previous = run_state.downtimes.get(machine.uid)
@@ -45,12 +45,12 @@ def _lacks_a_ready_node(machine: Machine) -> bool:
     return machine.deleting_since is None and not (machine.node and machine.node_ready is Ready.TRUE)
 
 
-def left_to_watch(poll: Poll, machine: Machine) -> timedelta:
+def remaining_watch_time(poll: Poll, machine: Machine) -> timedelta:
     """Return how much longer a run must see the machine down before it may be repaired.
 
     The result is zero unless the machine has no Ready Node and counts as broken or degraded.
     """
-    if not _lacks_a_ready_node(machine) or loss_of(poll, machine) not in (Loss.BROKEN, Loss.DEGRADED):
+    if not _lacks_a_ready_node(machine) or classify_loss(poll, machine) not in (Loss.BROKEN, Loss.DEGRADED):
         return timedelta(0)
     recorded = poll.run_state.downtimes.get(machine.uid)
     seen_down_for = recorded.seen if recorded else timedelta(0)
@@ -61,7 +61,7 @@ def _required_downtime(poll: Poll) -> timedelta:
     return min(poll.parameters.repair_after, MAX_CONFIRMATION_TIME)
 
 
-def downtime(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
+def downtime_waits(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Yield a wait while a machine that counts as broken may only be rebooting.
 
     The removal of an unavailable machine waits for this proof for every machine that is down. It treats them all
@@ -69,14 +69,14 @@ def downtime(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
     """
     if removal.loss is Loss.NOTHING:
         return
-    machines = others(poll.snapshot) if removal.only_unavailable else removal.machines
-    unconfirmed = [machine for machine in machines if left_to_watch(poll, machine)]
+    machines = find_unavailable_machines(poll.snapshot) if removal.takes_only_unavailable else removal.machines
+    unconfirmed = [machine for machine in machines if remaining_watch_time(poll, machine)]
     if not unconfirmed:
         return
 
-    time_left = max(left_to_watch(poll, machine) for machine in unconfirmed)
+    time_left = max(remaining_watch_time(poll, machine) for machine in unconfirmed)
     verb = "stays" if len(unconfirmed) == 1 else "stay"
-    subject = f"{names(unconfirmed)} {verb} down"
+    subject = f"{join_machine_names(unconfirmed)} {verb} down"
     required = format_duration(_required_downtime(poll))
     yield Wait(
         "downtime",

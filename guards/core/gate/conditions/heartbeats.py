@@ -11,31 +11,31 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.checks import ROUTINE, is_routine_wait
+from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY, is_routine_wait
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.machines.roster import is_departing
-from guards.core.heartbeats import Heartbeats, Pulse
+from guards.core.heartbeats import Heartbeats, HeartbeatStatus
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_in_update, is_ready
 from guards.core.run_state import RunState
 from guards.core.verdict import Wait
-from guards.core.wording import few
-from guards.shared.remedies import Remedy, Risk, Step, new_run, safe
+from guards.core.wording import join_truncated
+from guards.shared.remedies import Remedy, Risk, Step, new_run_remedy, safe_remedy
 
 # The keys of the waits that concern no single Node.
-DISCONNECTED = "disconnected"
-UNREADABLE = "unreadable"
+DISCONNECTED_KEY = "disconnected"
+UNREADABLE_KEY = "unreadable"
 
-_FAILURE_TEXTS = {Pulse.STALE: "has stopped renewing its Lease", Pulse.MISSING: "has no Lease"}
+_FAILURE_TEXTS = {HeartbeatStatus.STALE: "has stopped renewing its Lease", HeartbeatStatus.MISSING: "has no Lease"}
 
 
-def note_connection(poll: Poll) -> RunState:
+def record_connection(poll: Poll) -> RunState:
     """Record that the cluster is connected, so that a lost Secret cannot turn the rule off for this run."""
     return replace(poll.run_state, connected=True) if poll.snapshot.heartbeats else poll.run_state
 
 
-def heartbeats(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
+def heartbeat_waits(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Delay the removal of machines that may hold data.
 
     A machine that goes alone needs no heartbeat of its own, unless it may hold a last copy.
@@ -49,7 +49,7 @@ def heartbeats(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
     yield from _check_heartbeats(poll, exempt)
 
 
-def heartbeats_to_succeed(poll: Poll) -> tuple[Wait, ...]:
+def final_heartbeat_waits(poll: Poll) -> tuple[Wait, ...]:
     """Return the waits for heartbeats that keep a step from succeeding.
 
     A repair run has none, because its success does not mean that the whole cluster is healthy.
@@ -61,17 +61,17 @@ def heartbeats_to_succeed(poll: Poll) -> tuple[Wait, ...]:
     return tuple(_check_heartbeats(poll, exempt=None))
 
 
-def missing_heartbeats(poll: Poll) -> Iterator[Wait]:
+def cluster_heartbeat_waits(poll: Poll) -> Iterator[Wait]:
     """Yield a wait unless every Ready Node that stays has a fresh heartbeat."""
     return _check_heartbeats(poll, exempt=None)
 
 
-def is_silent(poll: Poll) -> bool:
+def is_blocked_by_heartbeats(poll: Poll) -> bool:
     """Return whether a stale, missing or unreadable Node Lease keeps the step from succeeding."""
-    return any(map(lacks_heartbeat, heartbeats_to_succeed(poll)))
+    return any(map(is_heartbeat_failure, final_heartbeat_waits(poll)))
 
 
-def lacks_heartbeat(wait: Wait) -> bool:
+def is_heartbeat_failure(wait: Wait) -> bool:
     """Return whether the wait is for a stale, missing or unreadable Lease, rather than for the next renewal."""
     return wait.rule == "heartbeat" and not is_routine_wait(wait)
 
@@ -85,42 +85,42 @@ def _check_heartbeats(poll: Poll, exempt: Machine | None) -> Iterator[Wait]:
         return
     if leases.error or leases.is_outdated(poll.now):
         reason = f"the Node Leases cannot be read ({leases.error or 'no current result'})"
-        restore = safe("restore the workload cluster's API, or renew the access", commands.cli(poll, "connect"))
-        yield Wait("heartbeat", reason, key=UNREADABLE, remedies=(restore, _ignore_heartbeats_remedy(poll)))
+        restore = safe_remedy("restore the workload cluster's API, or renew the access", commands.cli(poll, "connect"))
+        yield Wait("heartbeat", reason, key=UNREADABLE_KEY, remedies=(restore, _ignore_heartbeats_remedy(poll)))
         return
 
     ready_machines = [
         machine for machine in poll.snapshot.machines if machine is not exempt and _needs_heartbeat(machine, poll)
     ]
-    silent_machines = [machine for machine in ready_machines if leases.pulse(machine.node) in _FAILURE_TEXTS]
+    silent_machines = [machine for machine in ready_machines if leases.status_of(machine.node) in _FAILURE_TEXTS]
     if silent_machines:
         yield _silent_nodes_wait(poll, leases, silent_machines)
-    elif any(leases.pulse(machine.node) is Pulse.AWAITED for machine in ready_machines):
-        yield Wait("heartbeat", "waiting for a heartbeat of every Node", key=ROUTINE)
+    elif any(leases.status_of(machine.node) is HeartbeatStatus.AWAITED for machine in ready_machines):
+        yield Wait("heartbeat", "waiting for a heartbeat of every Node", key=ROUTINE_WAIT_KEY)
 
 
 def _disconnected_wait(poll: Poll) -> Wait:
     stop = Step("to roll without heartbeats, stop the run", commands.cli(poll, "stop"))
     remedies = (
-        safe("connect the cluster again", commands.cli(poll, "connect")),
-        new_run(commands.submit(poll), stop, loss=Risk.SAFEGUARDS),
+        safe_remedy("connect the cluster again", commands.cli(poll, "connect")),
+        new_run_remedy(commands.submit(poll), stop, loss=Risk.SAFEGUARDS),
     )
-    return Wait("heartbeat", "the cluster is no longer connected", key=DISCONNECTED, remedies=remedies)
+    return Wait("heartbeat", "the cluster is no longer connected", key=DISCONNECTED_KEY, remedies=remedies)
 
 
 def _silent_nodes_wait(poll: Poll, leases: Heartbeats, machines: list[Machine]) -> Wait:
     causes = []
     for machine in machines:
-        cause = _FAILURE_TEXTS[leases.pulse(machine.node)]
+        cause = _FAILURE_TEXTS[leases.status_of(machine.node)]
         causes.append(f"Node {machine.node} of Machine {machine.name} {cause}")
 
-    nodes = few(machine.node for machine in machines)
+    nodes = join_truncated(machine.node for machine in machines)
     remedies = (
-        safe(f"check the power, network and kubelet of Node {nodes}"),
-        safe("if the Machine stays Ready, bring Cluster API's controller back", commands.CORE_CONTROLLER),
+        safe_remedy(f"check the power, network and kubelet of Node {nodes}"),
+        safe_remedy("if the Machine stays Ready, bring Cluster API's controller back", commands.GET_CORE_CONTROLLER),
         _ignore_heartbeats_remedy(poll),
     )
-    reason = f"{few(causes)}, although Cluster API reports Ready"
+    reason = f"{join_truncated(causes)}, although Cluster API reports Ready"
     return Wait("heartbeat", reason, key=machines[0].uid, remedies=remedies)
 
 

@@ -9,33 +9,33 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from guards.core.gate import commands
-from guards.core.gate.machines.order import living
-from guards.core.gate.machines.removals import Loss, Removal, could_go
+from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.removals import Loss, Removal, removal_candidates
 from guards.core.gate.machines.retried import is_named_retry
 from guards.core.model import Machine, Pool
 from guards.core.permits import MACHINE_SET
 from guards.core.poll import Poll, is_available
 from guards.core.verdict import Finding
-from guards.core.wording import are, names
+from guards.core.wording import join_machine_names, names_with_verb
 from guards.parameters import BudgetScope, Scope
-from guards.shared.remedies import several
+from guards.shared.remedies import multi_command_remedy
 
-MOST_REMEDIES = 3
+MAX_REMEDIES = 3
 """How many machines of one finding get a command, which keeps a message within Argo's limit."""
 
 
-def marked(machines: Iterable[Machine]) -> list[Machine]:
+def machines_in_maintenance(machines: Iterable[Machine]) -> list[Machine]:
     """Return the machines under maintenance. A mark cannot stop a removal that has begun."""
-    return [machine for machine in living(machines) if machine.maintenance_marks and not machine.leaving]
+    return [machine for machine in exclude_deleting(machines) if machine.maintenance_marks and not machine.leaving]
 
 
-def under_maintenance(poll: Poll, machines: Sequence[Machine]) -> Finding:
+def maintenance_finding(poll: Poll, machines: Sequence[Machine]) -> Finding:
     """Return the finding that names these marked machines, with the commands that end their maintenance."""
-    remedies = tuple(commands.end_maintenance(poll, machine) for machine in machines[:MOST_REMEDIES])
-    return Finding("maintenance", f"{are(machines)} marked for maintenance", remedies=remedies)
+    remedies = tuple(commands.end_maintenance(poll, machine) for machine in machines[:MAX_REMEDIES])
+    return Finding("maintenance", f"{names_with_verb(machines)} marked for maintenance", remedies=remedies)
 
 
-def in_the_way(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
+def find_maintenance_blockers(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
     """Return the marked machines that forbid this removal."""
     if not removal.machines:
         return []
@@ -44,7 +44,7 @@ def in_the_way(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
     # A degraded machine may still vote, unlike a broken one.
     costs_a_vote = pool.scope is Scope.CONTROL_PLANE and removal.loss > Loss.BROKEN
     blockers = []
-    for machine in marked(poll.snapshot.machines):
+    for machine in machines_in_maintenance(poll.snapshot.machines):
         is_needed = costs_a_vote and machine.scope is Scope.CONTROL_PLANE
         # A retry ignores failing checks, so nothing would show that a marked host's copies of the data are offline.
         is_needed = is_needed or is_named_retry(poll, pool, removal)
@@ -76,22 +76,22 @@ def _relies_on_paused_machine(poll: Poll, pool: Pool, machine: Machine) -> bool:
         return False
     if machine.scope is Scope.CONTROL_PLANE:
         return True
-    if any(skipped.name == machine.pool and skipped.is_paused for skipped in poll.parked):
+    if any(skipped.name == machine.pool and skipped.is_paused for skipped in poll.skipped_pools):
         return False  # its whole pool is paused, so that the others can roll
     return pool.scope is Scope.WORKERS or poll.parameters.budget_scope is BudgetScope.CLUSTER
 
 
 def maintenance_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Withhold a permit that could take a marked machine, whatever the state of that machine and the kind of run."""
-    if blockers := in_the_way(poll, pool, removal):
-        finding = under_maintenance(poll, blockers)
+    if blockers := find_maintenance_blockers(poll, pool, removal):
+        finding = maintenance_finding(poll, blockers)
         # If the only danger is that the MachineSet picks a marked machine, the operator can change its order.
         is_order_problem = not any(machine.paused or machine in removal.machines for machine in blockers)
         if pool.scope is Scope.WORKERS and is_order_problem and not is_named_retry(poll, pool, removal):
             finding = _with_reorder_remedy(poll, finding, removal, blockers)
         yield finding
 
-    for machine in could_go(poll, pool, removal):
+    for machine in removal_candidates(poll, pool, removal):
         # Just after a pause, the conditions can still show an outage although the host is back.
         is_just_unpaused = machine.shows_pause and not machine.paused
         if is_just_unpaused and not is_available(machine):
@@ -100,8 +100,8 @@ def maintenance_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Find
 
 def _with_reorder_remedy(poll: Poll, finding: Finding, removal: Removal, blockers: Sequence[Machine]) -> Finding:
     """Add the remedy that makes the controller pick the expected machines instead of the marked `blockers`."""
-    steps = [commands.mark(poll, machine.name) for machine in removal.machines if not machine.goes_first]
-    steps += [commands.unmark(poll, blocker.name) for blocker in blockers if blocker.goes_first]
-    text = f"{finding.text}, and the controller could remove {names(blockers)} instead"
-    reorder = several(f"make {removal} go first", steps)
+    steps = [commands.mark_for_deletion(poll, machine.name) for machine in removal.machines if not machine.goes_first]
+    steps += [commands.unmark_for_deletion(poll, blocker.name) for blocker in blockers if blocker.goes_first]
+    text = f"{finding.text}, and the controller could remove {join_machine_names(blockers)} instead"
+    reorder = multi_command_remedy(f"make {removal} go first", steps)
     return replace(finding, text=text, remedies=(*finding.remedies, reorder))

@@ -8,7 +8,7 @@ from collections.abc import Collection
 from guards.core.gate.conditions.records import unproven_successors
 from guards.core.model import Machine
 from guards.core.poll import Poll
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.shared.remedies import Remedy
 
 
@@ -27,4 +27,4 @@ def last_copy_warning(poll: Poll, machines: Collection[Machine]) -> str:
     successors = unproven_successors(poll, machines)
     if not successors:
         return ""
-    return f"may have the last copy of some data unless the storage of {few(successors)} works"
+    return f"may have the last copy of some data unless the storage of {join_truncated(successors)} works"

@@ -10,29 +10,29 @@ A machine that may hold a last copy "needs a name": it goes only if the operator
 from collections.abc import Iterator
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.data_safety import with_data
-from guards.core.gate.conditions.priority import queue
-from guards.core.gate.machines.accounting import permitted_set
+from guards.core.gate.conditions.data_safety import machines_with_data
+from guards.core.gate.conditions.priority import removal_queue
+from guards.core.gate.machines.accounting import find_permitted_set
 from guards.core.gate.machines.damage import (
-    candidates,
-    damage,
-    doubt,
-    down_with_data,
-    in_flight,
-    last_copies,
+    damaged_uids,
+    down_machines_with_data,
+    last_copy_names,
+    machines_in_transition,
     recorded_last_copies,
+    repair_candidates,
+    why_possibly_not_empty,
 )
-from guards.core.gate.machines.health import is_broken, unchanged_for
-from guards.core.gate.machines.order import certainly_first, living
-from guards.core.gate.machines.recovery import RECOVERED_AFTER, has_recovered, left_to_recover
-from guards.core.gate.machines.removals import Loss, Removal, could_go, is_empty, loss_of
-from guards.core.gate.machines.requests import requested
+from guards.core.gate.machines.health import is_broken, ready_condition_age
+from guards.core.gate.machines.order import count_deleted_first, exclude_deleting
+from guards.core.gate.machines.recovery import RECOVERY_PERIOD, has_recovered, remaining_recovery_time
+from guards.core.gate.machines.removals import Loss, Removal, classify_loss, holds_no_data, removal_candidates
+from guards.core.gate.machines.requests import predict_scale_downs
 from guards.core.gate.machines.retried import is_named_retry
 from guards.core.gate.machines.versions import waits_for_control_plane
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available, may_be_starting
 from guards.core.verdict import Finding, Wait
-from guards.core.wording import are, names
+from guards.core.wording import join_machine_names, names_with_verb
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 
@@ -46,9 +46,9 @@ def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
         yield from _check_successor_is_created(poll, pool, removal)
         yield from _check_controller_will_act(poll, pool, removal)
 
-    to_wipe = with_data(removal)
+    to_wipe = machines_with_data(removal)
     if len(to_wipe) > 1:
-        listed = names(to_wipe)
+        listed = join_machine_names(to_wipe)
         text = f"Cluster API would remove {listed} in one write, and a repair run allows one machine at a time"
         yield Finding("scale-down", text)
     yield from _check_deletion_order(poll, pool, removal)
@@ -56,71 +56,73 @@ def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
         yield from _check_repair_order(poll)
 
 
-def needs_a_name(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
+def last_copy_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Keep an ordinary run from removing a machine that is down and may hold a last copy, unless it is retried.
 
     The run ends once the machine has been down for `repairAfter`.
     """
-    protected_names = last_copies(poll)
+    protected_names = last_copy_names(poll)
     if poll.parameters.repair or not protected_names or is_named_retry(poll, pool, removal):
         return
 
-    for machine in could_go(poll, pool, removal):
+    for machine in removal_candidates(poll, pool, removal):
         if machine.name not in protected_names or is_available(machine):
             continue
-        remedies = commands.repairing(poll, machine), commands.see_explain(poll)
-        if is_broken(machine, poll) or unchanged_for(machine, poll) >= poll.parameters.repair_after:
-            yield Finding("repair", last_copy(machine), remedies=remedies)
+        remedies = commands.repair_remedy(poll, machine), commands.see_explain(poll)
+        if is_broken(machine, poll) or ready_condition_age(machine, poll) >= poll.parameters.repair_after:
+            yield Finding("repair", describe_last_copy(machine), remedies=remedies)
         else:
-            text = f"{last_copy(machine)}, and it may still come back"
+            text = f"{describe_last_copy(machine)}, and it may still come back"
             yield Finding("repair-after", text, remedies=remedies)
 
 
-def recovery(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
+def recovery_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Delay the removal of a machine that may hold a last copy and has only just become available again."""
     for machine in recorded_last_copies(poll):
         is_recovering = is_available(machine) and not has_recovered(poll, machine)
-        if is_recovering and machine in could_go(poll, pool, removal):
-            time_left = left_to_recover(poll, machine)
-            reason = f"{machine.name} is back, and must stay Ready for {format_duration(RECOVERED_AFTER)}"
+        if is_recovering and machine in removal_candidates(poll, pool, removal):
+            time_left = remaining_recovery_time(poll, machine)
+            reason = f"{machine.name} is back, and must stay Ready for {format_duration(RECOVERY_PERIOD)}"
             until = poll.snapshot.server_time + time_left if time_left else None
             yield Wait("recovery", reason, seen="it may hold the last copy of some data", until=until)
 
 
-def last_copy(machine: Machine) -> str:
+def describe_last_copy(machine: Machine) -> str:
     """Return the message that explains why this machine may hold a last copy."""
     return f"{machine.name} may hold the last copy of some data, because another machine was wiped or down with it"
 
 
 def _check_one_at_a_time(poll: Poll, pool: Pool) -> Iterator[Finding]:
     """Yield a hold while another machine is leaving, starting or missing, or the Node Leases have yet to be read."""
-    awaited = in_flight(poll)
+    awaited = machines_in_transition(poll)
     if pool.scope is Scope.CONTROL_PLANE:  # a worker's deletion may never end, and etcd must not wait for that
-        awaited = [machine for machine in awaited if machine.scope is pool.scope or machine.uid not in damage(poll)]
+        awaited = [
+            machine for machine in awaited if machine.scope is pool.scope or machine.uid not in damaged_uids(poll)
+        ]
     if awaited:
-        yield Finding("order", f"waiting for {names(awaited)}")
+        yield Finding("order", f"waiting for {join_machine_names(awaited)}")
     if len(poll.snapshot.machines_in(pool)) < pool.replicas and not waits_for_control_plane(poll.snapshot, pool):
         yield Finding("order", "waiting for a new Machine")
 
     heartbeats = poll.snapshot.heartbeats
     if heartbeats and heartbeats.read_at is None and not heartbeats.error:
-        yield Finding("order", "waiting for the Node Leases")  # `why_named` needs them
+        yield Finding("order", "waiting for the Node Leases")  # `why_name_is_required` needs them
 
 
 def _check_successor_is_created(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Yield a hold if the worker needs a successor that Cluster API would not create during the upgrade."""
-    staying = len(living(poll.snapshot.machines_in(pool))) - len(removal.machines)
+    staying = len(exclude_deleting(poll.snapshot.machines_in(pool))) - len(removal.machines)
     if staying < pool.replicas and waits_for_control_plane(poll.snapshot, pool):
         yield Finding("repair", "Cluster API creates no successor until the control plane has its new version")
 
 
 def _check_controller_will_act(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Yield why the MachineDeployment controller would not use a permit, although a machine is outdated and down."""
-    blocking = blocking_request(poll, pool, removal)
+    blocking = find_scale_down_blockers(poll, pool, removal)
     if not blocking:
         return
 
-    text = f"Cluster API removes no outdated machine of this MachineSet while {are(blocking)} unavailable"
+    text = f"Cluster API removes no outdated machine of this MachineSet while {names_with_verb(blocking)} unavailable"
     if any(_is_first_boot(poll, machine) for machine in blocking):
         yield Finding("order", text)  # it may still become available, so no operator is needed yet
     else:
@@ -129,15 +131,15 @@ def _check_controller_will_act(poll: Poll, pool: Pool, removal: Removal) -> Iter
 
 def _is_first_boot(poll: Poll, machine: Machine) -> bool:
     """Return whether the machine has a host, has never been Ready, and still has time to start."""
-    return machine.has_host and may_be_starting(machine, poll) and is_empty(poll, machine)
+    return machine.has_host and may_be_starting(machine, poll) and holds_no_data(poll, machine)
 
 
-def blocking_request(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
+def find_scale_down_blockers(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
     """Return the unavailable machines that keep the controller from requesting this removal. Empty if it does."""
-    machine_set = permitted_set(pool, removal.permit)
-    if machine_set is None or not machine_set.outdated or machine_set.uid in requested(poll.snapshot, pool):
+    machine_set = find_permitted_set(pool, removal.permit)
+    if machine_set is None or not machine_set.outdated or machine_set.uid in predict_scale_downs(poll.snapshot, pool):
         return []
-    machines = living(poll.snapshot.machines_in(pool))
+    machines = exclude_deleting(poll.snapshot.machines_in(pool))
     down = [machine for machine in machines if not is_available(machine) and machine.machine_set != machine_set.uid]
     up_to_date = [machine for machine in down if not machine.outdated]
     return up_to_date or down
@@ -145,43 +147,43 @@ def blocking_request(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
 
 def _check_deletion_order(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Yield a hold unless every machine that the controller could pick may go now."""
-    down = candidates(poll, pool, removal)
+    down = repair_candidates(poll, pool, removal)
     if not down:
         yield Finding("repair", "a repair run removes no available machine")
         return
 
-    chosen = next_to_go(poll, pool, removal)
+    chosen = choose_machines_to_repair(poll, pool, removal)
     if not chosen:
         pronoun = "it" if len(down) == 1 else "them"
-        reason = why_named(poll, down[0])
-        yield Finding("repair", f"{names(down)} may go only if you name {pronoun}: {reason}")
+        reason = why_name_is_required(poll, down[0])
+        yield Finding("repair", f"{join_machine_names(down)} may go only if you name {pronoun}: {reason}")
         return
 
     too_recent = [machine for machine in chosen if _may_come_back(poll, machine)]
     if too_recent:
-        yield Finding("repair-after", f"{names(too_recent)} may still come back")
+        yield Finding("repair-after", f"{join_machine_names(too_recent)} may still come back")
         return
 
     # These are the machines that the controller could pick instead of a chosen one.
-    alternatives = [machine for machine in could_go(poll, pool, removal) if machine not in chosen]
-    chosen_names = names(chosen)
+    alternatives = [machine for machine in removal_candidates(poll, pool, removal) if machine not in chosen]
+    chosen_names = join_machine_names(chosen)
     if alternatives:
         named_machines = poll.parameters.repair_machines
         all_go_soon = all(
             other in down and other.name in named_machines and _may_come_back(poll, other) for other in alternatives
         )
-        other_names = names(alternatives)
-        if all_go_soon and not is_empty(poll, chosen[0]):  # it then does not matter which one goes first
+        other_names = join_machine_names(alternatives)
+        if all_go_soon and not holds_no_data(poll, chosen[0]):  # it then does not matter which one goes first
             yield Finding("repair-after", f"{other_names} may still come back")
         else:
             yield Finding("delete-machine", f"the controller could remove {other_names} instead of {chosen_names}")
-    elif not (removal.only_unavailable and _precede_available_machines(poll, pool, chosen)):
+    elif not (removal.takes_only_unavailable and _precede_available_machines(poll, pool, chosen)):
         yield Finding("delete-machine", f"the controller could remove an available machine instead of {chosen_names}")
 
 
 def _may_come_back(poll: Poll, machine: Machine) -> bool:
     """Return whether an unavailable machine has not been down for long enough to be repaired."""
-    return loss_of(poll, machine) > Loss.DEGRADED
+    return classify_loss(poll, machine) > Loss.DEGRADED
 
 
 def _precede_available_machines(poll: Poll, pool: Pool, chosen: list[Machine]) -> bool:
@@ -192,60 +194,60 @@ def _precede_available_machines(poll: Poll, pool: Pool, chosen: list[Machine]) -
     """
     if pool.scope is Scope.CONTROL_PLANE:
         return True
-    machines = living(poll.snapshot.machines_in(pool))
+    machines = exclude_deleting(poll.snapshot.machines_in(pool))
     available = [peer for peer in machines if peer.machine_set == chosen[0].machine_set and is_available(peer)]
     chosen_uids = {machine.uid for machine in chosen}
-    return certainly_first(poll.snapshot, pool, chosen + available, chosen_uids) > 0
+    return count_deleted_first(poll.snapshot, pool, chosen + available, chosen_uids) > 0
 
 
-def next_to_go(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
+def choose_machines_to_repair(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
     """Return the machines from which this removal may take one.
 
     Empty machines are preferred to those with data. Among the preferred machines, those that have been down for
     long enough are preferred to those that may still come back.
     """
     allowed = []
-    for machine in candidates(poll, pool, removal):
+    for machine in repair_candidates(poll, pool, removal):
         if machine.maintenance_marks:
             continue
-        if machine.name in poll.parameters.repair_machines or not why_named(poll, machine):
+        if machine.name in poll.parameters.repair_machines or not why_name_is_required(poll, machine):
             allowed.append(machine)
 
-    empty = [machine for machine in allowed if is_empty(poll, machine)]
+    empty = [machine for machine in allowed if holds_no_data(poll, machine)]
     preferred = empty or allowed
     due = [machine for machine in preferred if not _may_come_back(poll, machine)]
     return due or preferred
 
 
-def why_named(poll: Poll, machine: Machine) -> str:
+def why_name_is_required(poll: Poll, machine: Machine) -> str:
     """Return why the machine goes only if the operator names it, or "" if it needs no name."""
-    if is_empty(poll, machine):
-        if reason := doubt(poll, machine):
+    if holds_no_data(poll, machine):
+        if reason := why_possibly_not_empty(poll, machine):
             return reason
-        return last_copy(machine) if machine in recorded_last_copies(poll) else ""
+        return describe_last_copy(machine) if machine in recorded_last_copies(poll) else ""
 
-    down = down_with_data(poll)
+    down = down_machines_with_data(poll)
     if len(down) > 1:
-        return f"{are(down)} down together, so one of them may hold the last copy of some data"
-    if machine.name in last_copies(poll):
-        return last_copy(machine)
+        return f"{names_with_verb(down)} down together, so one of them may hold the last copy of some data"
+    if machine.name in last_copy_names(poll):
+        return describe_last_copy(machine)
     return ""
 
 
 def _check_repair_order(poll: Poll) -> Iterator[Finding]:
     """Hold a worker that may have data until the control plane and the empty workers are repaired."""
     pending = []
-    for pool, removals in queue(poll):
+    for pool, removals in removal_queue(poll):
         pending += [(pool, removal) for removal in removals if removal.machines]
 
-    members_down = [machine for machine in down_with_data(poll) if machine.scope is Scope.CONTROL_PLANE]
+    members_down = [machine for machine in down_machines_with_data(poll) if machine.scope is Scope.CONTROL_PLANE]
     if members_down:
         is_queued = any(pool.scope is Scope.CONTROL_PLANE for pool, _ in pending)
-        text = f"the control plane must be repaired first ({names(members_down)})"
+        text = f"the control plane must be repaired first ({join_machine_names(members_down)})"
         yield Finding("order" if is_queued else "repair", text)
 
     for pool, removal in pending:
         if removal.loss is not Loss.NOTHING:
             continue
-        if next_to_go(poll, pool, removal) and not blocking_request(poll, pool, removal):
+        if choose_machines_to_repair(poll, pool, removal) and not find_scale_down_blockers(poll, pool, removal):
             yield Finding("order", f"{removal} is empty and goes first")

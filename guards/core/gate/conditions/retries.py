@@ -6,16 +6,16 @@ other machine must be available, and no other removal may be under way.
 
 from collections.abc import Iterator, Sequence
 
-from guards.core.gate.conditions.checks import what_else_is_missing
+from guards.core.gate.conditions.checks import describe_other_outages
 from guards.core.gate.conditions.priority import skips_the_queue
 from guards.core.gate.conditions.records import retried_records
-from guards.core.gate.machines.accounting import other_members_permit, unavailable
+from guards.core.gate.machines.accounting import count_worst_case_down, find_other_member_permit
 from guards.core.gate.machines.removals import Removal
 from guards.core.gate.machines.retried import is_named_retry
 from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.shared.stages import Stage
 
 
@@ -27,10 +27,10 @@ def retry_holds(poll: Poll, pool: Pool, removal: Removal, allowed: Sequence[Remo
     if not is_named_retry(poll, pool, removal):
         records = retried_records(poll)
         if records and not skips_the_queue(poll, removal):
-            yield Finding("retry", f"the retry of {few(record.successor for record in records)} goes first")
+            yield Finding("retry", f"the retry of {join_truncated(record.successor for record in records)} goes first")
         return
 
-    for reason in what_else_is_missing(poll, removal.machines[0]):
+    for reason in describe_other_outages(poll, removal.machines[0]):
         yield Finding("retry", f"a retry needs every other machine, and {reason}")
 
     # If hooks for the failed successor were still running, their success would count for the next successor.
@@ -41,7 +41,7 @@ def retry_holds(poll: Poll, pool: Pool, removal: Removal, allowed: Sequence[Remo
         yield Finding("retry", f"{earlier} goes first")
 
     # Control-plane permits are tested separately, because the count misses a permit for a surplus machine.
-    has_other_member_permit = other_members_permit(poll, removal.permit) is not None
-    worst_case_down = sum(unavailable(poll, any_pool, [removal.permit]) for any_pool in poll.snapshot.pools)
+    has_other_member_permit = find_other_member_permit(poll, removal.permit) is not None
+    worst_case_down = sum(count_worst_case_down(poll, any_pool, [removal.permit]) for any_pool in poll.snapshot.pools)
     if has_other_member_permit or worst_case_down > 1:
         yield Finding("retry", "an earlier permit may still be used")

@@ -7,10 +7,10 @@ replicated storage time to rebuild its copies, before the next machine is remove
 from collections.abc import Iterator
 from datetime import timedelta
 
-from guards.core.gate.conditions.checks import checks_of
-from guards.core.gate.machines.accounting import holds_scale_down
-from guards.core.gate.machines.roster import pool_of
-from guards.core.poll import Poll, age
+from guards.core.gate.conditions.checks import checks_for_pools
+from guards.core.gate.machines.accounting import scale_down_needs_permit
+from guards.core.gate.machines.roster import find_record_pool
+from guards.core.poll import Poll, timestamp_age
 from guards.core.replacements import Cause, Replacement
 from guards.core.verdict import Wait
 from guards.shared.canary import parse_canary
@@ -24,21 +24,21 @@ def soak_time(poll: Poll, pool_key: str) -> timedelta:
     return settings.soak if settings else timedelta(0)
 
 
-def soak_of(poll: Poll, record: Replacement) -> Iterator[Wait]:
+def replacement_soak_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
     """Yield a reason to wait if the replacement's new machine, or a held scale-down, is still in its soak time."""
     started_at = record.available_at
     if started_at is None or not _needs_soak(poll, record):
         return
 
     duration = soak_time(poll, record.pool)
-    elapsed = age(started_at, poll)
+    elapsed = timestamp_age(started_at, poll)
     if elapsed >= duration:
         return
 
     until = poll.snapshot.server_time + duration - elapsed
     removed = record.departed or record.name
     event = f"{removed} left" if record.scale_down else f"{record.successor} became available"
-    pool = pool_of(poll, record) or record.pool
+    pool = find_record_pool(poll, record) or record.pool
     yield Wait(
         "soak",
         f"{pool} soaks for {format_duration(duration)}",
@@ -53,9 +53,9 @@ def _needs_soak(poll: Poll, record: Replacement) -> bool:
     if not record.scale_down:
         return True
 
-    pool = pool_of(poll, record)
-    if pool is not None and holds_scale_down(poll.snapshot, pool):
+    pool = find_record_pool(poll, record)
+    if pool is not None and scale_down_needs_permit(poll.snapshot, pool):
         return True
     # After a scale-down, the health checks normally show that the storage has rebuilt the lost copies. If a run has
     # permitted the removal and the pool has no check, only the soak time gives the storage time to do so.
-    return record.cause is Cause.PERMIT and not checks_of(poll, [record.pool])
+    return record.cause is Cause.PERMIT and not checks_for_pools(poll, [record.pool])

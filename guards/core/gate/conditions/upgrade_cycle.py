@@ -9,55 +9,57 @@ from collections.abc import Iterator
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.overrides import last_copy_warning
-from guards.core.gate.machines.health import unchanged_for
-from guards.core.gate.machines.order import living
-from guards.core.gate.machines.removals import Loss, Removal, loss_of
+from guards.core.gate.machines.health import ready_condition_age
+from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.removals import Loss, Removal, classify_loss
 from guards.core.gate.machines.versions import could_join_now, waits_for_control_plane
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, by_loss, safe
+from guards.shared.remedies import Remedy, safe_remedy, sort_by_risk
 
 
-def upgrade_cycle(poll: Poll, pool: Pool, cause: str) -> str:
+def describe_upgrade_cycle(poll: Poll, pool: Pool, cause: str) -> str:
     """Return a message that describes the deadlock, or "" if `pool` is no control plane or no worker is stranded.
 
     `cause` says what holds the control plane, such as "a check fails".
     """
-    short_pools = [str(workers) for workers in poll.snapshot.pools if stranded_replicas(poll, workers)]
+    short_pools = [str(workers) for workers in poll.snapshot.pools if count_stranded_replicas(poll, workers)]
     if pool.scope is not Scope.CONTROL_PLANE or not short_pools:
         return ""
     return (
-        f"{cause} while {few(short_pools)} lacks a machine, "
+        f"{cause} while {join_truncated(short_pools)} lacks a machine, "
         "which Cluster API creates only after the control plane's upgrade"
     )
 
 
-def cycle_holds(poll: Poll, pool: Pool, removal: Removal, cause: str, *extra_remedies: Remedy) -> Iterator[Finding]:
+def upgrade_cycle_holds(
+    poll: Poll, pool: Pool, removal: Removal, cause: str, *extra_remedies: Remedy
+) -> Iterator[Finding]:
     """Yield a finding with remedies if `cause` holds a control-plane removal while a worker is stranded."""
-    if text := upgrade_cycle(poll, pool, cause):
-        remedies = by_loss((*out_of_the_cycle(poll, removal), *extra_remedies))
+    if text := describe_upgrade_cycle(poll, pool, cause):
+        remedies = sort_by_risk((*upgrade_cycle_remedies(poll, removal), *extra_remedies))
         yield Finding("cycle", text, remedies=remedies)
 
 
-def out_of_the_cycle(poll: Poll, removal: Removal) -> tuple[Remedy, ...]:
+def upgrade_cycle_remedies(poll: Poll, removal: Removal) -> tuple[Remedy, ...]:
     """Return the remedies for a deadlock that holds this removal of a control-plane machine, the safest first."""
     stranded: set[str] = set()
     for pool in poll.snapshot.pools:
-        stranded.update(stranded_workers(poll, pool))
+        stranded.update(find_stranded_workers(poll, pool))
     down = [machine for machine in poll.snapshot.machines if machine.name in stranded and machine.node]
 
     remedies = []
     if down:
-        remedies.append(commands.repairing(poll, down[0]))
-    remedies.append(safe("revert the control plane's version in git"))
+        remedies.append(commands.repair_remedy(poll, down[0]))
+    remedies.append(safe_remedy("revert the control plane's version in git"))
 
-    short_pools = [pool for pool in poll.snapshot.pools if stranded_replicas(poll, pool)]
+    short_pools = [pool for pool in poll.snapshot.pools if count_stranded_replicas(poll, pool)]
     joinable_pools = [pool for pool in short_pools if could_join_now(poll.snapshot, pool)]
     if joinable_pools:
-        remedies.append(commands.creating_during_the_upgrade(poll, joinable_pools[0]))
+        remedies.append(commands.skip_upgrade_wait_remedy(poll, joinable_pools[0]))
 
     # If the machine may hold a last copy, offer an override only if the workers cannot all be created first.
     warning = last_copy_warning(poll, removal.machines)
@@ -65,29 +67,29 @@ def out_of_the_cycle(poll: Poll, removal: Removal) -> tuple[Remedy, ...]:
         text = f"permit the control plane's machines one by one, without checks and hooks, starting with {removal}"
         if warning:
             text += f", which {warning}"
-        remedies.append(commands.overriding(poll, removal.machines[0], text))
+        remedies.append(commands.override_remedy(poll, removal.machines[0], text))
     return tuple(remedies)
 
 
-def blocked_replicas(poll: Poll, pool: Pool) -> int:
+def count_blocked_replicas(poll: Poll, pool: Pool) -> int:
     """Count the workers that Cluster API does not create until the control plane has its new version."""
     missing = pool.replicas - len(poll.snapshot.machines_in(pool))
     return missing if missing > 0 and waits_for_control_plane(poll.snapshot, pool) else 0
 
 
-def stranded_replicas(poll: Poll, pool: Pool) -> int:
+def count_stranded_replicas(poll: Poll, pool: Pool) -> int:
     """Count the pool's missing or unavailable workers that cannot be replaced until the control plane is upgraded."""
-    return blocked_replicas(poll, pool) + len(stranded_workers(poll, pool))
+    return count_blocked_replicas(poll, pool) + len(find_stranded_workers(poll, pool))
 
 
-def stranded_workers(poll: Poll, pool: Pool) -> list[str]:
+def find_stranded_workers(poll: Poll, pool: Pool) -> list[str]:
     """Return the names of the unavailable workers that cannot be replaced until the control plane is upgraded.
 
     A worker whose Node may still be running workloads is included only once it has been unavailable for `repairAfter`,
     because it may recover.
     """
     lost = []
-    for machine in living(poll.snapshot.machines_in(pool)):
+    for machine in exclude_deleting(poll.snapshot.machines_in(pool)):
         if machine.outdated and _is_lost(poll, machine):
             lost.append(machine.name)
     return lost if lost and waits_for_control_plane(poll.snapshot, pool) else []
@@ -95,7 +97,7 @@ def stranded_workers(poll: Poll, pool: Pool) -> list[str]:
 
 def _is_lost(poll: Poll, machine: Machine) -> bool:
     """Return whether the machine is down and is not expected to recover by itself."""
-    loss = loss_of(poll, machine)
+    loss = classify_loss(poll, machine)
     if loss is Loss.DEGRADED:
-        return unchanged_for(machine, poll) >= poll.parameters.repair_after
+        return ready_condition_age(machine, poll) >= poll.parameters.repair_after
     return loss in (Loss.NOTHING, Loss.BROKEN)

@@ -9,32 +9,41 @@ from collections.abc import Collection, Iterator
 from guards.core.gate import commands
 from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.machines.order import living
-from guards.core.gate.machines.removals import Loss, Removal, could_go, loss_of, removals
-from guards.core.gate.machines.tracking import never_ready
+from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.removals import Loss, Removal, classify_loss, predict_removals, removal_candidates
+from guards.core.gate.machines.tracking import never_ready_successors
 from guards.core.model import Machine, Pool
 from guards.core.outcomes import Outcome, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
-from guards.shared.preconditions import PER_MACHINE, Probe, how_to_waive, is_waived, parse_probes
-from guards.shared.remedies import Purpose, Remedy, Risk, Step, inspection, new_run, safe, several
+from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, is_waived, parse_probes, waiver_instructions
+from guards.shared.remedies import (
+    Purpose,
+    Remedy,
+    Risk,
+    Step,
+    inspection_remedy,
+    multi_command_remedy,
+    new_run_remedy,
+    safe_remedy,
+)
 
-MOST_NAMED = 10
+MAX_LISTED_VOLUMES = 10
 """How many volumes get a wait of their own. Waits are stored in the Lease, whose size is limited."""
 
 
-def at_stake(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outcome]:
+def data_loss_outcomes(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outcome]:
     """Return the outcomes, waived or not, about the data that wiping these machines would destroy."""
-    never_ready_names = never_ready(poll)
+    never_ready_names = never_ready_successors(poll)
     names_with_data = set()
     for machine in machines:
-        if machine.node and machine.name not in never_ready_names and loss_of(poll, machine) is not Loss.NOTHING:
+        if machine.node and machine.name not in never_ready_names and classify_loss(poll, machine) is not Loss.NOTHING:
             names_with_data.add(machine.name)
     if not names_with_data:
         return []
 
     outcomes = []
-    for probe, rules in PER_MACHINE.items():
+    for probe, rules in PER_MACHINE_PROBES.items():
         probe_outcomes = poll.snapshot.probed.outcomes.get(probe)
         if probe_outcomes is not None:
             in_pool = [outcome for outcome in probe_outcomes if outcome.pool == pool.reference]
@@ -45,19 +54,19 @@ def at_stake(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outc
     return outcomes
 
 
-def against_a_wipe(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outcome]:
+def find_wipe_blockers(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outcome]:
     """Return the outcomes that forbid wiping these machines."""
     waivers = poll.parameters.waive
-    unmet = (outcome for outcome in at_stake(poll, pool, machines) if outcome.status is not Status.SKIPPED)
+    unmet = (outcome for outcome in data_loss_outcomes(poll, pool, machines) if outcome.status is not Status.SKIPPED)
     return [outcome for outcome in unmet if not is_waived(waivers, outcome.rule, outcome.name)]
 
 
-def to_be_wiped(poll: Poll, pool: Pool) -> list[Machine]:
+def machines_to_wipe(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the pool's machines that this rollout or a held scale-down may wipe."""
     next_uids: set[str] = set()
-    for removal in removals(poll, pool):
-        next_uids.update(machine.uid for machine in could_go(poll, pool, removal))
-    machines = living(poll.snapshot.machines_in(pool))
+    for removal in predict_removals(poll, pool):
+        next_uids.update(machine.uid for machine in removal_candidates(poll, pool, removal))
+    machines = exclude_deleting(poll.snapshot.machines_in(pool))
     to_replace = [machine for machine in machines if machine.outdated or machine.uid in next_uids]
     return _exclude_in_place_updates(poll, pool, to_replace)
 
@@ -68,7 +77,7 @@ def _exclude_in_place_updates(poll: Poll, pool: Pool, machines: list[Machine]) -
     Nothing is certain in a pool with surplus machines, which deletes some of them. A control-plane provider
     chooses between update and replacement only once it has the permit.
     """
-    if len(living(poll.snapshot.machines_in(pool))) > pool.replicas:
+    if len(exclude_deleting(poll.snapshot.machines_in(pool))) > pool.replicas:
         return machines
     in_place_sets = {machine_set.uid for machine_set in pool.sets if machine_set.outdated and machine_set.moves}
     return [machine for machine in machines if machine.machine_set not in in_place_sets]
@@ -80,15 +89,15 @@ def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     A failed precondition pages the operator at once. The exception is a storage precondition while another replacement
     is open, because the storage may still be rebuilding its copies.
     """
-    at_risk = _exclude_in_place_updates(poll, pool, could_go(poll, pool, removal))
-    outcomes = against_a_wipe(poll, pool, at_risk)
+    at_risk = _exclude_in_place_updates(poll, pool, removal_candidates(poll, pool, removal))
+    outcomes = find_wipe_blockers(poll, pool, at_risk)
     records = (*open_replacements(poll), *gate_of(poll.snapshot).records.replacements)
     is_rebuilding = any(record.departed_at for record in records)
-    for outcome in outcomes[:MOST_NAMED]:
+    for outcome in outcomes[:MAX_LISTED_VOLUMES]:
         yield _volume_wait(poll, removal, outcome, is_rebuilding=is_rebuilding)
 
-    if unlisted := outcomes[MOST_NAMED:]:
-        listing = inspection("list all the volumes", commands.cli(poll, "plan"))
+    if unlisted := outcomes[MAX_LISTED_VOLUMES:]:
+        listing = inspection_remedy("list all the volumes", commands.cli(poll, "plan"))
         yield Wait(unlisted[0].rule, f"{len(unlisted)} more volumes", key="more", remedies=(listing,))
 
 
@@ -96,15 +105,15 @@ def _volume_wait(poll: Poll, removal: Removal, outcome: Outcome, *, is_rebuildin
     """Return the wait for one volume that the removal could destroy, with its remedies."""
     has_failed = outcome.status is Status.FAILED
     text = outcome.text if has_failed else f"not checked: {outcome.text}"
-    remedies = list(outcome.remedies or [safe("fix the cause, so that the data survives the wipe")])
+    remedies = list(outcome.remedies or [safe_remedy("fix the cause, so that the data survives the wipe")])
     expected = [machine.name for machine in removal.machines]
     if outcome.machine and outcome.machine not in expected:
         text += f"; the controller could pick {outcome.machine} instead"
-        mark_commands = [commands.mark(poll, name) for name in expected]
-        remedies.append(several(f"make {removal} go first", mark_commands))
+        mark_commands = [commands.mark_for_deletion(poll, name) for name in expected]
+        remedies.append(multi_command_remedy(f"make {removal} go first", mark_commands))
     remedies.append(_rerun_remedy(poll, outcome))
 
-    may_end_by_itself = is_rebuilding and outcome.rule in PER_MACHINE[Probe.STORAGE]
+    may_end_by_itself = is_rebuilding and outcome.rule in PER_MACHINE_PROBES[Probe.STORAGE]
     is_urgent = has_failed and not may_end_by_itself
     key = f"{outcome.rule}/{outcome.name}"
     return Wait(outcome.rule, text, key=key, remedies=tuple(remedies), urgent=is_urgent)
@@ -116,5 +125,5 @@ def _rerun_remedy(poll: Poll, outcome: Outcome) -> Remedy:
     if outcome.rule == "unguarded-volume" and outcome.status is Status.FAILED:
         install = Step("apply rollout.yaml (under GitOps, add --no-apply and sync)", "capi-rollout install")
         return Remedy("start a run", commands.submit(poll), Risk.NOTHING, (stop, install), Purpose.RERUN)
-    waive = Step(how_to_waive(outcome.rule, outcome.name))
-    return new_run(commands.submit(poll), waive, stop, loss=Risk.DATA)
+    waive = Step(waiver_instructions(outcome.rule, outcome.name))
+    return new_run_remedy(commands.submit(poll), waive, stop, loss=Risk.DATA)

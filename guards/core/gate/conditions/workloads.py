@@ -9,20 +9,20 @@ spreading to the other Nodes. A removal that may fix the workload, as after a re
 from collections.abc import Iterator
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.baselines import known_baseline
-from guards.core.gate.conditions.checks import ROUTINE, is_failing, is_routine_wait
+from guards.core.gate.conditions.baselines import find_baseline
+from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY, is_failing_check, is_routine_wait
 from guards.core.gate.conditions.comparisons import (
-    accepting_the_loss,
     comparison_waits,
-    connecting,
-    owes_workloads,
-    regressions_of,
+    connect_cluster_remedy,
+    latest_regressions,
+    needs_workload_comparison,
+    skip_workloads_remedy,
 )
-from guards.core.gate.conditions.hooks import successor_of
+from guards.core.gate.conditions.hooks import find_successor
 from guards.core.gate.conditions.records import open_replacements
-from guards.core.gate.conditions.upgrade_cycle import out_of_the_cycle, upgrade_cycle
-from guards.core.gate.machines.health import changed_at, unchanged_for
-from guards.core.gate.machines.removals import Loss, Removal, could_go, loss_of
+from guards.core.gate.conditions.upgrade_cycle import describe_upgrade_cycle, upgrade_cycle_remedies
+from guards.core.gate.machines.health import ready_condition_age, spec_applied_at
+from guards.core.gate.machines.removals import Loss, Removal, classify_loss, removal_candidates
 from guards.core.gate.machines.retried import is_named_retry
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available
@@ -32,19 +32,19 @@ from guards.core.verdict import Wait
 
 def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Yield a reason to wait for each replacement whose workloads are not known to work again."""
-    if removal.only_unavailable or is_named_retry(poll, pool, removal):
+    if removal.takes_only_unavailable or is_named_retry(poll, pool, removal):
         return  # a repair or a retry may be what the workloads need
 
-    unverified = [record for record in open_replacements(poll) if owes_workloads(poll, record)]
+    unverified = [record for record in open_replacements(poll) if needs_workload_comparison(poll, record)]
     waits: list[Wait] = []
     for record in unverified:
-        successor = successor_of(poll, record)
+        successor = find_successor(poll, record)
         if successor is None or not (is_available(successor) or record.checked):
             continue  # a successor that is still starting counts against the budget instead
         if record.pending:
             continue  # the removal already waits for this record's `afterMachine` hooks
 
-        possible_machines = could_go(poll, pool, removal)
+        possible_machines = removal_candidates(poll, pool, removal)
         if all(_may_fix_workloads(poll, pool, machine, record, unverified) for machine in possible_machines):
             continue
 
@@ -55,20 +55,20 @@ def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
 
     # The workload may need a lost worker, which Cluster API replaces only after the control plane's upgrade.
     if any(wait.urgent for wait in waits):
-        deadlock = upgrade_cycle(poll, pool, cause="a workload does not work")
+        deadlock = describe_upgrade_cycle(poll, pool, cause="a workload does not work")
         if deadlock:
-            remedies = out_of_the_cycle(poll, removal)
+            remedies = upgrade_cycle_remedies(poll, removal)
             yield Wait("cycle", deadlock, key=removal.key, remedies=remedies, urgent=True)
 
-    yield from sorted(waits, key=lambda wait: not is_failing(wait))  # failures first
+    yield from sorted(waits, key=lambda wait: not is_failing_check(wait))  # failures first
 
 
 def _unavailable_successor_wait(poll: Poll, record: Replacement, successor: Machine) -> Wait:
     """Return the wait for a successor that has gone down before its workloads worked."""
     subject = f"the workloads of {record.name}"
     reason = f"{subject} cannot be compared, because {successor.name} is not available"
-    remedies = commands.repairing(poll, successor), accepting_the_loss(poll, record)
-    is_stuck = unchanged_for(successor, poll) >= poll.parameters.stuck_after
+    remedies = commands.repair_remedy(poll, successor), skip_workloads_remedy(poll, record)
+    is_stuck = ready_condition_age(successor, poll) >= poll.parameters.stuck_after
     return Wait("workload", reason, key=record.name, remedies=remedies, urgent=is_stuck, about=subject)
 
 
@@ -85,26 +85,26 @@ def _may_fix_workloads(
 
     # Suppose that a bad commit replaced machine A, which did not run the affected workload. Draining machine B then
     # moves the pod to A's successor, where it fails. After a revert, replacing A's successor is what fixes the pod.
-    has_the_broken_pod = any(regression.node == machine.node for regression in regressions_of(poll, record))
+    has_the_broken_pod = any(regression.node == machine.node for regression in latest_regressions(poll, record))
     return has_the_broken_pod and _is_reverted(poll, pool, machine)
 
 
 def _is_reverted(poll: Poll, pool: Pool, machine: Machine) -> bool:
     """Return whether the machine's spec was reverted: it is outdated, while an older machine is up to date."""
     for peer in poll.snapshot.machines_in(pool):
-        if machine.outdated and not peer.outdated and changed_at(peer) < changed_at(machine):
+        if machine.outdated and not peer.outdated and spec_applied_at(peer) < spec_applied_at(machine):
             return True
     return False
 
 
-def needs_a_baseline(poll: Poll, removal: Removal, machine: Machine) -> bool:
+def needs_baseline(poll: Poll, removal: Removal, machine: Machine) -> bool:
     """Return whether the machine's workloads must be read before it is removed.
 
     The successor in an open replacement needs no baseline, because the record keeps that of the original machine.
     """
     if not poll.parameters.compares_workloads or not machine.node:
         return False
-    if removal.loss is not Loss.HEALTHY or loss_of(poll, machine) is not Loss.HEALTHY:
+    if removal.loss is not Loss.HEALTHY or classify_loss(poll, machine) is not Loss.HEALTHY:
         return False  # nothing works on a machine that is down, and a surplus one gets no successor
     return all(record.successor != machine.name for record in open_replacements(poll))
 
@@ -112,18 +112,18 @@ def needs_a_baseline(poll: Poll, removal: Removal, machine: Machine) -> bool:
 def baseline_waits(poll: Poll, removal: Removal) -> Iterator[Wait]:
     """Yield a reason to wait for each machine of the removal whose baseline is not known yet."""
     for machine in removal.machines:
-        if not needs_a_baseline(poll, removal, machine) or known_baseline(poll, machine.name):
+        if not needs_baseline(poll, removal, machine) or find_baseline(poll, machine.name):
             continue
         subject = f"the workloads of Node {machine.node}"
         reading = poll.snapshot.workloads.baselines.get(machine.node)
         if reading and reading.error:
             reason = f"{subject} cannot be read"
-            connect = connecting(poll)
+            connect = connect_cluster_remedy(poll)
             yield Wait("baseline", reason, seen=reading.error, key=machine.name, remedies=(connect,))
         else:
-            yield Wait("baseline", f"{subject} are being read", key=ROUTINE)
+            yield Wait("baseline", f"{subject} are being read", key=ROUTINE_WAIT_KEY)
 
 
-def is_unreadable(wait: Wait) -> bool:
+def is_baseline_unreadable(wait: Wait) -> bool:
     """Return whether the wait is for a baseline whose read has failed."""
     return wait.rule == "baseline" and not is_routine_wait(wait)

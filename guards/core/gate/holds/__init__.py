@@ -10,12 +10,12 @@ from collections.abc import Iterator, Mapping
 from guards.core.gate.conditions.maintenance import maintenance_holds
 from guards.core.gate.conditions.preconditions import precondition_holds
 from guards.core.gate.conditions.priority import skips_the_queue
-from guards.core.gate.conditions.repairs import needs_a_name, repair_holds
+from guards.core.gate.conditions.repairs import last_copy_holds, repair_holds
 from guards.core.gate.conditions.retries import retry_holds
-from guards.core.gate.conditions.successors import filled_first, no_successor
-from guards.core.gate.conditions.windows import no_window
+from guards.core.gate.conditions.successors import successor_holds, unfilled_replica_holds
+from guards.core.gate.conditions.windows import window_holds
 from guards.core.gate.holds.authority import health_unknown, not_ours_to_permit, stopped_by_operator
-from guards.core.gate.holds.budget import budget, no_longer_free, one_machine_per_pool
+from guards.core.gate.holds.budget import budget, one_machine_per_pool, unexpected_availability_loss
 from guards.core.gate.holds.order import out_of_turn, template_changed
 from guards.core.gate.holds.quorum import quorum
 from guards.core.gate.holds.replacements import open_replacement
@@ -38,15 +38,15 @@ def _under_maintenance(request: Request) -> Iterator[Finding]:
 
 
 def _no_successor(request: Request) -> Iterator[Finding]:
-    return no_successor(request.poll, request.pool, request.removal)
+    return successor_holds(request.poll, request.pool, request.removal)
 
 
 def _may_be_filled_first(request: Request) -> Iterator[Finding]:
-    return filled_first(request.poll, request.pool, request.removal)
+    return unfilled_replica_holds(request.poll, request.pool, request.removal)
 
 
 def _no_usable_window(request: Request) -> Iterator[Finding]:
-    return no_window(request.poll, request.pool)
+    return window_holds(request.poll, request.pool)
 
 
 def _retry(request: Request) -> Iterator[Finding]:
@@ -54,7 +54,7 @@ def _retry(request: Request) -> Iterator[Finding]:
 
 
 def _possible_last_copy(request: Request) -> Iterator[Finding]:
-    return needs_a_name(request.poll, request.pool, request.removal)
+    return last_copy_holds(request.poll, request.pool, request.removal)
 
 
 def _failed_precondition(request: Request) -> Iterator[Finding]:
@@ -68,7 +68,7 @@ FIRST: tuple[Hold, ...] = (
     _under_maintenance,
     _repair_run_holds,
     quorum,
-    no_longer_free,
+    unexpected_availability_loss,
 )
 """The holds that apply to every removal."""
 
@@ -100,7 +100,7 @@ LAST: tuple[Hold, ...] = (_possible_last_copy, _failed_precondition)
 """Further holds for every removal. They can end the run, so they come last: an open replacement finishes first."""
 
 
-def holds(request: Request) -> Iterator[Finding]:
+def find_holds(request: Request) -> Iterator[Finding]:
     """Yield the reasons to withhold the permit, the most important first."""
     loss = request.removal.loss
     if loss is Loss.BROKEN and not skips_the_queue(request.poll, request.removal):

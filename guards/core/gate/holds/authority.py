@@ -4,14 +4,14 @@ from collections.abc import Iterator
 
 from guards.core.gate import commands
 from guards.core.gate.holds.request import Request
-from guards.core.gate.machines.accounting import gate_of, is_open, overridden
-from guards.core.gate.machines.order import living
+from guards.core.gate.machines.accounting import gate_of, is_covered_by_override, is_gate_open
+from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Ready
 from guards.core.poll import is_hidden
 from guards.core.verdict import Finding
-from guards.core.wording import few, names
+from guards.core.wording import join_machine_names, join_truncated
 from guards.shared.naming import HOLD_ANNOTATION
-from guards.shared.remedies import new_run, rerun, safe
+from guards.shared.remedies import new_run_remedy, safe_remedy, suggest_rerun
 
 
 def not_ours_to_permit(request: Request) -> Iterator[Finding]:
@@ -23,18 +23,18 @@ def not_ours_to_permit(request: Request) -> Iterator[Finding]:
         yield Finding("gate", gate.missing, remedies=(commands.CHECK_INSTALLATION,))
     if pool.ungated:
         yield Finding("gate", pool.ungated)
-    if is_open(poll.snapshot, pool):
+    if is_gate_open(poll.snapshot, pool):
         yield Finding("override", f"the pool is {'exempt' if pool.exempt else 'open'} and rolls without permits")
     if pool.wrong_strategy:  # the predictions hold only for maxSurge 0 and maxUnavailable 1
-        fix_strategy = safe(f"correct the strategy of {pool} in git")
+        fix_strategy = safe_remedy(f"correct the strategy of {pool} in git")
         yield Finding("strategy", pool.wrong_strategy, remedies=(fix_strategy,))
-    if overridden(poll, request.removal.permit):
+    if is_covered_by_override(poll, request.removal.permit):
         yield Finding("override", "an operator has permitted it")
     if not poll.parameters.covers(pool.scope):
         submit = commands.submit(poll, scope=pool.scope)
-        yield Finding("scope", "not in this run's scope", remedies=(new_run(submit),))
+        yield Finding("scope", "not in this run's scope", remedies=(new_run_remedy(submit),))
     if poll.run_state.restored:  # what this run remembers may be newer than the restored objects
-        start_again = new_run(commands.submit(poll))
+        start_again = new_run_remedy(commands.submit(poll))
         yield Finding("new-run", "the management cluster was restored", remedies=(start_again,))
 
 
@@ -43,12 +43,12 @@ def stopped_by_operator(request: Request) -> Iterator[Finding]:
     poll = request.poll
     cluster = request.poll.snapshot.cluster
     if cluster.hold is not None:
-        remedies = commands.lift_hold(poll), rerun(commands.submit(poll))
+        remedies = commands.lift_hold(poll), suggest_rerun(commands.submit(poll))
         yield Finding("hold", f"annotation {HOLD_ANNOTATION} is {cluster.hold!r}", remedies=remedies)
 
     paused = poll.blocking_pauses or request.pool.paused
     if paused:
-        yield Finding("paused", f"{few(paused)} is paused")
+        yield Finding("paused", f"{join_truncated(paused)} is paused")
 
 
 def health_unknown(request: Request) -> Iterator[Finding]:
@@ -61,8 +61,8 @@ def health_unknown(request: Request) -> Iterator[Finding]:
     if snapshot.cluster.remote_connection is not Ready.TRUE:
         yield Finding("unknown", "Cluster API does not report a connection to the workload cluster")
 
-    stale = [machine for machine in living(snapshot.machines) if is_hidden(machine)]
+    stale = [machine for machine in exclude_deleting(snapshot.machines) if is_hidden(machine)]
     if stale:
-        yield Finding("unknown", f"the status of {names(stale)} is stale")
+        yield Finding("unknown", f"the status of {join_machine_names(stale)} is stale")
     if pool.unknown:
-        yield Finding("unknown", few(pool.unknown))
+        yield Finding("unknown", join_truncated(pool.unknown))

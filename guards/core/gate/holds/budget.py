@@ -7,18 +7,18 @@ from collections.abc import Iterator
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.priority import queued_repairs
-from guards.core.gate.conditions.upgrade_cycle import cycle_holds, stranded_replicas
+from guards.core.gate.conditions.upgrade_cycle import count_stranded_replicas, upgrade_cycle_holds
 from guards.core.gate.holds.request import Request
-from guards.core.gate.machines.accounting import is_open, remaining, unavailable
+from guards.core.gate.machines.accounting import count_stable_machines, count_worst_case_down, is_gate_open
 from guards.core.gate.machines.health import is_down, is_stable
-from guards.core.gate.machines.order import living
-from guards.core.gate.machines.removals import Loss, removals
+from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.removals import Loss, predict_removals
 from guards.core.model import Pool
 from guards.core.poll import budget_of, is_available, is_in_update, is_ready
 from guards.core.verdict import Finding
-from guards.core.wording import few, names
+from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import SCOPES, BudgetScope, Scope
-from guards.shared.remedies import new_run, several
+from guards.shared.remedies import multi_command_remedy, new_run_remedy
 
 
 def budget(request: Request) -> Iterator[Finding]:
@@ -30,7 +30,7 @@ def budget(request: Request) -> Iterator[Finding]:
 
     usage: dict[str, int] = {}
     for peer in peers:
-        count = unavailable(poll, peer)
+        count = count_worst_case_down(poll, peer)
         if count == 0 and _is_about_to_remove(request, peer):
             count = 1
         if count > 0:
@@ -42,26 +42,26 @@ def budget(request: Request) -> Iterator[Finding]:
             usage[machine.name] = 1
 
     # One unavailable machine of this pool is the one that goes. If it is another, the pool's own hold objects.
-    others_in_the_pool = unavailable(poll, pool) - 1
+    others_in_the_pool = count_worst_case_down(poll, pool) - 1
     if others_in_the_pool > 0:
         usage[pool.reference] = others_in_the_pool
 
     limit = budget_of(poll, *scopes)
     if sum(usage.values()) < limit:
         return
-    if sum(stranded_replicas(poll, peer) for peer in peers) >= limit:  # waiting would not free the budget
-        separate_budgets = new_run(
+    if sum(count_stranded_replicas(poll, peer) for peer in peers) >= limit:  # waiting would not free the budget
+        separate_budgets = new_run_remedy(
             commands.submit(poll, "--budget-scope scope"), text="roll with a budget for each scope"
         )
-        yield from cycle_holds(poll, pool, request.removal, "the shared budget is used up", separate_budgets)
-    yield Finding("budget", f"waiting for {few(usage)} (budget {limit})")
+        yield from upgrade_cycle_holds(poll, pool, request.removal, "the shared budget is used up", separate_budgets)
+    yield Finding("budget", f"waiting for {join_truncated(usage)} (budget {limit})")
 
 
 def _is_about_to_remove(request: Request, peer: Pool) -> bool:
     """Return whether the pool keeps its share between two machines: it has its turn, or it needs no permit."""
     if peer in request.pools_ahead:
         return True
-    return is_open(request.poll.snapshot, peer) and bool(removals(request.poll, peer))
+    return is_gate_open(request.poll.snapshot, peer) and bool(predict_removals(request.poll, peer))
 
 
 def one_machine_per_pool(request: Request) -> Iterator[Finding]:
@@ -75,23 +75,23 @@ def one_machine_per_pool(request: Request) -> Iterator[Finding]:
     machines = poll.snapshot.machines_in(pool)
     # Machines that are down until they get a permit must not wait for each other, or none of them could go.
     excused: set[str] = set()
-    if removal.only_unavailable:
+    if removal.takes_only_unavailable:
         excused = {machine.name for machine in (*removal.machines, *queued_repairs(poll, pool))}
     peers = [machine for machine in machines if machine.name not in excused]
 
-    is_deleting = len(living(machines)) < len(machines)
-    if is_deleting or remaining(poll, pool) + len(excused) < pool.replicas:
+    is_deleting = len(exclude_deleting(machines)) < len(machines)
+    if is_deleting or count_stable_machines(poll, pool) + len(excused) < pool.replicas:
         unstable = [machine for machine in peers if not is_stable(machine, poll)]
-        yield Finding("budget", f"waiting for {names(unstable) if unstable else 'a replacement'}")
+        yield Finding("budget", f"waiting for {join_machine_names(unstable) if unstable else 'a replacement'}")
 
     updating = [machine for machine in peers if is_in_update(machine, poll)]
     if updating:  # the count above overlooks them if the pool has a surplus
-        yield Finding("budget", f"waiting for the in-place update of {names(updating)}")
-    if unavailable(poll, pool, [removal.permit]) > max(1, len(excused)):
+        yield Finding("budget", f"waiting for the in-place update of {join_machine_names(updating)}")
+    if count_worst_case_down(poll, pool, [removal.permit]) > max(1, len(excused)):
         yield Finding("budget", "an earlier permit of this pool may still be used")
 
 
-def no_longer_free(request: Request) -> Iterator[Finding]:
+def unexpected_availability_loss(request: Request) -> Iterator[Finding]:
     """Withhold the permit for an unavailable or surplus machine if it would cost availability after all.
 
     It would if an earlier permit is used too, or if a scale-down takes a healthy worker and keeps one that is down.
@@ -99,27 +99,27 @@ def no_longer_free(request: Request) -> Iterator[Finding]:
     poll = request.poll
     pool = request.pool
     removal = request.removal
-    if not removal.free:
+    if not removal.keeps_availability:
         return
 
     # A machine that has only just become Ready is not relied on, but its removal is a loss all the same.
     available = [machine for machine in poll.snapshot.machines_in(pool) if is_available(machine)]
     staying = [machine for machine in available if machine not in removal.machines]
     loses_replica = len(staying) < min(len(available), pool.replicas)
-    if not loses_replica and unavailable(poll, pool, [removal.permit]) <= unavailable(poll, pool):
+    if not loses_replica and count_worst_case_down(poll, pool, [removal.permit]) <= count_worst_case_down(poll, pool):
         return
 
     kept_down = []
-    for machine in living(poll.snapshot.machines_in(pool)):
+    for machine in exclude_deleting(poll.snapshot.machines_in(pool)):
         if machine.machine_set == removal.permit.uid and machine not in removal.machines and is_down(machine, poll):
             kept_down.append(machine)
 
     if kept_down and removal.loss is Loss.SURPLUS:
         first = kept_down[0].name
-        steps = [commands.mark(poll, first)]
+        steps = [commands.mark_for_deletion(poll, first)]
         for machine in removal.machines:
             if machine.goes_first and is_stable(machine, poll):
-                steps.append(commands.unmark(poll, machine.name))
-        mark = several(f"make {first} go first", steps)
+                steps.append(commands.unmark_for_deletion(poll, machine.name))
+        mark = multi_command_remedy(f"make {first} go first", steps)
         yield Finding("delete-machine", f"it would go instead of {first}, which is down", remedies=(mark,))
     yield Finding("budget", "an earlier permit of this pool may still be used, or a machine is not stable yet")

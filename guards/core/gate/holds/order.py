@@ -3,20 +3,20 @@
 from collections.abc import Iterator
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.data_safety import with_data
-from guards.core.gate.conditions.priority import goes_first, skips_the_queue
-from guards.core.gate.conditions.successors import unfinished_control_plane
+from guards.core.gate.conditions.data_safety import machines_with_data
+from guards.core.gate.conditions.priority import precedes_control_plane, skips_the_queue
+from guards.core.gate.conditions.successors import unfinished_control_plane_holds
 from guards.core.gate.holds.request import Request
-from guards.core.gate.machines.accounting import is_open, unavailable
-from guards.core.gate.machines.order import living
-from guards.core.gate.machines.removals import removals
+from guards.core.gate.machines.accounting import count_worst_case_down, is_gate_open
+from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.removals import predict_removals
 from guards.core.gate.machines.roster import is_departing
 from guards.core.model import Pool
 from guards.core.poll import Poll, is_in_update, is_ready
 from guards.core.verdict import Finding
-from guards.core.wording import few, names
+from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, new_run
+from guards.shared.remedies import Remedy, new_run_remedy
 
 
 def out_of_turn(request: Request) -> Iterator[Finding]:
@@ -27,30 +27,30 @@ def out_of_turn(request: Request) -> Iterator[Finding]:
 
     # A machine that is down may hold a copy that another one needs, so nothing with data goes at the same time.
     for _, earlier in request.allowed_ahead:
-        if not with_data(earlier):
+        if not machines_with_data(earlier):
             continue
-        if earlier.only_unavailable:
+        if earlier.takes_only_unavailable:
             yield Finding("order", f"{earlier} is unavailable and goes first")
             break
-        if removal.only_unavailable:
+        if removal.takes_only_unavailable:
             yield Finding("order", f"{earlier} goes first")
             break
     if pool.scope is not Scope.WORKERS or skips_the_queue(poll, removal):
         return
 
     # A worker that may be what holds the control plane goes before it, but never while the control plane changes.
-    follows_the_control_plane = not goes_first(poll, pool, removal)
+    follows_the_control_plane = not precedes_control_plane(poll, pool, removal)
     if follows_the_control_plane:
-        yield from needs_control_plane_run(poll)
+        yield from control_plane_run_holds(poll)
         if any(_has_work_left(poll, control_plane) for control_plane in poll.snapshot.pools_of(Scope.CONTROL_PLANE)):
             yield Finding("order", "the control plane goes first")
     yield from _control_plane_unsettled(poll)
     if follows_the_control_plane:
-        yield from unfinished_control_plane(poll)
+        yield from unfinished_control_plane_holds(poll)
 
 
 def _has_work_left(poll: Poll, pool: Pool) -> bool:
-    return bool(removals(poll, pool) or unavailable(poll, pool) or pool.pending)
+    return bool(predict_removals(poll, pool) or count_worst_case_down(poll, pool) or pool.pending)
 
 
 def _control_plane_unsettled(poll: Poll) -> Iterator[Finding]:
@@ -63,25 +63,25 @@ def _control_plane_unsettled(poll: Poll) -> Iterator[Finding]:
         if not pool.etcd_healthy:
             problems.append("etcd health is not reported")
         if problems:
-            yield Finding("order", f"{pool} has not settled: {few(problems)}")
+            yield Finding("order", f"{pool} has not settled: {join_truncated(problems)}")
 
     # A control plane of an unsupported kind has no pool, but its Machines still show whether it is at rest.
     machines = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     unsettled = [machine for machine in machines if is_departing(machine) or not is_ready(machine)]
     if unsettled:
-        yield Finding("order", f"waiting for the control plane ({names(unsettled)})")
+        yield Finding("order", f"waiting for the control plane ({join_machine_names(unsettled)})")
 
     updating = [machine for machine in machines if is_in_update(machine, poll)]
     if updating:
-        yield Finding("order", f"waiting for the in-place update of {names(updating)}")
+        yield Finding("order", f"waiting for the in-place update of {join_machine_names(updating)}")
 
 
-def needs_control_plane_run(poll: Poll) -> Iterator[Finding]:
+def control_plane_run_holds(poll: Poll) -> Iterator[Finding]:
     """Ask for another run if the control plane needs permits, and this run covers only the workers."""
     for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         if poll.parameters.covers(pool.scope):
             continue
-        if removals(poll, pool) and not is_open(poll.snapshot, pool):
+        if predict_removals(poll, pool) and not is_gate_open(poll.snapshot, pool):
             run = _new_run_remedy(commands.submit(poll, scope=Scope.ALL))
             yield Finding("new-run", f"{pool} must roll first", remedies=(run,))
 
@@ -93,8 +93,8 @@ def template_changed(request: Request) -> Iterator[Finding]:
     yet, because it can be in a later sync wave.
     """
     if has_new_template(request.poll, request.pool):
-        run = _new_run_remedy(commands.submit_for(request.poll, request.pool))
-        if any(needs_control_plane_run(request.poll)):  # another run of the workers alone would fail at that
+        run = _new_run_remedy(commands.submit_for_pool(request.poll, request.pool))
+        if any(control_plane_run_holds(request.poll)):  # another run of the workers alone would fail at that
             run = _new_run_remedy(commands.submit(request.poll, scope=Scope.ALL))
         yield Finding("new-run", "its template changed during this run", remedies=(run,))
 
@@ -108,8 +108,8 @@ def has_new_template(poll: Poll, pool: Pool) -> bool:
         return False  # Cluster API's topology controller changes the control plane first by itself
     if pool.uid in pinned and pinned[pool.uid].template == pool.template:
         return False
-    return any(machine.outdated and is_ready(machine) for machine in living(poll.snapshot.machines_in(pool)))
+    return any(machine.outdated and is_ready(machine) for machine in exclude_deleting(poll.snapshot.machines_in(pool)))
 
 
 def _new_run_remedy(submit: str) -> Remedy:
-    return new_run(submit, text="start a run, unless the trigger has queued one")
+    return new_run_remedy(submit, text="start a run, unless the trigger has queued one")

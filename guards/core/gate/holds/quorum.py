@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 
 from guards.core.gate.holds.request import Request
-from guards.core.gate.machines.accounting import other_members_permit
+from guards.core.gate.machines.accounting import find_other_member_permit
 from guards.core.gate.machines.health import is_stable
 from guards.core.poll import is_in_update, is_ready
 from guards.core.verdict import Finding
-from guards.core.wording import few, names
+from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import Scope
 
 
@@ -23,10 +23,10 @@ def quorum(request: Request) -> Iterator[Finding]:
 
     unstable = [machine for machine in machines if machine is not target and not is_stable(machine, poll)]
     if unstable:
-        yield Finding("quorum", f"waiting for {names(unstable)}")
+        yield Finding("quorum", f"waiting for {join_machine_names(unstable)}")
 
     # A machine that its update has broken never settles, and must be able to go.
-    if is_in_update(target, poll) and not removal.only_unavailable:
+    if is_in_update(target, poll) and not removal.takes_only_unavailable:
         yield Finding("quorum", f"waiting for the in-place update of {target.name} to finish and settle")
     if len(machines) < pool.replicas:
         yield Finding("quorum", f"waiting for a replacement ({len(machines)} of {pool.replicas} machines exist)")
@@ -34,16 +34,16 @@ def quorum(request: Request) -> Iterator[Finding]:
     # While the target is down, etcd as a whole is unhealthy. Some providers report each member, and so can tell
     # that all the others are healthy.
     is_expendable = target.name in (pool.expendable or ())
-    etcd_can_spare_it = is_expendable and removal.only_unavailable and not is_ready(target)
+    etcd_can_spare_it = is_expendable and removal.takes_only_unavailable and not is_ready(target)
     if not target.node and not etcd_can_spare_it:
         yield Finding("quorum", f"{target.name} has no Node")
-    if not is_ready(target) and not removal.only_unavailable:
+    if not is_ready(target) and not removal.takes_only_unavailable:
         yield Finding("quorum", f"waiting for {target.name} to come back, or to count as broken")
 
     # A target that is down is itself a reason for the provider's complaints, so they count only if it is Ready.
     provider_objects = not pool.etcd_healthy or (bool(pool.held_up) and is_ready(target))
     if provider_objects and not etcd_can_spare_it:
-        yield Finding("quorum", few(pool.held_up) or "the provider does not report etcd as healthy")
+        yield Finding("quorum", join_truncated(pool.held_up) or "the provider does not report etcd as healthy")
 
-    if permit := other_members_permit(poll, removal.permit):
+    if permit := find_other_member_permit(poll, removal.permit):
         yield Finding("quorum", f"the permit for {permit} may still be used")

@@ -7,20 +7,25 @@ It holds a machine until the earlier successors are available. From then on, the
 from collections.abc import Iterator
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.data_safety import counted_against, holding, most_open, with_data
+from guards.core.gate.conditions.data_safety import (
+    find_blocking_replacements,
+    find_competing_replacements,
+    machines_with_data,
+    max_open_replacements,
+)
 from guards.core.gate.conditions.overrides import unless_last_copy
-from guards.core.gate.conditions.records import is_guarded, open_replacements, other_replacements
-from guards.core.gate.conditions.upgrade_cycle import blocked_replicas, cycle_holds, stranded_workers
+from guards.core.gate.conditions.records import has_data_safeguards, open_replacements, other_replacements
+from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas, find_stranded_workers, upgrade_cycle_holds
 from guards.core.gate.holds.request import Request
-from guards.core.gate.machines.accounting import is_open
-from guards.core.gate.machines.order import living
-from guards.core.gate.machines.removals import Loss, removals
-from guards.core.gate.machines.roster import key_of, pool_of
+from guards.core.gate.machines.accounting import is_gate_open
+from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.removals import Loss, predict_removals
+from guards.core.gate.machines.roster import find_record_pool, pool_key_of
 from guards.core.model import Pool
 from guards.core.verdict import Finding
-from guards.core.wording import few, names
+from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import SCOPES, Scope
-from guards.shared.remedies import safe
+from guards.shared.remedies import safe_remedy
 
 
 def open_replacement(request: Request) -> Iterator[Finding]:
@@ -34,17 +39,17 @@ def _too_many_in_one_write(request: Request) -> Iterator[Finding]:
     """Withhold the permit for a scale-down that would wipe more machines at once than the limit allows."""
     poll = request.poll
     pool = request.pool
-    to_wipe = with_data(request.removal)
-    limit = most_open(poll, *SCOPES)
+    to_wipe = machines_with_data(request.removal)
+    limit = max_open_replacements(poll, *SCOPES)
     if poll.parameters.repair:
         return  # a repair run has a stricter hold of its own
-    if not is_guarded(poll, key_of(pool)) or len(to_wipe) <= limit:
+    if not has_data_safeguards(poll, pool_key_of(pool)) or len(to_wipe) <= limit:
         return
 
-    count = len(living(poll.snapshot.machines_in(pool)))
-    remedies = [safe(f"set replicas of {pool} to {count} in git, submit, and scale down after the rollout")]
+    count = len(exclude_deleting(poll.snapshot.machines_in(pool)))
+    remedies = [safe_remedy(f"set replicas of {pool} to {count} in git, submit, and scale down after the rollout")]
     override_text = "remove them together, which skips their checks and hooks and can lose their data"
-    remedies += unless_last_copy(poll, to_wipe, commands.overriding(poll, to_wipe[0], override_text))
+    remedies += unless_last_copy(poll, to_wipe, commands.override_remedy(poll, to_wipe[0], override_text))
     limits = f"the soak time, checks or hooks allow {limit} at a time"
     text = f"Cluster API would remove {len(to_wipe)} machines in one write, and {limits}"
     yield Finding("scale-down", text, remedies=tuple(remedies))
@@ -53,12 +58,12 @@ def _too_many_in_one_write(request: Request) -> Iterator[Finding]:
 def _already_open(request: Request) -> Iterator[Finding]:
     """Withhold the permit while the open replacements leave no room, and their successors are not available."""
     poll = request.poll
-    for record in holding(poll, request.pool, request.removal):
-        record_pool = pool_of(poll, record)
-        if record_pool and record.successor in stranded_workers(
+    for record in find_blocking_replacements(poll, request.pool, request.removal):
+        record_pool = find_record_pool(poll, record)
+        if record_pool and record.successor in find_stranded_workers(
             poll, record_pool
         ):  # waiting would not close the record
-            yield from cycle_holds(poll, request.pool, request.removal, f"{record} is open")
+            yield from upgrade_cycle_holds(poll, request.pool, request.removal, f"{record} is open")
         if record.available_at is None:
             yield Finding("replacement", f"{record} is open, and waits for {record.waiting_for}")
 
@@ -67,28 +72,29 @@ def _about_to_open(request: Request) -> Iterator[Finding]:
     """Count the removals that have no record yet: those that get a permit at this poll, and those that need none."""
     poll = request.poll
     removal = request.removal
-    limit = most_open(poll, *SCOPES)
-    recorded = {record.name for record in counted_against(poll, request.pool, removal)}
+    limit = max_open_replacements(poll, *SCOPES)
+    recorded = {record.name for record in find_competing_replacements(poll, request.pool, removal)}
 
     # Every replacement counts against a guarded one, also against one that gets its permit at this poll.
     is_guarded_ahead = any(
-        is_guarded(poll, key_of(pool)) and with_data(earlier) for pool, earlier in request.allowed_ahead
+        has_data_safeguards(poll, pool_key_of(pool)) and machines_with_data(earlier)
+        for pool, earlier in request.allowed_ahead
     )
-    if is_guarded_ahead and not is_guarded(poll, key_of(request.pool)):
+    if is_guarded_ahead and not has_data_safeguards(poll, pool_key_of(request.pool)):
         recorded = {record.name for record in other_replacements(poll, removal.machines)}
 
     opening = []
     for pool, earlier in request.allowed_ahead:
         if is_guarded_ahead or _either_is_guarded(request, pool):
-            opening += [machine for machine in with_data(earlier) if machine.name not in recorded]
+            opening += [machine for machine in machines_with_data(earlier) if machine.name not in recorded]
 
-    count = len(recorded) + len(opening) + len(with_data(removal))
+    count = len(recorded) + len(opening) + len(machines_with_data(removal))
     if opening and count > limit:
-        yield Finding("replacement", f"the replacement of {names(opening)} comes first")
+        yield Finding("replacement", f"the replacement of {join_machine_names(opening)} comes first")
 
     rolling = [pool for pool in _rolling_without_permits(request) if _either_is_guarded(request, pool)]
     if rolling and count + len(rolling) > limit:
-        yield Finding("replacement", f"{few(map(str, rolling))} is open and rolls without permits")
+        yield Finding("replacement", f"{join_truncated(map(str, rolling))} is open and rolls without permits")
 
 
 def _either_is_guarded(request: Request, other: Pool) -> bool:
@@ -96,7 +102,7 @@ def _either_is_guarded(request: Request, other: Pool) -> bool:
 
     Data can be replicated across pools, so a safeguard in one of them makes both wait for each other.
     """
-    return any(is_guarded(request.poll, key_of(pool)) for pool in (request.pool, other))
+    return any(has_data_safeguards(request.poll, pool_key_of(pool)) for pool in (request.pool, other))
 
 
 def _rolling_without_permits(request: Request) -> list[Pool]:
@@ -108,13 +114,13 @@ def _rolling_without_permits(request: Request) -> list[Pool]:
     replacing = {record.pool for record in open_replacements(poll) if record.available_at is None}
     open_pools = []
     for pool in poll.snapshot.pools:
-        if not is_open(poll.snapshot, pool) or not removals(poll, pool):
+        if not is_gate_open(poll.snapshot, pool) or not predict_removals(poll, pool):
             continue
         if pool.exempt:
             continue  # the user has chosen not to have it counted
-        if key_of(pool) in replacing:
+        if pool_key_of(pool) in replacing:
             continue  # its record is counted already
-        if pool.is_paused or blocked_replicas(poll, pool):
+        if pool.is_paused or count_blocked_replicas(poll, pool):
             continue  # its controller removes nothing now
         open_pools.append(pool)
     return open_pools

@@ -6,35 +6,35 @@ has more Machines than replicas.
 """
 
 from guards.core.gate.machines.accounting import (
-    counted,
     gate_of,
-    holds_scale_down,
-    is_for,
-    is_open,
+    is_gate_open,
+    is_permit_for,
     is_spent_by_update,
-    members,
+    machines_in_set,
+    scale_down_needs_permit,
+    usable_permits,
 )
-from guards.core.gate.machines.order import living
+from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.permits import Gate, Permit
 from guards.core.poll import Poll
 from guards.parameters import Scope
 
 
-def accounts_for(permit: Permit, machine: Machine, snapshot: Snapshot) -> bool:
+def explains_removal(permit: Permit, machine: Machine, snapshot: Snapshot) -> bool:
     """Return whether the permit explains the machine's removal."""
     if machine.scope is Scope.CONTROL_PLANE and is_spent_by_update(permit, machine) and not machine.updating:
         return False  # it explains only the update, which has ended
-    if is_for(permit, machine):
+    if is_permit_for(permit, machine):
         return True
 
     for pool in snapshot.pools:
         for machine_set in pool.sets:
-            if machine_set.uid != machine.machine_set or not is_for(permit, machine_set):
+            if machine_set.uid != machine.machine_set or not is_permit_for(permit, machine_set):
                 continue
             is_used = machine_set.generation != permit.generation
             is_within_limit = machine_set.replicas >= (permit.floor or 0)
-            if is_used and is_within_limit and len(members(snapshot, pool, machine_set)) > machine_set.replicas:
+            if is_used and is_within_limit and len(machines_in_set(snapshot, pool, machine_set)) > machine_set.replicas:
                 return True
     return False
 
@@ -42,14 +42,14 @@ def accounts_for(permit: Permit, machine: Machine, snapshot: Snapshot) -> bool:
 def has_permit(poll: Poll, machine: Machine) -> bool:
     """Return whether a run has permitted the machine's removal, whether or not the permit has been used."""
     for permit in gate_of(poll.snapshot).permits:
-        if accounts_for(permit, machine, poll.snapshot):
+        if explains_removal(permit, machine, poll.snapshot):
             return True
-        if permit.uid == machine.machine_set and permit in counted(poll):
+        if permit.uid == machine.machine_set and permit in usable_permits(poll):
             return True
     return False
 
 
-def unpermitted(snapshot: Snapshot) -> list[Machine]:
+def find_unpermitted_removals(snapshot: Snapshot) -> list[Machine]:
     """Return the machines that are being removed although no permit or override allowed it."""
     machines = []
     for pool in snapshot.pools:
@@ -60,30 +60,30 @@ def unpermitted(snapshot: Snapshot) -> list[Machine]:
                 continue
             if machine.name in pool.remediating:
                 continue  # the gate admits a provider's own remediation
-            if not any(accounts_for(permit, machine, snapshot) for permit in _permits_and_overrides(snapshot)):
+            if not any(explains_removal(permit, machine, snapshot) for permit in _permits_and_overrides(snapshot)):
                 machines.append(machine)
     return machines
 
 
 def _needs_permits(snapshot: Snapshot, pool: Pool) -> bool:
     """Return whether the gate requires a permit for the removals that are under way in this pool."""
-    if is_open(snapshot, pool) or pool.deleting:
+    if is_gate_open(snapshot, pool) or pool.deleting:
         return False
-    if pool.scope is Scope.CONTROL_PLANE or holds_scale_down(snapshot, pool):
+    if pool.scope is Scope.CONTROL_PLANE or scale_down_needs_permit(snapshot, pool):
         return True
-    return len(living(snapshot.machines_in(pool))) < pool.replicas  # otherwise this is a plain scale-down
+    return len(exclude_deleting(snapshot.machines_in(pool))) < pool.replicas  # otherwise this is a plain scale-down
 
 
-def unpermitted_updates(snapshot: Snapshot) -> list[Machine]:
+def find_unpermitted_updates(snapshot: Snapshot) -> list[Machine]:
     """Return the control-plane machines that are being updated in place without a permit or an override."""
     machines = []
     for pool in snapshot.pools_of(Scope.CONTROL_PLANE):
-        if is_open(snapshot, pool):
+        if is_gate_open(snapshot, pool):
             continue  # its updates need no permit
         for machine in snapshot.machines_in(pool):
             if not machine.updating:
                 continue
-            if not any(is_for(permit, machine) for permit in _permits_and_overrides(snapshot)):
+            if not any(is_permit_for(permit, machine) for permit in _permits_and_overrides(snapshot)):
                 machines.append(machine)
     return machines
 

@@ -10,32 +10,32 @@ machines. If another machine with data fails later, the run waits for it.
 
 from dataclasses import replace
 
-from guards.core.gate.machines.accounting import in_excess
-from guards.core.gate.machines.emptiness import never_booted, never_served
-from guards.core.gate.machines.order import by_priority, living
-from guards.core.gate.machines.recovery import has_recovered, may_be_forgotten
-from guards.core.gate.machines.removals import Removal, is_empty
-from guards.core.gate.machines.roster import is_back, is_departing
-from guards.core.gate.machines.tracking import tracked
+from guards.core.gate.machines.accounting import find_excess_machines
+from guards.core.gate.machines.emptiness import empty_workers_for_repair, never_ready_workers
+from guards.core.gate.machines.order import exclude_deleting, sort_by_deletion_order
+from guards.core.gate.machines.recovery import has_recovered, is_recovery_confirmed
+from guards.core.gate.machines.removals import Removal, holds_no_data
+from guards.core.gate.machines.roster import is_departing, is_in_service
+from guards.core.gate.machines.tracking import tracked_records
 from guards.core.heartbeats import Heartbeats
 from guards.core.model import Machine, Pool
-from guards.core.poll import Poll, is_available, is_hidden, is_ready, others
+from guards.core.poll import Poll, find_unavailable_machines, is_available, is_hidden, is_ready
 from guards.core.replacements import Replacement
 from guards.core.run_state import RunState
 from guards.parameters import Scope
 from guards.shared.storage import Disks, parse_storage
 
 
-def note_damage(poll: Poll) -> RunState:
+def record_damage(poll: Poll) -> RunState:
     """Record the possible last copies, and the damage of a repair run. A machine that recovers is forgotten."""
     still_down = None
     if poll.parameters.repair:
-        still_down = damage(poll) & poll.once(_unrecovered_uids)
+        still_down = damaged_uids(poll) & poll.memoize(_unrecovered_uids)
 
-    protected_names = last_copies(poll)
+    protected_names = last_copy_names(poll)
     still_protected = set(_unlisted_last_copies(poll))
     for machine in poll.snapshot.machines:
-        if machine.name in protected_names and not may_be_forgotten(poll, machine):
+        if machine.name in protected_names and not is_recovery_confirmed(poll, machine):
             still_protected.add(machine.name)
     return replace(poll.run_state, damage=still_down, last_copies=frozenset(still_protected))
 
@@ -58,22 +58,22 @@ def recorded_last_copies(poll: Poll) -> list[Machine]:
     return [machine for machine in poll.snapshot.machines if machine.name in stored or machine.uid in stored]
 
 
-def damage(poll: Poll) -> frozenset[str]:
+def damaged_uids(poll: Poll) -> frozenset[str]:
     """Return the UIDs of the machines that the repair run found down, or that one would find if it began now."""
-    return poll.once(_unrecovered_uids) if poll.run_state.damage is None else poll.run_state.damage
+    return poll.memoize(_unrecovered_uids) if poll.run_state.damage is None else poll.run_state.damage
 
 
 def _unrecovered_uids(poll: Poll) -> frozenset[str]:
     """Return the unavailable machines, and the recorded ones that have only just become Ready again."""
-    uids = {machine.uid for machine in (*recorded_last_copies(poll), *others(poll.snapshot))}
+    uids = {machine.uid for machine in (*recorded_last_copies(poll), *find_unavailable_machines(poll.snapshot))}
     uids.update(poll.run_state.damage or ())
     suspects = [machine for machine in poll.snapshot.machines if machine.uid in uids]
-    return frozenset(machine.uid for machine in suspects if not is_back(machine, poll))
+    return frozenset(machine.uid for machine in suspects if not is_in_service(machine, poll))
 
 
-def last_copies(poll: Poll) -> frozenset[str]:
+def last_copy_names(poll: Poll) -> frozenset[str]:
     """Return the names of the machines that have been down while another machine was down or wiped."""
-    return poll.once(_compute_last_copies)
+    return poll.memoize(_compute_last_copies)
 
 
 def _compute_last_copies(poll: Poll) -> frozenset[str]:
@@ -82,11 +82,11 @@ def _compute_last_copies(poll: Poll) -> frozenset[str]:
         return frozenset(names)
 
     down = []
-    for machine in down_with_data(poll):
+    for machine in down_machines_with_data(poll):
         if poll.parameters.repair:
-            counts_as_down = machine.uid in damage(poll) or not is_ready(machine)
+            counts_as_down = machine.uid in damaged_uids(poll) or not is_ready(machine)
         else:  # a lost connection hides every machine, and the run then grants no permit at all
-            counts_as_down = not is_hidden(machine) and machine.name not in never_served(poll)
+            counts_as_down = not is_hidden(machine) and machine.name not in never_ready_workers(poll)
         if counts_as_down:
             down.append(machine)
 
@@ -124,28 +124,28 @@ def _is_down_during_rebuild(poll: Poll, machine: Machine) -> bool:
 
 def _unconfirmed_records(poll: Poll) -> list[Replacement]:
     """Return the replacements after which copies may still be missing."""
-    return [record for record in tracked(poll).replacements if not record.awaits_only_workloads]
+    return [record for record in tracked_records(poll).replacements if not record.awaits_only_workloads]
 
 
-def down_with_data(poll: Poll) -> list[Machine]:
+def down_machines_with_data(poll: Poll) -> list[Machine]:
     """Return the unavailable machines that may hold data, including those that are being deleted."""
-    down = [machine for machine in others(poll.snapshot) if not is_back(machine, poll)]
-    return [machine for machine in down if not is_empty(poll, machine) or doubt(poll, machine)]
+    down = [machine for machine in find_unavailable_machines(poll.snapshot) if not is_in_service(machine, poll)]
+    return [machine for machine in down if not holds_no_data(poll, machine) or why_possibly_not_empty(poll, machine)]
 
 
-def keeps_disks(poll: Poll) -> bool:
+def hosts_keep_disks(poll: Poll) -> bool:
     """Return whether a host brings its data disks along to its next machine, even one that never becomes Ready."""
     return any(entry.disks is Disks.KEPT for entry in parse_storage(poll.parameters.storage))
 
 
-def doubt(poll: Poll, machine: Machine) -> str:
+def why_possibly_not_empty(poll: Poll, machine: Machine) -> str:
     """Return why a worker that has never been Ready may hold data after all, or "" if it cannot."""
-    if keeps_disks(poll) and _pool_has_surplus(poll, machine):
+    if hosts_keep_disks(poll) and _pool_has_surplus(poll, machine):
         return f"scaling {machine.name} away gives up the data disks that its host has kept"
 
     heartbeats = poll.snapshot.heartbeats
     has_host_without_node = machine.has_host and not machine.node
-    if heartbeats and has_host_without_node and machine.name in never_booted(poll):
+    if heartbeats and has_host_without_node and machine.name in empty_workers_for_repair(poll):
         if heartbeats.error:
             return f"the Node Leases cannot be read, so a Node may be running on the host of {machine.name}"
         claimed = {other.node for other in poll.snapshot.machines}
@@ -158,7 +158,7 @@ def doubt(poll: Poll, machine: Machine) -> str:
 def _pool_has_surplus(poll: Poll, machine: Machine) -> bool:
     for pool in poll.snapshot.pools:
         machines = poll.snapshot.machines_in(pool)
-        if machine in machines and len(living(machines)) > pool.replicas:
+        if machine in machines and len(exclude_deleting(machines)) > pool.replicas:
             return True
     return False
 
@@ -168,7 +168,7 @@ def _nodes_possibly_on_host(poll: Poll, machine: Machine, heartbeats: Heartbeats
 
     A Node is ruled out only if this run saw its last heartbeat before the Machine was created.
     """
-    if machine.uid in damage(poll):  # it is older than the run
+    if machine.uid in damaged_uids(poll):  # it is older than the run
         return set(heartbeats.beats)
     if poll.run_state.ages_since is not None and poll.run_state.ages_since > poll.run_state.started_at:
         return set(heartbeats.beats)  # the clock has been stepped, so the Machine may look newer than it is
@@ -176,7 +176,7 @@ def _nodes_possibly_on_host(poll: Poll, machine: Machine, heartbeats: Heartbeats
     return {node for node, beat in heartbeats.beats.items() if beat.seen_at >= created}
 
 
-def candidates(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
+def repair_candidates(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
     """Return the unavailable machines that a repair run could remove with this permit, in deletion order.
 
     Some of them may need the `delete-machine` annotation before the controller would pick them.
@@ -187,12 +187,12 @@ def candidates(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
             continue
         if pool.scope is Scope.WORKERS and machine.machine_set != removal.permit.uid:
             continue
-        if machine.uid in damage(poll) or is_empty(poll, machine):
+        if machine.uid in damaged_uids(poll) or holds_no_data(poll, machine):
             machines.append(machine)
-    return list(by_priority(poll.snapshot, pool, machines))
+    return list(sort_by_deletion_order(poll.snapshot, pool, machines))
 
 
-def in_flight(poll: Poll) -> list[Machine]:
+def machines_in_transition(poll: Poll) -> list[Machine]:
     """Return the machines that are leaving or starting, or that have become unavailable during the repair run."""
     snapshot = poll.snapshot
     in_shrinking_pool: set[str] = set()
@@ -202,16 +202,16 @@ def in_flight(poll: Poll) -> list[Machine]:
             in_shrinking_pool.update(machine.uid for machine in snapshot.machines_in(pool))
         # A MachineSet deletes a Machine only some time after its replicas were lowered.
         for machine_set in pool.sets:
-            excess = in_excess(snapshot, pool, machine_set, machine_set.replicas)
+            excess = find_excess_machines(snapshot, pool, machine_set, machine_set.replicas)
             scaled_away.update(machine.uid for machine in excess)
 
-    down_at_start = damage(poll)
+    down_at_start = damaged_uids(poll)
     awaited = []
     for machine in snapshot.machines:
         if is_departing(machine) or machine.updating or machine.uid in scaled_away:
             awaited.append(machine)
-        elif is_empty(poll, machine) and (machine.outdated or machine.uid in in_shrinking_pool):
+        elif holds_no_data(poll, machine) and (machine.outdated or machine.uid in in_shrinking_pool):
             continue  # it is to be removed, so its start is not worth waiting for
-        elif machine.uid not in down_at_start and not is_back(machine, poll):
+        elif machine.uid not in down_at_start and not is_in_service(machine, poll):
             awaited.append(machine)
     return awaited

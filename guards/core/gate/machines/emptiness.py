@@ -5,20 +5,20 @@ them on this evidence alone. An ordinary run must itself have watched the machin
 """
 
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.machines.health import TOGETHER
+from guards.core.gate.machines.health import SAME_AGE_TOLERANCE
 from guards.core.model import Machine, Ready
 from guards.core.poll import Poll, is_ready
 from guards.parameters import Scope
 
 
-def never_booted(poll: Poll) -> frozenset[str]:
+def empty_workers_for_repair(poll: Poll) -> frozenset[str]:
     """Return the names of the workers whose Node has never been Ready. Empty unless this is a repair run."""
-    return never_served(poll) if poll.parameters.repair else frozenset()
+    return never_ready_workers(poll) if poll.parameters.repair else frozenset()
 
 
-def never_served(poll: Poll) -> frozenset[str]:
+def never_ready_workers(poll: Poll) -> frozenset[str]:
     """Return the names of the workers whose Node has never been Ready, in any kind of run."""
-    return poll.once(_compute_never_ready)
+    return poll.memoize(_compute_never_ready)
 
 
 def _compute_never_ready(poll: Poll) -> frozenset[str]:
@@ -54,4 +54,4 @@ def _has_reliable_conditions(poll: Poll, machine: Machine) -> bool:
     if connected_at is None or connected_at > machine.created_at:
         return False
     ready_times = (other.ready_since for other in poll.snapshot.machines if is_ready(other) and other.ready_since)
-    return any(since + TOGETHER < machine.created_at for since in ready_times)
+    return any(since + SAME_AGE_TOLERANCE < machine.created_at for since in ready_times)

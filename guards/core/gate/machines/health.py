@@ -4,15 +4,15 @@ from datetime import datetime, timedelta
 
 from guards.core.model import Machine, Pool, Ready
 from guards.core.poll import (
-    AFTER_UPDATE,
+    UPDATE_SETTLE_TIME,
     Poll,
-    age,
-    has_settled,
     is_available,
     is_hidden,
+    is_past_min_ready,
     is_ready,
-    is_settling,
-    updated_at,
+    is_settling_after_update,
+    timestamp_age,
+    update_end_time,
 )
 from guards.parameters import Scope
 
@@ -20,7 +20,7 @@ STABLE_AFTER = timedelta(seconds=5)
 """The time for which a machine must be Ready to count as stable: one that just became Ready may be flapping."""
 DOWN_AFTER = timedelta(seconds=30)
 """The time for which a machine must be unavailable to count as down. Until then the gate only waits."""
-TOGETHER = timedelta(seconds=30)
+SAME_AGE_TOLERANCE = timedelta(seconds=30)
 """The largest age difference at which two Machines count as created together, when their Cluster was set up.
 
 A Machine that is newer by more than this is assumed to come from a later rollout.
@@ -29,20 +29,20 @@ A Machine that is newer by more than this is assumed to come from a later rollou
 
 def is_stable(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine has been available for long enough to be relied on when granting a permit."""
-    if is_settling(machine, poll):
+    if is_settling_after_update(machine, poll):
         return False
-    return is_available(machine) and has_settled(machine) and unchanged_for(machine, poll) >= STABLE_AFTER
+    return is_available(machine) and is_past_min_ready(machine) and ready_condition_age(machine, poll) >= STABLE_AFTER
 
 
 def is_down(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine has been unavailable for DOWN_AFTER, and not because of an in-place update."""
     if is_hidden(machine) or machine.updating:
         return False
-    update_ended_at = updated_at(machine)
-    if update_ended_at and age(update_ended_at, poll) < AFTER_UPDATE:
+    update_ended_at = update_end_time(machine)
+    if update_ended_at and timestamp_age(update_ended_at, poll) < UPDATE_SETTLE_TIME:
         return False
     is_unavailable = not is_ready(machine) or bool(machine.unmet)
-    return is_unavailable and unchanged_for(machine, poll) >= DOWN_AFTER
+    return is_unavailable and ready_condition_age(machine, poll) >= DOWN_AFTER
 
 
 def is_broken(machine: Machine, poll: Poll) -> bool:
@@ -60,7 +60,7 @@ def is_degraded(machine: Machine, poll: Poll) -> bool:
         return False
     if machine.node:
         return is_ready(machine) or machine.node_ready is Ready.TRUE
-    return unchanged_for(machine, poll) >= poll.parameters.repair_after
+    return ready_condition_age(machine, poll) >= poll.parameters.repair_after
 
 
 def never_had_a_node(machine: Machine) -> bool:
@@ -80,36 +80,36 @@ def _node_downtime(machine: Machine, poll: Poll) -> timedelta:
         return timedelta(0)
     if cluster.remote_connection_since:
         since = max(since, cluster.remote_connection_since)
-    return age(since, poll)
+    return timestamp_age(since, poll)
 
 
 def available_since(machine: Machine, pool: Pool | None) -> datetime:
     """Return when an available machine became so, by the API server's clock."""
     ready_at = machine.ready_since or machine.created_at
-    update_ended_at = updated_at(machine)
+    update_ended_at = update_end_time(machine)
     past_min_ready = ready_at + pool.min_ready if pool else ready_at
-    settled_at = max(ready_at, update_ended_at) + AFTER_UPDATE if update_ended_at else ready_at
+    settled_at = max(ready_at, update_ended_at) + UPDATE_SETTLE_TIME if update_ended_at else ready_at
     return max(past_min_ready, settled_at)
 
 
-def changed_at(machine: Machine) -> datetime:
+def spec_applied_at(machine: Machine) -> datetime:
     """Return when the machine got its spec: by an in-place update, or at its creation."""
-    return updated_at(machine) or machine.created_at
+    return update_end_time(machine) or machine.created_at
 
 
-def next_change(poll: Poll) -> timedelta:
+def time_until_health_change(poll: Poll) -> timedelta:
     """Return the time until the next machine is reclassified as stable, down or broken just by time passing."""
     timers = []
     for machine in poll.snapshot.machines:
         threshold = STABLE_AFTER if is_available(machine) else DOWN_AFTER
-        timers.append(threshold - unchanged_for(machine, poll))
-        if is_settling(machine, poll):
-            timers.append(AFTER_UPDATE - unchanged_for(machine, poll))
+        timers.append(threshold - ready_condition_age(machine, poll))
+        if is_settling_after_update(machine, poll):
+            timers.append(UPDATE_SETTLE_TIME - ready_condition_age(machine, poll))
         if not is_ready(machine):
             timers.append(poll.parameters.repair_after - _node_downtime(machine, poll))
     return min((time_left for time_left in timers if time_left > timedelta(0)), default=timedelta.max)
 
 
-def unchanged_for(machine: Machine, poll: Poll) -> timedelta:
+def ready_condition_age(machine: Machine, poll: Poll) -> timedelta:
     """Return the age of the machine's Ready condition."""
-    return age(machine.ready_since or machine.created_at, poll)
+    return timestamp_age(machine.ready_since or machine.created_at, poll)

@@ -10,15 +10,15 @@ from dataclasses import replace
 from datetime import datetime
 
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.machines.health import TOGETHER, changed_at, never_had_a_node
+from guards.core.gate.machines.health import SAME_AGE_TOLERANCE, never_had_a_node, spec_applied_at
 from guards.core.gate.machines.order import pools_in_order
-from guards.core.gate.machines.roster import Group, entry_of, is_back, is_departing
+from guards.core.gate.machines.roster import PoolMachines, is_departing, is_in_service, roster_entry
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_in_update
 from guards.core.replacements import Cause, Replacement
 
 
-def inferred(poll: Poll, group: Group) -> Iterator[Replacement]:
+def infer_replacements(poll: Poll, group: PoolMachines) -> Iterator[Replacement]:
     """Guess which replacements are in progress in a pool whose machines have not been recorded before.
 
     A new or missing machine counts as a replacement only if there is evidence of a rollout, such as outdated machines.
@@ -28,11 +28,11 @@ def inferred(poll: Poll, group: Group) -> Iterator[Replacement]:
     for machine in departing:
         yield replace(_inferred_record(poll, group, machine.name), departed=machine.name)
 
-    hosted = [machine for machine in group.staying if not never_had_a_node(machine)]
+    hosted = [machine for machine in group.staying_machines if not never_had_a_node(machine)]
     successors = _likely_successors(poll, group, hosted)
     for machine in successors:
         # The newest one may still need its soak time and checks, even if it is stable.
-        if machine is successors[-1] or not is_back(machine, poll):
+        if machine is successors[-1] or not is_in_service(machine, poll):
             yield _record_for_successor(poll, group, machine)
 
     if _is_rolling_out(poll, group):
@@ -42,20 +42,20 @@ def inferred(poll: Poll, group: Group) -> Iterator[Replacement]:
             yield _inferred_record(poll, group, f"{pool_name}-replica-{number}")
 
 
-def _is_rolling_out(poll: Poll, group: Group) -> bool:
+def _is_rolling_out(poll: Poll, group: PoolMachines) -> bool:
     """Return whether the pool has outdated machines, or an earlier release left its checks unfinished."""
     if group.pool is not None and group.pool.uid in poll.run_state.unconfirmed:
         return True
     return any(machine.outdated for machine in group.machines)
 
 
-def _likely_successors(poll: Poll, group: Group, hosted: list[Machine]) -> list[Machine]:
+def _likely_successors(poll: Poll, group: PoolMachines, hosted: list[Machine]) -> list[Machine]:
     """Return the machines that the current rollout seems to have created or updated, oldest first."""
     is_rolling_out = _is_rolling_out(poll, group)
     oldest_outdated = _oldest_outdated_time(poll, group.pool)
     successors = []
-    for machine in sorted(hosted, key=changed_at):
-        is_newer = oldest_outdated is not None and changed_at(machine) > oldest_outdated + TOGETHER
+    for machine in sorted(hosted, key=spec_applied_at):
+        is_newer = oldest_outdated is not None and spec_applied_at(machine) > oldest_outdated + SAME_AGE_TOLERANCE
         # In a pool that has outdated machines, age is no evidence: `clusterctl move` gives all Machines the same age.
         is_rolled_out = not machine.outdated and (is_rolling_out or is_newer)
         if is_rolled_out or is_in_update(machine, poll) or _is_newer_than_last_permit(poll, machine):
@@ -63,14 +63,14 @@ def _likely_successors(poll: Poll, group: Group, hosted: list[Machine]) -> list[
     return successors
 
 
-def _inferred_record(poll: Poll, group: Group, name: str) -> Replacement:
+def _inferred_record(poll: Poll, group: PoolMachines, name: str) -> Replacement:
     now = poll.snapshot.server_time
     return Replacement(name=name, pool=group.key, cause=Cause.INFERRED, opened_at=now, departed_at=now)
 
 
-def _record_for_successor(poll: Poll, group: Group, successor: Machine) -> Replacement:
+def _record_for_successor(poll: Poll, group: PoolMachines, successor: Machine) -> Replacement:
     """Return a record for a machine that seems to have replaced an unknown machine."""
-    in_place = entry_of(successor) != successor.name
+    in_place = roster_entry(successor) != successor.name
     # Earlier releases kept their last permit, which proves that a newer machine is a successor.
     # Any other machine may have served, and so counts as having been Ready.
     is_proven_new = not in_place and _is_newer_than_last_permit(poll, successor)
@@ -82,7 +82,7 @@ def _is_newer_than_last_permit(poll: Poll, machine: Machine) -> bool:
     """Return whether the machine was created or updated after the latest stored permit was granted."""
     permits = gate_of(poll.snapshot).permits
     last_grant = max((permit.granted_at for permit in permits if permit.granted_at), default=None)
-    if last_grant is None or changed_at(machine) < last_grant:
+    if last_grant is None or spec_applied_at(machine) < last_grant:
         return False
     # A restore recreates every Machine, so the comparison is meaningful only if some Machine is older than the permit.
     return any(other.created_at < last_grant for other in poll.snapshot.machines)
@@ -99,5 +99,5 @@ def _oldest_outdated_time(poll: Poll, pool: Pool | None) -> datetime | None:
         pools = pools[pools.index(pool) :]
     times = []
     for later_pool in pools:
-        times += [changed_at(machine) for machine in poll.snapshot.machines_in(later_pool) if machine.outdated]
+        times += [spec_applied_at(machine) for machine in poll.snapshot.machines_in(later_pool) if machine.outdated]
     return min(times, default=None)

@@ -14,13 +14,13 @@ from guards.core.poll import Poll
 from guards.parameters import Scope
 
 # The priorities by which Cluster API picks the Machine to delete from a MachineSet. The highest is deleted first.
-MARKED = 80.0  # it has the `delete-machine` annotation
-UPDATING = 75.0
-UNHEALTHY = 50.0
-HEALTHY = 20.0
-SKIPPED = -1.0
+MARKED_PRIORITY = 80.0  # it has the `delete-machine` annotation
+UPDATING_PRIORITY = 75.0
+UNHEALTHY_PRIORITY = 50.0
+HEALTHY_PRIORITY = 20.0
+SKIPPED_PRIORITY = -1.0
 
-TEN_DAYS = 864_000
+TEN_DAYS_IN_SECONDS = 864_000
 """The time constant with which a healthy machine's priority changes with its age."""
 PRIORITY_MARGIN = 1e-9
 """The largest difference at which two deletion priorities count as equal.
@@ -29,7 +29,7 @@ Priorities depend on a machine's age, and the controller computes them at a slig
 """
 ROUNDING_ERROR = 1e-13
 """The difference below which floating-point rounding decides the order of two age-based priorities."""
-SATURATED = timedelta(days=380)
+SATURATION_AGE = timedelta(days=380)
 """The age from which all age-based priorities are equal, because they approach a limit."""
 
 
@@ -44,18 +44,18 @@ def pools_in_order(poll: Poll) -> list[Pool]:
     return sorted(poll.snapshot.pools, key=sort_key)
 
 
-def in_order(snapshot: Snapshot, pool: Pool) -> tuple[Machine, ...]:
+def outdated_in_deletion_order(snapshot: Snapshot, pool: Pool) -> tuple[Machine, ...]:
     """Return the pool's outdated machines that are not deleting yet, in deletion order."""
-    outdated = [machine for machine in living(snapshot.machines_in(pool)) if machine.outdated]
-    return by_priority(snapshot, pool, outdated)
+    outdated = [machine for machine in exclude_deleting(snapshot.machines_in(pool)) if machine.outdated]
+    return sort_by_deletion_order(snapshot, pool, outdated)
 
 
-def living(machines: Iterable[Machine]) -> list[Machine]:
+def exclude_deleting(machines: Iterable[Machine]) -> list[Machine]:
     """Return the machines without a deletionTimestamp."""
     return [machine for machine in machines if machine.deleting_since is None]
 
 
-def by_priority(snapshot: Snapshot, pool: Pool, machines: Iterable[Machine]) -> tuple[Machine, ...]:
+def sort_by_deletion_order(snapshot: Snapshot, pool: Pool, machines: Iterable[Machine]) -> tuple[Machine, ...]:
     """Sort machines of one pool so that the one its controller removes next comes first."""
     if pool.removal_order:
         rank = {name: place for place, name in enumerate(pool.removal_order)}
@@ -70,7 +70,7 @@ def _control_plane_sort_key(machine: Machine) -> tuple[bool, bool, datetime, str
     return not machine.goes_first, not machine.outdated, machine.created_at, machine.name
 
 
-def certainly_first(snapshot: Snapshot, pool: Pool, machines: Collection[Machine], uids: Collection[str]) -> int:
+def count_deleted_first(snapshot: Snapshot, pool: Pool, machines: Collection[Machine], uids: Collection[str]) -> int:
     """Count the workers in `uids` that Cluster API is certain to delete first.
 
     A worker counts if its deletion priority is higher than that of every machine in `machines` that is not in `uids`.
@@ -87,17 +87,17 @@ def may_precede_a_new_machine(snapshot: Snapshot, pool: Pool, worker: Machine) -
     return _deletion_priority(snapshot, pool, worker) + PRIORITY_MARGIN >= _deletion_priority(snapshot, pool, new)
 
 
-def may_swap(snapshot: Snapshot, pool: Pool, one: Machine, other: Machine) -> bool:
+def may_swap_order(snapshot: Snapshot, pool: Pool, one: Machine, other: Machine) -> bool:
     """Return whether two workers are so old that their order by age can change from one minute to the next."""
     is_ordered_by_age = pool.deletion_order in ("Oldest", "Newest")
     if not is_ordered_by_age or one.created_at == other.created_at or one.goes_first:
         return False  # their ages do not decide
     difference = abs(_deletion_priority(snapshot, pool, one) - _deletion_priority(snapshot, pool, other))
     younger_age = snapshot.server_time - max(one.created_at, other.created_at)
-    return difference < ROUNDING_ERROR and younger_age < SATURATED
+    return difference < ROUNDING_ERROR and younger_age < SATURATION_AGE
 
 
-def is_skipped(pool: Pool, machine: Machine) -> bool:
+def is_skipped_by_update(pool: Pool, machine: Machine) -> bool:
     """Return whether Cluster API passes over this worker when it picks the next machine to update in place.
 
     It skips a machine that is already updating or has no Node, and picks a healthy one.
@@ -110,16 +110,16 @@ def _deletion_priority(snapshot: Snapshot, pool: Pool, machine: Machine) -> floa
     """Return the priority that Cluster API gives a worker. The worker with the highest is deleted first."""
     # Until the new MachineSet exists, it is unknown whether the old ones will move their Machines.
     undecided = not machine.node and bool(pool.sets) and all(machine_set.outdated for machine_set in pool.sets)
-    if undecided or is_skipped(pool, machine):
-        return SKIPPED
+    if undecided or is_skipped_by_update(pool, machine):
+        return SKIPPED_PRIORITY
     if machine.goes_first:
-        return MARKED
+        return MARKED_PRIORITY
     if machine.updating:
-        return UPDATING
+        return UPDATING_PRIORITY
     if machine.failing or not machine.node:
-        return UNHEALTHY
+        return UNHEALTHY_PRIORITY
 
     # With order Oldest, a healthy machine of about a year ties with an unhealthy one.
     seconds = max((snapshot.server_time - machine.created_at).total_seconds(), 0)
-    by_age = UNHEALTHY * (1 - math.exp(-seconds / TEN_DAYS))
-    return {"Oldest": by_age, "Newest": UNHEALTHY - by_age}.get(pool.deletion_order, HEALTHY)
+    by_age = UNHEALTHY_PRIORITY * (1 - math.exp(-seconds / TEN_DAYS_IN_SECONDS))
+    return {"Oldest": by_age, "Newest": UNHEALTHY_PRIORITY - by_age}.get(pool.deletion_order, HEALTHY_PRIORITY)

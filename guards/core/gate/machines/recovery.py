@@ -1,22 +1,22 @@
 """Decide when a machine that was down no longer counts as holding a last copy.
 
 Such a machine is removed only if an operator names it (see `damage`). Becoming Ready does not end this protection at
-once, because a failing host can come back briefly. The machine must stay available for `RECOVERED_AFTER`.
+once, because a failing host can come back briefly. The machine must stay available for `RECOVERY_PERIOD`.
 """
 
 from datetime import timedelta
 
-from guards.core.gate.machines.health import unchanged_for
-from guards.core.gate.machines.roster import is_back
-from guards.core.heartbeats import Pulse
+from guards.core.gate.machines.health import ready_condition_age
+from guards.core.gate.machines.roster import is_in_service
+from guards.core.heartbeats import HeartbeatStatus
 from guards.core.model import Machine, Ready
-from guards.core.poll import Poll, age
+from guards.core.poll import Poll, timestamp_age
 
-RECOVERED_AFTER = timedelta(minutes=5)
+RECOVERY_PERIOD = timedelta(minutes=5)
 """How long a machine that may hold a last copy must stay available to count as recovered."""
 
 
-def may_be_forgotten(poll: Poll, machine: Machine) -> bool:
+def is_recovery_confirmed(poll: Poll, machine: Machine) -> bool:
     """Return whether the machine can be dropped from the record of last copies.
 
     A stalled controller keeps reporting Ready, so on a connected cluster the Node must also have a heartbeat.
@@ -29,15 +29,15 @@ def may_be_forgotten(poll: Poll, machine: Machine) -> bool:
         return not poll.run_state.connected  # a run that has lost its connection cannot confirm the recovery
     if heartbeats.error or heartbeats.is_outdated(poll.now):
         return False
-    return heartbeats.pulse(machine.node) is Pulse.FRESH
+    return heartbeats.status_of(machine.node) is HeartbeatStatus.FRESH
 
 
 def has_recovered(poll: Poll, machine: Machine) -> bool:
     """Return whether Cluster API has reported the machine as available for long enough."""
-    return is_back(machine, poll) and not left_to_recover(poll, machine)
+    return is_in_service(machine, poll) and not remaining_recovery_time(poll, machine)
 
 
-def left_to_recover(poll: Poll, machine: Machine) -> timedelta:
+def remaining_recovery_time(poll: Poll, machine: Machine) -> timedelta:
     """Return how much longer the machine must stay available.
 
     The result is zero for a machine created during this run, which was unavailable only because it was booting.
@@ -46,7 +46,7 @@ def left_to_recover(poll: Poll, machine: Machine) -> timedelta:
     run_age = poll.now - poll.run_state.started_at
     if machine_age < run_age:
         return timedelta(0)
-    return max(RECOVERED_AFTER - _observed_stable_time(poll, machine), timedelta(0))
+    return max(RECOVERY_PERIOD - _observed_stable_time(poll, machine), timedelta(0))
 
 
 def _observed_stable_time(poll: Poll, machine: Machine) -> timedelta:
@@ -59,8 +59,8 @@ def _observed_stable_time(poll: Poll, machine: Machine) -> timedelta:
     if is_paused or cluster.remote_connection is Ready.FALSE:
         return timedelta(0)
 
-    ages = [unchanged_for(machine, poll)]
+    ages = [ready_condition_age(machine, poll)]
     for changed_at in (cluster.remote_connection_since, machine.requirements_since):
         if changed_at:
-            ages.append(age(changed_at, poll))
+            ages.append(timestamp_age(changed_at, poll))
     return min(ages)

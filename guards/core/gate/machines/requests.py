@@ -7,8 +7,8 @@ Source: machinedeployment_rollout_rollingupdate.go in Cluster API 1.14, with max
 
 from dataclasses import dataclass
 
-from guards.core.gate.machines.accounting import members
-from guards.core.gate.machines.order import living
+from guards.core.gate.machines.accounting import machines_in_set
+from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import MachineSet, Pool, Ready, Snapshot
 
 
@@ -28,7 +28,7 @@ class _SetCounts:
         return self.available < self.machines
 
 
-def requested(snapshot: Snapshot, pool: Pool) -> dict[str, int]:
+def predict_scale_downs(snapshot: Snapshot, pool: Pool) -> dict[str, int]:
     """Return by how many replicas the controller asks to lower each old MachineSet, by UID. Others are left out."""
     old_sets = [_count_machines(snapshot, pool, machine_set) for machine_set in pool.sets if machine_set.outdated]
     current_sets = [
@@ -47,7 +47,7 @@ def requested(snapshot: Snapshot, pool: Pool) -> dict[str, int]:
 
 
 def _count_machines(snapshot: Snapshot, pool: Pool, machine_set: MachineSet) -> _SetCounts:
-    machines = living(members(snapshot, pool, machine_set))
+    machines = exclude_deleting(machines_in_set(snapshot, pool, machine_set))
     available = sum(machine.available is Ready.TRUE for machine in machines)
     return _SetCounts(machine_set.uid, replicas=machine_set.replicas, machines=len(machines), available=available)
 

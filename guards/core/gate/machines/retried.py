@@ -4,8 +4,8 @@ A retry replaces a successor that does not work. It continues the same record, s
 failing checks wait for the next successor.
 """
 
-from guards.core.gate.machines.removals import Removal, could_go
-from guards.core.gate.machines.tracking import tracked
+from guards.core.gate.machines.removals import Removal, removal_candidates
+from guards.core.gate.machines.tracking import tracked_records
 from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
@@ -21,8 +21,8 @@ def is_retried(poll: Poll, record: Replacement) -> bool:
 
 def is_named_retry(poll: Poll, pool: Pool, removal: Removal) -> bool:
     """Return whether the removal takes a named successor, and the controller could pick no other machine."""
-    retried_names = {record.successor for record in tracked(poll).replacements if is_retried(poll, record)}
+    retried_names = {record.successor for record in tracked_records(poll).replacements if is_retried(poll, record)}
     if not retried_names:
         return False
-    possible_machines = could_go(poll, pool, removal)
+    possible_machines = removal_candidates(poll, pool, removal)
     return len(possible_machines) == 1 and possible_machines[0].name in retried_names

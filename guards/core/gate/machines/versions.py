@@ -10,59 +10,61 @@ from guards.core.model import Pool, Snapshot
 from guards.parameters import Scope
 from guards.shared.naming import STABLE_CONTROL_PLANE
 
-OLDEST = 3
+MAX_KUBELET_SKEW = 3
 """The maximum number of minor versions that a kubelet may be behind the control plane."""
 
 
-def numbers(version: str) -> list[int]:
+def parse_version_numbers(version: str) -> list[int]:
     """Return a version's numeric components, so that v1.9.0 sorts before v1.10.0."""
     return [int(number) for number in re.findall(r"\d+", version)]
 
 
 def waits_for_control_plane(snapshot: Snapshot, workers: Pool) -> bool:
     """Return whether Cluster API creates no machine for this MachineDeployment until the control plane is upgraded."""
-    if not heeds_control_plane(workers):
+    if not needs_stable_control_plane(workers):
         return False
     for control_plane in snapshot.pools_of(Scope.CONTROL_PLANE):
-        target_version = numbers(control_plane.version)
+        target_version = parse_version_numbers(control_plane.version)
         for machine in snapshot.machines_in(control_plane):
-            if machine.version and numbers(machine.version) < target_version:
+            if machine.version and parse_version_numbers(machine.version) < target_version:
                 return True
     return False
 
 
-def heeds_control_plane(workers: Pool) -> bool:
+def needs_stable_control_plane(workers: Pool) -> bool:
     """Return whether Cluster API delays creating this pool's machines during a control-plane version change."""
     return workers.scope is Scope.WORKERS and not _skips_check(workers, STABLE_CONTROL_PLANE)
 
 
 def could_join_now(snapshot: Snapshot, workers: Pool) -> bool:
     """Return whether this pool's version suits every API server of a control plane that is being upgraded."""
-    worker_minor = numbers(workers.version)[:2]
+    worker_minor = parse_version_numbers(workers.version)[:2]
     for control_plane in snapshot.pools_of(Scope.CONTROL_PLANE):
-        if never_created(workers, control_plane):
+        if find_blocking_skew(workers, control_plane):
             return False
         # A kubelet must not have a newer minor version than any API server. Cluster API compares only the specs.
-        if any(numbers(machine.version)[:2] < worker_minor for machine in snapshot.machines_in(control_plane)):
+        if any(
+            parse_version_numbers(machine.version)[:2] < worker_minor for machine in snapshot.machines_in(control_plane)
+        ):
             return False
     return bool(worker_minor)
 
 
-def awaits_version(snapshot: Snapshot, workers: Pool) -> bool:
+def awaits_topology_version(snapshot: Snapshot, workers: Pool) -> bool:
     """Return whether the topology controller has yet to give this MachineDeployment the control plane's version."""
     versions = {pool.version for pool in snapshot.pools_of(Scope.CONTROL_PLANE)}
     return workers.scope is Scope.WORKERS and bool(workers.pending) and workers.version not in versions
 
 
-def never_created(workers: Pool, control_plane: Pool) -> str | None:
+def find_blocking_skew(workers: Pool, control_plane: Pool) -> str | None:
     """Return the version skew that stops Cluster API from ever creating these workers, or None."""
-    return skew(workers, control_plane.version, str(control_plane))
+    return describe_version_skew(workers, control_plane.version, str(control_plane))
 
 
-def skew(workers: Pool, version: str, control_plane: str) -> str | None:
+def describe_version_skew(workers: Pool, version: str, control_plane: str) -> str | None:
     """Return why the workers' version violates the version skew policy if the control plane runs `version`, or None."""
-    worker_minor = numbers(workers.version)[:2]
-    server_minor = numbers(version)[:2]
+    worker_minor = parse_version_numbers(workers.version)[:2]
+    server_minor = parse_version_numbers(version)[:2]
     if not worker_minor or not server_minor:
         return None
     if workers.joins_with_kubeadm and worker_minor != server_minor and not _skips_check(workers, "KubeadmVersionSkew"):
@@ -75,8 +77,8 @@ def skew(workers: Pool, version: str, control_plane: str) -> str | None:
         return f"version is {workers.version}, must not be newer than {version} of {control_plane}"
 
     is_same_major = worker_minor[0] == server_minor[0]
-    if is_same_major and server_minor[1] - worker_minor[1] > OLDEST:
-        limit = f"must be at most {OLDEST} minor versions behind"
+    if is_same_major and server_minor[1] - worker_minor[1] > MAX_KUBELET_SKEW:
+        limit = f"must be at most {MAX_KUBELET_SKEW} minor versions behind"
         return f"version is {workers.version}, {limit} {version} of {control_plane}"
     return None
 

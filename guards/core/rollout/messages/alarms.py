@@ -6,27 +6,27 @@ or time out. A waiting run only reports them, because no machine can be removed 
 
 from collections.abc import Iterator
 
-from guards.core.explain.findings import outline
-from guards.core.explain.remedies import remedies
+from guards.core.explain.findings import outline_gate
+from guards.core.explain.remedies import suggest_remedies
 from guards.core.gate import commands
 from guards.core.gate.machines.health import is_down
-from guards.core.gate.machines.order import living
+from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine
 from guards.core.poll import Poll, may_be_starting
-from guards.core.rollout.messages.notifications import Message, held_lead, urgent_message
-from guards.core.rollout.rules.budget import violations
-from guards.core.rollout.rules.counts import spare
-from guards.core.rollout.rules.down_machines import budget_left
-from guards.core.rollout.tracking.attention import REMINDER_INTERVAL, held_for
-from guards.core.verdict import Finding, led_by
+from guards.core.rollout.messages.notifications import Message, describe_held_since, urgent_message
+from guards.core.rollout.rules.budget import find_budget_violations
+from guards.core.rollout.rules.counts import spare_worker_uids
+from guards.core.rollout.rules.down_machines import check_budget_left
+from guards.core.rollout.tracking.attention import REMINDER_INTERVAL, held_duration
+from guards.core.verdict import Finding, prepend_remedies
 from guards.core.wording import with_causes
-from guards.shared.naming import PATIENCE
+from guards.shared.naming import WAIT_OVERDUE_AFTER
 
 
-def alarms(poll: Poll) -> Iterator[Message]:
+def wait_step_alarms(poll: Poll) -> Iterator[Message]:
     """Yield every alarm that applies at this poll. The sender delivers each key only once."""
     check_machines = commands.check_machines(poll)
-    machines = living(poll.snapshot.machines)
+    machines = exclude_deleting(poll.snapshot.machines)
     down = [machine for machine in machines if is_down(machine, poll) and _should_serve(machine, poll)]
     for machine in down:
         if machine.maintenance_marks:
@@ -36,29 +36,29 @@ def alarms(poll: Poll) -> Iterator[Message]:
         yield urgent_message(poll, key, Finding(rule="", text=text, remedies=(check_machines,)))
 
     # If no machine is down, a cached pool may merely have outdated `replicas`, so wait for freshly listed objects.
-    budget_violations = list(violations(poll))
+    budget_violations = list(find_budget_violations(poll))
     if budget_violations and (down or poll.snapshot.whole):
         note = Finding(rule="", text="the run keeps waiting, and grants no permit")
-        causes = led_by(remedies(poll, active=True) or [check_machines], [*budget_violations, note])
+        causes = prepend_remedies(suggest_remedies(poll, active=True) or [check_machines], [*budget_violations, note])
         last_failure_date = max(map(_failure_date, down), default="")
         yield urgent_message(poll, f"budget {last_failure_date}", *causes)
 
-    if not poll.run_state.waits and held_for(poll) >= PATIENCE:
+    if not poll.run_state.waits and held_duration(poll) >= WAIT_OVERDUE_AFTER:
         yield _stall_alarm(poll, budget_violations)
 
 
 def _stall_alarm(poll: Poll, budget_violations: list[Finding]) -> Message:
     """Return the daily reminder for a run that stays held although it has no deliberate wait."""
-    days_held = held_for(poll) // REMINDER_INTERVAL
+    days_held = held_duration(poll) // REMINDER_INTERVAL
     key = f"held {poll.run_state.held_since} {days_held}"
-    reasons = [*budget_violations, *budget_left(poll)] or outline(poll)
-    causes = led_by([*remedies(poll, active=True), commands.see_explain(poll)], reasons)
-    return urgent_message(poll, key, *causes, lead=held_lead(poll))
+    reasons = [*budget_violations, *check_budget_left(poll)] or outline_gate(poll)
+    causes = prepend_remedies([*suggest_remedies(poll, active=True), commands.see_explain(poll)], reasons)
+    return urgent_message(poll, key, *causes, lead=describe_held_since(poll))
 
 
 def _should_serve(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is expected to be up: it is neither starting nor surplus."""
-    return not may_be_starting(machine, poll) and machine.uid not in spare(poll)
+    return not may_be_starting(machine, poll) and machine.uid not in spare_worker_uids(poll)
 
 
 def _failure_date(machine: Machine) -> str:

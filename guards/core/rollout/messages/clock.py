@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from guards.core.gate import commands
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.poll import Poll
-from guards.core.rollout.tracking.clock_skew import JUMPING_LIMIT, dated_ahead
+from guards.core.rollout.tracking.clock_skew import MAX_JUMPING_TIME, future_dated_machines
 from guards.core.verdict import Finding
-from guards.core.wording import names
+from guards.core.wording import join_machine_names
 from guards.shared.durations import format_duration
 from guards.shared.remedies import Purpose, Remedy, Risk
 
@@ -22,14 +22,14 @@ def clock_findings(poll: Poll) -> Iterator[Finding]:
     if run_state.jumping_since is not None and run_state.ages_since is not None:
         text = (
             f"the API server's clock has jumped: object ages are measured from {run_state.ages_since:%H:%M:%S} UTC, "
-            f"and the run fails if it is still jumping at {run_state.jumping_since + JUMPING_LIMIT:%H:%M:%S} UTC"
+            f"and the run fails if it is still jumping at {run_state.jumping_since + MAX_JUMPING_TIME:%H:%M:%S} UTC"
         )
         yield Finding("clock", text, remedies=(COMPARE_CLOCKS,))
 
-    if future_dated := dated_ahead(poll):
+    if future_dated := future_dated_machines(poll):
         until = max(machine.ready_since or machine.created_at for machine in future_dated)
         effect = f"timers wait until {until:%Y-%m-%d %H:%M:%S} UTC"
-        text = f"the status of {names(future_dated)} is dated in the future: {effect}"
+        text = f"the status of {join_machine_names(future_dated)} is dated in the future: {effect}"
         yield Finding("clock", text, remedies=(COMPARE_CLOCKS,))
 
     yield from _prolonged_overrides(poll)

@@ -5,26 +5,26 @@ from datetime import timedelta
 from math import ceil
 from statistics import median_low
 
-from guards.core.gate.conditions.concurrency import total_time
+from guards.core.gate.conditions.concurrency import estimate_total_time
 from guards.core.gate.conditions.hooks import has_machine_hooks
 from guards.core.gate.machines.order import pools_in_order
-from guards.core.gate.machines.roster import key_of
+from guards.core.gate.machines.roster import pool_key_of
 from guards.core.model import Pool
 from guards.core.poll import Poll
-from guards.core.rollout.tracking.completion import outdated
+from guards.core.rollout.tracking.completion import outdated_machines_in
 from guards.core.verdict import Finding
 from guards.core.workflow_size import MAX_ROUNDS_BYTES, bytes_per_machine
 from guards.shared.durations import format_duration
-from guards.shared.remedies import safe
+from guards.shared.remedies import safe_remedy
 
-PER_MACHINE = timedelta(minutes=30)
+DEFAULT_REPLACEMENT_TIME = timedelta(minutes=30)
 
 _DEADLINE_MARGIN = 1.5
 """The factor by which a suggested deadline exceeds the estimate."""
 """The time assumed for a bare-metal machine while no run has measured one."""
 
 
-def past_the_deadline(
+def deadline_warnings(
     poll: Poll, deadline: timedelta, used: timedelta, left: timedelta | None = None
 ) -> Iterator[Finding]:
     """Warn if the rollout will outlast the deadline. A deadline of 0 means that there is no limit.
@@ -40,16 +40,16 @@ def past_the_deadline(
 
     total = used + left
     estimate = format_duration(_round_up(total, timedelta(minutes=1)))
-    basis = f" at an assumed {format_duration(PER_MACHINE)} per machine" if is_assumed else ""
+    basis = f" at an assumed {format_duration(DEFAULT_REPLACEMENT_TIME)} per machine" if is_assumed else ""
     effect = "stops until you submit another run" if poll.parameters.enforce else "continues unsupervised"
     text = f"the rollout takes about {estimate}{basis}, but a run fails after {format_duration(deadline)}"
 
     suggested_deadline = format_duration(_round_up(_DEADLINE_MARGIN * total, timedelta(hours=1)))
-    fix = safe(f"for new runs, set argo.deadline to {suggested_deadline} in rollout.yaml, export and sync")
+    fix = safe_remedy(f"for new runs, set argo.deadline to {suggested_deadline} in rollout.yaml, export and sync")
     yield Finding("run-limit", f"{text}, and the rollout then {effect}", remedies=(fix,), key="deadline")
 
 
-def fills_the_workflow(poll: Poll, done: int) -> Iterator[Finding]:
+def workflow_size_warnings(poll: Poll, done: int) -> Iterator[Finding]:
     """Warn if the Workflow object will reach its size limit before all hooks have run.
 
     Argo records every hook's pod in the Workflow. `done` is the number of machines that the run has already replaced.
@@ -58,12 +58,12 @@ def fills_the_workflow(poll: Poll, done: int) -> Iterator[Finding]:
     if poll.parameters.repair or not poll.parameters.enforce or not pending:
         return
 
-    machine_bytes = {pool: bytes_per_machine(poll.parameters, key_of(pool)) for pool in pending}
+    machine_bytes = {pool: bytes_per_machine(poll.parameters, pool_key_of(pool)) for pool in pending}
     free_bytes = MAX_ROUNDS_BYTES - done * max(machine_bytes.values())
     fitting_count = 0
     for pool, count in pending.items():
         # A full Workflow stops only a machine that needs hooks.
-        if count * machine_bytes[pool] > free_bytes and has_machine_hooks(poll, key_of(pool)):
+        if count * machine_bytes[pool] > free_bytes and has_machine_hooks(poll, pool_key_of(pool)):
             fitting_count += max(free_bytes, 0) // machine_bytes[pool]
             yield _size_warning(fitting_count, pending=sum(pending.values()))
             return
@@ -77,8 +77,8 @@ def _size_warning(fitting_count: int, pending: int) -> Finding:
         "that are left; the run then fails, and the gate holds the rest"
     )
     remedies = (
-        safe("submit another run then, which continues the rollout"),
-        safe("to need fewer runs, merge entries of hooks.beforeMachine and hooks.afterMachine in rollout.yaml"),
+        safe_remedy("submit another run then, which continues the rollout"),
+        safe_remedy("to need fewer runs, merge entries of hooks.beforeMachine and hooks.afterMachine in rollout.yaml"),
     )
     return Finding("run-limit", text, remedies=remedies, key="size")
 
@@ -90,7 +90,7 @@ def _pending_counts(poll: Poll) -> dict[Pool, int]:
         if not poll.parameters.covers(pool.scope):
             continue
         # A ClusterClass gives the workers their new version only after the control plane.
-        count = pool.replicas if pool.pending else len(outdated(poll.snapshot, pool))
+        count = pool.replicas if pool.pending else len(outdated_machines_in(poll.snapshot, pool))
         if count:
             counts[pool] = count
     return counts
@@ -99,13 +99,13 @@ def _pending_counts(poll: Poll) -> dict[Pool, int]:
 def _estimate_time_left(poll: Poll) -> timedelta:
     """Estimate the rest of the rollout from the replacement times that have been measured."""
     median_by_pool = {pool: median_low(times) for pool, times in poll.run_state.replacement_times.items() if times}
-    default_time = median_low(median_by_pool.values()) if median_by_pool else PER_MACHINE
+    default_time = median_low(median_by_pool.values()) if median_by_pool else DEFAULT_REPLACEMENT_TIME
 
     times = {}
     for pool, count in _pending_counts(poll).items():
         times[pool] = count * median_by_pool.get(pool.reference, default_time)
     if poll.parameters.enforce:
-        return total_time(poll, times)
+        return estimate_total_time(poll, times)
     return max(times.values(), default=timedelta(0))  # without the gate, all pools roll at once
 
 

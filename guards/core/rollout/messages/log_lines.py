@@ -3,10 +3,10 @@
 from guards.core.model import Ready
 from guards.core.poll import Poll
 from guards.core.verdict import Finding, Verdict
-from guards.shared.hooks import Phase, hooks_of, parse_hooks
+from guards.shared.hooks import Phase, parse_hooks, select_hook_names
 from guards.shared.stages import MACHINE_WEIGHT
 
-MOST_PODS = 10
+MAX_PODS_PER_MACHINE = 10
 """The maximum number of pods that the Workflow runs for one machine's replacement. This allows for one wait, such as an
 approval, and excludes hook pods.
 
@@ -14,7 +14,7 @@ Progress estimates assume this maximum, so that they never overstate progress.
 """
 
 
-def lines(verdict: Verdict) -> list[str | Finding]:
+def verdict_lines(verdict: Verdict) -> list[str | Finding]:
     """Return the log lines for one poll's verdict: the machine counts, the findings, and what the step is waiting for.
 
     Two polls that see the same state give the same lines.
@@ -29,14 +29,14 @@ def weighted_progress(poll: Poll) -> tuple[int, int]:
     Argo adds 1/1 for each finished pod of the run, which would drown out a plain count of machines. Each machine
     therefore counts as MACHINE_WEIGHT units. For a finished machine, the units that its pods have added are subtracted.
     """
-    done, total = progress(poll)
+    done, total = count_progress(poll)
     hooks_json = poll.parameters.hooks
-    hook_pods = sum(len(hooks_of(hooks_json, phase, parse_hooks(hooks_json))) for phase in Phase)
-    finished_machine_weight = max(MACHINE_WEIGHT - MOST_PODS - hook_pods, 0)
+    hook_pods = sum(len(select_hook_names(hooks_json, phase, parse_hooks(hooks_json))) for phase in Phase)
+    finished_machine_weight = max(MACHINE_WEIGHT - MAX_PODS_PER_MACHINE - hook_pods, 0)
     return done * finished_machine_weight, total * MACHINE_WEIGHT
 
 
-def progress(poll: Poll) -> tuple[int, int]:
+def count_progress(poll: Poll) -> tuple[int, int]:
     """Return how many machines of the run's pools are up to date and Ready, and the total of their replicas."""
     total = sum(pool.replicas for pool in poll.pools)
     done = 0

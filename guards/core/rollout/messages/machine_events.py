@@ -4,21 +4,21 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 
-from guards.core.gate.machines.tracking import tracked
-from guards.core.history import Event, MachineChanged, ReplacementChanged, Started, State, Waiting
+from guards.core.gate.machines.tracking import tracked_records
+from guards.core.history import Event, MachineChanged, MachineState, MachineWaiting, ReplacementChanged, StepStarted
 from guards.core.model import Machine
-from guards.core.poll import Poll, seen_available
+from guards.core.poll import Poll, find_available_uids
 from guards.core.replacements import Records
-from guards.core.rollout.tracking.completion import waits_for
-from guards.core.rollout.tracking.connectivity import counts_as_ready, explained_by_outage
-from guards.core.rollout.tracking.replacements import is_new
+from guards.core.rollout.tracking.completion import describe_machine_wait
+from guards.core.rollout.tracking.connectivity import counts_as_ready, is_explained_by_outage
+from guards.core.rollout.tracking.replacements import is_new_in_run
 
 
 @dataclass(frozen=True, slots=True)
-class Observed:
+class MachineObservation:
     """The state of one Machine at one poll, as recorded in the run's events."""
 
-    state: State
+    state: MachineState
     scope: str
     pool: str | None
     reason: str = ""
@@ -31,73 +31,77 @@ class Observed:
     ready: datetime | None = None
 
 
-def observe(poll: Poll) -> dict[str, Observed]:
+def observe_machines(poll: Poll) -> dict[str, MachineObservation]:
     """Return the supervised machines by name, oldest first."""
-    available = seen_available(poll.snapshot)
+    available = find_available_uids(poll.snapshot)
     observations = {}
     for machine in sorted(poll.machines, key=lambda machine: machine.created_at):
-        state = State.READY if machine.uid in available else _machine_state(machine, poll)
+        state = MachineState.READY if machine.uid in available else _machine_state(machine, poll)
         observations[machine.name] = _build_observation(machine, state, poll)
     return observations
 
 
-def _machine_state(machine: Machine, poll: Poll) -> State:
+def _machine_state(machine: Machine, poll: Poll) -> MachineState:
     """Classify the machine. UNSEEN means that an outage of the workload API hides its state."""
     if machine.deleting_since is not None:
-        return State.DELETING
+        return MachineState.DELETING
     if counts_as_ready(machine, poll):
-        return State.READY
-    if is_new(machine, poll) and not poll.run_state.milestones[machine.uid].was_ready:
-        return State.STARTING
-    return State.UNSEEN if explained_by_outage(machine, poll.run_state) else State.DOWN
+        return MachineState.READY
+    if is_new_in_run(machine, poll) and not poll.run_state.milestones[machine.uid].was_ready:
+        return MachineState.STARTING
+    return MachineState.UNSEEN if is_explained_by_outage(machine, poll.run_state) else MachineState.DOWN
 
 
-def _build_observation(machine: Machine, state: State, poll: Poll) -> Observed:
+def _build_observation(machine: Machine, state: MachineState, poll: Poll) -> MachineObservation:
     scope = str(machine.scope)
-    if state is not State.READY:
-        reason = "" if state is State.UNSEEN else waits_for(machine)
-        return Observed(state, scope, machine.pool, reason=reason)
-    if not is_new(machine, poll) or machine.ready_since is None:
-        return Observed(state, scope, machine.pool)
+    if state is not MachineState.READY:
+        reason = "" if state is MachineState.UNSEEN else describe_machine_wait(machine)
+        return MachineObservation(state, scope, machine.pool, reason=reason)
+    if not is_new_in_run(machine, poll) or machine.ready_since is None:
+        return MachineObservation(state, scope, machine.pool)
 
     # Convert the API server's timestamps to this pod's clock, which all other events use.
     created_at = machine.created_at - poll.snapshot.server_ahead
     ready_at = machine.ready_since - poll.snapshot.server_ahead
-    return Observed(state, scope, machine.pool, created=created_at, ready=ready_at)
+    return MachineObservation(state, scope, machine.pool, created=created_at, ready=ready_at)
 
 
-def changes(at: datetime, before: Mapping[str, Observed] | None, after: Mapping[str, Observed]) -> Iterator[Event]:
+def machine_change_events(
+    at: datetime, before: Mapping[str, MachineObservation] | None, after: Mapping[str, MachineObservation]
+) -> Iterator[Event]:
     """Yield an event for each change to a machine between two polls. `before` is None at the first poll.
 
     Removed machines come before new ones, so that each new machine can be matched with the one that it replaces.
     """
     if before is None:
-        yield Started(at)
+        yield StepStarted(at)
         before = {}
 
     for name, gone in before.items():
         if name not in after:
-            yield MachineChanged(at, name, State.ABSENT, gone.scope, gone.pool)
+            yield MachineChanged(at, name, MachineState.ABSENT, gone.scope, gone.pool)
     for name, current in after.items():
         yield from _changes_of_machine(at, name, before.get(name), current)
 
 
-def _changes_of_machine(at: datetime, name: str, previous: Observed | None, current: Observed) -> Iterator[Event]:
+def _changes_of_machine(
+    at: datetime, name: str, previous: MachineObservation | None, current: MachineObservation
+) -> Iterator[Event]:
     """Yield an event if the machine's state has changed, and another if it now waits for something else."""
     # When a machine is first seen, report it unless it is Ready and older than the run.
     if previous is None:
-        has_changed = current.state is not State.READY or current.created is not None
+        has_changed = current.state is not MachineState.READY or current.created is not None
     else:
         has_changed = current.state is not previous.state
 
     if has_changed:
-        was_starting = previous is None or previous.state is State.STARTING
+        was_starting = previous is None or previous.state is MachineState.STARTING
         times = (current.created, current.ready) if was_starting else (None, None)
         yield MachineChanged(at, name, current.state, current.scope, current.pool, *times)
 
     last_reason = previous.reason if previous and not has_changed else ""
     if current.reason != last_reason:
-        yield Waiting(at, name, current.reason)
+        yield MachineWaiting(at, name, current.reason)
 
 
 def replacement_events(poll: Poll, before: Records, after: Records) -> Iterator[ReplacementChanged]:
@@ -107,7 +111,7 @@ def replacement_events(poll: Poll, before: Records, after: Records) -> Iterator[
     """
     open_before = {record.name: record for record in before.replacements if record.departed_at}
     open_after = {record.name: record for record in after.replacements if record.departed_at}
-    latest = {record.name: record for record in tracked(poll).replacements}
+    latest = {record.name: record for record in tracked_records(poll).replacements}
 
     for name in sorted(open_before.keys() ^ open_after.keys()):
         record = open_after.get(name) or latest.get(name) or open_before[name]

@@ -7,11 +7,11 @@ would replace it.
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.rollout.rules.budget import control_plane_violations
-from guards.core.rollout.rules.down_machines import down_by_itself
+from guards.core.rollout.rules.down_machines import is_down_unexpectedly
 from guards.core.rollout.rules.outlook import has_work
 from guards.core.rollout.tracking.completion import (
-    awaits_topology,
     is_outdated,
+    pending_topology_change,
 )
 from guards.core.rollout.tracking.connectivity import counts_as_down
 from guards.parameters import Scope
@@ -29,7 +29,7 @@ def is_at_rest(poll: Poll) -> bool:
         return False
 
     for pool in poll.pools:
-        if is_outdated(poll.snapshot, pool) or awaits_topology(poll.snapshot, pool):
+        if is_outdated(poll.snapshot, pool) or pending_topology_change(poll.snapshot, pool):
             return False
     if has_work(poll) or poll.snapshot.cluster.deleting:
         return False
@@ -43,4 +43,4 @@ def has_failed(machine: Machine, poll: Poll) -> bool:
     """
     if machine.foreign:
         return machine.deleting_since is None and counts_as_down(machine, poll)
-    return down_by_itself(machine, poll)
+    return is_down_unexpectedly(machine, poll)

@@ -7,22 +7,22 @@ the budget indefinitely. If such machines use all of it, no healthy machine coul
 from collections.abc import Iterator
 from datetime import datetime
 
-from guards.core.explain.remedies import remedies
+from guards.core.explain.remedies import suggest_remedies
 from guards.core.gate.commands import describe_machines
-from guards.core.gate.machines.health import unchanged_for
-from guards.core.gate.machines.order import living
+from guards.core.gate.machines.health import ready_condition_age
+from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine, Snapshot
-from guards.core.poll import Poll, age, budget_of, is_settling, is_young, updated_at
-from guards.core.rollout.rules.counts import spare
+from guards.core.poll import Poll, budget_of, is_settling_after_update, is_young, timestamp_age, update_end_time
+from guards.core.rollout.rules.counts import spare_worker_uids
 from guards.core.rollout.rules.outlook import has_repairs
 from guards.core.rollout.tracking.connectivity import counts_as_down
 from guards.core.verdict import Finding
-from guards.core.wording import names, with_causes
+from guards.core.wording import join_machine_names, with_causes
 from guards.parameters import Scope
-from guards.shared.remedies import inspection
+from guards.shared.remedies import inspection_remedy
 
 
-def budget_left(poll: Poll) -> Iterator[Finding]:
+def check_budget_left(poll: Poll) -> Iterator[Finding]:
     """Refuse to start a run if the budget is already used up by machines that are down and not being replaced.
 
     This is checked only before a run. During a run, `over_budget` limits the number of machines that are not Ready.
@@ -31,15 +31,17 @@ def budget_left(poll: Poll) -> Iterator[Finding]:
         return
 
     for scope in poll.scopes:
-        down = [machine for machine in poll.snapshot.machines_of(scope) if down_by_itself(machine, poll)]
+        down = [machine for machine in poll.snapshot.machines_of(scope) if is_down_unexpectedly(machine, poll)]
         limit = budget_of(poll, scope)
         if len(down) >= limit:
-            text = f"{scope}: {names(down)} down and not being replaced, budget {limit} is already used up"
-            repair = inspection(f"repair {down[0].name} first", describe_machines(poll, down[0]))
-            yield Finding("budget-left", with_causes(text, down), remedies=remedies(poll) or (repair,), gist=text)
+            text = f"{scope}: {join_machine_names(down)} down and not being replaced, budget {limit} is already used up"
+            repair = inspection_remedy(f"repair {down[0].name} first", describe_machines(poll, down[0]))
+            yield Finding(
+                "budget-left", with_causes(text, down), remedies=suggest_remedies(poll) or (repair,), gist=text
+            )
 
 
-def down_by_itself(machine: Machine, poll: Poll) -> bool:
+def is_down_unexpectedly(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is down for a reason other than deletion, an in-place update or starting up.
 
     The newest machine of a pool may be starting up even if it is outdated, because a commit can arrive while it boots.
@@ -50,7 +52,7 @@ def down_by_itself(machine: Machine, poll: Poll) -> bool:
     if machine.updating or _may_be_rebooting(machine, poll) or may_come_back(machine, poll):
         return False
 
-    newest_creation_times = poll.snapshot.once(_newest_by_pool)
+    newest_creation_times = poll.snapshot.memoize(_newest_by_pool)
     is_current = not machine.outdated or machine.created_at == newest_creation_times[machine.scope, machine.pool]
     return not (is_current and is_young(machine, poll))
 
@@ -61,19 +63,19 @@ def may_come_back(machine: Machine, poll: Poll) -> bool:
     It waits if the machine failed only recently, or if the pool has more machines than replicas and can spare it.
     Waiting is safe because the gate blocks removals meanwhile.
     """
-    failed_recently = bool(machine.node) and unchanged_for(machine, poll) < poll.parameters.repair_after
-    return poll.parameters.enforce and (failed_recently or machine.uid in spare(poll))
+    failed_recently = bool(machine.node) and ready_condition_age(machine, poll) < poll.parameters.repair_after
+    return poll.parameters.enforce and (failed_recently or machine.uid in spare_worker_uids(poll))
 
 
 def _may_be_rebooting(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine may be rebooting after a recent in-place update."""
-    update_ended_at = updated_at(machine)
-    if update_ended_at is None or not is_settling(machine, poll):
+    update_ended_at = update_end_time(machine)
+    if update_ended_at is None or not is_settling_after_update(machine, poll):
         return False
-    return age(update_ended_at, poll) < poll.progress_timeout(machine.scope)
+    return timestamp_age(update_ended_at, poll) < poll.progress_timeout(machine.scope)
 
 
 def _newest_by_pool(snapshot: Snapshot) -> dict[tuple[Scope, str], datetime]:
     """Return the creation time of each pool's newest machine that is not deleting."""
-    oldest_first = sorted(living(snapshot.machines), key=lambda machine: machine.created_at)
+    oldest_first = sorted(exclude_deleting(snapshot.machines), key=lambda machine: machine.created_at)
     return {(machine.scope, machine.pool): machine.created_at for machine in oldest_first}

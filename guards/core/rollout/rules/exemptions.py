@@ -6,7 +6,7 @@ These are exempt pools and, in enforce mode, worker pools whose strategy is OnDe
 from dataclasses import replace
 
 from guards.core.model import Pool, Snapshot
-from guards.core.rollout.rules.strategy import strategy_of
+from guards.core.rollout.rules.strategy import check_pool_strategy
 from guards.parameters import Parameters, Scope
 from guards.shared.canary import pool_key
 
@@ -53,7 +53,7 @@ def _apply_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:
     against the unavailability budget, and their replacements are tracked.
     """
     if pool.strategy.type != "OnDelete":
-        wrong = "; ".join(finding.text for finding in strategy_of(pool))
+        wrong = "; ".join(finding.text for finding in check_pool_strategy(pool))
         return snapshot if wrong == pool.wrong_strategy else _with_pool(snapshot, replace(pool, wrong_strategy=wrong))
 
     outdated_uids = {machine.uid for machine in snapshot.machines_in(pool) if machine.outdated}
@@ -65,10 +65,10 @@ def _apply_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:
     machines = tuple(
         replace(machine, outdated=()) if machine.uid in outdated_uids else machine for machine in snapshot.machines
     )
-    return replace(snapshot, machines=machines, notes=(*snapshot.notes, *left_to_delete(snapshot, pool.uid)))
+    return replace(snapshot, machines=machines, notes=(*snapshot.notes, *describe_on_delete_pools(snapshot, pool.uid)))
 
 
-def left_to_delete(snapshot: Snapshot, uid: str = "") -> list[str]:
+def describe_on_delete_pools(snapshot: Snapshot, uid: str = "") -> list[str]:
     """Return one message for each OnDelete pool that has outdated machines, which an operator must delete.
 
     If `uid` is given, only the pool with that UID is considered.

@@ -7,27 +7,27 @@ first but the run covers only the workers. The run then fails with a remedy, ins
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.core.explain.retry_runs import after_a_commit, retry_runs
+from guards.core.explain.retry_runs import suggest_retries, with_revert_retry
 from guards.core.gate import commands
-from guards.core.gate.conditions.hooks import is_due
-from guards.core.gate.conditions.priority import goes_first, is_retry
+from guards.core.gate.conditions.hooks import are_after_hooks_due
+from guards.core.gate.conditions.priority import precedes_control_plane, takes_only_failed_successors
 from guards.core.gate.conditions.records import open_replacements, retried_records
-from guards.core.gate.conditions.upgrade_cycle import blocked_replicas
-from guards.core.gate.holds.order import needs_control_plane_run
-from guards.core.gate.machines.order import living
+from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
+from guards.core.gate.holds.order import control_plane_run_holds
+from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import Removal
 from guards.core.gate.machines.retried import is_named_retry
 from guards.core.gate.machines.versions import waits_for_control_plane
-from guards.core.gate.plan import Turn, is_any_unavailable, plan, wanted
+from guards.core.gate.plan import Turn, is_any_unavailable, permits_to_grant, plan
 from guards.core.poll import Poll, is_ready
-from guards.core.rollout.rules.repair import needs_an_operator
-from guards.core.rollout.rules.stopping import stop_reached
+from guards.core.rollout.rules.repair import why_operator_is_needed
+from guards.core.rollout.rules.stopping import completed_stop_finding
 from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.verdict import Finding
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.parameters import BudgetScope, Scope
-from guards.shared.remedies import inspection, new_run
-from guards.shared.rules import traits
+from guards.shared.remedies import inspection_remedy, new_run_remedy
+from guards.shared.rules import look_up_rule
 
 
 def has_repairs(poll: Poll) -> bool:
@@ -39,9 +39,12 @@ def has_repairs(poll: Poll) -> bool:
     for turn in plan(poll):
         if not poll.parameters.covers(turn.pool.scope):
             continue
-        if any(removal.free for removal in turn.removals):
+        if any(removal.keeps_availability for removal in turn.removals):
             return True
-        if any(machine.outdated and not is_ready(machine) for machine in living(poll.snapshot.machines_in(turn.pool))):
+        if any(
+            machine.outdated and not is_ready(machine)
+            for machine in exclude_deleting(poll.snapshot.machines_in(turn.pool))
+        ):
             return True
     return _has_due_hooks(poll)
 
@@ -51,7 +54,7 @@ def has_work(poll: Poll) -> bool:
 
     This can be true even when all machines are up to date.
     """
-    if poll.run_state.workflow.is_stopping and stop_reached(poll):
+    if poll.run_state.workflow.is_stopping and completed_stop_finding(poll):
         return True  # a stopped run must not succeed while a removal is still held
     return _has_due_hooks(poll) or any(poll.parameters.covers(turn.pool.scope) for turn in plan(poll))
 
@@ -68,7 +71,7 @@ def has_work_left(poll: Poll) -> bool:
     return bool(scopes_with_work(poll))
 
 
-def next_scope(poll: Poll) -> Scope:
+def scope_for_next_run(poll: Poll) -> Scope:
     """Return the smallest scope that covers the work that is left."""
     scopes = {turn.pool.scope for turn in plan(poll)} | {record.scope for record in open_replacements(poll)}
     return Scope.WORKERS if scopes == {Scope.WORKERS} or poll.snapshot.unsupported_control_plane else Scope.ALL
@@ -79,41 +82,49 @@ def _has_due_hooks(poll: Poll) -> bool:
 
     The run must not just wait for the new Machine then, because its readiness gate may depend on the hook.
     """
-    return any(is_due(poll, record) for record in open_replacements(poll))
+    return any(are_after_hooks_due(poll, record) for record in open_replacements(poll))
 
 
-def dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
+def find_dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
     """Return why the run cannot finish this step however long it waits; None if it can."""
-    if not poll.parameters.enforce or wanted(poll, step):
+    if not poll.parameters.enforce or permits_to_grant(poll, step):
         return None
     if poll.run_state.workflow.is_stopping:
-        return stop_reached(poll)
+        return completed_stop_finding(poll)
     if poll.parameters.repair:
-        return needs_an_operator(poll)
+        return why_operator_is_needed(poll)
     if retry_refusal := _impossible_retry(poll):
         return retry_refusal
 
-    turns = [turn for turn in plan(poll) if turn.pool.scope in poll.up_to(step) and turn.pool not in poll.parked]
+    turns = [
+        turn
+        for turn in plan(poll)
+        if turn.pool.scope in poll.scopes_up_to(step) and turn.pool not in poll.skipped_pools
+    ]
     next_turn = turns[0] if turns else None
-    if next_turn and next_turn.hold and next_turn.final:
+    if next_turn and next_turn.hold and next_turn.ends_run:
         # Some holds let the run finish the current replacement before they end it.
-        is_postponed = traits(next_turn.hold.rule).completes_machine and is_any_unavailable(poll)
+        is_postponed = look_up_rule(next_turn.hold.rule).completes_machine and is_any_unavailable(poll)
         if not is_postponed:
             ending = replace(next_turn.hold, subject=str(next_turn.pool))
-            return after_a_commit(poll, ending) if ending.rule == "new-run" else ending
+            return with_revert_retry(poll, ending) if ending.rule == "new-run" else ending
 
-    if any(blocked_replicas(poll, pool) for pool in poll.pools):
-        return next(needs_control_plane_run(poll), None)
+    if any(count_blocked_replicas(poll, pool) for pool in poll.pools):
+        return next(control_plane_run_holds(poll), None)
     return next(_repairs_of_another_run(poll, next_turn), None)
 
 
-def wrong_names(poll: Poll) -> Iterator[Finding]:
+def check_retry_names(poll: Poll) -> Iterator[Finding]:
     """Refuse a retry of a machine that cannot be retried. The run would go on to wipe the healthy machines instead."""
     retryable_names = {record.successor for record in retried_records(poll)}
     invalid_names = [name for name in poll.parameters.repair_machines if name not in retryable_names]
     if invalid_names and not poll.parameters.repair:
-        text = f"{few(invalid_names)} cannot be retried: only the outdated successor of an open replacement can"
-        check = inspection("check the name, and that a commit has outdated the machine", commands.cli(poll, "status"))
+        text = (
+            f"{join_truncated(invalid_names)} cannot be retried: only the outdated successor of an open replacement can"
+        )
+        check = inspection_remedy(
+            "check the name, and that a commit has outdated the machine", commands.cli(poll, "status")
+        )
         yield Finding("retry", text, remedies=(check, commands.see_explain(poll)))
 
 
@@ -134,8 +145,8 @@ def _impossible_retry(poll: Poll) -> Finding | None:
         else:
             return None
 
-    successor_names = few(record.successor for record in records)
-    return Finding("retry", f"{successor_names} cannot be retried: {reason}", remedies=retry_runs(poll, records))
+    successor_names = join_truncated(record.successor for record in records)
+    return Finding("retry", f"{successor_names} cannot be retried: {reason}", remedies=suggest_retries(poll, records))
 
 
 def _repairs_of_another_run(poll: Poll, next_turn: Turn | None) -> Iterator[Finding]:
@@ -147,20 +158,20 @@ def _repairs_of_another_run(poll: Poll, next_turn: Turn | None) -> Iterator[Find
         if not turn.hold or turn.hold.rule not in ("scope", "new-run"):
             continue
         for removal in turn.removals:
-            has_priority = bool(removal.machines) and goes_first(poll, turn.pool, removal)
+            has_priority = bool(removal.machines) and precedes_control_plane(poll, turn.pool, removal)
             if has_priority and _waits_for_repair(poll, next_turn, removal):
-                run = new_run(commands.submit(poll, scope=Scope.ALL))
+                run = new_run_remedy(commands.submit(poll, scope=Scope.ALL))
                 yield Finding("new-run", f"{removal} must be replaced first", turn.pool.reference, remedies=(run,))
 
 
 def _waits_for_repair(poll: Poll, next_turn: Turn | None, repair: Removal) -> bool:
     """Return whether the run waits for this repair. `next_turn` is None if the run has finished all its pools."""
     if next_turn is None:
-        return is_retry(poll, repair)  # a run ends only once all replacements are closed
+        return takes_only_failed_successors(poll, repair)  # a run ends only once all replacements are closed
     if next_turn.waits and next_turn.waits[0].urgent:
         return True
 
     rule = next_turn.hold.rule if next_turn.hold else None
     if rule == "replacement":
-        return is_retry(poll, repair)
+        return takes_only_failed_successors(poll, repair)
     return rule == "budget" and poll.parameters.budget_scope is BudgetScope.CLUSTER

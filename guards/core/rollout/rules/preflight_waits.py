@@ -6,27 +6,27 @@ unreachable. Too many machines then seem to be down, but that passes by itself, 
 
 from datetime import datetime, timedelta
 
-from guards.core.explain.remedies import remedies
-from guards.core.gate.machines.accounting import counted, is_open
-from guards.core.gate.machines.health import unchanged_for
-from guards.core.gate.machines.order import living
+from guards.core.explain.remedies import suggest_remedies
+from guards.core.gate.machines.accounting import is_gate_open, usable_permits
+from guards.core.gate.machines.health import ready_condition_age
+from guards.core.gate.machines.order import exclude_deleting
 from guards.core.lease_state import LeaseState
 from guards.core.model import Machine
 from guards.core.poll import Poll, budget_of, is_hidden, may_be_starting
 from guards.core.rollout.rules.at_rest import has_failed, is_at_rest
-from guards.core.rollout.rules.budget import control_plane_violations, violations
-from guards.core.rollout.rules.counts import Counts, budgets
-from guards.core.rollout.rules.down_machines import budget_left, may_come_back
-from guards.core.rollout.rules.last_run import last_run
-from guards.core.rollout.rules.requirements import configuration, provider_fits, remediation_is_supported
+from guards.core.rollout.rules.budget import control_plane_violations, find_budget_violations
+from guards.core.rollout.rules.counts import BudgetCounts, count_budgets
+from guards.core.rollout.rules.down_machines import check_budget_left, may_come_back
+from guards.core.rollout.rules.last_run import check_last_run
+from guards.core.rollout.rules.requirements import check_configuration, check_provider, check_remediation_support
 from guards.core.rollout.rules.scaling import may_be_scaling
-from guards.core.rollout.tracking.connectivity import OUTAGE_LIMIT, STALE_LIMIT, counts_as_down, is_unreachable
+from guards.core.rollout.tracking.connectivity import STALE_LIMIT, WORKLOAD_OUTAGE_LIMIT, counts_as_down, is_unreachable
 from guards.core.verdict import Finding
-from guards.core.wording import names
+from guards.core.wording import join_machine_names
 from guards.parameters import Scope
 
 
-def refused_too_soon(poll: Poll, lease_state: LeaseState) -> Finding | None:
+def wait_before_refusing(poll: Poll, lease_state: LeaseState) -> Finding | None:
     """Return what preflight waits for instead of refusing the run, and until when. None if it should refuse now.
 
     Preflight waits only if the sole problem is a machine state that may be temporary, such as a scale-up in progress.
@@ -39,7 +39,7 @@ def refused_too_soon(poll: Poll, lease_state: LeaseState) -> Finding | None:
     if poll.parameters.repair:
         return None  # it expects machines to be down
 
-    down = [machine for machine in living(poll.machines) if counts_as_down(machine, poll)]
+    down = [machine for machine in exclude_deleting(poll.machines) if counts_as_down(machine, poll)]
     deadline = poll.run_state.started_at + max(map(poll.progress_timeout, poll.scopes))
     if at_rest:
         return _wait_at_rest(poll, lease_state, down, deadline)
@@ -48,13 +48,13 @@ def refused_too_soon(poll: Poll, lease_state: LeaseState) -> Finding | None:
 
 def _has_lasting_refusal(poll: Poll, lease_state: LeaseState, *, at_rest: bool) -> bool:
     """Return whether the run is refused whatever becomes of the machines."""
-    if any(provider_fits(poll)) or any(remediation_is_supported(poll)):
+    if any(check_provider(poll)) or any(check_remediation_support(poll)):
         return True
-    if any(last_run(poll, lease_state)):
+    if any(check_last_run(poll, lease_state)):
         return True
     if at_rest:  # the rest of the configuration matters only for a rollout
         return any(poll.blocking_pauses)
-    return any(configuration(poll))
+    return any(check_configuration(poll))
 
 
 def _wait_for_status(poll: Poll) -> Finding | None:
@@ -65,38 +65,38 @@ def _wait_for_status(poll: Poll) -> Finding | None:
 
     started_at = poll.run_state.started_at
     if is_unreachable(poll.snapshot):
-        until = (poll.run_state.outage_since or started_at) + OUTAGE_LIMIT
+        until = (poll.run_state.outage_since or started_at) + WORKLOAD_OUTAGE_LIMIT
     elif poll.now - started_at < STALE_LIMIT:
         until = started_at + STALE_LIMIT
     else:
         return None
-    return _wait_finding(poll, f"Cluster API to report the status of {names(hidden)}", until)
+    return _wait_finding(poll, f"Cluster API to report the status of {join_machine_names(hidden)}", until)
 
 
 def _wait_at_rest(poll: Poll, lease_state: LeaseState, down: list[Machine], deadline: datetime) -> Finding | None:
     """Return the wait for what may be a scale-up of a cluster that has nothing to roll out."""
     if any(has_failed(machine, poll) for machine in poll.machines) or not may_be_scaling(poll, lease_state):
         return None
-    awaited = names(down) if down else "the missing machines"
+    awaited = join_machine_names(down) if down else "the missing machines"
     return _wait_finding(poll, f"{awaited} to start, which may be a scale-up", deadline)
 
 
 def _wait_for_budget(poll: Poll, lease_state: LeaseState, down: list[Machine], deadline: datetime) -> Finding | None:
     """Return the wait for the end of a budget violation that a scale-up or reboots may explain."""
-    if poll.now >= deadline or not any(violations(poll)):
+    if poll.now >= deadline or not any(find_budget_violations(poll)):
         return None
 
-    is_growing = all(_is_growing(counts, poll, lease_state) for counts in budgets(poll))
-    if is_growing and not any(control_plane_violations(poll)) and not any(budget_left(poll)):
-        return _wait_finding(poll, f"{names(down)} to start after a scale-up", deadline)
+    is_growing = all(_is_growing(counts, poll, lease_state) for counts in count_budgets(poll))
+    if is_growing and not any(control_plane_violations(poll)) and not any(check_budget_left(poll)):
+        return _wait_finding(poll, f"{join_machine_names(down)} to start after a scale-up", deadline)
 
-    if not all(_may_recover(counts, poll) for counts in budgets(poll)):
+    if not all(_may_recover(counts, poll) for counts in count_budgets(poll)):
         return None
-    downtimes = [unchanged_for(machine, poll) for machine in down if may_come_back(machine, poll)]
+    downtimes = [ready_condition_age(machine, poll) for machine in down if may_come_back(machine, poll)]
     # Stop waiting once the machine that failed last has been down for `repairAfter`, and so counts as broken.
     if downtimes:
         deadline = min(deadline, poll.now + (poll.parameters.repair_after - min(downtimes)))
-    return _wait_finding(poll, f"{names(down)} to come back, as after a reboot", deadline)
+    return _wait_finding(poll, f"{join_machine_names(down)} to come back, as after a reboot", deadline)
 
 
 def _wait_finding(poll: Poll, awaited: str, until: datetime) -> Finding:
@@ -107,37 +107,37 @@ def _wait_finding(poll: Poll, awaited: str, until: datetime) -> Finding:
     shown_until = until + poll.snapshot.server_ahead + timedelta(minutes=1)
     gate_note = "; the gate stays closed meanwhile" if poll.parameters.enforce else ""
 
-    suggestions = remedies(poll, active=True) if any(violations(poll)) else ()
+    suggestions = suggest_remedies(poll, active=True) if any(find_budget_violations(poll)) else ()
     run_remedies = tuple(remedy for remedy in suggestions if remedy.ends_with_a_run and not remedy.is_last_resort)
     text = f"waiting for {awaited}, at most until {shown_until:%H:%M} UTC{gate_note}"
     return Finding(rule="", text=text, remedies=run_remedies[:1])
 
 
-def _may_recover(counts: Counts, poll: Poll) -> bool:
+def _may_recover(counts: BudgetCounts, poll: Poll) -> bool:
     """Return whether preflight can safely wait for machines to recover, instead of failing because too many are down.
 
     It can if they may just be rebooting, no permit is outstanding, and no more control-plane machines are down than the
     budget allows.
     """
-    if not poll.parameters.enforce or counted(poll):
+    if not poll.parameters.enforce or usable_permits(poll):
         return False
-    if any(is_open(poll.snapshot, pool) for pool in poll.pools):
+    if any(is_gate_open(poll.snapshot, pool) for pool in poll.pools):
         return False
 
-    recovering = [machine for machine in living(counts.not_ready) if may_come_back(machine, poll)]
+    recovering = [machine for machine in exclude_deleting(counts.not_ready) if may_come_back(machine, poll)]
     lost_count = len(counts.not_ready) - len(recovering)
     members_down = sum(counts_as_down(machine, poll) for machine in poll.snapshot.machines_of(Scope.CONTROL_PLANE))
     return lost_count <= counts.allowed and members_down <= budget_of(poll, Scope.CONTROL_PLANE)
 
 
-def _is_growing(counts: Counts, poll: Poll, lease_state: LeaseState) -> bool:
+def _is_growing(counts: BudgetCounts, poll: Poll, lease_state: LeaseState) -> bool:
     """Return whether the unavailability budget is exceeded only because of a scale-up since the last run.
 
     That is the case if the budget is met once the added machines that are still starting are left out of the count.
     """
     pinned = lease_state.progress.pinned if lease_state.progress else {}
     added_count = sum(max(0, pool.replicas - pinned[pool.uid].replicas) for pool in poll.pools if pool.uid in pinned)
-    starting_count = sum(may_be_starting(machine, poll) for machine in living(counts.not_ready))
+    starting_count = sum(may_be_starting(machine, poll) for machine in exclude_deleting(counts.not_ready))
     # In enforce mode the gate stays closed during the wait, so every starting machine can be assumed to be an added
     # one.
     if poll.parameters.enforce:

@@ -1,55 +1,57 @@
 """Decide when a repair run fails, and what it tells the operator to do next.
 
 A repair run starts on a cluster that may be over its budget, so the budget rules do not apply. It tolerates the
-machines that were down when it began, and fails if another one goes down (`outages`). Where an ordinary run would wait
-for a person, a repair run ends and prints the remedies (`needs_an_operator`).
+machines that were down when it began, and fails if another one goes down (`repair_run_violations`). Where an ordinary run would wait
+for a person, a repair run ends and prints the remedies (`why_operator_is_needed`).
 """
 
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.core.explain.deletions import stuck_deletions
-from guards.core.explain.other_runs import is_over_budget, next_run
-from guards.core.explain.remedies import remedies
+from guards.core.explain.deletions import find_stuck_deletions
+from guards.core.explain.other_runs import is_over_budget, simulate_next_run
+from guards.core.explain.remedies import suggest_remedies
 from guards.core.gate import commands
-from guards.core.gate.conditions.checks import is_failing
-from guards.core.gate.conditions.hooks import is_due
-from guards.core.gate.conditions.records import closing_waits_of, open_replacements
-from guards.core.gate.conditions.upgrade_cycle import blocked_replicas
-from guards.core.gate.machines.accounting import counted
-from guards.core.gate.machines.attribution import unpermitted
-from guards.core.gate.machines.damage import damage, down_with_data, in_flight
+from guards.core.gate.conditions.checks import is_failing_check
+from guards.core.gate.conditions.hooks import are_after_hooks_due
+from guards.core.gate.conditions.records import completion_waits, open_replacements
+from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
+from guards.core.gate.machines.accounting import usable_permits
+from guards.core.gate.machines.attribution import find_unpermitted_removals
+from guards.core.gate.machines.damage import damaged_uids, down_machines_with_data, machines_in_transition
 from guards.core.gate.machines.health import is_down
-from guards.core.gate.machines.order import living
-from guards.core.gate.machines.removals import Loss, is_empty
-from guards.core.gate.plan import Turn, is_in_step, plan, wanted
+from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.removals import Loss, holds_no_data
+from guards.core.gate.plan import Turn, is_in_step, permits_to_grant, plan
 from guards.core.model import Machine
-from guards.core.poll import Poll, age, is_ready, may_be_starting, others
-from guards.core.rollout.rules.counts import counts_of
+from guards.core.poll import Poll, find_unavailable_machines, is_ready, may_be_starting, timestamp_age
+from guards.core.rollout.rules.counts import count_scope
 from guards.core.rollout.tracking.rounds import has_running_hooks
-from guards.core.rollout.tracking.stall import timeout
+from guards.core.rollout.tracking.stall import progress_and_timeout
 from guards.core.verdict import Finding, Wait
-from guards.core.wording import are, names, with_causes
+from guards.core.wording import join_machine_names, names_with_verb, with_causes
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, Risk, new_run, rerun
-from guards.shared.rules import traits
+from guards.shared.remedies import Remedy, Risk, new_run_remedy, suggest_rerun
+from guards.shared.rules import look_up_rule
 
 
 def _ends_the_run(hold: Finding) -> bool:
-    return traits(hold.rule).ends_run or traits(hold.rule).ends_repair_run
+    return look_up_rule(hold.rule).ends_run or look_up_rule(hold.rule).ends_repair_run
 
 
-def outages(poll: Poll) -> Iterator[Finding]:
+def repair_run_violations(poll: Poll) -> Iterator[Finding]:
     """Yield what ends a repair run at once, as a budget violation ends an ordinary one."""
-    counts = counts_of(poll, Scope.CONTROL_PLANE)
-    if counts.unexplained_slots > 1:
-        text = f"control-plane: {counts.missing} of {counts.slots} members are down, and a repair run allows one"
+    counts = count_scope(poll, Scope.CONTROL_PLANE)
+    if counts.unexcused_missing > 1:
+        text = f"control-plane: {counts.missing} of {counts.replicas} members are down, and a repair run allows one"
         yield Finding("quorum", with_causes(text, counts.not_ready), gist=text)
 
-    failed = [machine for machine in living(others(poll.snapshot)) if _has_failed(poll, machine)]
-    removed = [machine for machine in unpermitted(poll.snapshot) if not is_empty(poll, machine)]
-    if newly_down := [machine for machine in (*failed, *removed) if machine.uid not in damage(poll)]:
-        text = f"{names(newly_down)} became unavailable during the repair run"
+    failed = [
+        machine for machine in exclude_deleting(find_unavailable_machines(poll.snapshot)) if _has_failed(poll, machine)
+    ]
+    removed = [machine for machine in find_unpermitted_removals(poll.snapshot) if not holds_no_data(poll, machine)]
+    if newly_down := [machine for machine in (*failed, *removed) if machine.uid not in damaged_uids(poll)]:
+        text = f"{join_machine_names(newly_down)} became unavailable during the repair run"
         yield Finding("repair", with_causes(text, newly_down), gist=text)
 
 
@@ -59,7 +61,7 @@ def _has_failed(poll: Poll, machine: Machine) -> bool:
     has_started = (milestone is not None and milestone.was_ready) or not may_be_starting(machine, poll)
     if not has_started or not is_down(machine, poll):
         return False
-    return not is_ready(machine) and not is_empty(poll, machine)
+    return not is_ready(machine) and not holds_no_data(poll, machine)
 
 
 def removes_empty_workers(poll: Poll, step: Scope) -> bool:
@@ -67,17 +69,17 @@ def removes_empty_workers(poll: Poll, step: Scope) -> bool:
     if not poll.parameters.repair:
         return False
 
-    progress, limit = timeout(poll, step)
+    progress, limit = progress_and_timeout(poll, step)
     # Apply the progress timeout here. The step's own timeout does not run while it waits for hooks.
     if poll.now - progress.at >= limit:
         return False
 
     awaiting_hooks = {record.successor for record in open_replacements(poll) if record.pending}
-    if any(machine.name in awaiting_hooks for machine in in_flight(poll)):
+    if any(machine.name in awaiting_hooks for machine in machines_in_transition(poll)):
         return False  # the run waits for that machine first, and it may need its hooks to become available
 
     for turn in plan(poll):
-        if turn.waits or (turn.hold and not traits(turn.hold.rule).awaits_controllers):
+        if turn.waits or (turn.hold and not look_up_rule(turn.hold.rule).awaits_controllers):
             continue
         for removal in turn.removals:
             if removal.loss is Loss.NOTHING and is_in_step(poll, step, turn.pool, removal):
@@ -85,9 +87,9 @@ def removes_empty_workers(poll: Poll, step: Scope) -> bool:
     return False
 
 
-def needs_an_operator(poll: Poll) -> Finding | None:
+def why_operator_is_needed(poll: Poll) -> Finding | None:
     """Return why the repair run can do nothing more by itself, or None. It first completes the current machine."""
-    if wanted(poll, Scope.WORKERS) or counted(poll):
+    if permits_to_grant(poll, Scope.WORKERS) or usable_permits(poll):
         return None
     if deadlock := next((wait for wait in poll.run_state.waits if wait.rule == "deadlock"), None):
         return _with_remedies(poll, Finding(deadlock.rule, deadlock.reason))
@@ -95,7 +97,7 @@ def needs_an_operator(poll: Poll) -> Finding | None:
     turns = [turn for turn in plan(poll) if poll.parameters.covers(turn.pool.scope)]
     if any(_will_proceed_unaided(poll, turn) for turn in turns):
         return None
-    if deletion := next(stuck_deletions(poll), None):
+    if deletion := next(find_stuck_deletions(poll), None):
         return _with_remedies(poll, deletion)
     if _is_busy(poll):
         return None
@@ -107,11 +109,11 @@ def needs_an_operator(poll: Poll) -> Finding | None:
 def _is_busy(poll: Poll) -> bool:
     """Return whether a machine is being created, started or removed, or hooks are running or due."""
     for pool in poll.snapshot.pools:
-        if len(poll.snapshot.machines_in(pool)) + blocked_replicas(poll, pool) < pool.replicas:
+        if len(poll.snapshot.machines_in(pool)) + count_blocked_replicas(poll, pool) < pool.replicas:
             return True
-    if has_running_hooks(poll) or any(is_due(poll, record) for record in open_replacements(poll)):
+    if has_running_hooks(poll) or any(are_after_hooks_due(poll, record) for record in open_replacements(poll)):
         return True
-    return bool(in_flight(poll))
+    return bool(machines_in_transition(poll))
 
 
 def _will_proceed_unaided(poll: Poll, turn: Turn) -> bool:
@@ -128,7 +130,7 @@ def _lasting_obstacles(poll: Poll, turns: list[Turn]) -> Iterator[Finding]:
         if turn.hold and not turn.waits and _ends_the_run(turn.hold):
             yield replace(turn.hold, subject=turn.pool.reference)
     for record in open_replacements(poll):
-        yield from (wait.finding for wait in closing_waits_of(poll, record) if _needs_intervention(poll, wait))
+        yield from (wait.finding for wait in completion_waits(poll, record) if _needs_intervention(poll, wait))
 
 
 def _needs_intervention(poll: Poll, wait: Wait) -> bool:
@@ -140,34 +142,42 @@ def _needs_intervention(poll: Poll, wait: Wait) -> bool:
         return False  # a repair run does not wait for it
 
     arrivals = (record.available_at for record in open_replacements(poll) if record.available_at)
-    may_be_rebuilding = any(age(arrival, poll) < poll.parameters.repair_after for arrival in arrivals)
-    if is_failing(wait):
-        return bool(down_with_data(poll)) and not may_be_rebuilding
+    may_be_rebuilding = any(timestamp_age(arrival, poll) < poll.parameters.repair_after for arrival in arrivals)
+    if is_failing_check(wait):
+        return bool(down_machines_with_data(poll)) and not may_be_rebuilding
     return wait.urgent
 
 
 def _with_remedies(poll: Poll, cause: Finding) -> Finding:
     """Return the cause with all remedies. Repeating this run is suggested only for after the cause has been fixed."""
-    repeat_command = commands.submit_named(poll)
-    suggestions = [remedy for remedy in remedies(poll) if remedy.commands != (repeat_command,) or remedy.first]
-    suggestions += [remedy for remedy in cause.remedies if not remedy.only_starts_a_run or traits(cause.rule).ends_run]
+    repeat_command = commands.submit_named_machines(poll)
+    suggestions = [remedy for remedy in suggest_remedies(poll) if remedy.commands != (repeat_command,) or remedy.first]
+    suggestions += [
+        remedy for remedy in cause.remedies if not remedy.only_starts_a_run or look_up_rule(cause.rule).ends_run
+    ]
     if not _ends_the_run(cause):
         loss = Risk.DATA if poll.parameters.repair_machines else Risk.NOTHING
-        suggestions.append(replace(rerun(repeat_command, "repeat the repair run once the cause is fixed"), loss=loss))
+        suggestions.append(
+            replace(suggest_rerun(repeat_command, "repeat the repair run once the cause is fixed"), loss=loss)
+        )
     return replace(cause, remedies=tuple(suggestions))
 
 
-def what_comes_next(poll: Poll) -> Finding:
+def describe_next_step(poll: Poll) -> Finding:
     """Return the state in which a repair run leaves the cluster, and the next step."""
-    down = [machine for machine in living(others(poll.snapshot)) if machine.uid in damage(poll)]
+    down = [
+        machine
+        for machine in exclude_deleting(find_unavailable_machines(poll.snapshot))
+        if machine.uid in damaged_uids(poll)
+    ]
     all_in_scope = all(poll.parameters.covers(machine.scope) for machine in down)
     reason = "no removal is pending" if all_in_scope else "no removal is pending in the scope of this run"
-    state = f"{are(down)} still down, and {reason}" if down else "nothing is left to repair"
+    state = f"{names_with_verb(down)} still down, and {reason}" if down else "nothing is left to repair"
 
-    ordinary_poll = next_run(poll)
-    suggestions: tuple[Remedy, ...] = remedies(poll) if down else ()
+    ordinary_poll = simulate_next_run(poll)
+    suggestions: tuple[Remedy, ...] = suggest_remedies(poll) if down else ()
     if plan(ordinary_poll) and not is_over_budget(poll):
         # A repair run that found nothing to do has not acknowledged an earlier failure.
         submit = commands.submit(ordinary_poll, acknowledge=bool(down))
-        suggestions += (new_run(submit, text="continue the rollout"),)
+        suggestions += (new_run_remedy(submit, text="continue the rollout"),)
     return Finding("repair", state, remedies=suggestions)

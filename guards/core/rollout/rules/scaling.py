@@ -10,8 +10,8 @@ from guards.core.lease_state import LeaseState
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, budget_of, is_available, is_young
 from guards.core.rollout.tracking.connectivity import is_unreachable
-from guards.core.rollout.tracking.pools import filled
-from guards.core.run_state import Pin
+from guards.core.rollout.tracking.pools import count_filled_replicas
+from guards.core.run_state import PinnedPool
 from guards.parameters import Scope
 
 
@@ -54,11 +54,11 @@ def _has_grown(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
     available = pool.replicas - shortfall
     # If the only change since the last run raised `replicas`, all the earlier machines must still be available.
     if last_pin and pool.generation == last_pin.generation + 1 and pool.replicas > last_pin.replicas:
-        return available >= filled(last_pin)
+        return available >= count_filled_replicas(last_pin)
     if _has_yet_to_start(poll, pool):
         return True
 
-    was_complete = last_pin is not None and filled(last_pin) >= pool.replicas
+    was_complete = last_pin is not None and count_filled_replicas(last_pin) >= pool.replicas
     never_resized = any(
         machine_set.generation == 1 and machine_set.replicas == pool.replicas for machine_set in pool.sets
     )
@@ -96,7 +96,7 @@ def _has_yet_to_start(poll: Poll, pool: Pool) -> bool:
     return bool(pool.sets) and sum(machine_set.replicas for machine_set in pool.sets) == len(machines)
 
 
-def _pin_of_last_run(pool: Pool, lease_state: LeaseState) -> Pin | None:
+def _pin_of_last_run(pool: Pool, lease_state: LeaseState) -> PinnedPool | None:
     return lease_state.progress.pinned.get(pool.uid) if lease_state.progress else None
 
 

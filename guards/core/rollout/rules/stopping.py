@@ -5,15 +5,15 @@ Such a run grants no further permit. It keeps running until the open replacement
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.records import awaits_control_plane, open_replacements
-from guards.core.gate.machines.accounting import counted
-from guards.core.gate.machines.removals import removals
+from guards.core.gate.machines.accounting import usable_permits
+from guards.core.gate.machines.removals import predict_removals
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.rollout.tracking.rounds import has_running_hooks
-from guards.core.undone import CONTINUE, unused_preparations
+from guards.core.undone import CONTINUE_ROLLOUT_TEXT, describe_unused_preparations
 from guards.core.verdict import Finding
-from guards.core.wording import few
-from guards.shared.remedies import new_run
+from guards.core.wording import join_truncated
+from guards.shared.remedies import new_run_remedy
 
 
 def replacements_to_finish(poll: Poll) -> list[Replacement]:
@@ -21,18 +21,20 @@ def replacements_to_finish(poll: Poll) -> list[Replacement]:
     return [record for record in open_replacements(poll) if not awaits_control_plane(poll, record)]
 
 
-def stop_reached(poll: Poll) -> Finding | None:
+def completed_stop_finding(poll: Poll) -> Finding | None:
     """Return the finding that ends the run once the current machine is finished.
 
     Return None until then. The result is also None if no machine is left to replace, so that the run succeeds.
     """
-    if replacements_to_finish(poll) or counted(poll) or has_running_hooks(poll):
+    if replacements_to_finish(poll) or usable_permits(poll) or has_running_hooks(poll):
         return None
 
-    unfinished_pools = [pool.name for pool in poll.pools if removals(poll, pool)]
+    unfinished_pools = [pool.name for pool in poll.pools if predict_removals(poll, pool)]
     if not unfinished_pools:
         return None
 
-    gist = f"the run was stopped between two machines, so the rollout of {few(unfinished_pools)} stays held"
-    text = "; ".join((gist, *unused_preparations(poll.run_state.preparations)))
-    return Finding("stopped", text, remedies=(new_run(commands.submit(poll), text=CONTINUE),), gist=gist)
+    gist = f"the run was stopped between two machines, so the rollout of {join_truncated(unfinished_pools)} stays held"
+    text = "; ".join((gist, *describe_unused_preparations(poll.run_state.preparations)))
+    return Finding(
+        "stopped", text, remedies=(new_run_remedy(commands.submit(poll), text=CONTINUE_ROLLOUT_TEXT),), gist=gist
+    )

@@ -9,14 +9,14 @@ from collections.abc import Iterator
 from guards.core.model import Pool
 from guards.core.verdict import Finding
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, Risk, safe
+from guards.shared.remedies import Remedy, Risk, safe_remedy
 
-MAX_SURGE = ("rollingUpdate", "maxSurge")
-MAX_UNAVAILABLE = ("rollingUpdate", "maxUnavailable")
-_NO_SURGE = safe("set maxSurge to 0 in git")
+MAX_SURGE_PATH = ("rollingUpdate", "maxSurge")
+MAX_UNAVAILABLE_PATH = ("rollingUpdate", "maxUnavailable")
+_NO_SURGE = safe_remedy("set maxSurge to 0 in git")
 
 
-def resolve(value: int | str | None, replicas: int, default: int, *, up: bool) -> int | None:
+def resolve_machine_count(value: int | str | None, replicas: int, default: int, *, up: bool) -> int | None:
     """Convert maxSurge or maxUnavailable to a machine count as Cluster API does.
 
     Return None if the value is neither a number nor a percentage.
@@ -42,7 +42,7 @@ def _describe_count(machines: int | None, pool: Pool) -> str:
     return ", neither a number nor a percentage" if machines is None else f" = {machines} of {pool.replicas}"
 
 
-def strategy_of(pool: Pool) -> Iterator[Finding]:
+def check_pool_strategy(pool: Pool) -> Iterator[Finding]:
     """Yield a finding for each setting of the pool's strategy that does not suit a cluster without a spare machine.
 
     The strategy must replace one machine at a time, and delete the old machine before it creates the new one.
@@ -56,7 +56,7 @@ def strategy_of(pool: Pool) -> Iterator[Finding]:
             f"({pool.strategy.type} replaces nothing by itself)",
             subject=pool.reference,
             field=("type",),
-            remedies=(safe("set the strategy to RollingUpdate in git"),),
+            remedies=(safe_remedy("set the strategy to RollingUpdate in git"),),
         )
     else:
         check = _check_control_plane if pool.scope is Scope.CONTROL_PLANE else _check_workers
@@ -70,15 +70,15 @@ def _check_control_plane(pool: Pool) -> Iterator[Finding]:
             "max-surge",
             f"maxSurge is {_describe_value(surge, default=1)}, must be 0 (there is no spare machine)",
             subject=pool.reference,
-            field=MAX_SURGE,
+            field=MAX_SURGE_PATH,
             remedies=(_NO_SURGE,),
         )
 
 
 def _check_workers(pool: Pool) -> Iterator[Finding]:
     """Yield a finding unless `maxSurge` amounts to no machine, and one unless `maxUnavailable` amounts to one."""
-    surge = resolve(pool.strategy.max_surge, pool.replicas, default=1, up=True)
-    unavailable = resolve(pool.strategy.max_unavailable, pool.replicas, default=0, up=False)
+    surge = resolve_machine_count(pool.strategy.max_surge, pool.replicas, default=1, up=True)
+    unavailable = resolve_machine_count(pool.strategy.max_unavailable, pool.replicas, default=0, up=False)
     if surge == 0 and unavailable == 0:
         unavailable = 1  # as Cluster API does: with both at zero, the rollout could not progress
 
@@ -88,7 +88,7 @@ def _check_workers(pool: Pool) -> Iterator[Finding]:
             f"maxSurge is {_describe_value(pool.strategy.max_surge, default=1)}{_describe_count(surge, pool)}, "
             "must be 0 (there is no spare machine)",
             subject=pool.reference,
-            field=MAX_SURGE,
+            field=MAX_SURGE_PATH,
             remedies=(_NO_SURGE,),
         )
 
@@ -98,12 +98,12 @@ def _check_workers(pool: Pool) -> Iterator[Finding]:
             f"maxUnavailable is {_describe_value(pool.strategy.max_unavailable, default=0)}"
             f"{_describe_count(unavailable, pool)}, must be 1",
             subject=pool.reference,
-            field=MAX_UNAVAILABLE,
-            remedies=(safe("set maxUnavailable to 1 in git"),),
+            field=MAX_UNAVAILABLE_PATH,
+            remedies=(safe_remedy("set maxUnavailable to 1 in git"),),
         )
 
 
-def size_of(pool: Pool, *, allow_two: bool) -> Iterator[Finding]:
+def check_pool_size(pool: Pool, *, allow_two: bool) -> Iterator[Finding]:
     """Yield a finding if the control plane has fewer than three machines.
 
     A single machine cannot be replaced without a spare server. With two, etcd tolerates no failure, so two are accepted
@@ -112,20 +112,20 @@ def size_of(pool: Pool, *, allow_two: bool) -> Iterator[Finding]:
     problem = f"replicas is {pool.replicas}, must be 3 or more"
     if pool.replicas < 2:
         text = f"{problem}: a single machine needs a spare to be replaced"
-        workers = safe("to roll out only the workers, submit with --scope workers")
+        workers = safe_remedy("to roll out only the workers, submit with --scope workers")
         yield Finding("control-plane-size", text, subject=pool.reference, remedies=(workers,))
     elif pool.replicas == 2 and not allow_two:
         text = f"{problem}: etcd cannot tolerate a failure during the rollout"
-        scale_up = safe("scale the control plane to 3")
+        scale_up = safe_remedy("scale the control plane to 3")
         allow = Remedy("submit with --allow-two-control-planes if you accept that", loss=Risk.QUORUM)
         yield Finding("control-plane-size", text, subject=pool.reference, remedies=(scale_up, allow))
 
 
-def in_parallel(deployments: list[str], state: str, allowed: int) -> Finding:
+def parallel_rollout_finding(deployments: list[str], state: str, allowed: int) -> Finding:
     """Return the finding for MachineDeployments that would roll at once. `state` is a phrase like "are outdated"."""
     return Finding(
         "parallel-deployments",
         f"{len(deployments)} MachineDeployments {state} ({', '.join(deployments)}) and would roll in parallel, "
         f"{allowed} allowed",
-        remedies=(safe("change one per commit"),),
+        remedies=(safe_remedy("change one per commit"),),
     )

@@ -7,25 +7,25 @@ been blocked for long, for example by a failing check, so that another cluster c
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.gate.conditions.checks import ROUTINE, is_evaluated, is_failing
-from guards.core.gate.conditions.heartbeats import is_silent, lacks_heartbeat
-from guards.core.gate.conditions.preconditions import is_precondition
-from guards.core.gate.conditions.upgrade_cycle import blocked_replicas
-from guards.core.gate.conditions.workloads import is_unreadable
-from guards.core.gate.machines.accounting import counted
+from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY, is_check_wait, is_failing_check
+from guards.core.gate.conditions.heartbeats import is_blocked_by_heartbeats, is_heartbeat_failure
+from guards.core.gate.conditions.preconditions import is_precondition_wait
+from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
+from guards.core.gate.conditions.workloads import is_baseline_unreadable
+from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.plan import is_in_step, plan
 from guards.core.poll import Poll, is_available
-from guards.core.rollout.rules.counts import spare
-from guards.core.rollout.rules.hooks import due_hooks
-from guards.core.rollout.rules.waiting import only_waits, unclosed
-from guards.core.rollout.tracking.attention import held_for, restarted
-from guards.core.rollout.tracking.completion import work_left
+from guards.core.rollout.rules.counts import spare_worker_uids
+from guards.core.rollout.rules.hooks import machines_with_due_hooks
+from guards.core.rollout.rules.waiting import replacements_to_await, sole_pending_waits
+from guards.core.rollout.tracking.attention import held_duration, restarted_waits
+from guards.core.rollout.tracking.completion import describe_work_left
 from guards.core.rollout.tracking.rounds import has_running_hooks
 from guards.core.verdict import Wait
 from guards.parameters import Scope
-from guards.shared.naming import PATIENCE
+from guards.shared.naming import WAIT_OVERDUE_AFTER
 
-SHORTEST_SUSPENSION = timedelta(minutes=1)
+MIN_SUSPENSION = timedelta(minutes=1)
 """The shortest wait for which the run is suspended. A shorter one is not worth starting new pods."""
 MAX_SUSPENSIONS = 50
 """The maximum number of times that one run is suspended.
@@ -33,7 +33,7 @@ MAX_SUSPENSIONS = 50
 After that, the run waits out delays such as a soak time in a running pod. The limit exists because each suspension
 nests the Workflow's templates deeper, and Argo fails a Workflow at a depth of 100.
 """
-LONGEST_RECHECK = timedelta(hours=12)
+MAX_RECHECK_INTERVAL = timedelta(hours=12)
 """The longest time that a run stays suspended before it evaluates a failing health check again.
 
 Each suspension lasts a quarter of the time already waited, up to this limit. A suspended run frees its
@@ -41,9 +41,9 @@ Each suspension lasts a quarter of the time already waited, up to this limit. A 
 """
 
 
-def suspension(poll: Poll, step: Scope) -> Wait | None:
+def find_suspending_wait(poll: Poll, step: Scope) -> Wait | None:
     """Return the reason to suspend the run's Workflow now, such as a pending approval. None if it keeps running."""
-    waits = only_waits(poll, step)
+    waits = sole_pending_waits(poll, step)
     if not waits or not _may_suspend(poll, step):
         return None
 
@@ -54,23 +54,27 @@ def suspension(poll: Poll, step: Scope) -> Wait | None:
             return waits[0]
         waits = ()  # the pod stays, to ask the operator as soon as the earlier waits have ended
 
-    is_newly_held = poll.run_state.held_since and held_for(poll) < PATIENCE
-    if is_newly_held and any(map(is_evaluated, waits)):
+    is_newly_held = poll.run_state.held_since and held_duration(poll) < WAIT_OVERDUE_AFTER
+    if is_newly_held and any(map(is_check_wait, waits)):
         return None  # only a running pod can see whether the check recovers or needs an operator
     if poll.run_state.suspensions >= MAX_SUSPENSIONS:
         return None
-    return _timed_suspension(poll, waits) or blocks_the_fleet(poll, step)
+    return _timed_suspension(poll, waits) or slot_releasing_wait(poll, step)
 
 
 def _may_suspend(poll: Poll, step: Scope) -> bool:
     """Return whether the Workflow can be suspended, and nothing needs a running pod."""
-    if counted(poll):
+    if usable_permits(poll):
         return False  # a controller could use the permit while no pod is watching
     if not (poll.parameters.workflow_uid and poll.run_state.workflow.can_suspend):
         return False
-    if not (work_left(poll, poll.up_to(step)) or unclosed(poll, step) or is_silent(poll)):
+    if not (
+        describe_work_left(poll, poll.scopes_up_to(step))
+        or replacements_to_await(poll, step)
+        or is_blocked_by_heartbeats(poll)
+    ):
         return False  # this step is about to end, so it leaves the suspension to the next step
-    if any(due_hooks(poll, step)) or has_running_hooks(poll):
+    if any(machines_with_due_hooks(poll, step)) or has_running_hooks(poll):
         return False
     if _is_about_to_repair(poll, step):
         return False
@@ -81,7 +85,7 @@ def _timed_suspension(poll: Poll, waits: tuple[Wait, ...]) -> Wait | None:
     """Return the first wait that has a known end, and is long enough to be worth a suspension."""
     if any(round_.record and not round_.finished for round_ in poll.run_state.rounds):
         return None  # the soak time or the checks of that round come first
-    earliest_end = poll.snapshot.server_time + SHORTEST_SUSPENSION
+    earliest_end = poll.snapshot.server_time + MIN_SUSPENSION
     for wait in waits:
         if wait.suspends and wait.until and wait.until >= earliest_end:
             return wait
@@ -95,43 +99,43 @@ def _is_about_to_repair(poll: Poll, step: Scope) -> bool:
     back to this step, which would start them over.
     """
     for turn in plan(poll):
-        has_only_routine_waits = bool(turn.waits) and all(wait.key == ROUTINE for wait in turn.waits)
+        has_only_routine_waits = bool(turn.waits) and all(wait.key == ROUTINE_WAIT_KEY for wait in turn.waits)
         if not has_only_routine_waits:
             continue
         for removal in turn.removals:
-            if removal.only_unavailable and is_in_step(poll, step, turn.pool, removal):
+            if removal.takes_only_unavailable and is_in_step(poll, step, turn.pool, removal):
                 return True
     return False
 
 
-def blocks_the_fleet(poll: Poll, step: Scope) -> Wait | None:
+def slot_releasing_wait(poll: Poll, step: Scope) -> Wait | None:
     """Return a reason to suspend the run if it has been blocked for a long time, or None otherwise.
 
     Suspending releases the `maxConcurrentClusters` semaphore, so that another cluster's run can start. A run is blocked
     by a failing health check or precondition, a missing heartbeat, a marked machine, or a timer that keeps restarting,
     such as a soak time or a check's `stableFor`.
     """
-    waits = only_waits(poll, step)
+    waits = sole_pending_waits(poll, step)
     cause = next(iter(_blocking_waits(poll, waits)), None)
-    if cause is None or not poll.run_state.workflow.has_slot or held_for(poll) < PATIENCE:
+    if cause is None or not poll.run_state.workflow.has_slot or held_duration(poll) < WAIT_OVERDUE_AFTER:
         return None
 
     # A cluster keeps its slot while any of its machines is down or missing.
     is_any_down = any(
-        not is_available(machine) and machine.uid not in spare(poll) for machine in poll.snapshot.machines
+        not is_available(machine) and machine.uid not in spare_worker_uids(poll) for machine in poll.snapshot.machines
     )
-    if is_any_down or any(blocked_replicas(poll, pool) for pool in poll.snapshot.pools):
+    if is_any_down or any(count_blocked_replicas(poll, pool) for pool in poll.snapshot.pools):
         return None
 
-    until = poll.snapshot.server_time + min(held_for(poll) / 4, LONGEST_RECHECK)
+    until = poll.snapshot.server_time + min(held_duration(poll) / 4, MAX_RECHECK_INTERVAL)
     return replace(cause, reason=f"{cause.reason}; the run gives up its slot", until=until, suspends=True)
 
 
 def _blocking_waits(poll: Poll, waits: tuple[Wait, ...]) -> list[Wait]:
     """Return the waits that may last indefinitely, in the order in which they are preferred as the reported cause."""
-    causes = [wait for wait in waits if is_precondition(wait) or (wait.rule == "hook" and wait.urgent)]
-    causes += [wait for wait in waits if is_failing(wait)]
-    causes += restarted(poll, waits)
-    causes += [wait for wait in waits if lacks_heartbeat(wait)]
-    causes += [wait for wait in waits if wait.rule == "maintenance" or is_unreadable(wait)]
+    causes = [wait for wait in waits if is_precondition_wait(wait) or (wait.rule == "hook" and wait.urgent)]
+    causes += [wait for wait in waits if is_failing_check(wait)]
+    causes += restarted_waits(poll, waits)
+    causes += [wait for wait in waits if is_heartbeat_failure(wait)]
+    causes += [wait for wait in waits if wait.rule == "maintenance" or is_baseline_unreadable(wait)]
     return causes

@@ -7,21 +7,21 @@ Deliberate waits, such as a soak time or an approval, count towards neither.
 from dataclasses import replace
 
 from guards.core.explain.deletions import deletion_findings
-from guards.core.explain.findings import findings as gate_findings
-from guards.core.explain.remedies import remedies
-from guards.core.explain.unused import may_still_retry
+from guards.core.explain.findings import report_gate_state as gate_findings
+from guards.core.explain.remedies import suggest_remedies
+from guards.core.explain.unused import controller_may_retry
 from guards.core.gate.commands import check_machines, submit
 from guards.core.poll import Poll
 from guards.core.rollout.rules.waiting import active_time
 from guards.core.rollout.tracking.clock_skew import is_catching_up
-from guards.core.rollout.tracking.retries import RETRIES, lost
-from guards.core.rollout.tracking.stall import awaited, timeout
-from guards.core.rollout.tracking.updates import update_findings
+from guards.core.rollout.tracking.retries import MAX_LOST_MACHINES, count_lost_machines
+from guards.core.rollout.tracking.stall import progress_and_timeout, scopes_to_await
+from guards.core.rollout.tracking.updates import in_place_findings
 from guards.core.verdict import Finding
-from guards.core.wording import few
+from guards.core.wording import join_truncated
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
-from guards.shared.remedies import rerun
+from guards.shared.remedies import suggest_rerun
 
 
 def timeout_causes(poll: Poll, scope: Scope, remaining: list[str]) -> tuple[Finding, ...]:
@@ -33,23 +33,23 @@ def timeout_causes(poll: Poll, scope: Scope, remaining: list[str]) -> tuple[Find
     if deadline and active_time(poll) >= deadline:
         gist = f"{scope}: the run has been active for {format_duration(deadline)}, which is argo.deadline"
         text = f"{gist}; waiting for {'; '.join(remaining) or 'stability'}"
-        return (Finding(rule="", text=text, remedies=(rerun(submit(poll, acknowledge=True)),), gist=gist),)
+        return (Finding(rule="", text=text, remedies=(suggest_rerun(submit(poll, acknowledge=True)),), gist=gist),)
 
-    progress, limit = timeout(poll, scope)
-    if poll.now - progress.at < limit or may_still_retry(poll) or poll.run_state.waiting_since:
+    progress, limit = progress_and_timeout(poll, scope)
+    if poll.now - progress.at < limit or controller_may_retry(poll) or poll.run_state.waiting_since:
         return ()
     if is_catching_up(poll, limit):
         return ()
 
-    obstacles = _pauses_and_loops(poll, awaited(poll, scope))
+    obstacles = _pauses_and_loops(poll, scopes_to_await(poll, scope))
     waiting_for = "; ".join([*map(str, obstacles), *remaining]) or "stability"
     gist = f"{scope}: no progress for {format_duration(limit)} (last: {progress.what} at {progress.at:%H:%M:%S} UTC)"
-    suggestions = remedies(poll) or (check_machines(poll),)
+    suggestions = suggest_remedies(poll) or (check_machines(poll),)
     stalled = Finding(rule="", text=f"{gist}, waiting for {waiting_for}", remedies=suggestions, gist=gist)
 
     # The next run must acknowledge this failure, so the commands that the holds print need that flag too.
     acknowledged_poll = replace(poll, parameters=poll.parameters.model_copy(update={"acknowledge": True}))
-    details = (*gate_findings(acknowledged_poll), *deletion_findings(poll), *update_findings(poll))
+    details = (*gate_findings(acknowledged_poll), *deletion_findings(poll), *in_place_findings(poll))
     return stalled, *(finding for finding in details if finding.rule != "deadlock")
 
 
@@ -60,7 +60,11 @@ def _pause_findings(poll: Poll) -> list[Finding]:
     """
     if Scope.WORKERS in poll.scopes:
         poll = replace(poll, parameters=poll.parameters.model_copy(update={"scope": Scope.ALL}))
-    return [Finding("paused", f"the paused {few(poll.paused)} to be resumed")] if poll.paused else []
+    return (
+        [Finding("paused", f"the paused {join_truncated(poll.paused_objects)} to be resumed")]
+        if poll.paused_objects
+        else []
+    )
 
 
 def _pauses_and_loops(poll: Poll, scopes: tuple[Scope, ...]) -> list[Finding | str]:
@@ -68,7 +72,7 @@ def _pauses_and_loops(poll: Poll, scopes: tuple[Scope, ...]) -> list[Finding | s
     causes: list[Finding | str] = [*_pause_findings(poll)]
     for scope in scopes:
         for pool in poll.snapshot.pools_of(scope):
-            lost_count = lost(poll, pool)
-            if lost_count > RETRIES:
+            lost_count = count_lost_machines(poll, pool)
+            if lost_count > MAX_LOST_MACHINES:
                 causes.append(f"a stable replacement in {pool} ({lost_count} in a row were lost)")
     return causes

@@ -12,22 +12,22 @@ from datetime import datetime, timedelta
 
 from guards.core.model import Machine
 from guards.core.poll import Poll, is_ready
-from guards.core.run_state import ClockRecord, RunState, longer
+from guards.core.run_state import ClockRecord, RunState, extend_streak
 
-LARGEST_SKEW = timedelta(seconds=30)
+MAX_CLOCK_DRIFT = timedelta(seconds=30)
 """How much the offset between the API server's clock and the pod's may change between polls.
 
 A larger change counts as a clock jump: the server's clock was set, or a different API server responded.
 """
-CALM_LOOKS = 3
-CALM_PERIOD = timedelta(seconds=60)
+STABLE_CLOCK_POLLS = 3
+STABLE_CLOCK_PERIOD = timedelta(seconds=60)
 """How long the API server's clock must go without a jump to count as stable again.
 
-This period must also include at least `CALM_LOOKS` polls.
+This period must also include at least `STABLE_CLOCK_POLLS` polls.
 """
-JUMPING_LIMIT = timedelta(minutes=10)
+MAX_JUMPING_TIME = timedelta(minutes=10)
 """How long the clock may keep jumping before the run fails."""
-BOOTS_KEPT = 8
+MAX_STORED_BOOTS = 8
 """The number of hosts whose boot time is remembered."""
 
 
@@ -36,15 +36,15 @@ def note_clock(poll: Poll) -> RunState:
     run_state = poll.run_state
     clock_offset = poll.snapshot.server_ahead
     jump = _jump_since_earlier_pod(poll) if run_state.server_ahead is None else clock_offset - run_state.server_ahead
-    if abs(jump) > LARGEST_SKEW:
+    if abs(jump) > MAX_CLOCK_DRIFT:
         return _record_jump(poll, jump)
     if run_state.server_ahead is None:
         return _initialize_clock(poll)
     if run_state.jumping_since is None:
         return run_state
 
-    stable_polls = longer(run_state.calm, poll.now)
-    is_stable_again = stable_polls.lasted(poll.now, CALM_LOOKS, CALM_PERIOD)
+    stable_polls = extend_streak(run_state.calm, poll.now)
+    is_stable_again = stable_polls.has_lasted(poll.now, STABLE_CLOCK_POLLS, STABLE_CLOCK_PERIOD)
     return replace(run_state, calm=stable_polls, jumping_since=None if is_stable_again else run_state.jumping_since)
 
 
@@ -84,16 +84,16 @@ def _initialize_clock(poll: Poll) -> RunState:
     this_boot = _boot_of_this_host(poll)
     boots = [(boot_id, time) for boot_id, time in run_state.clock.boots.items() if boot_id not in this_boot]
     boots += this_boot.items()
-    clock = replace(run_state.clock, boots=dict(boots[-BOOTS_KEPT:]))
+    clock = replace(run_state.clock, boots=dict(boots[-MAX_STORED_BOOTS:]))
 
     inherited_jump_at = min(clock.jumped_at - clock_offset, poll.now) if clock.jumped_at else None
     ages_since = max(filter(None, (run_state.ages_since, inherited_jump_at)), default=None)
     return replace(run_state, server_ahead=clock_offset, ages_since=ages_since, clock=clock)
 
 
-def dated_ahead(poll: Poll) -> list[Machine]:
+def future_dated_machines(poll: Poll) -> list[Machine]:
     """Return the machines whose Ready condition is dated in the future, so that no timer of theirs runs yet."""
-    latest = poll.snapshot.server_time + LARGEST_SKEW
+    latest = poll.snapshot.server_time + MAX_CLOCK_DRIFT
     return [machine for machine in poll.snapshot.machines if (machine.ready_since or machine.created_at) > latest]
 
 
@@ -112,6 +112,6 @@ def is_catching_up(poll: Poll, within: timedelta) -> bool:
     return any(max(clock.jumped_at, earliest) < date <= clock.jumped_at + clock.set_back for date in dates)
 
 
-def jumps_for_too_long(poll: Poll) -> bool:
+def has_jumped_too_long(poll: Poll) -> bool:
     since = poll.run_state.jumping_since
-    return since is not None and poll.now - since >= JUMPING_LIMIT
+    return since is not None and poll.now - since >= MAX_JUMPING_TIME

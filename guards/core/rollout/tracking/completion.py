@@ -4,44 +4,51 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 from itertools import chain
 
-from guards.core.gate.conditions.upgrade_cycle import blocked_replicas
-from guards.core.gate.machines.damage import in_flight
-from guards.core.gate.machines.order import living, pools_in_order
+from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
+from guards.core.gate.machines.damage import machines_in_transition
+from guards.core.gate.machines.order import exclude_deleting, pools_in_order
 from guards.core.gate.plan import plan
 from guards.core.model import Machine, Pool, Ready, Snapshot
-from guards.core.poll import AFTER_UPDATE, Poll, has_settled, is_available, is_settling, seen_available
+from guards.core.poll import (
+    UPDATE_SETTLE_TIME,
+    Poll,
+    find_available_uids,
+    is_available,
+    is_past_min_ready,
+    is_settling_after_update,
+)
 from guards.core.rollout.tracking.connectivity import is_unreachable
-from guards.core.rollout.tracking.debounce import Sustained
-from guards.core.wording import few
+from guards.core.rollout.tracking.debounce import SustainedCondition
+from guards.core.wording import join_truncated
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.text import printable
 
-NAMED = 4
+MAX_NAMED_MACHINES = 4
 """How many machines a status message names in one list. The rest are only counted."""
-NAMED_POOLS = 5
-REASONS_LIMIT = 640
+MAX_NAMED_POOLS = 5
+MAX_REASONS_LENGTH = 640
 """The maximum total length of the per-machine reasons in a status message, split among the machines that it names."""
 
 
-def outdated(snapshot: Snapshot, pool: Pool) -> tuple[Machine, ...]:
+def outdated_machines_in(snapshot: Snapshot, pool: Pool) -> tuple[Machine, ...]:
     """Return the pool's outdated machines that are not deleting yet."""
-    return tuple(machine for machine in living(snapshot.machines_in(pool)) if machine.outdated)
+    return tuple(machine for machine in exclude_deleting(snapshot.machines_in(pool)) if machine.outdated)
 
 
 def is_outdated(snapshot: Snapshot, pool: Pool) -> bool:
     """Return whether the pool has a pending rollout or in-place update. An unknown state counts as outdated."""
     is_updating = any(machine.updating for machine in snapshot.machines_in(pool))
-    return bool(pool.unfinished or pool.unknown or is_updating or outdated(snapshot, pool))
+    return bool(pool.unfinished or pool.unknown or is_updating or outdated_machines_in(snapshot, pool))
 
 
-def awaits_topology(snapshot: Snapshot, pool: Pool) -> str:
+def pending_topology_change(snapshot: Snapshot, pool: Pool) -> str:
     """Return why the topology controller may still change the pool; empty if it will not."""
     topology = snapshot.cluster.topology
     return pool.pending or (topology.unapplied if topology and pool.from_topology else "")
 
 
-def unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequence[Pool] = ()) -> list[str]:
+def describe_unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequence[Pool] = ()) -> list[str]:
     """Return the reasons why the rollout of `scopes` is unfinished. Empty if it is finished.
 
     A scope that has no pools always counts as unfinished. `order` has the pools in the order of their turns.
@@ -49,11 +56,11 @@ def unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequence[Pool
     scopes = tuple(scopes)
     reasons = [f"{scope}: no pool found" for scope in scopes if not snapshot.pools_of(scope)]
 
-    causes = snapshot.once(_reasons_by_pool)
+    causes = snapshot.memoize(_reasons_by_pool)
     pools = [pool for pool in order or snapshot.pools if pool.scope in scopes and causes[pool.scope, pool.name]]
     for pool in _sort_stuck_first(snapshot, pools):
         details = list(causes[pool.scope, pool.name])
-        if cause := blocker(snapshot, pool):
+        if cause := why_pool_is_blocked(snapshot, pool):
             details.append(f"blocked: {cause}")
         reasons.append(f"{pool}: {', '.join(details)}")
     return reasons
@@ -64,12 +71,12 @@ def _sort_stuck_first(snapshot: Snapshot, pools: Iterable[Pool]) -> list[Pool]:
 
     Among them the control plane leads, since workers wait for it, and then the pool that has stood still the longest.
     """
-    available = seen_available(snapshot)
+    available = find_available_uids(snapshot)
     under_way = []
     queued = []
     for pool in pools:
         machines = snapshot.machines_in(pool)
-        all_available = all(machine.uid in available and has_settled(machine) for machine in machines)
+        all_available = all(machine.uid in available and is_past_min_ready(machine) for machine in machines)
         if len(machines) < pool.replicas or not all_available:
             under_way.append(pool)
         else:
@@ -85,33 +92,33 @@ def _last_change(snapshot: Snapshot, pool: Pool) -> datetime:
     return max(changes, default=snapshot.server_time)
 
 
-def of_the_first_pools(parts: list[str]) -> list[str]:
+def truncate_pool_list(parts: list[str]) -> list[str]:
     """Shorten a list with one entry for each pool, so that the rest of its message is not cut off."""
-    if len(parts) <= NAMED_POOLS + 1:
+    if len(parts) <= MAX_NAMED_POOLS + 1:
         return parts
-    return [*parts[:NAMED_POOLS], f"{len(parts) - NAMED_POOLS} more pools"]
+    return [*parts[:MAX_NAMED_POOLS], f"{len(parts) - MAX_NAMED_POOLS} more pools"]
 
 
-def work_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
+def describe_work_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
     """Return what this run still has to do in `scopes`. For a repair run, that is only the repairs."""
     if poll.parameters.repair:
         return _repairs_left(poll, scopes)
-    parked = {pool.uid for pool in poll.parked}
+    parked = {pool.uid for pool in poll.skipped_pools}
     order = sorted(pools_in_order(poll), key=lambda pool: pool.uid in parked)
-    return of_the_first_pools(unfinished(poll.snapshot, scopes, order))
+    return truncate_pool_list(describe_unfinished(poll.snapshot, scopes, order))
 
 
 def _repairs_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
     """Describe each pool in which a removal is pending, or a machine is missing, leaving or starting."""
     snapshot = poll.snapshot
-    changing_machines = in_flight(poll)
+    changing_machines = machines_in_transition(poll)
     queued = {turn.pool.uid for turn in plan(poll)}
     reasons = []
     for pool in _sort_stuck_first(snapshot, chain.from_iterable(map(snapshot.pools_of, scopes))):
         machines = snapshot.machines_in(pool)
-        lacks_machines = len(machines) + blocked_replicas(poll, pool) < pool.replicas
+        lacks_machines = len(machines) + count_blocked_replicas(poll, pool) < pool.replicas
         if pool.uid in queued or lacks_machines or any(machine in machines for machine in changing_machines):
-            details = snapshot.once(_reasons_by_pool)[pool.scope, pool.name]
+            details = snapshot.memoize(_reasons_by_pool)[pool.scope, pool.name]
             reasons.append(f"{pool}: {', '.join(details) or 'stability'}")
     return reasons
 
@@ -119,10 +126,10 @@ def _repairs_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
 def _finished_scopes(poll: Poll) -> Iterator[str]:
     """Yield the scopes whose machines are all confirmed up to date and available."""
     if not is_unreachable(poll.snapshot):
-        yield from (scope for scope in poll.scopes if not work_left(poll, (scope,)))
+        yield from (scope for scope in poll.scopes if not describe_work_left(poll, (scope,)))
 
 
-ROLLED = Sustained("done", _finished_scopes, looks=3, period=timedelta(seconds=30))
+ROLLOUT_COMPLETE = SustainedCondition("done", _finished_scopes, min_polls=3, period=timedelta(seconds=30))
 """The condition for completing the control plane or the workers: all their machines are up to date and available.
 
 It must hold for several polls in a row. Machine conditions can flap, and controllers report before they have finished.
@@ -134,9 +141,11 @@ def done_since(poll: Poll, scope: Scope) -> datetime | None:
 
     None if they are not, or if that state is too recent to be confirmed.
     """
-    if any(is_settling(machine, poll) for machine in poll.snapshot.machines_of(scope)):
+    if any(is_settling_after_update(machine, poll) for machine in poll.snapshot.machines_of(scope)):
         return None
-    return ROLLED.since(poll, scope, AFTER_UPDATE if scope in poll.run_state.updated else None)
+    return ROLLOUT_COMPLETE.confirmed_since(
+        poll, scope, UPDATE_SETTLE_TIME if scope in poll.run_state.updated else None
+    )
 
 
 def _reasons_by_pool(snapshot: Snapshot) -> dict[tuple[Scope, str], list[str]]:
@@ -146,25 +155,27 @@ def _reasons_by_pool(snapshot: Snapshot) -> dict[tuple[Scope, str], list[str]]:
 def _why_pool_is_unfinished(snapshot: Snapshot, pool: Pool) -> list[str]:
     """Return what keeps the pool's rollout from being finished. Empty if nothing does."""
     machines = snapshot.machines_in(pool)
-    available = seen_available(snapshot)
-    unsettled = [machine for machine in machines if not (machine.uid in available and has_settled(machine))]
+    available = find_available_uids(snapshot)
+    unsettled = [machine for machine in machines if not (machine.uid in available and is_past_min_ready(machine))]
     reasons = _describe_unavailable(unsettled)
     has_unavailable = bool(reasons)
 
     if settling := [machine.name for machine in unsettled if is_available(machine)]:
         min_ready = format_duration(pool.min_ready)
-        reasons.append(f"{len(settling)} Ready and not Available yet ({few(settling)}; minReadySeconds {min_ready})")
+        reasons.append(
+            f"{len(settling)} Ready and not Available yet ({join_truncated(settling)}; minReadySeconds {min_ready})"
+        )
     if len(machines) != pool.replicas:
         reasons.append(f"{len(machines)} machines of {pool.replicas}")
-    if to_replace := outdated(snapshot, pool):
+    if to_replace := outdated_machines_in(snapshot, pool):
         reasons.append(_count_and_list("outdated", [machine.name for machine in to_replace]))
 
     if not has_unavailable:  # otherwise those machines already explain the wait
         reasons += pool.held_up
-    if pending_change := awaits_topology(snapshot, pool):
+    if pending_change := pending_topology_change(snapshot, pool):
         reasons.append(pending_change)
     if pool.unknown:
-        reasons.append(f"cannot determine whether it is up to date ({few(pool.unknown)})")
+        reasons.append(f"cannot determine whether it is up to date ({join_truncated(pool.unknown)})")
     return reasons or list(pool.unfinished)  # an old MachineSet is only reported if there is no other reason
 
 
@@ -180,33 +191,33 @@ def _describe_unavailable(machines: list[Machine]) -> list[str]:
     return descriptions
 
 
-def blocker(snapshot: Snapshot, pool: Pool) -> str:
+def why_pool_is_blocked(snapshot: Snapshot, pool: Pool) -> str:
     """Return the controller's message about why the pool's rollout is blocked, or "" if there is none.
 
     Also return "" if no machine is missing and at least one is unavailable: the unavailable machine already explains
     the delay.
     """
     machines = snapshot.machines_in(pool)
-    if not pool.blocked or not snapshot.once(_reasons_by_pool)[pool.scope, pool.name]:
+    if not pool.blocked or not snapshot.memoize(_reasons_by_pool)[pool.scope, pool.name]:
         return ""
     return pool.blocked if len(machines) < pool.replicas or all(map(is_available, machines)) else ""
 
 
 def _count_and_list(state: str, machines: list[str]) -> str:
     """Format a counted list of machines, such as `5 outdated (a, b, c, d and 1 more)`."""
-    return f"{len(machines)} {state} ({few(machines, NAMED)})"
+    return f"{len(machines)} {state} ({join_truncated(machines, MAX_NAMED_MACHINES)})"
 
 
 def _with_reasons(machines: list[Machine]) -> list[str]:
-    length_per_machine = REASONS_LIMIT // min(len(machines), NAMED)
+    length_per_machine = MAX_REASONS_LENGTH // min(len(machines), MAX_NAMED_MACHINES)
     descriptions = []
     for machine in machines:
-        reason = printable(waits_for(machine), length_per_machine)
+        reason = printable(describe_machine_wait(machine), length_per_machine)
         descriptions.append(f"{machine.name}: {reason}".removesuffix(": "))
     return descriptions
 
 
-def waits_for(machine: Machine) -> str:
+def describe_machine_wait(machine: Machine) -> str:
     """Return what a deleting or unavailable machine waits for, mostly as Cluster API reports it. Empty if unknown."""
     if machine.deleting_since is not None:
         return machine.deletion

@@ -5,7 +5,7 @@ control-plane machine is replaced. Every Machine then stops being Ready, althoug
 fallbacks keep a run from failing for that:
 
 - A machine with a stale status keeps its last Ready value for up to a minute (`counts_as_ready`).
-- During an outage of the API, a machine that was last seen available does not count as down (`explained_by_outage`).
+- During an outage of the API, a machine that was last seen available does not count as down (`is_explained_by_outage`).
 
 The `note_*` functions keep what the fallbacks need in the run state. `outage_since` is the start of the current outage,
 `good_at` the time of the last poll without one, and `sight` the series of polls that have reached the cluster again.
@@ -21,8 +21,17 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.model import Machine, Ready, Snapshot
-from guards.core.poll import Poll, is_available, is_hidden, is_ready, is_young, may_serve, others, seen_available
-from guards.core.run_state import RunState, longer
+from guards.core.poll import (
+    Poll,
+    find_available_uids,
+    find_unavailable_machines,
+    is_available,
+    is_hidden,
+    is_ready,
+    is_young,
+    may_serve,
+)
+from guards.core.run_state import RunState, extend_streak
 from guards.parameters import SCOPES
 
 STALE_LIMIT = timedelta(seconds=60)
@@ -35,7 +44,7 @@ RECOVERY_PERIOD = timedelta(seconds=60)
 
 The delay is needed because Cluster API refreshes the status of its Machines one by one.
 """
-OUTAGE_LIMIT = timedelta(minutes=10)
+WORKLOAD_OUTAGE_LIMIT = timedelta(minutes=10)
 """The longest outage of the workload API that a run waits for."""
 
 
@@ -59,7 +68,7 @@ def _is_assumed_ready(machine: Machine, run_state: RunState) -> bool:
     """Return whether to treat a machine as Ready although this pod has never seen an up-to-date status for it.
 
     It counts as Ready if its stale status is Ready, or if the run's earlier pod last saw it available. The earlier
-    pod's observation is not used while the workload cluster is unreachable, which `explained_by_outage` handles.
+    pod's observation is not used while the workload cluster is unreachable, which `is_explained_by_outage` handles.
     """
     can_use_history = run_state.outage_since is None and run_state.good_at is not None
     was_available = can_use_history and _was_available(machine, run_state)
@@ -74,7 +83,7 @@ def counts_as_available(machine: Machine, poll: Poll) -> bool:
     return counts_as_ready(machine, poll) and may_serve(machine)
 
 
-def explained_by_outage(machine: Machine, run_state: RunState) -> bool:
+def is_explained_by_outage(machine: Machine, run_state: RunState) -> bool:
     """Return whether the machine appears not Ready only because the workload cluster is unreachable.
 
     The only effect is that the machine does not count against the unavailability budget. The result is False once the
@@ -112,7 +121,7 @@ def counts_as_down(machine: Machine, poll: Poll) -> bool:
     A machine counts as down if it is not Ready, unless that status can be explained by an outage of the workload
     cluster's API.
     """
-    return not counts_as_ready(machine, poll) and not explained_by_outage(machine, poll.run_state)
+    return not counts_as_ready(machine, poll) and not is_explained_by_outage(machine, poll.run_state)
 
 
 def _was_available(machine: Machine, run_state: RunState) -> bool:
@@ -145,7 +154,7 @@ def is_unreachable(snapshot: Snapshot) -> bool:
 
     This happens if Cluster API cannot reach that cluster, or while Cluster API itself is being upgraded.
     """
-    return snapshot.once(_is_unreachable)
+    return snapshot.memoize(_is_unreachable)
 
 
 def _is_unreachable(snapshot: Snapshot) -> bool:
@@ -159,7 +168,7 @@ def _is_unreachable(snapshot: Snapshot) -> bool:
 def note_stale(poll: Poll) -> RunState:
     """Record since when each machine's status has been stale."""
     stale_since = {}
-    for machine in others(poll.snapshot):
+    for machine in find_unavailable_machines(poll.snapshot):
         if machine.stale:
             stale_since[machine.uid] = poll.run_state.stale_since.get(machine.uid, poll.now)
     return replace(poll.run_state, stale_since=stale_since)
@@ -177,22 +186,22 @@ def note_outage(poll: Poll) -> RunState:
     if run_state.outage_since is None:
         return run_state
 
-    reachable_polls = longer(run_state.sight, now)
+    reachable_polls = extend_streak(run_state.sight, now)
     is_over = now - reachable_polls.since >= RECOVERY_PERIOD
     return replace(run_state, outage_since=None if is_over else run_state.outage_since, sight=reachable_polls)
 
 
-def note_seen(poll: Poll) -> RunState:
+def note_last_known_state(poll: Poll) -> RunState:
     """Return the run state, updated with each machine's last known readiness and availability.
 
     Call this after `note_outage`, which records whether the workload cluster is reachable.
     """
     run_state = poll.run_state
-    not_available = others(poll.snapshot)
+    not_available = find_unavailable_machines(poll.snapshot)
     scopes = [scope for scope in SCOPES if poll.parameters.covers(scope) or poll.snapshot.pools_of(scope)]
     watched_machines = [machine for machine in not_available if machine.scope in scopes]
 
-    readiness = dict.fromkeys(seen_available(poll.snapshot), True)
+    readiness = dict.fromkeys(find_available_uids(poll.snapshot), True)
     readiness.update(_last_known_readiness(not_available, poll))
     return replace(
         run_state,

@@ -12,18 +12,18 @@ from guards.parameters import Scope
 
 
 @dataclass(frozen=True, slots=True)
-class Sustained:
+class SustainedCondition:
     """A condition that counts only once it has held for a minimum number of consecutive polls and a minimum time."""
 
     name: str
     """The key under which the run state records how long this condition has been true."""
-    seen: Callable[[Poll], Iterator[str]]
+    find_groups: Callable[[Poll], Iterator[str]]
     """A function that tests the condition at one poll, and yields the name of each group of machines that meets it.
 
     An example of a condition is "the rollout is complete". A group is the control plane, the workers, or the machines
     that share an unavailability budget.
     """
-    looks: int
+    min_polls: int
     """In how many consecutive polls the condition must be true."""
     period: timedelta
     """For how long the condition must be true."""
@@ -33,21 +33,21 @@ class Sustained:
     If False, only the step that supervises the affected machines does so.
     """
 
-    def since(self, poll: Poll, group: str, period: timedelta | None = None) -> datetime | None:
+    def confirmed_since(self, poll: Poll, group: str, period: timedelta | None = None) -> datetime | None:
         """Return when this condition became true for the group. None if it has not lasted long enough to count.
 
         `period` overrides how long it must last.
         """
         streak = poll.run_state.sustained.get((self.name, group))
-        return streak.since if streak and streak.lasted(poll.now, self.looks, period or self.period) else None
+        return streak.since if streak and streak.has_lasted(poll.now, self.min_polls, period or self.period) else None
 
-    def is_awaited(self, poll: Poll, scope: Scope) -> bool:
+    def is_being_confirmed(self, poll: Poll, scope: Scope) -> bool:
         """Return whether this condition is true now, but has not lasted long enough to count.
 
         Only the machines of `scope` are examined, unless `in_every_step` is set.
         """
         for name, group in poll.run_state.sustained:
             is_relevant = name == self.name and (self.in_every_step or group == scope)
-            if is_relevant and self.since(poll, group) is None:
+            if is_relevant and self.confirmed_since(poll, group) is None:
                 return True
         return False

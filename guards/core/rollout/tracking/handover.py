@@ -8,9 +8,9 @@ machines, so that a later commit or revert does not change which ones are tolera
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.gate.machines.order import living
+from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine
-from guards.core.poll import Poll, age, is_ready
+from guards.core.poll import Poll, is_ready, timestamp_age
 from guards.core.rollout.tracking.connectivity import counts_as_down, is_unreachable
 from guards.core.run_state import Handover, RunState
 from guards.parameters import Scope
@@ -37,7 +37,7 @@ def note_handover(poll: Poll) -> RunState:
     if recorded is not None and recorded.deleting == deleting.uid:
         return replace(run_state, handover=replace(recorded, starting=starting.uid))
     assert deleting.deleting_since is not None
-    since = poll.now - age(deleting.deleting_since, poll)
+    since = poll.now - timestamp_age(deleting.deleting_since, poll)
     return replace(run_state, handover=Handover(deleting=deleting.uid, starting=starting.uid, since=since))
 
 
@@ -49,7 +49,7 @@ def _infer_handover(poll: Poll) -> Handover | None:
     """
     machines = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     recorded = poll.run_state.handover
-    new_machines = [machine for machine in living(machines) if _is_new(machine, poll)]
+    new_machines = [machine for machine in exclude_deleting(machines) if _is_new(machine, poll)]
     joined = [machine for machine in new_machines if _is_starting(machine, poll.run_state)]
     if len(joined) != 1:
         return None
@@ -59,7 +59,7 @@ def _infer_handover(poll: Poll) -> Handover | None:
 
     deleting = [machine for machine in machines if machine.deleting_since is not None]
     if len(deleting) == 1 and deleting[0].deleting_since is not None:
-        since = poll.now - age(deleting[0].deleting_since, poll)
+        since = poll.now - timestamp_age(deleting[0].deleting_since, poll)
         return Handover(deleting=deleting[0].uid, starting=starting.uid, since=since, inferred=True)
 
     # The deleted machine may be gone already, and even have a successor.
@@ -81,7 +81,7 @@ def _without_ended_handover(poll: Poll) -> RunState:
     return replace(run_state, was_ready=was_ready, handover=handover)
 
 
-def handed_over(poll: Poll) -> Machine | None:
+def tolerated_starting_machine(poll: Poll) -> Machine | None:
     """Return the new control-plane machine that is still starting while the next old one is being deleted.
 
     The unavailability budget tolerates this for a limited time. None if there is no such machine or that time is over.
@@ -94,12 +94,12 @@ def handed_over(poll: Poll) -> Machine | None:
 
     if handover.deleting != deleting.uid or handover.starting != starting.uid:
         return None
-    if ends_in(handover, poll) <= timedelta(0):
+    if handover_time_left(handover, poll) <= timedelta(0):
         return None
     return starting if _is_starting(starting, poll.run_state) else None
 
 
-def ends_in(handover: Handover, poll: Poll) -> timedelta:
+def handover_time_left(handover: Handover, poll: Poll) -> timedelta:
     """Return how much longer a new control-plane machine may keep starting while the next old one is being deleted.
 
     Zero or less if the time is up.
@@ -126,7 +126,7 @@ def _qualifies_for_handover(starting: Machine, poll: Poll) -> bool:
 
     The newest machine may qualify even if it is outdated, because a commit may have arrived after its creation.
     """
-    members = living(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
+    members = exclude_deleting(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
     if starting.outdated and starting.created_at != max(member.created_at for member in members):
         return False
     return _is_new(starting, poll) and _is_starting(starting, poll.run_state)
@@ -134,7 +134,7 @@ def _qualifies_for_handover(starting: Machine, poll: Poll) -> bool:
 
 def _is_new(machine: Machine, poll: Poll) -> bool:
     since_the_run_began = poll.now - poll.run_state.started_at
-    return age(machine.created_at, poll) < max(poll.parameters.control_plane_timeout, since_the_run_began)
+    return timestamp_age(machine.created_at, poll) < max(poll.parameters.control_plane_timeout, since_the_run_began)
 
 
 def _is_starting(machine: Machine, run_state: RunState) -> bool:

@@ -12,21 +12,21 @@ from datetime import datetime
 from guards.core.model import Machine, Ready
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.pools import is_replacing
-from guards.core.rollout.tracking.retries import backlog, lost, repeats
-from guards.core.run_state import Milestone, Progress, Rank, RunState
-from guards.core.wording import few
+from guards.core.rollout.tracking.retries import count_backlog, count_lost_machines, is_replacement_loop
+from guards.core.run_state import LifecycleStage, Milestone, Progress, RunState
+from guards.core.wording import join_truncated
 from guards.parameters import SCOPES, Scope
 
 
-def rank(machine: Machine) -> Rank:
+def lifecycle_rank(machine: Machine) -> LifecycleStage:
     """Return the lifecycle stage that the machine is in."""
     if machine.deleting_since is not None:
-        return Rank.DELETING
+        return LifecycleStage.DELETING
     if machine.ready is Ready.TRUE:
-        return Rank.READY
+        return LifecycleStage.READY
     if machine.node:
-        return Rank.HAS_A_NODE
-    return Rank.INFRASTRUCTURE_READY if machine.infrastructure_ready else Rank.CREATED
+        return LifecycleStage.HAS_A_NODE
+    return LifecycleStage.INFRASTRUCTURE_READY if machine.infrastructure_ready else LifecycleStage.CREATED
 
 
 def note_milestones(poll: Poll) -> RunState:
@@ -50,7 +50,7 @@ def note_milestones(poll: Poll) -> RunState:
 
 
 def _furthest_milestone(before: Milestone | None, machine: Machine, now: datetime) -> Milestone:
-    reached = rank(machine)
+    reached = lifecycle_rank(machine)
     if before is not None and before.rank >= reached:
         return before
     return Milestone(name=machine.name, scope=machine.scope, rank=reached, at=now, pool=machine.pool)
@@ -63,14 +63,16 @@ def _progress_filter(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
     autoscaler does. Counting such events would keep a stalled rollout from ever timing out.
     """
     pools = poll.snapshot.pools_of(scope)
-    lost_by_pool = {pool.name: lost(poll, pool) for pool in pools}
+    lost_by_pool = {pool.name: count_lost_machines(poll, pool) for pool in pools}
     rolling = [pool for pool in pools if is_replacing(poll, pool)]
     uninvolved_pools = set()
-    if any(backlog(poll, pool) for pool in rolling):
+    if any(count_backlog(poll, pool) for pool in rolling):
         uninvolved_pools = {pool.name for pool in pools if pool not in rolling}
 
     def is_progress(milestone: Milestone) -> bool:
-        return milestone.pool not in uninvolved_pools and not repeats(milestone, lost_by_pool.get(milestone.pool, 0))
+        return milestone.pool not in uninvolved_pools and not is_replacement_loop(
+            milestone, lost_by_pool.get(milestone.pool, 0)
+        )
 
     return is_progress
 
@@ -89,14 +91,18 @@ def _describe_progress(poll: Poll, after: Mapping[str, Milestone], scope: Scope)
     is_progress = _progress_filter(poll, scope)
     events = []
     for uid, milestone in before.items():
-        if milestone.scope is scope and uid not in after and is_progress(replace(milestone, rank=Rank.DELETING)):
+        if (
+            milestone.scope is scope
+            and uid not in after
+            and is_progress(replace(milestone, rank=LifecycleStage.DELETING))
+        ):
             events.append(f"{milestone.name} is gone")
 
     for uid, milestone in after.items():
         if uid in before:
             has_advanced = milestone.rank > before[uid].rank
         else:
-            has_advanced = not (is_first_poll and milestone.rank == Rank.READY)
+            has_advanced = not (is_first_poll and milestone.rank == LifecycleStage.READY)
         if milestone.scope is scope and has_advanced and is_progress(milestone):
             events.append(f"{milestone.name} {milestone.rank}")
-    return few(events, 8)
+    return join_truncated(events, 8)

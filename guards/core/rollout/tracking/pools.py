@@ -1,26 +1,26 @@
 """Track each pool during a run: whether it replaces machines, and how far a scale-up has come.
 
 When a run first sees a pool, it "pins" the pool's generation, replicas and strategy in `RunState.pinned`. Later polls
-compare the pool with its `Pin`, to notice a change of the spec, and to tell the new replicas of a scale-up from
+compare the pool with its `PinnedPool`, to notice a change of the spec, and to tell the new replicas of a scale-up from
 machines that the rollout has lost. A pin is `idle` as long as its pool has had no machine to replace.
 """
 
 from dataclasses import replace
 
-from guards.core.gate.machines.order import living
+from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll, is_young
 from guards.core.rollout.tracking.completion import is_outdated
-from guards.core.run_state import Pin, RunState
+from guards.core.run_state import PinnedPool, RunState
 from guards.parameters import Scope
 
 
-def pin(pool: Pool) -> Pin:
+def create_pin(pool: Pool) -> PinnedPool:
     """Return a record of the pool's generation, replicas and strategy, which must not change during a run.
 
     A new record assumes that the pool is rolling out and is not scaling up.
     """
-    return Pin(
+    return PinnedPool(
         kind=pool.kind,
         name=pool.name,
         scope=pool.scope,
@@ -36,7 +36,7 @@ def is_replacing(poll: Poll, pool: Pool) -> bool:
     return _has_old_machines(poll.snapshot, pool) or (pool_pin is not None and not pool_pin.idle)
 
 
-def is_bystander(poll: Poll, pool_pin: Pin) -> bool:
+def is_bystander(poll: Poll, pool_pin: PinnedPool) -> bool:
     """Return whether the pool takes no part in the rollout, and so may change its replicas or strategy during the run.
 
     A pool takes no part if it has had no machines to replace. For the control plane, this holds only once a worker pool
@@ -47,7 +47,7 @@ def is_bystander(poll: Poll, pool_pin: Pin) -> bool:
     return pool_pin.scope is Scope.WORKERS or not all(other.idle for other in poll.run_state.pinned.values())
 
 
-def filled(pool_pin: Pin) -> int:
+def count_filled_replicas(pool_pin: PinnedPool) -> int:
     """Return the pool's replicas, without those of a scale-up that have not had a Ready machine yet.
 
     For example, right after scaling from 3 to 5 the result is 3. It becomes 4 when the first added machine is Ready.
@@ -78,7 +78,7 @@ def note_pins(poll: Poll) -> RunState:
     return replace(poll.run_state, pinned=pins)
 
 
-def _first_pin(poll: Poll, pool: Pool, *, is_any_rolling: bool) -> Pin:
+def _first_pin(poll: Poll, pool: Pool, *, is_any_rolling: bool) -> PinnedPool:
     """Record a pool's generation, replicas and strategy when the run first sees the pool.
 
     If the pool is short of machines, it may be scaling up or replacing a machine. The run assumes a replacement if it
@@ -89,7 +89,7 @@ def _first_pin(poll: Poll, pool: Pool, *, is_any_rolling: bool) -> Pin:
     is_first_poll = not poll.run_state.pinned
     idle = not is_replacing(poll, pool)
     template = pool.template if is_first_poll and poll.parameters.enforce else ""
-    new_pin = replace(pin(pool), idle=idle, template=template)
+    new_pin = replace(create_pin(pool), idle=idle, template=template)
     machines = poll.snapshot.machines_in(pool)
     established = sum(_was_ready(machine, poll) or not is_young(machine, poll) for machine in machines)
 
@@ -98,10 +98,10 @@ def _first_pin(poll: Poll, pool: Pool, *, is_any_rolling: bool) -> Pin:
     return replace(new_pin, unfilled=max(0, pool.replicas - established)) if may_grow else new_pin
 
 
-def _updated_pin(poll: Poll, pool: Pool, pool_pin: Pin) -> Pin:
+def _updated_pin(poll: Poll, pool: Pool, pool_pin: PinnedPool) -> PinnedPool:
     """Return the pin with the progress of a scale-up, and with those spec changes that do not end the run."""
-    ready_count = sum(_was_ready(machine, poll) for machine in living(poll.snapshot.machines_in(pool)))
-    filled_replicas = min(pool.replicas, max(filled(pool_pin), ready_count))
+    ready_count = sum(_was_ready(machine, poll) for machine in exclude_deleting(poll.snapshot.machines_in(pool)))
+    filled_replicas = min(pool.replicas, max(count_filled_replicas(pool_pin), ready_count))
     if is_bystander(poll, pool_pin):
         pool_pin = replace(pool_pin, replicas=pool.replicas, strategy=pool.strategy)
     elif poll.parameters.enforce or not poll.parameters.covers(pool.scope):

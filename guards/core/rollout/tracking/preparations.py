@@ -15,34 +15,36 @@ from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.gate.conditions.baselines import known_baseline
-from guards.core.gate.conditions.blame import subject_of
-from guards.core.gate.conditions.checks import is_failing
-from guards.core.gate.conditions.hooks import round_of, run_of
-from guards.core.gate.machines.accounting import expected_to_go, outstanding
-from guards.core.gate.machines.tracking import tracked
+from guards.core.gate.conditions.baselines import find_baseline
+from guards.core.gate.conditions.blame import blame_key
+from guards.core.gate.conditions.checks import is_failing_check
+from guards.core.gate.conditions.hooks import find_hook_run, find_open_round
+from guards.core.gate.machines.accounting import machines_about_to_go, outstanding_permits
+from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.plan import plan
 from guards.core.poll import Poll
-from guards.core.rounds import SIDE_EFFECTS, Preparation
+from guards.core.rounds import SIDE_EFFECT_PERIOD, Preparation
 from guards.core.run_state import RunState
 from guards.core.verdict import Wait
-from guards.shared.hooks import names_in_call
+from guards.shared.hooks import hook_names_in_call
 from guards.shared.stages import Stage
 
-EXCUSED = timedelta(minutes=2)
+EXCUSED_PERIOD = timedelta(minutes=2)
 """How much time is excused after a poll that finds a prepared machine not held.
 
 If the next poll comes later, as after a pod restart, the rest of the gap counts as a hold.
 """
-CHECK = "check "
+CHECK_KEY_PREFIX = "check "
 """The prefix of a health check's key in `RunState.blamed`."""
 
 
-def note_holds(poll: Poll) -> RunState:
+def note_preparation_delays(poll: Poll) -> RunState:
     """Add the time since the last poll to each prepared machine's hold, and stop blaming hooks for a passing check."""
     now = poll.snapshot.server_time
     readings = poll.snapshot.readings
-    excused_until = [permit.granted_at + EXCUSED for permit in outstanding(poll.snapshot) if permit.granted_at]
+    excused_until = [
+        permit.granted_at + EXCUSED_PERIOD for permit in outstanding_permits(poll.snapshot) if permit.granted_at
+    ]
     preparations = dict(poll.run_state.preparations)
     for machine_name, preparation in poll.run_state.preparations.items():
         start = max([preparation.counts_from, *excused_until])
@@ -50,8 +52,8 @@ def note_holds(poll: Poll) -> RunState:
             preparations[machine_name] = replace(preparation, held=preparation.held + (now - start), counts_from=now)
 
     # Several checks can share a name. The name counts as passing only if all of them pass.
-    passing = {CHECK + check.name for check in readings}
-    passing -= {CHECK + check.name for check, reading in readings.items() if reading.passing_since is None}
+    passing = {CHECK_KEY_PREFIX + check.name for check in readings}
+    passing -= {CHECK_KEY_PREFIX + check.name for check, reading in readings.items() if reading.passing_since is None}
     blamed = {subject: hooks for subject, hooks in poll.run_state.blamed.items() if subject not in passing}
     return replace(poll.run_state, preparations=preparations, blamed=blamed)
 
@@ -66,27 +68,29 @@ def with_preparations(poll: Poll) -> Poll:
             preparations[machine_name] = _update_preparation(poll, machine_name, preparation)
 
     # The blame for a check lasts until the check passes. Any other lasts only while it holds a prepared machine.
-    blamed = {subject: hooks for subject, hooks in poll.run_state.blamed.items() if subject.startswith(CHECK)}
+    blamed = {
+        subject: hooks for subject, hooks in poll.run_state.blamed.items() if subject.startswith(CHECK_KEY_PREFIX)
+    }
     for machine_name, preparation in preparations.items():
         recent_hooks = preparation.hooks if preparation.is_recent(poll.snapshot.server_time) else ""
         for obstacle in _find_obstacles(poll, machine_name):
-            subject = subject_of(obstacle)
+            subject = blame_key(obstacle)
             hooks = poll.run_state.blamed.get(subject, recent_hooks)
             if subject and hooks:
                 blamed[subject] = hooks
-    return poll.remembering(preparations=preparations, blamed=blamed)
+    return poll.with_run_state(preparations=preparations, blamed=blamed)
 
 
 def may_leave(poll: Poll, machine: str) -> bool:
     """Return whether a controller can remove the machine now, with or without a permit."""
-    return any(going.name == machine for pool in poll.snapshot.pools for going in expected_to_go(poll, pool))
+    return any(going.name == machine for pool in poll.snapshot.pools for going in machines_about_to_go(poll, pool))
 
 
-def next_preparation_poll(poll: Poll) -> timedelta:
+def preparation_poll_interval(poll: Poll) -> timedelta:
     """Return how soon to poll again, so that a hold is measured closely and a person is asked promptly."""
     for preparation in poll.run_state.preparations.values():
         if preparation.needs_a_person or not preparation.is_stale:
-            return EXCUSED / 2
+            return EXCUSED_PERIOD / 2
     return timedelta.max
 
 
@@ -100,16 +104,16 @@ def _new_preparations(poll: Poll) -> Iterator[tuple[str, Preparation]]:
         if previous and previous.round == round_.number:
             continue
 
-        hooks = " and ".join(f"{phase} ({', '.join(names_in_call(call))})" for phase, call in round_.calls.items())
+        hooks = " and ".join(f"{phase} ({', '.join(hook_names_in_call(call))})" for phase, call in round_.calls.items())
         repeats = previous.repeats + int(previous.is_stale) if previous else 0
         preparation = Preparation(round_.number, hooks, began_at=now, counts_from=now, repeats=repeats)
-        yield round_.machine, replace(preparation, baseline=known_baseline(poll, round_.machine))
+        yield round_.machine, replace(preparation, baseline=find_baseline(poll, round_.machine))
 
 
 def _has_departed(poll: Poll, machine_name: str, preparation: Preparation) -> bool:
     """Return whether the machine is gone, or its removal or update has begun since these hooks were called."""
     began_at = preparation.began_at.replace(microsecond=0)  # Kubernetes stores whole seconds
-    for record in tracked(poll).replacements:
+    for record in tracked_records(poll).replacements:
         is_of_machine = record.departed == machine_name or (record.in_place and record.successor == machine_name)
         if is_of_machine and record.departed_at and record.departed_at >= began_at:
             return True
@@ -119,10 +123,10 @@ def _has_departed(poll: Poll, machine_name: str, preparation: Preparation) -> bo
 def _update_preparation(poll: Poll, machine_name: str, preparation: Preparation) -> Preparation:
     """Record whether the hooks have ended, whether the coming time is excused, and whether a person must decide."""
     now = poll.snapshot.server_time
-    current_round = round_of(poll, machine_name)
+    current_round = find_open_round(poll, machine_name)
     obstacles = _find_obstacles(poll, machine_name)
     calls = current_round.calls if current_round and current_round.stage is Stage.PREPARE else {}
-    is_running = any(run_of(poll, machine_name, phase) is None for phase in calls)
+    is_running = any(find_hook_run(poll, machine_name, phase) is None for phase in calls)
     ended_at = None if is_running else preparation.ended_at or now
     preparation = _with_stable_for(poll, replace(preparation, ended_at=ended_at), obstacles)
 
@@ -133,7 +137,7 @@ def _update_preparation(poll: Poll, machine_name: str, preparation: Preparation)
     awaits_only_hooks = {wait.rule for wait in obstacles} == {"hook"}
     return replace(
         preparation,
-        counts_from=now + EXCUSED if is_excused else now,
+        counts_from=now + EXCUSED_PERIOD if is_excused else now,
         needs_a_person=preparation.is_exhausted and awaits_only_hooks,
     )
 
@@ -144,11 +148,13 @@ def _with_stable_for(poll: Poll, preparation: Preparation, obstacles: list[Wait]
     For example, a hook makes a check fail briefly, which restarts its `stableFor` period. That one period is excused.
     If the check fails again long after the hooks, the recorded end does not move.
     """
-    hooks_are_recent = preparation.ended_at is None or poll.snapshot.server_time <= preparation.ended_at + SIDE_EFFECTS
-    if hooks_are_recent and any(subject_of(wait) or _is_stable_for_wait(wait) for wait in obstacles):
+    hooks_are_recent = (
+        preparation.ended_at is None or poll.snapshot.server_time <= preparation.ended_at + SIDE_EFFECT_PERIOD
+    )
+    if hooks_are_recent and any(blame_key(wait) or _is_stable_for_wait(wait) for wait in obstacles):
         preparation = replace(preparation, disturbed=True, stable_at=None)
 
-    if preparation.disturbed and preparation.stable_at is None and not any(map(subject_of, obstacles)):
+    if preparation.disturbed and preparation.stable_at is None and not any(map(blame_key, obstacles)):
         ends = (wait.until for wait in obstacles if _is_stable_for_wait(wait) and wait.until)
         return replace(preparation, stable_at=max(ends, default=None))
     return preparation
@@ -156,7 +162,7 @@ def _with_stable_for(poll: Poll, preparation: Preparation, obstacles: list[Wait]
 
 def _is_stable_for_wait(wait: Wait) -> bool:
     """Return whether the wait is for a passing check to complete its `stableFor` period."""
-    return wait.rule == "check" and not is_failing(wait)
+    return wait.rule == "check" and not is_failing_check(wait)
 
 
 def _find_obstacles(poll: Poll, machine_name: str) -> list[Wait]:

@@ -22,7 +22,7 @@ def note_replacements(poll: Poll) -> RunState:
     return replace(poll.run_state, replaced=max(poll.run_state.replaced, replaced))
 
 
-def is_new(machine: Machine, poll: Poll) -> bool:
+def is_new_in_run(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine was created during the run, or was still starting when the run began."""
     began_at = poll.run_state.started_at + poll.snapshot.server_ahead
     return not machine.foreign and (machine.created_at >= began_at or machine.uid in poll.run_state.arriving)
@@ -42,7 +42,7 @@ def _count_replaced(pool: Pool, poll: Poll) -> int:
     A new Ready machine counts only if it takes the place of an old one. Machines added by a scale-up do not count.
     """
     living = [machine for machine in poll.snapshot.machines_in(pool) if machine.deleting_since is None]
-    new_machines = [machine for machine in living if is_new(machine, poll)]
+    new_machines = [machine for machine in living if is_new_in_run(machine, poll)]
     old_count = len(living) - len(new_machines)
     vacated_count = poll.run_state.sizes.get(pool.uid, 0) - old_count
     ready_count = sum(map(is_ready, new_machines))

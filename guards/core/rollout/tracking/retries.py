@@ -4,9 +4,9 @@ from dataclasses import replace
 
 from guards.core.model import Machine, Pool, Ready
 from guards.core.poll import Poll
-from guards.core.run_state import Attempts, Milestone, Rank, RunState
+from guards.core.run_state import Attempts, LifecycleStage, Milestone, RunState
 
-RETRIES = 1
+MAX_LOST_MACHINES = 1
 """How many new machines in a row may fail or be deleted before the pool is considered stuck in a replacement loop.
 
 Beyond this number, creating another machine no longer counts as rollout progress.
@@ -22,7 +22,7 @@ def note_attempts(poll: Poll) -> RunState:
     return replace(poll.run_state, attempts={pool.uid: _updated_attempts(poll, pool) for pool in poll.snapshot.pools})
 
 
-def lost(poll: Poll, pool: Pool) -> int:
+def count_lost_machines(poll: Poll, pool: Pool) -> int:
     """Count the new machines that failed since the pool's rollout last made progress.
 
     Every machine created in that period counts as failed, unless it is still starting.
@@ -31,17 +31,17 @@ def lost(poll: Poll, pool: Pool) -> int:
     return max(0, attempts.created - _count_starting(poll, pool)) if attempts else 0
 
 
-def repeats(milestone: Milestone, lost_machines: int) -> bool:
+def is_replacement_loop(milestone: Milestone, lost_machines: int) -> bool:
     """Return whether the pool is in a replacement loop, so that yet another machine is no progress.
 
-    That is the case once more than `RETRIES` new machines in a row have failed. One more failure is allowed if
+    That is the case once more than `MAX_LOST_MACHINES` new machines in a row have failed. One more failure is allowed if
     `milestone` shows that the latest machine became Ready.
     """
-    limit = RETRIES + 1 if milestone.rank is Rank.READY else RETRIES
+    limit = MAX_LOST_MACHINES + 1 if milestone.rank is LifecycleStage.READY else MAX_LOST_MACHINES
     return lost_machines > limit
 
 
-def backlog(poll: Poll, pool: Pool) -> int:
+def count_backlog(poll: Poll, pool: Pool) -> int:
     """Return how much work the pool's rollout has left.
 
     This is the sum of two counts: outdated machines that are not being deleted yet, and replicas that lack a Ready,
@@ -57,7 +57,7 @@ def backlog(poll: Poll, pool: Pool) -> int:
 def _updated_attempts(poll: Poll, pool: Pool) -> Attempts:
     """Add the pool's new machines to its count. The count starts over if the spec changes or the backlog shrinks."""
     previous = poll.run_state.attempts.get(pool.uid)
-    work_left = backlog(poll, pool)
+    work_left = count_backlog(poll, pool)
 
     # `rollout.after` starts a rollout with a new MachineSet and no new generation.
     current_sets = [machine_set.name for machine_set in pool.sets if not machine_set.outdated]

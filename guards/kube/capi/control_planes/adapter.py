@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from guards.kube.access import TALOS_CONFIG, Kind, pluralized
+from guards.kube.access import TALOS_CONFIG, Kind, pluralize_kind
 from guards.kube.capi.conditions import Condition
 from guards.kube.capi.templates import Fingerprints
 from guards.kube.ports import Object
@@ -44,7 +44,7 @@ class DeleteGate:
 
 
 @dataclass(frozen=True, slots=True)
-class State:
+class ControlPlaneState:
     """The values parsed from a control-plane object, such as its version and etcd health, without reading its Machines.
 
     The machine configuration itself is not kept, because it may contain secrets.
@@ -54,9 +54,9 @@ class State:
     infrastructure: Reference
     """The infrastructure template of the control plane's machines."""
     etcd_healthy: bool = False
-    held_up: tuple[str, ...] = ()
+    health_problems: tuple[str, ...] = ()
     """A message for each health condition of the control plane that reports a problem."""
-    blocked: str = ""
+    blocked_reason: str = ""
     """The reason that the control-plane provider gives for being unable to create or remove a Machine.
 
     Empty if it gives none.
@@ -67,7 +67,7 @@ class State:
     None if this provider's adapter does not compare configurations.
     """
     rollout_after: datetime | None = None
-    stale: str = ""
+    stale_reason: str = ""
     """The reason why the control plane's conditions may not reflect its current spec yet. Empty if they do."""
     rolling_out: bool = False
     """Whether the provider reports machines that are not up to date."""
@@ -97,7 +97,7 @@ class Member:
     deleting_since: datetime | None = None
     hooks_since: datetime | None = None
     """The time at which the Machine's deletion reached the pre-terminate hooks, if Cluster API records it."""
-    drain_limited: bool = False
+    has_drain_timeout: bool = False
     """Whether the Machine has a drain timeout."""
 
 
@@ -114,12 +114,12 @@ class ControlPlane:
     """A control plane with its Machines, at one poll."""
 
     name: str
-    state: State
+    state: ControlPlaneState
     members: Sequence[Member]
     now: datetime
     """The time of the poll on the API server's clock."""
     failure_domains: Sequence[str] = ()
-    paused: str = ""
+    paused_object: str = ""
     """The paused object as `Kind name`: the control plane or its Cluster. Empty if neither is paused."""
     events: Mapping[str, MachineEvent] | None = None
     """For each Machine, by name, the Kubernetes Event in which the provider explains why that Machine is waiting.
@@ -208,7 +208,7 @@ class Adapter(ABC):
         Such a template has the control plane's fields nested under `spec.template`.
         """
         name = f"{self.kind.name}Template"
-        return Kind(name, self.kind.group, pluralized(name), self.kind.versions)
+        return Kind(name, self.kind.group, pluralize_kind(name), self.kind.versions)
 
     @property
     def kinds(self) -> tuple[Kind, ...]:
@@ -232,7 +232,7 @@ class Adapter(ABC):
         return ""
 
     @abstractmethod
-    def read(self, item: Object) -> State:
+    def read(self, item: Object) -> ControlPlaneState:
         """Parse a control-plane object. Raises Malformed."""
 
     @abstractmethod

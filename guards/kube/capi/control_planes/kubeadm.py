@@ -8,12 +8,19 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
-from guards.kube.access import BOOTSTRAP, CONTROL_PLANE, Kind
-from guards.kube.capi.causes import LONGEST_REASON, one_line, scaling_cause
-from guards.kube.capi.conditions import MISSING, NEW, Condition, by_type
-from guards.kube.capi.control_planes.adapter import Adapter, Assessment, ControlPlane, DeleteGate, Member, State
-from guards.kube.capi.references import reference
-from guards.kube.fields import instant, mapping, required, whole
+from guards.kube.access import BOOTSTRAP_GROUP, CONTROL_PLANE_GROUP, Kind
+from guards.kube.capi.causes import MAX_REASON_CHARS, flatten_message, scaling_cause
+from guards.kube.capi.conditions import CONDITIONS_PATH, MISSING_CONDITION, Condition, conditions_by_type
+from guards.kube.capi.control_planes.adapter import (
+    Adapter,
+    Assessment,
+    ControlPlane,
+    ControlPlaneState,
+    DeleteGate,
+    Member,
+)
+from guards.kube.capi.references import parse_reference
+from guards.kube.fields import get_dict, get_int, get_time, require_str
 from guards.kube.ports import Object
 from guards.shared.naming import DELETE_MACHINE
 from guards.shared.values import Ready
@@ -37,30 +44,30 @@ _ROLLOUT_BEFORE_PATH = {"v1beta2": ("spec", "rollout", "before"), "v1beta1": ("s
 class Kubeadm(Adapter):
     """The adapter for KubeadmControlPlane. It reads KCP's UpToDate condition instead of comparing configurations."""
 
-    def read(self, item: Object) -> State:
-        conditions = by_type(item, NEW[self.version])
-        external_etcd = bool(mapping(item, *_EXTERNAL_ETCD_PATH))
+    def read(self, item: Object) -> ControlPlaneState:
+        conditions = conditions_by_type(item, CONDITIONS_PATH[self.version])
+        external_etcd = bool(get_dict(item, *_EXTERNAL_ETCD_PATH))
         health_types = (_COMPONENTS_HEALTHY,) if external_etcd else (_ETCD_HEALTHY, _COMPONENTS_HEALTHY)
-        health = {name: conditions.get(name, MISSING) for name in health_types}
+        health = {name: conditions.get(name, MISSING_CONDITION) for name in health_types}
 
         # Find out whether KCP has seen the current spec. status.observedGeneration cannot show that, because it lags
         # while the gate holds a removal. Use the condition that KCP sets right after the Machines' UpToDate instead.
-        generation = whole(item, "metadata", "generation")
+        generation = get_int(item, "metadata", "generation")
         is_current = health[_COMPONENTS_HEALTHY].generation == generation
         stale_reason = ""
         if not is_current:
             stale_reason = f"its controller has not compared the machines with generation {generation} yet"
 
-        expiry_days = whole(item, *_ROLLOUT_BEFORE_PATH[self.version], "certificatesExpiryDays") or 0
-        return State(
-            version=required(item, *self.version_path),
-            infrastructure=reference(item, *self.infrastructure_path),
+        expiry_days = get_int(item, *_ROLLOUT_BEFORE_PATH[self.version], "certificatesExpiryDays") or 0
+        return ControlPlaneState(
+            version=require_str(item, *self.version_path),
+            infrastructure=parse_reference(item, *self.infrastructure_path),
             etcd_healthy=is_current and (external_etcd or health[_ETCD_HEALTHY].status is Ready.TRUE),
-            held_up=tuple(_health_problems(health)),
-            blocked=scaling_cause(item, self.version),
-            rollout_after=instant(item, *self.rollout_after_path),
-            stale=stale_reason,
-            rolling_out=conditions.get("RollingOut", MISSING).status is Ready.TRUE,
+            health_problems=tuple(_health_problems(health)),
+            blocked_reason=scaling_cause(item, self.version),
+            rollout_after=get_time(item, *self.rollout_after_path),
+            stale_reason=stale_reason,
+            rolling_out=conditions.get("RollingOut", MISSING_CONDITION).status is Ready.TRUE,
             external_etcd=external_etcd,
             rotates_before=timedelta(days=min(expiry_days, timedelta.max.days)),  # the API sets no maximum
         )
@@ -78,12 +85,12 @@ class Kubeadm(Adapter):
 def _health_problems(conditions: Mapping[str, Condition]) -> Iterator[str]:
     for name, condition in conditions.items():
         if condition.found and condition.status is not Ready.TRUE:
-            detail = one_line(condition.message or condition.reason, LONGEST_REASON)
+            detail = flatten_message(condition.message or condition.reason, MAX_REASON_CHARS)
             yield f"{name} is {condition.status}: {detail}"
 
 
 def _status(member: Member, condition_type: str) -> Ready:
-    return member.conditions.get(condition_type, MISSING).status
+    return member.conditions.get(condition_type, MISSING_CONDITION).status
 
 
 def _why_outdated(member: Member, control_plane: ControlPlane) -> tuple[str, ...]:
@@ -92,7 +99,7 @@ def _why_outdated(member: Member, control_plane: ControlPlane) -> tuple[str, ...
     The version and rollout.after are also compared here, because the UpToDate condition lags by one reconcile.
     """
     desired = control_plane.state
-    up_to_date = member.conditions.get("UpToDate", MISSING)
+    up_to_date = member.conditions.get("UpToDate", MISSING_CONDITION)
     if member.version != desired.version:
         return (f"version {member.version or 'absent'}, wanted {desired.version}",)
     if desired.rollout_after and member.created_at < desired.rollout_after < control_plane.now:
@@ -100,15 +107,15 @@ def _why_outdated(member: Member, control_plane: ControlPlane) -> tuple[str, ...
 
     # The reason Updating means an in-place update or a kubelet of another version. Neither causes a replacement.
     if up_to_date.status is Ready.FALSE and up_to_date.reason != "Updating":
-        return (one_line(up_to_date.message, LONGEST_REASON) or "UpToDate is False",)
+        return (flatten_message(up_to_date.message, MAX_REASON_CHARS) or "UpToDate is False",)
     return ()
 
 
 def _reasons_for_uncertainty(control_plane: ControlPlane) -> Iterator[str]:
     """Yield the reasons why the UpToDate conditions may not show every outdated Machine."""
     up_to_date = {member.name: _status(member, "UpToDate") for member in control_plane.members}
-    if control_plane.state.stale:
-        yield control_plane.state.stale
+    if control_plane.state.stale_reason:
+        yield control_plane.state.stale_reason
     for member in control_plane.members:
         if member.has_node and not member.deleting and up_to_date[member.name] is Ready.UNKNOWN:
             yield f"Machine {member.name} has no UpToDate condition, which Cluster API writes since 1.9"
@@ -123,7 +130,7 @@ def _is_expendable(member: Member, control_plane: ControlPlane) -> bool:
     health is ignored, as in KubeadmControlPlane's preflight checks for a deletion.
     """
     peers = [peer for peer in control_plane.members if peer is not member]
-    if len(peers) < 2 or control_plane.state.stale:
+    if len(peers) < 2 or control_plane.state.stale_reason:
         return False
     if control_plane.state.external_etcd:
         return True
@@ -176,9 +183,9 @@ _BOOTSTRAP_VERSIONS = ("v1beta2", "v1beta1")
 
 KUBEADM = Kubeadm(
     provider="kubeadm",
-    kind=Kind("KubeadmControlPlane", CONTROL_PLANE, "kubeadmcontrolplanes", ("v1beta2",)),
-    bootstrap=Kind("KubeadmConfig", BOOTSTRAP, "kubeadmconfigs", _BOOTSTRAP_VERSIONS),
-    bootstrap_template=Kind("KubeadmConfigTemplate", BOOTSTRAP, "kubeadmconfigtemplates", _BOOTSTRAP_VERSIONS),
+    kind=Kind("KubeadmControlPlane", CONTROL_PLANE_GROUP, "kubeadmcontrolplanes", ("v1beta2",)),
+    bootstrap=Kind("KubeadmConfig", BOOTSTRAP_GROUP, "kubeadmconfigs", _BOOTSTRAP_VERSIONS),
+    bootstrap_template=Kind("KubeadmConfigTemplate", BOOTSTRAP_GROUP, "kubeadmconfigtemplates", _BOOTSTRAP_VERSIONS),
     compares_origins=False,
     strategy_path=("spec", "rollout", "strategy"),
     infrastructure_path=("spec", "machineTemplate", "spec", "infrastructureRef"),

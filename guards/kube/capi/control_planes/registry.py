@@ -11,32 +11,32 @@ from guards.kube.capi.control_planes.talos_community import TALOS_COMMUNITY
 ADAPTERS: tuple[Adapter, ...] = (TALOS_COMMUNITY, TALOS, KUBEADM, KUBEADM_V1BETA1)
 """All supported adapters, with each kind's preferred API version first."""
 
-DEFAULT = TALOS.provider
-OTHER = "other"
-PROVIDERS = (*dict.fromkeys((DEFAULT, *(adapter.provider for adapter in ADAPTERS))), OTHER)
+DEFAULT_PROVIDER = TALOS.provider
+OTHER_PROVIDER = "other"
+PROVIDERS = (*dict.fromkeys((DEFAULT_PROVIDER, *(adapter.provider for adapter in ADAPTERS))), OTHER_PROVIDER)
 """The allowed values of `controlPlaneProvider` in the config file.
 
 With `other`, the control-plane object is not read, and a run covers only the workers.
 """
 
 
-def of_kind(kind: str) -> tuple[Adapter, ...]:
+def adapters_for_kind(kind: str) -> tuple[Adapter, ...]:
     """Return the adapters of a kind, preferred first; none if it is unsupported."""
     return tuple(adapter for adapter in ADAPTERS if adapter.kind.name == kind)
 
 
-def of_version(kind: str, version: str) -> Adapter | None:
+def adapter_for_version(kind: str, version: str) -> Adapter | None:
     """Return the adapter for objects of this kind and API version."""
-    return next((adapter for adapter in of_kind(kind) if adapter.version == version), None)
+    return next((adapter for adapter in adapters_for_kind(kind) if adapter.version == version), None)
 
 
-def of_provider(provider: str) -> Adapter | None:
+def adapter_for_provider(provider: str) -> Adapter | None:
     """Return the preferred adapter of a `controlPlaneProvider`; None for `other`."""
     return next((adapter for adapter in ADAPTERS if adapter.provider == provider), None)
 
 
 def _with_all_versions(kind: Kind) -> Kind:
-    return replace(kind, versions=tuple(adapter.version for adapter in of_kind(kind.name)))
+    return replace(kind, versions=tuple(adapter.version for adapter in adapters_for_kind(kind.name)))
 
 
 KINDS: dict[str, Kind] = {adapter.kind.name: _with_all_versions(adapter.kind) for adapter in ADAPTERS}
@@ -52,10 +52,10 @@ POOL_KINDS = KINDS | {MACHINE_DEPLOYMENT.name: MACHINE_DEPLOYMENT}
 
 def pool_kind(kind: str, provider: str) -> Kind:
     """Return the Kubernetes kind of a pool, limited to the API versions that the given provider uses."""
-    versions = tuple(adapter.version for adapter in of_kind(kind) if adapter.provider == provider)
+    versions = tuple(adapter.version for adapter in adapters_for_kind(kind) if adapter.provider == provider)
     return replace(POOL_KINDS[kind], versions=versions or POOL_KINDS[kind].versions)
 
 
-def unsupported(kind: str) -> str:
+def unsupported_kind_message(kind: str) -> str:
     """Return the message for a control-plane kind without an adapter."""
     return f"{kind} is not a supported control plane (supported: {', '.join(KINDS)})"

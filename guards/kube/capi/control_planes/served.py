@@ -9,7 +9,7 @@ from guards.kube.errors import NotServed
 T = TypeVar("T")
 
 
-def first_served(adapters: Iterable[Adapter], request: Callable[[Adapter], T]) -> T:
+def request_first_served(adapters: Iterable[Adapter], request: Callable[[Adapter], T]) -> T:
     """Call `request` with each adapter, one per API version, until the cluster serves that version. Return the result.
 
     Raises NotServed if the cluster serves none. API discovery is not used to pick the version: several providers share

@@ -4,12 +4,19 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from guards.kube.access import TALOS_CONFIG, TALOS_CONFIG_TEMPLATE, TALOS_CONTROL_PLANE
-from guards.kube.capi.causes import LONGEST_REASON, control_plane_cause
-from guards.kube.capi.conditions import condition
-from guards.kube.capi.control_planes.adapter import Adapter, AnnotationGate, Assessment, ControlPlane, Member, State
-from guards.kube.capi.references import reference, unlike
-from guards.kube.capi.templates import only_empty_in_one, talos_differences, talos_fingerprints
-from guards.kube.fields import mapping, required
+from guards.kube.capi.causes import MAX_REASON_CHARS, control_plane_cause
+from guards.kube.capi.conditions import get_condition
+from guards.kube.capi.control_planes.adapter import (
+    Adapter,
+    AnnotationGate,
+    Assessment,
+    ControlPlane,
+    ControlPlaneState,
+    Member,
+)
+from guards.kube.capi.references import describe_mismatch, parse_reference
+from guards.kube.capi.templates import find_empty_field_mismatches, talos_differences, talos_fingerprints
+from guards.kube.fields import get_dict, require_str
 from guards.kube.ports import Object
 from guards.shared.text import printable
 from guards.shared.values import Ready
@@ -28,16 +35,16 @@ class Talos(Adapter):
     reference_fields: tuple[str, ...] = ("apiVersion", "kind", "name")
     """The fields that the control plane's reference to its infrastructure template must have."""
 
-    def read(self, item: Object) -> State:
+    def read(self, item: Object) -> ControlPlaneState:
         for field in self.reference_fields:
-            required(item, *self.infrastructure_path, field)
-        return State(
-            version=required(item, *self.version_path),
-            infrastructure=reference(item, *self.infrastructure_path),
+            require_str(item, *self.infrastructure_path, field)
+        return ControlPlaneState(
+            version=require_str(item, *self.version_path),
+            infrastructure=parse_reference(item, *self.infrastructure_path),
             etcd_healthy=_is_etcd_healthy(item),
-            held_up=tuple(_health_problems(item)),
-            blocked=control_plane_cause(item),
-            config=talos_fingerprints(mapping(item, *CONFIG_PATH)),
+            health_problems=tuple(_health_problems(item)),
+            blocked_reason=control_plane_cause(item),
+            config=talos_fingerprints(get_dict(item, *CONFIG_PATH)),
         )
 
     def assess(self, control_plane: ControlPlane) -> Assessment:
@@ -59,7 +66,7 @@ def _is_etcd_healthy(item: Object) -> bool:
     """Return whether etcd's health is reported, and is True under each name that the condition has."""
     statuses = set()
     for name in ("EtcdClusterHealthy", "EtcdClusterHealthyCondition"):
-        health = condition(item, ("status", "conditions"), name)
+        health = get_condition(item, ("status", "conditions"), name)
         if health.found:
             statuses.add(health.status)
     return statuses == {Ready.TRUE}
@@ -73,12 +80,12 @@ def _health_problems(item: Object) -> Iterator[str]:
     """
     for kind in ("EtcdClusterHealthy", "ControlPlaneComponentsHealthy"):
         for name in (kind, f"{kind}Condition"):
-            health = condition(item, ("status", "conditions"), name)
+            health = get_condition(item, ("status", "conditions"), name)
             if health.status is Ready.FALSE:
-                yield f"{name} is False: {printable(health.message or health.reason, LONGEST_REASON)}"
+                yield f"{name} is False: {printable(health.message or health.reason, MAX_REASON_CHARS)}"
 
 
-def _why_outdated(member: Member, desired: State) -> Iterator[str]:
+def _why_outdated(member: Member, desired: ControlPlaneState) -> Iterator[str]:
     """Yield how the Machine differs from the control plane's spec.
 
     As in the provider, a missing TalosConfig or infrastructure machine counts as equal.
@@ -86,7 +93,7 @@ def _why_outdated(member: Member, desired: State) -> Iterator[str]:
     if member.version != desired.version:
         yield f"version {member.version or 'absent'}, wanted {desired.version}"
     if member.origin is not None and member.origin != desired.infrastructure:
-        yield f"infrastructure {unlike(member.origin, desired.infrastructure)}"
+        yield f"infrastructure {describe_mismatch(member.origin, desired.infrastructure)}"
     if member.config is not None and desired.config is not None:
         yield from talos_differences(member.config, desired.config)
 
@@ -101,7 +108,7 @@ def _mismatched_empty_fields(control_plane: ControlPlane) -> str:
     desired = control_plane.state.config
     for member in control_plane.members:
         if not member.deleting and member.config is not None and desired is not None:
-            paths |= only_empty_in_one(member.config, desired)
+            paths |= find_empty_field_mismatches(member.config, desired)
     return ", ".join(f"controlPlaneConfig.{path}" for path in sorted(paths))
 
 

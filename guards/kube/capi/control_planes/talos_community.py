@@ -10,12 +10,12 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from guards.kube.access import EVENT, Kind
-from guards.kube.capi.conditions import MISSING
+from guards.kube.capi.conditions import MISSING_CONDITION
 from guards.kube.capi.control_planes.adapter import Assessment, ControlPlane, DeleteGate, Member
 from guards.kube.capi.control_planes.talos import TALOS, Talos
 from guards.shared.values import Deletion, DeletionStage
 
-HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
+CLEANUP_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
 _INFRASTRUCTURE_PATH = ("spec", "machineTemplate", "spec", "infrastructureRef")
 _CLEANUP_STARTED_ANNOTATION = "controlplane.cluster.x-k8s.io/etcd-cleanup-observed-at"
 _HOOK_STAGE = "WaitingForPreTerminateHook"
@@ -63,11 +63,11 @@ class TalosCommunity(Talos):
 def _why_ungated(control_plane: ControlPlane) -> str:
     """Return why the gate cannot protect etcd, or "" if every remaining Machine has the pre-terminate hook."""
     remaining = [member for member in control_plane.members if not member.deleting]
-    unhooked = [member.name for member in remaining if HOOK not in member.annotations]
+    unhooked = [member.name for member in remaining if CLEANUP_HOOK not in member.annotations]
     if not unhooked:
         return ""
     return (
-        f"the annotation {HOOK} is missing on {', '.join(unhooked)}, so the provider may remove an etcd member before "
+        f"the annotation {CLEANUP_HOOK} is missing on {', '.join(unhooked)}, so the provider may remove an etcd member before "
         "the gate can hold it; run the provider at v0.9, or at v0.8 with --enable-machine-pre-terminate-hook"
     )
 
@@ -79,27 +79,27 @@ def _assess_deletion(member: Member, control_plane: ControlPlane) -> Deletion:
         machine=member.name,
         stage=stage,
         detail=detail,
-        unsafe=risks,
-        endless_drain=member.has_node and not member.drain_limited,
+        unsafe_reason=risks,
+        endless_drain=member.has_node and not member.has_drain_timeout,
     )
 
 
 def _deletion_risks(member: Member, control_plane: ControlPlane) -> Iterator[str]:
     """Yield the reasons why deleting this Machine now would not remove its etcd member safely."""
-    if HOOK not in member.annotations:
-        yield f"it lacks the annotation {HOOK}, so it would be wiped while it is still an etcd member"
+    if CLEANUP_HOOK not in member.annotations:
+        yield f"it lacks the annotation {CLEANUP_HOOK}, so it would be wiped while it is still an etcd member"
     for peer in control_plane.members:
         if peer is not member and _CLEANUP_STARTED_ANNOTATION in peer.annotations:
             yield f"the provider is removing the etcd member of {peer.name}"
 
 
 def _deletion_reason(member: Member) -> str:
-    return member.conditions.get("Deleting", MISSING).reason if member.deleting else ""
+    return member.conditions.get("Deleting", MISSING_CONDITION).reason if member.deleting else ""
 
 
 def _is_at_hook(member: Member) -> bool:
     """Return whether the Machine's deletion is waiting for the provider's pre-terminate hook."""
-    return _deletion_reason(member) == _HOOK_STAGE and HOOK in member.annotations
+    return _deletion_reason(member) == _HOOK_STAGE and CLEANUP_HOOK in member.annotations
 
 
 def _deletion_stage(member: Member, control_plane: ControlPlane) -> tuple[DeletionStage | None, str]:
@@ -132,10 +132,10 @@ def _why_hook_is_delayed(member: Member, control_plane: ControlPlane) -> str:
     The provider handles one deletion at a time, oldest first. If any deleting Machine lacks the hook, the provider
     waits until that Machine is gone.
     """
-    if control_plane.paused:
-        return f"{control_plane.paused} is paused"
+    if control_plane.paused_object:
+        return f"{control_plane.paused_object} is paused"
     deleting = sorted((peer for peer in control_plane.members if peer.deleting), key=_deletion_order)
-    first = next((peer for peer in deleting if HOOK not in peer.annotations), deleting[0])
+    first = next((peer for peer in deleting if CLEANUP_HOOK not in peer.annotations), deleting[0])
     return "" if first is member else f"the provider waits until {first.name} is gone"
 
 
@@ -160,7 +160,7 @@ TALOS_COMMUNITY = TalosCommunity(
     immutable=((*_INFRASTRUCTURE_PATH, "apiGroup"), (*_INFRASTRUCTURE_PATH, "kind")),
     immutable_bootstrap=True,
     image=TALOS.image,
-    gate=DeleteGate(hook=HOOK, service_account="cacppt-system/default"),
+    gate=DeleteGate(hook=CLEANUP_HOOK, service_account="cacppt-system/default"),
     remediable=True,
     remediates_itself=True,  # releases after v0.9 do
     event=TALOS.event,

@@ -5,11 +5,11 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.explain.deletions import stuck_deletions
-from guards.core.explain.remedies import remedies
+from guards.core.explain.deletions import find_stuck_deletions
+from guards.core.explain.remedies import suggest_remedies
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
-from guards.kube.capi.conditions import NEW, condition
+from guards.kube.capi.conditions import CONDITIONS_PATH, get_condition
 from guards.kube.capi.teardown import read_teardown
 from guards.shared.remedies import Remedy, Risk
 from tests.support.core.builders import after
@@ -42,7 +42,7 @@ def deleting(
         item["status"]["deletion"] = {key: f"{at:%FT%TZ}" for key, at in starts.items()}
     facts = {
         "deleting_since": after(-seconds),
-        "teardown": read_teardown(item, condition(item, NEW["v1beta2"], "Deleting")),
+        "teardown": read_teardown(item, get_condition(item, CONDITIONS_PATH["v1beta2"], "Deleting")),
     }
     poll = make_poll(**options)
     machines = tuple(replace(m, **facts) if m.name == name else m for m in poll.snapshot.machines)
@@ -50,7 +50,7 @@ def deleting(
 
 
 def finding(poll: Poll) -> Finding:
-    (found,) = stuck_deletions(poll)
+    (found,) = find_stuck_deletions(poll)
     return found
 
 
@@ -69,8 +69,8 @@ def forcing(poll: Poll) -> list[Remedy]:
 )
 def test_deletion_is_stuck_after_stuck_after_or_a_shorter_timeout(seconds, options, stuck):
     poll = deleting("w-1", INFRASTRUCTURE, seconds=seconds, **options)
-    assert [(each.rule, each.machine) for each in stuck_deletions(poll)] == [("stuck-deletion", "w-1")] * stuck
-    assert any("finalizers" in each.command for each in remedies(poll)) is stuck
+    assert [(each.rule, each.machine) for each in find_stuck_deletions(poll)] == [("stuck-deletion", "w-1")] * stuck
+    assert any("finalizers" in each.command for each in suggest_remedies(poll)) is stuck
 
 
 @pytest.mark.parametrize(

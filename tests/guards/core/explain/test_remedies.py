@@ -2,15 +2,15 @@
 
 import pytest
 
-from guards.core.explain.findings import summary
-from guards.core.explain.manual_repairs import manual_delete, manual_repairs
-from guards.core.explain.other_runs import stop_active_run
-from guards.core.explain.remedies import remedies
-from guards.core.explain.repair_attempts import Attempt
-from guards.core.explain.repair_offers import offer
-from guards.shared.check_specs import encode
+from guards.core.explain.findings import summarize_gate
+from guards.core.explain.manual_repairs import find_blocked_repairs, manual_delete_remedy
+from guards.core.explain.other_runs import stop_run_step
+from guards.core.explain.remedies import suggest_remedies
+from guards.core.explain.repair_attempts import RepairAttempt
+from guards.core.explain.repair_offers import attempt_as_remedy
+from guards.shared.check_specs import encode_checks
 from guards.shared.remedies import Risk
-from guards.shared.sentences import advised
+from guards.shared.sentences import format_with_remedies
 from tests.support.core.builders import after
 from tests.support.gate.polls import STATES, cases, machine_of, make_poll, pool_of, record
 from tests.support.rollouts.checked import CHECK
@@ -32,55 +32,63 @@ LOST_HOST = {
 def test_lost_host_is_scaled_away_only_once_its_machine_is_certain_to_go(workers, annotations, monkeypatch):
     monkeypatch.setitem(STATES, "ancient", {"created_at": after(-365 * 86_400)})
     poll = make_poll(w=workers, w_pool={"deletion_order": "Oldest"})
-    steps = next(each.steps for each in remedies(poll) if any("set replicas" in step.text for step in each.first))
+    steps = next(
+        each.steps for each in suggest_remedies(poll) if any("set replicas" in step.text for step in each.first)
+    )
     scaling = next(place for place, step in enumerate(steps) if "set replicas of MachineDeployment w to 2" in step.text)
     assert [step.command for step in steps[:scaling]] == annotations
-    assert ("may take a worker with data (w-1)" in advised("", remedies(poll))) == bool(annotations)
+    assert ("may take a worker with data (w-1)" in format_with_remedies("", suggest_remedies(poll))) == bool(
+        annotations
+    )
 
 
 @pytest.mark.parametrize("state", ["new+degraded", "new+broken", "old+broken"])
 def test_deleting_the_only_control_plane_machine_is_never_offered(state):
     poll = make_poll(cp=state, cp_pool={"replicas": 1, "etcd_healthy": False})
-    text = " ".join([advised("", remedies(poll)), *map(str, manual_repairs(poll))])
+    text = " ".join([format_with_remedies("", suggest_remedies(poll)), *map(str, find_blocked_repairs(poll))])
     assert "delete machine" not in text
     assert "cp-1 is the only control-plane machine" in text
 
 
 def test_etcd_is_checked_only_through_the_machines_that_can_be_reached():
     poll = make_poll(cp="old+degraded new new+hostless", cp_pool={"provider": "talos"})
-    assert manual_delete(poll, poll.snapshot.machines[0], "if").commands[0] == "talosctl -n cp-2 etcd status"
+    assert manual_delete_remedy(poll, poll.snapshot.machines[0], "if").commands[0] == "talosctl -n cp-2 etcd status"
 
 
 def test_deleting_the_only_machine_that_has_joined_is_never_offered():
     poll = make_poll(cp="old+degraded new+hostless new+hostless")
-    remedy = manual_delete(poll, poll.snapshot.machines[0], "if")
+    remedy = manual_delete_remedy(poll, poll.snapshot.machines[0], "if")
     assert remedy.commands == ()
     assert "cp-1 is the only control-plane machine that has joined" in remedy.text
 
 
 def test_override_of_an_unavailable_worker_says_that_it_can_lose_data():
-    (override,) = (each for each in remedies(make_poll(w="old+degraded old old")) if " gate open " in each.command)
+    (override,) = (
+        each for each in suggest_remedies(make_poll(w="old+degraded old old")) if " gate open " in each.command
+    )
     assert override.loss is Risk.DATA
     assert "can lose its data" in override.text
 
 
 def test_etcd_of_kubeadm_is_checked_without_talosctl():
     poll = make_poll(cp="old+degraded new new", cp_pool={"provider": "kubeadm"})
-    checks = manual_delete(poll, poll.snapshot.machines[0], "if").first
+    checks = manual_delete_remedy(poll, poll.snapshot.machines[0], "if").first
     assert [check.command for check in checks] == ["", ""]
 
 
 def test_repair_run_and_retry_each_stop_the_active_run_once():
     run_state = {"last_copies": frozenset({"w-1"})}
-    poll = make_poll(w="old+broken old old", records=[record("w", "w-1")], checks=encode([CHECK]), run_state=run_state)
-    runs = [remedy for remedy in remedies(poll, active=True) if remedy.ends_with_a_run]
-    assert [run.first.count(stop_active_run(poll)) for run in runs] == [1, 1]
+    poll = make_poll(
+        w="old+broken old old", records=[record("w", "w-1")], checks=encode_checks([CHECK]), run_state=run_state
+    )
+    runs = [remedy for remedy in suggest_remedies(poll, active=True) if remedy.ends_with_a_run]
+    assert [run.first.count(stop_run_step(poll)) for run in runs] == [1, 1]
 
 
 def test_repair_run_keeps_its_condition_if_the_marks_are_set_already():
     poll = make_poll(w="old+off+marked old+off old", repair=True)
-    attempt = Attempt(pool_of(poll, "w"), (machine_of(poll, "w-1"),), marks=True)
-    assert offer(poll, attempt).steps[0].text.startswith("if the data of w-1 exists elsewhere")
+    attempt = RepairAttempt(pool_of(poll, "w"), (machine_of(poll, "w-1"),), marks_targets=True)
+    assert attempt_as_remedy(poll, attempt).steps[0].text.startswith("if the data of w-1 exists elsewhere")
 
 
 @pytest.mark.parametrize(
@@ -88,4 +96,4 @@ def test_repair_run_keeps_its_condition_if_the_marks_are_set_already():
     [({"missing": "it is gone"}, "gets no permit"), ({"cp_pool": {"ungated": "no hook"}}, "goes next")],
 )
 def test_machine_goes_next_with_an_ungated_provider_but_not_without_a_rollout_permit(facts, status):
-    assert f"cp-1 {status}: " in summary(make_poll(cp="old old old", **facts))
+    assert f"cp-1 {status}: " in summarize_gate(make_poll(cp="old old old", **facts))

@@ -7,8 +7,8 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.explain.retries import back_off
-from guards.core.explain.unused import may_still_retry, unused_permits
+from guards.core.explain.retries import expected_back_off
+from guards.core.explain.unused import controller_may_retry, unused_permit_findings
 from guards.kube.capi.control_planes import registry
 from tests.support.core.builders import after
 from tests.support.gate.polls import OLD, cases, machine_set, make_poll, override, permit, pool_of
@@ -66,11 +66,11 @@ CAUSES = {
 
 @pytest.mark.parametrize(("state", "expected"), **cases(CAUSES))
 def test_message_gives_the_likely_reason_why_a_controller_has_not_used_its_permit(state, expected):
-    found = list(unused_permits(make_poll(**state)))
+    found = list(unused_permit_findings(make_poll(**state)))
     assert [each.rule for each in found] == ([expected[0]] if expected else [])
     for each in found:
-        assert expected[1] in each.advised
-        assert "delete-machine" not in each.advised
+        assert expected[1] in each.text_with_remedies
+        assert "delete-machine" not in each.text_with_remedies
         assert ("back" in each.text) is (each.rule == "back-off")
 
 
@@ -85,27 +85,30 @@ ANNOTATIONS = {
 def test_run_suggests_the_delete_machine_annotation_to_steer_the_provider_to_the_permitted_machine(
     state, rule, machine, change
 ):
-    (found,) = unused_permits(make_poll(**state))
+    (found,) = unused_permit_findings(make_poll(**state))
     assert found.rule == rule
-    assert found.advised.endswith(
+    assert found.text_with_remedies.endswith(
         f"annotate machines.cluster.x-k8s.io {machine} cluster.x-k8s.io/delete-machine{change}"
     )
 
 
-@pytest.mark.parametrize("provider", [each for each in registry.PROVIDERS if registry.of_provider(each)])
+@pytest.mark.parametrize("provider", [each for each in registry.PROVIDERS if registry.adapter_for_provider(each)])
 def test_message_about_an_unused_permit_suggests_reading_the_logs_of_the_providers_controller(provider):
-    pool = {"provider": provider, "kind": registry.of_provider(provider).kind.name}
-    (found,) = unused_permits(make_poll(**control_plane(3600, pool)))
-    assert " logs deployment/" in found.advised
+    pool = {"provider": provider, "kind": registry.adapter_for_provider(provider).kind.name}
+    (found,) = unused_permit_findings(make_poll(**control_plane(3600, pool)))
+    assert " logs deployment/" in found.text_with_remedies
 
 
 @pytest.mark.parametrize("period", ["0s", "1s", "1h"])
 def test_unused_permit_is_attributed_to_controller_back_off_for_up_to_17_minutes(period):
-    waits = [may_still_retry(make_poll(**workers(minutes * 60, sync_period=period))) for minutes in (16, 17)]
+    waits = [controller_may_retry(make_poll(**workers(minutes * 60, sync_period=period))) for minutes in (16, 17)]
     assert waits == [True, False]
 
 
 @pytest.mark.parametrize(("period", "minutes"), [("0s", 10), ("1m", 1), ("1h", 17)])
 def test_estimated_controller_back_off_depends_on_the_controllers_sync_period(period, minutes):
     poll = make_poll(cp_pool=TALOS, sync_period=period)
-    assert [back_off(poll, pool_of(poll, name)) for name in ("cp", "w")] == [timedelta(0), timedelta(minutes=minutes)]
+    assert [expected_back_off(poll, pool_of(poll, name)) for name in ("cp", "w")] == [
+        timedelta(0),
+        timedelta(minutes=minutes),
+    ]

@@ -9,11 +9,11 @@ from random import Random
 
 import pytest
 
-from guards.core.gate.conditions.records import records
-from guards.core.gate.machines.accounting import outstanding
-from guards.core.gate.plan import wanted
-from guards.core.gate.transitions import granted
-from guards.core.invariants import Violation, violations
+from guards.core.gate.conditions.records import current_records
+from guards.core.gate.machines.accounting import outstanding_permits
+from guards.core.gate.plan import permits_to_grant
+from guards.core.gate.transitions import grant_permits
+from guards.core.invariants import Violation, find_permit_violations
 from guards.core.poll import Poll
 from guards.parameters import Scope
 from guards.shared.strict import HeldPools
@@ -100,12 +100,12 @@ def draw(seed: int) -> Poll:
 
 def second_opinions(poll: Poll) -> Iterator[list[Violation]]:
     """Yield the check's result for each new permit that the holds allow, with the status that would be written."""
-    allowed = wanted(poll, Scope.WORKERS)
-    gate = replace(poll.snapshot.gate, permits=granted(poll, allowed))
-    gate = replace(gate, records=records(with_gate(poll, gate)))
+    allowed = permits_to_grant(poll, Scope.WORKERS)
+    gate = replace(poll.snapshot.gate, permits=grant_permits(poll, allowed))
+    gate = replace(gate, records=current_records(with_gate(poll, gate)))
     for each in gate.permits:
-        if each.revoked_at is None and each in allowed and each not in outstanding(poll.snapshot):
-            yield violations(poll.snapshot, poll.parameters, gate, each)
+        if each.revoked_at is None and each in allowed and each not in outstanding_permits(poll.snapshot):
+            yield find_permit_violations(poll.snapshot, poll.parameters, gate, each)
 
 
 @pytest.mark.thorough
@@ -118,7 +118,7 @@ def test_second_check_accepts_every_permit_that_the_holds_allow(count: int) -> N
 
 def allowed_names(poll: Poll) -> list[str]:
     assert not any(second_opinions(poll))
-    return [each.name for each in wanted(poll, Scope.WORKERS)]
+    return [each.name for each in permits_to_grant(poll, Scope.WORKERS)]
 
 
 @pytest.mark.parametrize(("revoked", "expected"), [(1, []), (79, []), (80, ["cp-1"])])

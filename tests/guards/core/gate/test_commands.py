@@ -26,13 +26,14 @@ def test_explain_is_offered_as_an_explanation_that_loses_nothing():
 @pytest.mark.parametrize(("name", "risk"), [("cp-1", Risk.QUORUM), ("w-1", Risk.DATA)])
 def test_override_risks_quorum_for_a_member_and_data_for_a_worker(name, risk):
     poll = make_poll()
-    assert commands.overriding(poll, machine_of(poll, name), "remove it").loss is risk
+    assert commands.override_remedy(poll, machine_of(poll, name), "remove it").loss is risk
 
 
 def test_repair_begins_by_describing_that_machine():
     poll = make_poll()
     assert (
-        commands.repairing(poll, machine_of(poll, "w-1")).command == f"{KUBECTL} describe machines.cluster.x-k8s.io w-1"
+        commands.repair_remedy(poll, machine_of(poll, "w-1")).command
+        == f"{KUBECTL} describe machines.cluster.x-k8s.io w-1"
     )
 
 
@@ -46,16 +47,16 @@ def test_hold_is_lifted_by_removing_its_annotation():
 def test_nudge_annotates_the_pool_with_the_current_time():
     poll = make_poll()
     expected = f"{KUBECTL} annotate machinedeployments.cluster.x-k8s.io w capi-rollout/nudge=$(date +%s) --overwrite"
-    assert commands.nudge(poll, pool_of(poll, "w")) == expected
+    assert commands.nudge_controller(poll, pool_of(poll, "w")) == expected
 
 
 def test_object_of_a_provider_is_named_with_its_group():
-    assert commands.resource(Reference("example.org", "MetalMachine", "w-1")) == "metalmachine.example.org w-1"
+    assert commands.format_resource(Reference("example.org", "MetalMachine", "w-1")) == "metalmachine.example.org w-1"
 
 
 def test_creating_workers_during_an_upgrade_adds_to_the_checks_that_are_skipped_already():
     poll = make_poll(w_pool={"skipped_checks": ("KubeadmVersionSkew",)})
-    remedy = commands.creating_during_the_upgrade(poll, pool_of(poll, "w"))
+    remedy = commands.skip_upgrade_wait_remedy(poll, pool_of(poll, "w"))
     annotation = "machineset.cluster.x-k8s.io/skip-preflight-checks=KubeadmVersionSkew,ControlPlaneIsStable"
     assert remedy.command.startswith(
         f"{KUBECTL} annotate machinedeployments.cluster.x-k8s.io w {annotation} --overwrite"
@@ -71,7 +72,7 @@ def test_removing_the_mark_of_connect_deletes_only_that_key_of_the_secret():
 
 @pytest.mark.parametrize(("stored", "time"), [([record("w")], "11:30"), ([record("cp")], "12:00")])
 def test_closing_a_record_quotes_its_stored_time_if_it_has_been_stored(stored, time):
-    command = commands.close(make_poll(records=stored), record("w", departed_at=NOON))
+    command = commands.close_replacement(make_poll(records=stored), record("w", departed_at=NOON))
     assert command == f"{SKIP} --since 2026-01-01T{time}:00Z"
 
 

@@ -7,12 +7,12 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.gate.holds import holds
+from guards.core.gate.holds import find_holds
 from guards.core.gate.holds.order import template_changed
 from guards.core.gate.holds.request import Request
-from guards.core.gate.machines.removals import removals
+from guards.core.gate.machines.removals import predict_removals
 from guards.core.model import Ready
-from guards.core.run_state import Pin
+from guards.core.run_state import PinnedPool
 from guards.shared.strict import HeldPools
 from tests.support.core.builders import WORKERS
 from tests.support.gate.polls import (
@@ -45,8 +45,8 @@ def reasons(name, state):
     earlier = state.pop("allowed", "").split()
     poll = make_poll(**state)
     pool, *others = (pool_of(poll, each) for each in (name, *earlier))
-    allowed = tuple((each, removals(poll, each)[0]) for each in others)
-    return holds(Request(poll, pool, removals(poll, pool)[0], (), allowed))
+    allowed = tuple((each, predict_removals(poll, each)[0]) for each in others)
+    return find_holds(Request(poll, pool, predict_removals(poll, pool)[0], (), allowed))
 
 
 def check(name, state, expected):
@@ -57,7 +57,7 @@ def check(name, state, expected):
     else:
         assert hold is not None
         assert hold.rule == expected[0], hold
-        assert expected[1] in hold.advised
+        assert expected[1] in hold.text_with_remedies
 
 
 ALWAYS = {
@@ -208,7 +208,7 @@ def test_repair_run_replaces_the_order_and_the_budget_but_keeps_the_other_holds(
 
 
 def pinned(template, uid="uid-w"):
-    return {"run_state": {"pinned": {uid: Pin("MachineDeployment", "w", WORKERS, 1, 3, None, template)}}}
+    return {"run_state": {"pinned": {uid: PinnedPool("MachineDeployment", "w", WORKERS, 1, 3, None, template)}}}
 
 
 CHANGED = ("new-run", f"changed during this run; next: start a run, unless the trigger has queued one: {SUBMIT}")
@@ -290,8 +290,8 @@ def test_scale_down_that_would_keep_a_worker_that_is_down_is_held_until_that_wor
     poll = make_poll(w=f"{first} new new off")
     poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=HeldPools(("w",))))
     pool = pool_of(poll, "w")
-    (removal,) = removals(poll, pool)
-    hold = next(holds(Request(poll, pool, removal)))
+    (removal,) = predict_removals(poll, pool)
+    hold = next(find_holds(Request(poll, pool, removal)))
     assert (hold.rule, hold.text) == ("delete-machine", "it would go instead of w-4, which is down")
     assert [each.commands for each in hold.remedies] == [commands]
 
@@ -391,5 +391,5 @@ def test_with_hooks_only_one_machine_is_replaced_at_a_time_even_if_the_budget_al
 def test_run_of_the_workers_offers_a_whole_run_if_the_control_plane_changed_too():
     poll = make_poll(cp=OLD, w=OLD, scope="workers", **pinned("a"))
     pool = pool_of(poll, "w")
-    (hold,) = template_changed(Request(poll, pool, removals(poll, pool)[0]))
+    (hold,) = template_changed(Request(poll, pool, predict_removals(poll, pool)[0]))
     assert "--scope workers" not in hold.remedies[0].command

@@ -2,10 +2,10 @@
 
 import pytest
 
-from guards.core.gate.plan import Turn, all_holds, current_sets, is_in_step, plan, wanted
-from guards.core.outcomes import Outcome, Probed, Status
+from guards.core.gate.plan import Turn, all_holds, current_set_names, is_in_step, permits_to_grant, plan
+from guards.core.outcomes import Outcome, ProbeResults, Status
 from guards.core.replacements import Departure
-from guards.core.rollout.rules.outlook import dead_end, has_repairs, has_work
+from guards.core.rollout.rules.outlook import find_dead_end, has_repairs, has_work
 from guards.core.run_state import WorkflowState
 from guards.core.verdict import Finding
 from guards.shared.preconditions import Probe
@@ -73,7 +73,7 @@ def test_too_short_maintenance_window_does_not_end_a_run_whose_workflow_is_suspe
     (turn,) = plan(make_poll(w="old+hostless degraded new", w_pool=pool, windows="12:00 1m", **SUSPENDED))
     assert turn.hold.rule == "no-window"
     assert len(turn.waits) == 1
-    assert turn.final is False
+    assert turn.ends_run is False
 
 
 WANTED = {
@@ -86,11 +86,11 @@ WANTED = {
 
 @pytest.mark.parametrize(("state", "step", "permits"), **cases(WANTED))
 def test_control_plane_step_permits_removing_a_worker_only_if_that_worker_is_broken(state, step, permits):
-    assert list(wanted(make_poll(**state), step)) == permits
+    assert list(permits_to_grant(make_poll(**state), step)) == permits
 
 
 def test_gate_looks_up_the_current_machine_set_only_for_worker_pools_that_have_a_permit():
-    assert current_sets(make_poll(**BOTH), [permit("cp-1"), permit("x-old", 2)]) == {"x": "x-new"}
+    assert current_set_names(make_poll(**BOTH), [permit("cp-1"), permit("x-old", 2)]) == {"x": "x-new"}
 
 
 WORK = {
@@ -144,18 +144,21 @@ DEAD_ENDS = {
 
 @pytest.mark.parametrize(("state", "step", "expected"), **cases(DEAD_ENDS))
 def test_run_ends_if_the_next_removal_is_blocked_by_something_that_waiting_cannot_resolve(state, step, expected):
-    found = dead_end(make_poll(**state), step)
+    found = find_dead_end(make_poll(**state), step)
     assert (found and (found.rule, found.subject)) == expected
 
 
 def test_control_plane_only_run_suggests_scope_all_if_a_new_worker_must_be_replaced_again():
     submit = "capi-rollout submit --cluster homelab --cluster-namespace default --scope all"
-    assert dead_end(make_poll(**REPLACED_AGAIN)).advised == f"w-1 must be replaced first; next: start a run: {submit}"
+    assert (
+        find_dead_end(make_poll(**REPLACED_AGAIN)).text_with_remedies
+        == f"w-1 must be replaced first; next: start a run: {submit}"
+    )
 
 
 @pytest.mark.parametrize("rule", ["hold", "new-run", "version-skew", "cycle", "no-window", "scale-down"])
 def test_pool_counts_as_permanently_blocked_if_waiting_cannot_fix_the_cause(rule):
-    assert Turn(make_poll().pools[0], (), (), Finding(rule, "a reason")).final
+    assert Turn(make_poll().pools[0], (), (), Finding(rule, "a reason")).ends_run
 
 
 @pytest.mark.parametrize(("successor", "due"), [("new+degraded", True), ("new+rebooting", False)])
@@ -169,7 +172,7 @@ def test_after_machine_hooks_may_run_once_the_new_machines_node_is_ready(success
 def test_usable_permit_for_a_successor_holds_the_next_machine_at_the_poll_that_closes_its_record(revoked, allowed):
     earlier = {"records": [record("w", "w-1")], "permits": [permit("w-old", 2, revoked=revoked)]}
     poll = make_poll(cp=OLD, w=OLD, canary=SOAK, **earlier)
-    assert tuple(each.name for each in wanted(poll, WORKERS)) == allowed
+    assert tuple(each.name for each in permits_to_grant(poll, WORKERS)) == allowed
 
 
 HEALTHY_THEN_BROKEN = {
@@ -199,7 +202,7 @@ def test_later_write_gets_no_permit_if_the_controllers_first_one_is_held_for_goo
 def without_template(**state):
     poll = make_poll(preconditions="references", **state)
     missing = Outcome("missing-template", Status.FAILED, OF_W, "b", "it does not exist", "")
-    return with_results(poll, Probed(poll.now, {Probe.REFERENCES: (missing,)}))
+    return with_results(poll, ProbeResults(poll.now, {Probe.REFERENCES: (missing,)}))
 
 
 def test_failed_precondition_explains_each_removal_that_waits_for_the_controllers():

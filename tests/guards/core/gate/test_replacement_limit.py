@@ -4,7 +4,7 @@ import pytest
 
 from guards.core.gate.holds.replacements import open_replacement
 from guards.core.gate.holds.request import Request
-from guards.core.gate.machines.removals import removals
+from guards.core.gate.machines.removals import predict_removals
 from tests.support.gate.polls import OLD, SOAK, cases, make_poll, override, pool_of, record
 
 OPEN_W, OPEN_X = override("MachineDeployment", "w"), override("MachineDeployment", "x")
@@ -15,8 +15,8 @@ REPLACING_A_MEMBER = {"cp": "rebooting new new", "records": [record("cp", "cp-1"
 def reasons(poll, name, allowed=()):
     """Return why the pool's next removal is held, if those of the `allowed` pools get a permit at this poll."""
     pool, *others = (pool_of(poll, each) for each in (name, *allowed))
-    ahead = tuple((each, removals(poll, each)[0]) for each in others)
-    return [each.text for each in open_replacement(Request(poll, pool, removals(poll, pool)[0], (), ahead))]
+    ahead = tuple((each, predict_removals(poll, each)[0]) for each in others)
+    return [each.text for each in open_replacement(Request(poll, pool, predict_removals(poll, pool)[0], (), ahead))]
 
 
 def test_every_replacement_counts_beside_a_guarded_one_that_is_permitted_at_the_same_poll():

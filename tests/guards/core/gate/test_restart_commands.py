@@ -28,23 +28,23 @@ def test_submit_repeats_the_scope_unless_another_is_given(own, given, flags):
 @pytest.mark.parametrize(("own", "scope"), [("workers", "workers"), ("control-plane", "all")])
 def test_run_that_is_suggested_for_a_pool_covers_it(own, scope):
     poll = make_poll(w=OLD, scope=own)
-    assert commands.submit_for(poll, pool_of(poll, "w")) == f"{SUBMIT} --scope {scope}"
+    assert commands.submit_for_pool(poll, pool_of(poll, "w")) == f"{SUBMIT} --scope {scope}"
 
 
 def test_run_that_is_suggested_for_a_pool_can_acknowledge_the_last_one():
     poll = make_poll(w=OLD)
-    assert commands.submit_for(poll, pool_of(poll, "w"), acknowledge=True) == f"{SUBMIT} --acknowledge"
+    assert commands.submit_for_pool(poll, pool_of(poll, "w"), acknowledge=True) == f"{SUBMIT} --acknowledge"
 
 
 @pytest.mark.parametrize(("repair", "flags"), [(False, "--scope workers"), (True, "--scope workers --repair")])
 def test_repeated_run_keeps_its_scope_and_repair(repair, flags):
-    assert commands.repeated(make_poll(scope="workers", repair=repair).parameters) == flags
+    assert commands.format_rerun_flags(make_poll(scope="workers", repair=repair).parameters) == flags
 
 
 def test_named_run_keeps_its_scope_repair_and_machines():
     poll = make_poll(scope="workers", repair=True, repairMachines="w-1,w-2")
-    assert commands.submit_named(poll) == f"{SUBMIT} --scope workers --repair --machine w-1 --machine w-2"
-    assert commands.submit_named(make_poll()) == SUBMIT
+    assert commands.submit_named_machines(poll) == f"{SUBMIT} --scope workers --repair --machine w-1 --machine w-2"
+    assert commands.submit_named_machines(make_poll()) == SUBMIT
 
 
 def test_hold_that_needs_a_new_run_keeps_the_scope():

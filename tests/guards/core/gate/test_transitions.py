@@ -4,7 +4,13 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.transitions import granted, narrowed, next_deadline, renewed, revoked
+from guards.core.gate.transitions import (
+    grant_permits,
+    renew_permits,
+    revoke_permits,
+    revoke_unwanted_permits,
+    time_until_next_deadline,
+)
 from guards.core.history import ReplacementChanged
 from guards.core.replacements import Records
 from guards.core.rollout.messages.machine_events import replacement_events
@@ -19,13 +25,13 @@ def times(permits):
 
 
 def test_unneeded_permits_are_revoked_while_needed_and_already_revoked_ones_are_unchanged():
-    after_it = revoked([CP1, permit("cp-2", revoked=7), W2], NOON, [W2])
+    after_it = revoke_permits([CP1, permit("cp-2", revoked=7), W2], NOON, [W2])
     assert [each.revoked_at for each in after_it] == [NOON, after(-7), None]
 
 
 def test_only_unused_permits_that_are_no_longer_wanted_are_revoked():
     poll = make_poll(cp="old+leaving old old", w=OLD, permits=[CP1, CP2, W2])
-    assert [each.revoked_at for each in narrowed(poll, [W2])] == [None, NOON, None]
+    assert [each.revoked_at for each in revoke_unwanted_permits(poll, [W2])] == [None, NOON, None]
 
 
 NEW_CP2 = ("cp-2", NOON, None)
@@ -42,18 +48,18 @@ GRANTS = {
 
 @pytest.mark.parametrize(("before", "expected"), **cases(GRANTS))
 def test_granting_a_permit_also_drops_expired_and_obsolete_permits_from_the_list(before, expected):
-    assert times(granted(make_poll(cp="old+leaving old old", w=OLD, permits=before), [CP2])) == expected
+    assert times(grant_permits(make_poll(cp="old+leaving old old", w=OLD, permits=before), [CP2])) == expected
 
 
 def test_new_permit_expires_after_85_seconds_only_if_an_expiry_is_asked_for():
     poll = make_poll(cp=OLD)
-    assert [each.expires_at for each in granted(poll, [CP1])] == [None]
-    assert [each.expires_at for each in granted(poll, [CP1], expiring=True)] == [after(85)]
+    assert [each.expires_at for each in grant_permits(poll, [CP1])] == [None]
+    assert [each.expires_at for each in grant_permits(poll, [CP1], expiring=True)] == [after(85)]
 
 
 def test_granting_a_permit_based_on_cached_objects_raises_an_assertion_error():
     with pytest.raises(AssertionError, match="fresh lists"):
-        granted(make_poll(cp=OLD, whole=False), [CP1])
+        grant_permits(make_poll(cp=OLD, whole=False), [CP1])
 
 
 def event(is_open, successor=""):
@@ -86,9 +92,9 @@ DEADLINES = {
 
 @pytest.mark.parametrize(("state", "seconds"), **cases(DEADLINES))
 def test_next_poll_is_scheduled_for_the_earliest_time_at_which_the_permits_could_change(state, seconds):
-    assert next_deadline(make_poll(**state)) == timedelta(seconds=seconds)
+    assert time_until_next_deadline(make_poll(**state)) == timedelta(seconds=seconds)
 
 
 def test_every_outstanding_permit_is_renewed():
     poll = make_poll(cp=OLD, w=OLD, permits=[CP1, W2])
-    assert [renewal.expires_at for renewal in renewed(poll, NOON, extend=True)] == [after(85)] * 2
+    assert [renewal.expires_at for renewal in renew_permits(poll, NOON, extend=True)] == [after(85)] * 2

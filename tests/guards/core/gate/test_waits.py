@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from guards.core.gate.machines.removals import Loss
-from guards.core.gate.waits import waits, waits_to_close
+from guards.core.gate.waits import find_waits, waits_to_close
 from guards.core.replacements import Departure
 from guards.core.rounds import Preparation
 from guards.core.run_state import WorkflowState
@@ -45,15 +45,15 @@ def test_removing_a_broken_machine_needs_no_approval_unless_another_replacement_
 ) -> None:
     canary = '{"": {"soak": "10m", "beforeWorkers": true}}'
     poll = soaking(records=stored, canary=canary, checks={CEPH: FAILING}, run_state=SUSPENDED)
-    found = waits(poll, WORKER_POOL, removal(W_2, loss=loss))
+    found = find_waits(poll, WORKER_POOL, removal(W_2, loss=loss))
     assert [(each.rule, each.pool, each.before) for each in found] == [(rule, SUBJECT, "w-2") for rule in rules.split()]
 
 
 def test_a_suspended_workflow_waits_for_argo_resume() -> None:
     poll = make_poll(run_state=SUSPENDED, workflow_namespace="argo", workflow_name="run-1")
-    (wait,) = waits(poll, WORKER_POOL, removal(W_2))
+    (wait,) = find_waits(poll, WORKER_POOL, removal(W_2))
     assert (wait.key, wait.remedies[0].command) == ("argo", "argo resume -n argo run-1")
-    assert waits(make_poll(), WORKER_POOL, removal(W_2)) == ()
+    assert find_waits(make_poll(), WORKER_POOL, removal(W_2)) == ()
 
 
 @pytest.mark.parametrize(("key", "subject"), [(RECORD.pool, SUBJECT), ("workers/deleted", "workers/deleted")])
@@ -73,7 +73,7 @@ def test_cli_uses_the_reasons_for_waiting_that_the_run_stored_instead_of_recompu
     before, closing = Wait("soak", "", pool=SUBJECT, before="w-2"), Wait("soak", "", pool=SUBJECT)
     stored = (before, closing, replace(before, pool="other"), replace(closing, pool="other"))
     poll = soaking(run_state={"observes": True, "waits": stored})
-    assert (waits(poll, WORKER_POOL, removal(W_2)), waits_to_close(poll, RECORD)) == ((before,), [closing])
+    assert (find_waits(poll, WORKER_POOL, removal(W_2)), waits_to_close(poll, RECORD)) == ((before,), [closing])
 
 
 @pytest.mark.parametrize(
@@ -88,17 +88,19 @@ def test_hooks_soak_time_and_health_checks_that_delay_a_removal_are_listed_in_a_
     loss: Loss, pending: bool, phases: list[str]
 ) -> None:
     stored = [replace(RECORD, pending=(Departure("w-0"),))] if pending else []
-    found = waits(soaking(records=stored, checks={CEPH: FAILING}, **hooks()), WORKER_POOL, removal(W_2, loss=loss))
+    found = find_waits(soaking(records=stored, checks={CEPH: FAILING}, **hooks()), WORKER_POOL, removal(W_2, loss=loss))
     assert [each.reason.split()[4] for each in found if each.rule == "hook"] == phases
     assert [each.rule for each in found] == (["hook", "soak"] * pending + ["check", "hook"] if phases else [])
 
 
 def test_check_that_fails_just_after_a_machines_before_hooks_names_them_as_a_possible_cause() -> None:
     prepared = {"w-2": Preparation(1, "beforeMachine evict", ago(20), ago(1), ended_at=ago(1))}
-    (wait,) = waits(make_poll(checks={CEPH: FAILING}, run_state={"preparations": prepared}), WORKER_POOL, removal(W_2))
+    (wait,) = find_waits(
+        make_poll(checks={CEPH: FAILING}, run_state={"preparations": prepared}), WORKER_POOL, removal(W_2)
+    )
     assert "this began with the hooks beforeMachine evict" in wait.seen
 
 
 @pytest.mark.parametrize(("facts", "first"), [(hooks(), "baseline"), ({"run_state": SUSPENDED}, "suspended")])
 def test_baseline_is_read_after_every_other_wait_but_before_the_hooks(facts: dict, first: str) -> None:
-    assert waits(make_poll(preconditions="workloads", **facts), WORKER_POOL, removal(W_2))[0].rule == first
+    assert find_waits(make_poll(preconditions="workloads", **facts), WORKER_POOL, removal(W_2))[0].rule == first

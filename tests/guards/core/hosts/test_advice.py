@@ -73,7 +73,7 @@ def test_spare_host_pages_only_if_it_returned_or_holds_data(freed, pages) -> Non
     poll = poll_with(freed, w="new new", **BY_HAND)
     (finding,) = advice.spare_host_findings(poll)
     assert "powercycle" in finding.remedies[-1].command
-    assert advice.urgent_spare_hosts(poll) == ([finding] if pages else [])
+    assert advice.urgent_spare_host_findings(poll) == ([finding] if pages else [])
     assert advice.host_waits(poll) == advice.host_remedies(poll) == []
 
 
@@ -90,9 +90,9 @@ TO_KEEP = {
 
 @pytest.mark.parametrize(("freed", "facts", "warns"), **cases(TO_KEEP))
 def test_ending_run_warns_of_a_host_with_a_last_copy(freed, facts, warns) -> None:
-    findings = list(advice.hosts_to_keep(poll_with(freed, **facts)))
+    findings = list(advice.last_copy_host_findings(poll_with(freed, **facts)))
     assert len(findings) == warns
-    assert all(says(finding.advised, "must not be rebooted", "w-1", "rescue") for finding in findings)
+    assert all(says(finding.text_with_remedies, "must not be rebooted", "w-1", "rescue") for finding in findings)
 
 
 def test_risk_is_accepted_with_a_waiver_a_stop_and_a_new_run() -> None:

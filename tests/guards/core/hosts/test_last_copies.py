@@ -87,7 +87,7 @@ EXPENDABLE = {
 
 @pytest.mark.parametrize(("freed", "facts", "expected"), **cases(EXPENDABLE))
 def test_wipe_is_called_lossless_only_on_current_evidence(freed, facts, expected) -> None:
-    assert last_copies.is_expendable(poll_with(**facts), freed) is expected
+    assert last_copies.is_safe_to_wipe(poll_with(**facts), freed) is expected
 
 
 def test_copies_on_freed_hosts_and_departing_machines_do_not_count() -> None:

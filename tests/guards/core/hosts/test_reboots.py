@@ -4,14 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.evidence import EtcdView, Member, NoAnswer, Round, Target, Unanswered
+from guards.core.evidence import EtcdView, FailedQuery, Member, NoAnswerReason, TalosAnswers, TalosTarget
 from guards.core.freed import HostStage
 from guards.core.hosts import reboots
 from tests.support.core.builders import CLUSTER, CP, NOON, after
 from tests.support.gate.polls import SOAK, cases, record
 from tests.support.hosts.polls import ANSWER, RELEASED_SERVER, host, poll_with
 
-SILENCE = Unanswered(NoAnswer.UNREACHABLE, "10.0.0.9: no answer")
+SILENCE = FailedQuery(NoAnswerReason.UNREACHABLE, "10.0.0.9: no answer")
 BY_HAND = {
     "not configured": (host(), {"reboot_freed": False}, "rebootFreed"),
     "no replacement": (host(), {"records": []}, "no new Machine"),
@@ -30,28 +30,30 @@ BY_HAND = {
 @pytest.mark.parametrize(("freed", "facts", "cause"), **cases(BY_HAND))
 def test_host_is_left_to_an_operator(freed, facts, cause) -> None:
     poll = poll_with(freed, **facts)
-    assert cause in reboots.why_by_hand(poll, freed)
-    assert reboots.due_hosts(poll) == []
+    assert cause in reboots.why_manual_reboot(poll, freed)
+    assert reboots.hosts_to_contact(poll) == []
 
 
 @pytest.mark.parametrize("stage", HostStage)
 def test_only_released_and_rebooted_hosts_are_contacted(stage) -> None:
     freed = host(stage, since=after(-120))
     is_due = stage in (HostStage.RELEASED, HostStage.REBOOTED)
-    assert reboots.due_hosts(poll_with(freed)) == ([freed] if is_due else [])
+    assert reboots.hosts_to_contact(poll_with(freed)) == ([freed] if is_due else [])
 
 
 def test_host_gets_two_minutes_to_act_on_the_latest_request() -> None:
-    assert reboots.due_hosts(poll_with(host(HostStage.REBOOTED, since=after(-600), rebooted_at=after(-119)))) == []
+    assert (
+        reboots.hosts_to_contact(poll_with(host(HostStage.REBOOTED, since=after(-600), rebooted_at=after(-119)))) == []
+    )
 
 
 def test_only_the_recorded_installation_on_the_same_host_is_a_target() -> None:
     strangers = [SILENCE, replace(ANSWER, uuid="s-7"), replace(ANSWER, id="successor")]
-    assert reboots.old_installation(host(), [*strangers, ANSWER]) == ANSWER
-    assert reboots.old_installation(host(), strangers) == (
+    assert reboots.find_old_installation(host(), [*strangers, ANSWER]) == ANSWER
+    assert reboots.find_old_installation(host(), strangers) == (
         "10.0.0.9: no answer; 10.0.0.1: another host answers; 10.0.0.1: another installation answers"
     )
-    assert reboots.old_installation(host(), []) == "it has no IP address"
+    assert reboots.find_old_installation(host(), []) == "it has no IP address"
 
 
 @pytest.mark.parametrize(("requests", "boot_time", "expected"), [(0, 0, False), (1, 1000, False), (1, 500, True)])
@@ -60,8 +62,8 @@ def test_another_boot_counts_only_after_a_request(requests, boot_time, expected)
 
 
 def test_host_gets_three_requests() -> None:
-    assert not reboots.why_no_more(host(reboots=2))
-    assert reboots.why_no_more(host(reboots=3))
+    assert not reboots.why_reboots_exhausted(host(reboots=2))
+    assert reboots.why_reboots_exhausted(host(reboots=3))
 
 
 @pytest.mark.parametrize("field", ["has_power_management", "bound", "in_use", "clean", "wiping"])
@@ -77,9 +79,9 @@ def test_server_must_be_accepted_and_named_by_no_machine() -> None:
 
 
 def test_paused_or_deleting_cluster_stops_reboots() -> None:
-    assert not reboots.why_stopped(CLUSTER)
-    assert reboots.why_stopped(replace(CLUSTER, paused=True))
-    assert reboots.why_stopped(replace(CLUSTER, deleting=True))
+    assert not reboots.why_cluster_stopped(CLUSTER)
+    assert reboots.why_cluster_stopped(replace(CLUSTER, paused=True))
+    assert reboots.why_cluster_stopped(replace(CLUSTER, deleting=True))
 
 
 NEEDED = {
@@ -94,12 +96,14 @@ NEEDED = {
 
 @pytest.mark.parametrize(("node", "pod_node", "sidero_nodes", "expected"), **cases(NEEDED))
 def test_host_that_the_run_or_sidero_needs_stays_up(node, pod_node, sidero_nodes, expected) -> None:
-    assert bool(reboots.why_still_needed(poll_with(node_name=pod_node), host(node=node), sidero_nodes)) is expected
+    assert bool(reboots.why_host_must_stay_up(poll_with(node_name=pod_node), host(node=node), sidero_nodes)) is expected
 
 
 def test_etcd_is_asked_on_the_control_plane_machines_that_stay() -> None:
     poll = poll_with(cp="new deleting hostless")
-    assert reboots.etcd_peers(poll, host(scope=CP)) == [Target("uid-cp-1", "cp-1", "node-cp-1", (), control_plane=True)]
+    assert reboots.etcd_peers(poll, host(scope=CP)) == [
+        TalosTarget("uid-cp-1", "cp-1", "node-cp-1", (), control_plane=True)
+    ]
     assert reboots.etcd_peers(poll, host()) == []
 
 
@@ -122,6 +126,6 @@ QUORUMS = {
 
 @pytest.mark.parametrize(("views", "cause"), **cases(QUORUMS))
 def test_other_machines_must_have_quorum_among_themselves(views, cause) -> None:
-    reason = reboots.why_etcd_needs_it(Round(NOON, {}, dict(zip("abc", views, strict=False))))
+    reason = reboots.why_etcd_needs_host(TalosAnswers(NOON, {}, dict(zip("abc", views, strict=False))))
     assert bool(reason) == bool(cause)
     assert cause in reason

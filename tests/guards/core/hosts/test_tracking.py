@@ -21,7 +21,7 @@ def hosts_of(poll: Poll) -> list[FreedHost]:
 
 def test_host_belongs_to_the_replacement_in_which_its_machine_left() -> None:
     poll = poll_with(records=[record("w", departed="w-8")])
-    assert [tracking.is_needed(poll, host(number=number)) for number in (0, 8, 9)] == [True, True, False]
+    assert [tracking.is_needed_for_successor(poll, host(number=number)) for number in (0, 8, 9)] == [True, True, False]
 
 
 AWAITED = {
@@ -34,7 +34,7 @@ AWAITED = {
 
 @pytest.mark.parametrize(("poll", "expected"), **cases(AWAITED))
 def test_wait_for_a_freed_host_is_noted(poll, expected) -> None:
-    assert tracking.note_awaited_hosts(poll).host_awaited_at == expected
+    assert tracking.record_awaited_hosts(poll).host_awaited_at == expected
 
 
 @pytest.mark.parametrize("earlier", [[], [host(server="s-1")]])

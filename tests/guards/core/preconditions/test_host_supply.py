@@ -7,14 +7,14 @@ import pytest
 from guards.core.model import Machine, MachineSet, Pool
 from guards.core.outcomes import Outcome
 from guards.core.preconditions.host_supply import host_outcomes
-from guards.core.preconditions.hosts import Claim, Host, HostState, Inventory, Problem, Template
+from guards.core.preconditions.hosts import Host, HostClaim, HostProblem, HostState, Inventory, TemplateMatch
 from guards.parameters import Scope
-from guards.shared.sentences import advised
+from guards.shared.sentences import format_with_remedies
 from tests.support.core.builders import deleting, machine, old, pool, snapshot, starting
 
 CP, WORKERS = pool(Scope.CONTROL_PLANE), pool(Scope.WORKERS)
 OLD_CP, OLD = (old("cp-1"), old("cp-2"), old("cp-3")), (old("w-1"), old("w-2"), old("w-3"))
-BROKEN = Problem("is broken", "repair it")
+BROKEN = HostProblem("is broken", "repair it")
 NEWCOMER = starting("w-4", has_host=False)
 
 
@@ -25,10 +25,10 @@ def evaluate(
     free: str = "",
     releasing: str = "",
     dead: str = "",
-    problem: Problem = BROKEN,
+    problem: HostProblem = BROKEN,
     misfit: str = "",
     cp_misfit: str = "",
-    waiting: tuple[Claim, ...] = (),
+    waiting: tuple[HostClaim, ...] = (),
     waivers: tuple[str, ...] = (),
     cp: tuple[Machine, ...] = OLD_CP,
     unknown: str = "",
@@ -42,7 +42,7 @@ def evaluate(
     hosts += [Host("Server", name, HostState.RELEASING) for name in releasing.split()]
     hosts = [replace(host, power=problem) if host.name in dead.split() else host for host in hosts]
     misfits = {str(workers): misfit, str(CP): cp_misfit}
-    templates = {name: Template(dict.fromkeys(each.split(), BROKEN), unknown) for name, each in misfits.items()}
+    templates = {name: TemplateMatch(dict.fromkeys(each.split(), BROKEN), unknown) for name, each in misfits.items()}
     seen = snapshot(*cp, *machines, pools=(CP, workers))
     return list(host_outcomes(seen, workers, Inventory(tuple(hosts), waiting, templates), waivers))
 
@@ -51,8 +51,8 @@ def unmet(**world: object) -> list[str]:
     return [f"{each.status} {each.rule}/{each.name}" for each in evaluate(**world)]
 
 
-def wants(hosts: str, name: str = "rival", machine: str = "") -> Claim:
-    return Claim(name, frozenset(hosts.split()), machine)
+def wants(hosts: str, name: str = "rival", machine: str = "") -> HostClaim:
+    return HostClaim(name, frozenset(hosts.split()), machine)
 
 
 def test_precondition_fails_if_a_host_to_be_reused_has_a_power_fault_or_does_not_match_the_template() -> None:
@@ -71,7 +71,9 @@ def test_failed_host_check_names_the_host_the_machine_the_cause_and_the_fix() ->
     (found,) = evaluate(dead="w-3")
     assert (found.pool, found.name, found.machine) == (str(WORKERS), "w-3", "w-3")
     assert [
-        word for word in ("Server w-3", BROKEN.cause, BROKEN.fix) if word not in advised(found.text, found.remedies)
+        word
+        for word in ("Server w-3", BROKEN.cause, BROKEN.fix)
+        if word not in format_with_remedies(found.text, found.remedies)
     ] == []
 
 

@@ -3,12 +3,12 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from guards.core.evidence import EtcdView, Member, NoAnswer, Unanswered
+from guards.core.evidence import EtcdView, FailedQuery, Member, NoAnswerReason
 from guards.core.model import Machine
-from guards.core.remediation.quorum import why_not_lose
+from guards.core.remediation.quorum import find_quorum_risks
 from tests.support.core.builders import machine
 
-NOBODY = Unanswered(NoAnswer.UNREACHABLE, "10.0.0.9: no answer")
+NOBODY = FailedQuery(NoAnswerReason.UNREACHABLE, "10.0.0.9: no answer")
 DARK = frozenset({0})
 """The default set of machine numbers that do not answer etcd queries: only machine 0, the one to be remediated."""
 
@@ -51,10 +51,10 @@ class Told:
     changed: Mapping[int, dict[str, object]] = field(default_factory=dict)
     """Overrides of the fields of a machine's etcd view, by machine number."""
 
-    def views(self) -> dict[str, EtcdView | Unanswered]:
+    def views(self) -> dict[str, EtcdView | FailedQuery]:
         return {one.uid: self._view(number) for number, one in enumerate(self.cps)}
 
-    def _view(self, number: int) -> EtcdView | Unanswered:
+    def _view(self, number: int) -> EtcdView | FailedQuery:
         mine = next((m for m in self.members if m.id == 100 + number and m.hostname), None)
         if number in self.silent or mine is None:
             return NOBODY
@@ -81,7 +81,7 @@ class Told:
 
 def rules(told: Told, answers: Mapping[str, object] | None = None) -> set[str]:
     """Return the rules that forbid rebooting or deleting the first machine. Empty if it is safe."""
-    found = why_not_lose(told.cps[0], told.cps[1:], told.views(), dict(answers or {}))  # type: ignore[arg-type]
+    found = find_quorum_risks(told.cps[0], told.cps[1:], told.views(), dict(answers or {}))  # type: ignore[arg-type]
     return {finding.rule for finding in found}
 
 

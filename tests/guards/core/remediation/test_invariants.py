@@ -10,22 +10,22 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.evidence import EtcdView, Member, NoAnswer, Unanswered
-from guards.core.lease_state import Action, LeaseState, RemediationRecord, State
+from guards.core.evidence import EtcdView, FailedQuery, Member, NoAnswerReason
+from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
 from guards.core.model import Ready
 from guards.core.poll import Poll
-from guards.core.remediation.advice import Order
-from guards.core.remediation.invariants import Violated, assert_before_act
+from guards.core.remediation.advice import RemediationOrder
+from guards.core.remediation.invariants import Violated, assert_action_is_safe
 from guards.shared.values import Deletion
 from tests.support.core.builders import CP, NOON, WORKERS, after, machine
 from tests.support.remediation.stuck_worlds import Stuck, rung, stuck
 
-SILENT = Unanswered(NoAnswer.UNREACHABLE, "no answer")
+SILENT = FailedQuery(NoAnswerReason.UNREACHABLE, "no answer")
 
 
 def act(facts: Stuck, action: Action, **changes: object) -> RemediationRecord:
     target = facts.target
-    made = RemediationRecord(action, target.name, target.uid, NOON, "run-1", "uid-pool", 1, State.INTENDED)
+    made = RemediationRecord(action, target.name, target.uid, NOON, "run-1", "uid-pool", 1, ActionState.INTENDED)
     return replace(made, **changes)  # type: ignore[arg-type]
 
 
@@ -36,9 +36,14 @@ def broken(
 
     `acts` are the remediation records in the Lease; by default only the record that announces this action.
     """
-    order, lease_state = Order(rung(action), facts.target, why), LeaseState(acts=acts or (act(facts, action),))
+    order, lease_state = (
+        RemediationOrder(rung(action), facts.target, why),
+        LeaseState(acts=acts or (act(facts, action),)),
+    )
     try:
-        assert_before_act(order, Poll(facts.snapshot, facts.run_state, facts.parameters), facts.answers, lease_state)
+        assert_action_is_safe(
+            order, Poll(facts.snapshot, facts.run_state, facts.parameters), facts.answers, lease_state
+        )
     except Violated as error:
         return set(re.findall(r"([a-z-]+) \(", str(error)))
     return set()
@@ -65,7 +70,7 @@ def test_deleting_a_control_plane_machine_requires_providers_etcd_hook_but_reboo
 def test_etcd_hook_is_required_only_of_the_machine_that_is_deleted() -> None:
     facts = stuck(CP, Action.DELETE)
     hooked = Deletion(facts.target.name, None, "", "", endless_drain=False)
-    deletions = (hooked, replace(hooked, machine="cp-2", unsafe="no hook"))
+    deletions = (hooked, replace(hooked, machine="cp-2", unsafe_reason="no hook"))
     pools = tuple(replace(pool, deletions=deletions) for pool in facts.snapshot.pools)
     assert broken(replace(facts, snapshot=replace(facts.snapshot, pools=pools)), Action.DELETE) == set()
 
@@ -131,7 +136,7 @@ def test_final_safety_check_forbids_a_reboot_if_another_machine_of_the_pool_is_m
 def test_safety_check_before_a_reboot_fails_unless_the_lease_lists_it_as_the_only_planned_action() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     mine, other = act(facts, Action.REBOOT), act(facts, Action.REBOOT, uid="uid-w-9")
-    assert broken(facts, acts=(replace(mine, state=State.SENT),)) == {"recorded-intent"}
+    assert broken(facts, acts=(replace(mine, state=ActionState.SENT),)) == {"recorded-intent"}
     assert broken(facts, acts=(mine, other)) == {"recorded-intent"}
     assert broken(facts, acts=(other,)) == {"once-only", "recorded-intent"}
     assert broken(facts, acts=(act(facts, Action.DELETE),)) == {"once-only", "recorded-intent"}
@@ -139,9 +144,9 @@ def test_safety_check_before_a_reboot_fails_unless_the_lease_lists_it_as_the_onl
 
 def test_same_action_is_never_repeated_on_a_machine() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
-    last_year = act(facts, Action.REBOOT, at=after(-365 * 86400), state=State.UNPROVEN)
+    last_year = act(facts, Action.REBOOT, at=after(-365 * 86400), state=ActionState.UNPROVEN)
     assert broken(facts, acts=(last_year, act(facts, Action.REBOOT))) == {"once-only"}
-    refused = replace(last_year, state=State.REFUSED)
+    refused = replace(last_year, state=ActionState.REFUSED)
     assert broken(facts, acts=(refused, act(facts, Action.REBOOT))) == set(), "Talos has refused it: nothing was done"
     refused = replace(refused, action=Action.DELETE)
     assert broken(facts, Action.DELETE, acts=(refused, act(facts, Action.DELETE))) == {"once-only"}, (
@@ -154,8 +159,8 @@ def test_remediation_limit_counts_the_planned_action_and_all_actions_of_the_last
     hours: float, allowed: bool
 ) -> None:
     facts = stuck(WORKERS, Action.REBOOT, maxRemediations="3")
-    before = [act(facts, Action.REBOOT, uid=f"uid-{n}", at=NOON, state=State.PROVEN) for n in range(2)]
-    old = act(facts, Action.DELETE, uid="uid-old", at=NOON - timedelta(hours=hours), state=State.PROVEN)
+    before = [act(facts, Action.REBOOT, uid=f"uid-{n}", at=NOON, state=ActionState.PROVEN) for n in range(2)]
+    old = act(facts, Action.DELETE, uid="uid-old", at=NOON - timedelta(hours=hours), state=ActionState.PROVEN)
     assert broken(facts, acts=(*before, act(facts, Action.REBOOT))) == set()
     assert broken(facts, acts=(old, *before, act(facts, Action.REBOOT))) == (set() if allowed else {"action-limit"})
 

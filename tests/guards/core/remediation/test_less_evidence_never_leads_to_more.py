@@ -12,8 +12,8 @@ import pytest
 from hypothesis import HealthCheck, event, given, settings
 from hypothesis import strategies as st
 
-from guards.core.evidence import Answer, EtcdView, Member, NoAnswer, Unanswered
-from guards.core.lease_state import Action, State
+from guards.core.evidence import EtcdView, FailedQuery, Member, NoAnswerReason, TalosAnswer
+from guards.core.lease_state import Action, ActionState
 from guards.core.model import Ready
 from guards.parameters import SCOPES, Scope
 from tests.support.core.builders import after
@@ -27,8 +27,8 @@ def nameless(members: tuple[Member, ...]) -> tuple[Member, ...]:
     return tuple(replace(m, hostname="") if m is members[0] else m for m in members)
 
 
-NOT_ASKED = Unanswered(NoAnswer.NOT_ASKED, "not asked")
-NO_ANSWER = Unanswered(NoAnswer.UNREACHABLE, "no answer")
+NOT_ASKED = FailedQuery(NoAnswerReason.NOT_ASKED, "not asked")
+NO_ANSWER = FailedQuery(NoAnswerReason.UNREACHABLE, "no answer")
 WELL = {(scope, action): stuck(scope, action) for scope in SCOPES for action in Action}
 """The four baseline scenarios that lead to a remediation action, by scope and action."""
 STALE = {"ready": Ready.UNKNOWN, "ready_reason": "ConnectionDown", "stale": True, "connection_down": True}
@@ -71,11 +71,11 @@ def of_machine(number: int, **changes: object) -> Change:
     return lambda world: world.with_machine(number, **changes)
 
 
-def of_answer(number: int, told: Answer | Unanswered | None) -> Change:
+def of_answer(number: int, told: TalosAnswer | FailedQuery | None) -> Change:
     return lambda world: world.with_answer(number, told)
 
 
-def of_whole_etcd(number: int, told: EtcdView | Unanswered | None) -> Change:
+def of_whole_etcd(number: int, told: EtcdView | FailedQuery | None) -> Change:
     return lambda world: world.with_etcd(number, told) if world.scope is Scope.CONTROL_PLANE else world
 
 
@@ -156,7 +156,9 @@ OTHER: dict[str, Change] = {
     "only reboots": lambda w: replace(w, parameters=w.parameters.model_copy(update={"remediate": "reboot"})),
     "all acts refused": lambda w: replace(
         w,
-        lease_state=replace(w.lease_state, acts=tuple(replace(act, state=State.REFUSED) for act in w.lease_state.acts)),
+        lease_state=replace(
+            w.lease_state, acts=tuple(replace(act, state=ActionState.REFUSED) for act in w.lease_state.acts)
+        ),
     ),
     "target unreachable": of_answer(0, NO_ANSWER),
     "target left etcd": on_all(*(of_members(n, lambda rows: rows[1:]) for n in (1, 2)), of_whole_etcd(0, NO_ANSWER)),
@@ -184,7 +186,7 @@ def changed(world: Stuck, names: list[str]) -> Stuck:
 
 def leads_to(world: Stuck) -> int:
     order = world.order()
-    return RANK[order.rung.action if order else None]
+    return RANK[order.step.action if order else None]
 
 
 NEVER_REQUIRED = {
@@ -218,7 +220,7 @@ def test_reboot_or_delete_is_blocked_by_missing_health_data_only_if_its_safety_d
     kind: tuple[Scope, Action], name: str
 ) -> None:
     order = LESS[name](WELL[kind]).order()
-    assert (order.rung.action if order else None) == (None if is_required(name, *kind) else kind[1])
+    assert (order.step.action if order else None) == (None if is_required(name, *kind) else kind[1])
 
 
 @pytest.mark.thorough
@@ -253,7 +255,7 @@ def test_every_action_that_the_remediation_rules_allow_also_passes_the_final_saf
         assert world.violated(rung(kind[1])) == ""
     order = world.order()
     if order is not None:
-        assert world.violated(order.rung) == ""
+        assert world.violated(order.step) == ""
 
 
 @pytest.mark.thorough

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.evidence import Answer
+from guards.core.evidence import TalosAnswer
 from guards.core.lease_state import Action
 from guards.core.model import Ready
 from guards.parameters import SCOPES, BudgetScope, Scope
@@ -45,7 +45,7 @@ def test_stuck_machine_is_remediated_when_the_other_machines_are_healthy(scope: 
     well = stuck(scope, action)
     order = well.order()
     assert order is not None
-    assert order.rung.action is action
+    assert order.step.action is action
     assert well.against(rung(action)) == set()
     assert well.violated(rung(action)) == ""
 
@@ -166,7 +166,7 @@ def test_machine_that_talos_reports_ready_is_not_remediated(scope: Scope, action
     """
     well = stuck(scope, action)
     said = well.answers.machines[well.target.uid]
-    assert isinstance(said, Answer)
+    assert isinstance(said, TalosAnswer)
     now = well.with_answer(0, replace(said, ready=True))
     assert "R-sight" in now.against(rung(action))
     assert "confirmed-down" in now.violated(rung(action))

@@ -6,15 +6,15 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.evidence import Answer, NoAnswer, Unanswered
-from guards.core.lease_state import Action, LeaseState, RemediationRecord, State
+from guards.core.evidence import FailedQuery, NoAnswerReason, TalosAnswer
+from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
 from guards.core.model import Ready
-from guards.core.remediation.ladder import Rung
+from guards.core.remediation.ladder import EscalationStep
 from guards.core.run_state import Streak
 from tests.support.core.builders import CP, NOON, WORKERS, after, parameters
 from tests.support.remediation.stuck_worlds import Stuck, answer, rung, stuck
 
-SILENT = Unanswered(NoAnswer.UNREACHABLE, "10.0.1.9: no route to host")
+SILENT = FailedQuery(NoAnswerReason.UNREACHABLE, "10.0.1.9: no route to host")
 
 
 def worker(**changes: object) -> Stuck:
@@ -32,7 +32,9 @@ def refused(minutes: float) -> Stuck:
     """Return a scenario in which Talos refused the target's reboot `minutes` ago."""
     facts = worker()
     target, at = facts.target, after(-60 * minutes)
-    act = RemediationRecord(Action.REBOOT, target.name, target.uid, at, "run-1", "uid-workers", 1, State.REFUSED, 1)
+    act = RemediationRecord(
+        Action.REBOOT, target.name, target.uid, at, "run-1", "uid-workers", 1, ActionState.REFUSED, 1
+    )
     return replace(facts, lease_state=LeaseState(acts=(act,)))
 
 
@@ -89,7 +91,7 @@ CASES: dict[str, tuple[Callable[[], Stuck], str, tuple[str, ...]]] = {
     "no address": (lambda: worker().with_machine(0, addresses=()), "R-silence", ("no IP address",)),
     "it was not queried": (lambda: worker().with_answer(0, None), "R-silence", ("it was not queried",)),
     "it refuses to talk": (
-        lambda: worker().with_answer(0, Unanswered(NoAnswer.DENIED, "10.0.1.1: permission denied")),
+        lambda: worker().with_answer(0, FailedQuery(NoAnswerReason.DENIED, "10.0.1.1: permission denied")),
         "R-silence",
         ("10.0.1.1: permission denied",),
     ),
@@ -166,13 +168,13 @@ def test_reboot_is_forbidden_if_the_machine_recently_booted_or_recently_refused_
 def test_machine_unreachable_for_the_whole_stuck_after_period_may_be_deleted() -> None:
     facts = worker().with_answer(0, SILENT)
     run_state = replace(facts.run_state, silent_since={facts.target.uid: after(-1800)})
-    assert facts.against(Rung(Action.DELETE, "unreachable for 30m"), run_state) == set()
+    assert facts.against(EscalationStep(Action.DELETE, "unreachable for 30m"), run_state) == set()
 
 
 def test_etcd_member_is_matched_by_talos_host_name() -> None:
     """A control-plane machine without a Node is identified by the host name that Talos reports."""
     facts = stuck(CP, Action.REBOOT).with_machine(0, node="")
-    assert isinstance(facts.answers.machines[facts.target.uid], Answer)
+    assert isinstance(facts.answers.machines[facts.target.uid], TalosAnswer)
     assert facts.against(rung(Action.REBOOT)) == set()
     assert facts.with_answer(0, SILENT).against(rung(Action.REBOOT)) == {"R-silence", "Q-unmatched"}
 
@@ -201,6 +203,6 @@ def test_final_safety_check_forbids_rebooting_a_machine_that_talos_reports_as_re
 
 
 def test_previously_unreachable_machine_is_not_deleted_if_talos_now_answers_permission_denied() -> None:
-    facts = worker().with_answer(0, Unanswered(NoAnswer.DENIED, "10.0.1.1: denied"))
+    facts = worker().with_answer(0, FailedQuery(NoAnswerReason.DENIED, "10.0.1.1: denied"))
     run_state = replace(facts.run_state, silent_since={facts.target.uid: after(-1800)})
     assert facts.against(rung(Action.DELETE), run_state) == {"R-silence"}

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.evidence import NoAnswer, Unanswered
+from guards.core.evidence import FailedQuery, NoAnswerReason
 from guards.core.lease_state import Action
 from guards.parameters import SCOPES, Scope
 from tests.support.remediation.stuck_worlds import rung, stuck
@@ -26,7 +26,7 @@ def test_run_does_not_remediate_the_machine_that_hosts_its_own_pod_even_if_the_n
 
 @pytest.mark.thorough
 def test_remediation_spares_the_machine_it_runs_on_even_if_only_the_hostname_identifies_it() -> None:
-    silent = Unanswered(NoAnswer.UNREACHABLE, "10.0.1.1: no answer")
+    silent = FailedQuery(NoAnswerReason.UNREACHABLE, "10.0.1.1: no answer")
     world = stuck(Scope.WORKERS, Action.DELETE, nodeName="node-w-1")
     world = world.with_machine(0, node="", hostnames=("node-w-1",)).with_answer(0, silent)
     assert "R-own-node" in world.against(rung(Action.DELETE))

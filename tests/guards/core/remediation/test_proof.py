@@ -5,13 +5,13 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from guards.core.evidence import Answer, NoAnswer, Round, Unanswered
+from guards.core.evidence import FailedQuery, NoAnswerReason, TalosAnswer, TalosAnswers
 from guards.core.lease_state import Action, LeaseState
 from guards.core.model import Machine, Ready, Snapshot
 from guards.core.poll import Poll
-from guards.core.remediation.case import Case
-from guards.core.remediation.ladder import Rung
-from guards.core.remediation.objections import objections
+from guards.core.remediation.case import RemediationCase
+from guards.core.remediation.ladder import EscalationStep
+from guards.core.remediation.objections import find_action_objections
 from guards.core.run_state import RunState, Streak
 from guards.shared.values import Deletion
 from tests.support.core.builders import (
@@ -34,9 +34,9 @@ LONG_BOOTED = int((NOON - timedelta(hours=2)).timestamp())
 STEADY = RunState(started_at=NOON - timedelta(hours=1), steady=Streak(NOON - timedelta(minutes=5), 10))
 
 
-def answer(one: Machine, boot_time: int = LONG_BOOTED) -> Answer:
+def answer(one: Machine, boot_time: int = LONG_BOOTED) -> TalosAnswer:
     up_for = NOON - datetime.fromtimestamp(boot_time, UTC)
-    return Answer("10.0.0.9", one.node, "v1.12.4", boot_time, up_for, "running")
+    return TalosAnswer("10.0.0.9", one.node, "v1.12.4", boot_time, up_for, "running")
 
 
 def rules(
@@ -44,10 +44,10 @@ def rules(
 ) -> set[str]:
     poll = poll or snapshot(STUCK, *OTHERS, pools=(pool(CP), pool(WORKERS)))
     stuck = next(m for m in poll.machines if m.name == "w-1")
-    answers = Round(NOON, {m.uid: answer(m, boot_time) for m in poll.machines}, {})
+    answers = TalosAnswers(NOON, {m.uid: answer(m, boot_time) for m in poll.machines}, {})
     told = parameters(maxRemediations="1", nodeName="management-1", **changes)
-    rung = Rung(action, "", boot_time)
-    found = objections(Case(stuck, rung, Poll(poll, STEADY, told), LeaseState(), answers))
+    rung = EscalationStep(action, "", boot_time)
+    found = find_action_objections(RemediationCase(stuck, rung, Poll(poll, STEADY, told), LeaseState(), answers))
     return {finding.rule for finding in found}
 
 
@@ -98,19 +98,24 @@ def test_stuck_machine_may_not_be_deleted_while_its_infrastructure_is_not_ready(
     assert rules(poll) == set()
 
 
-@pytest.mark.parametrize("why", sorted(set(NoAnswer) - {NoAnswer.UNREACHABLE}))
+@pytest.mark.parametrize("why", sorted(set(NoAnswerReason) - {NoAnswerReason.UNREACHABLE}))
 @pytest.mark.parametrize("action", Action)
 def test_machine_is_not_remediated_if_its_talos_query_fails_for_a_reason_other_than_being_unreachable(
-    why: NoAnswer, action: Action
+    why: NoAnswerReason, action: Action
 ) -> None:
     """Check that a Talos error response blocks remediation, because only a machine that gives no response at all counts
     as unreachable.
     """
     poll = snapshot(STUCK, *OTHERS)
-    answers = Round(NOON, {m.uid: answer(m) for m in OTHERS} | {STUCK.uid: Unanswered(why, "no")}, {})
+    answers = TalosAnswers(NOON, {m.uid: answer(m) for m in OTHERS} | {STUCK.uid: FailedQuery(why, "no")}, {})
     told = parameters(maxRemediations="1", nodeName="management-1", scope="workers")
-    found = {f.rule for f in objections(Case(STUCK, Rung(action, ""), Poll(poll, STEADY, told), LeaseState(), answers))}
-    assert found == {"R-maintenance" if why is NoAnswer.UNKNOWN_AUTHORITY else "R-silence"}
+    found = {
+        f.rule
+        for f in find_action_objections(
+            RemediationCase(STUCK, EscalationStep(action, ""), Poll(poll, STEADY, told), LeaseState(), answers)
+        )
+    }
+    assert found == {"R-maintenance" if why is NoAnswerReason.UNKNOWN_AUTHORITY else "R-silence"}
 
 
 def test_deleting_cluster_blocks_remediation() -> None:
@@ -127,7 +132,9 @@ def test_unsafe_deletion_forbids_only_the_delete_of_its_own_machine(action: Acti
 
 
 def test_machine_that_talos_reports_as_healthy_points_to_the_controllers() -> None:
-    answers = Round(NOON, {STUCK.uid: replace(answer(STUCK), ready=True)}, {})
+    answers = TalosAnswers(NOON, {STUCK.uid: replace(answer(STUCK), ready=True)}, {})
     poll = Poll(snapshot(STUCK, *OTHERS), STEADY, parameters())
-    findings = objections(Case(STUCK, Rung(Action.REBOOT, ""), poll, LeaseState(), answers))
+    findings = find_action_objections(
+        RemediationCase(STUCK, EscalationStep(Action.REBOOT, ""), poll, LeaseState(), answers)
+    )
     assert any(finding.rule == "R-sight" and "controllers" in str(finding.remedies) for finding in findings)

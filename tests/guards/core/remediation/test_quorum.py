@@ -7,13 +7,13 @@ from itertools import combinations_with_replacement, product
 
 import pytest
 
-from guards.core.evidence import EtcdView, Member, NoAnswer, Unanswered, same_host
+from guards.core.evidence import EtcdView, FailedQuery, Member, NoAnswerReason, is_same_host
 from guards.core.model import Machine
-from guards.core.remediation.quorum import is_member, why_not_lose
+from guards.core.remediation.quorum import find_quorum_risks, is_etcd_member
 from tests.support.core.builders import machine
 
 STATES = ("healthy", "silent", "learner", "absent")
-NOBODY = Unanswered(NoAnswer.UNREACHABLE, "10.0.0.9: no answer")
+NOBODY = FailedQuery(NoAnswerReason.UNREACHABLE, "10.0.0.9: no answer")
 
 
 def machines(count: int) -> list[Machine]:
@@ -24,7 +24,7 @@ def peer(number: int) -> tuple[str, ...]:
     return (f"https://10.0.0.{number}:2380",)
 
 
-def etcd(cps: list[Machine], states: tuple[str, ...]) -> dict[str, EtcdView | Unanswered]:
+def etcd(cps: list[Machine], states: tuple[str, ...]) -> dict[str, EtcdView | FailedQuery]:
     """Return each machine's etcd view for these states: one shared member list that omits absent machines."""
     members = tuple(
         Member(100 + n, cps[n].node, state == "learner", peer(n)) for n, state in enumerate(states) if state != "absent"
@@ -32,7 +32,7 @@ def etcd(cps: list[Machine], states: tuple[str, ...]) -> dict[str, EtcdView | Un
     leader = next(
         (m.id for m, s in zip(members, [s for s in states if s != "absent"], strict=True) if s == "healthy"), 0
     )
-    told: dict[str, EtcdView | Unanswered] = {}
+    told: dict[str, EtcdView | FailedQuery] = {}
     for number, state in enumerate(states):
         view = EtcdView(100 + number, leader, state == "learner", (), (), members)
         told[cps[number].uid] = NOBODY if state in ("silent", "absent") else view
@@ -53,7 +53,7 @@ def survives(states: tuple[str, ...], *, deleted: bool) -> bool:
 
 def judged(states: tuple[str, ...]) -> bool:
     cps = machines(len(states))
-    return not why_not_lose(cps[0], cps[1:], etcd(cps, states))
+    return not find_quorum_risks(cps[0], cps[1:], etcd(cps, states))
 
 
 MULTISETS = [(target, *others) for target in STATES for others in combinations_with_replacement(STATES, 6)]
@@ -89,7 +89,7 @@ def doubts(*, node: str = "node-0", **view: object) -> set[str]:
     assert isinstance(seen, EtcdView)
     told[cps[1].uid] = replace(seen, **view)  # type: ignore[arg-type]
     target = replace(cps[0], node=node)
-    return {finding.rule for finding in why_not_lose(target, cps[1:], told)}
+    return {finding.rule for finding in find_quorum_risks(target, cps[1:], told)}
 
 
 def members(*names: str) -> tuple[Member, ...]:
@@ -124,25 +124,25 @@ def test_remediation_is_forbidden_if_one_etcd_member_reports_an_alarm_or_an_inco
 def test_leader_that_is_not_a_member_forbids_remediation() -> None:
     cps = machines(3)
     told = {uid: replace(view, leader=999) for uid, view in etcd(cps, SAFE).items() if isinstance(view, EtcdView)}
-    assert {finding.rule for finding in why_not_lose(cps[0], cps[1:], told)} == {"Q-leader"}
+    assert {finding.rule for finding in find_quorum_risks(cps[0], cps[1:], told)} == {"Q-leader"}
 
 
 def test_machine_without_a_node_is_not_remediated_if_an_unidentified_etcd_member_could_be_its_own() -> None:
     assert doubts(node="") == {"Q-unmatched"}
     cps = machines(3)
     told = etcd(cps, ("absent", "healthy", "healthy"))
-    assert why_not_lose(replace(cps[0], node=""), cps[1:], told) == []
+    assert find_quorum_risks(replace(cps[0], node=""), cps[1:], told) == []
 
 
 def test_stale_member_without_a_machine_forbids_remediation() -> None:
     """The provider will force-remove a member without a machine, which is an additional, uncounted loss."""
     cps = machines(3)
     stale = members("node-0", "node-1", "node-2", "node-9")
-    told: dict[str, EtcdView | Unanswered] = {
+    told: dict[str, EtcdView | FailedQuery] = {
         cps[n].uid: EtcdView(100 + n, 101, learner=False, errors=(), alarms=(), members=stale) for n in (1, 2)
     }
-    assert {finding.rule for finding in why_not_lose(cps[0], cps[1:], told)} == {"Q-unmatched"}
-    assert is_member(cps[0], cps[1:], told) is None
+    assert {finding.rule for finding in find_quorum_risks(cps[0], cps[1:], told)} == {"Q-unmatched"}
+    assert is_etcd_member(cps[0], cps[1:], told) is None
 
 
 @pytest.mark.parametrize(
@@ -161,4 +161,4 @@ def test_stale_member_without_a_machine_forbids_remediation() -> None:
     ],
 )
 def test_host_names_match_ignoring_case_and_an_omitted_domain(node: str, hostname: str, same: bool) -> None:
-    assert same_host(node, hostname) is same_host(hostname, node) is same
+    assert is_same_host(node, hostname) is is_same_host(hostname, node) is same

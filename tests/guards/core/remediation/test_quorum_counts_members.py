@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.evidence import Answer, Member
+from guards.core.evidence import Member, TalosAnswer
 from guards.core.model import Machine
-from guards.core.remediation.quorum import is_member
+from guards.core.remediation.quorum import is_etcd_member
 from tests.guards.core.remediation.etcd_lists import DARK, Told, address, healthy, machines, own, rules, stale, url
 from tests.support.core.builders import NOON
 
@@ -48,10 +48,10 @@ def test_stale_etcd_member_forbids_remediation_even_if_the_stuck_machine_has_alr
     told = Told(machines(4), healthy(4, member, without=[0]))
     if member is STALE["under-the-targets-name-at-its-own-address"]:
         assert rules(told) == set()
-        assert is_member(told.cps[0], told.cps[1:], told.views()) is True
+        assert is_etcd_member(told.cps[0], told.cps[1:], told.views()) is True
     else:
         assert "Q-unmatched" in rules(told)
-        assert is_member(told.cps[0], told.cps[1:], told.views()) is not False
+        assert is_etcd_member(told.cps[0], told.cps[1:], told.views()) is not False
 
 
 def test_remediation_is_forbidden_if_another_control_plane_machine_is_not_an_etcd_member() -> None:
@@ -87,9 +87,11 @@ def named(one: Machine, **names: object) -> Machine:
     return replace(one, **{"node": "", **names})  # type: ignore[arg-type]
 
 
-def answer(hostname: str) -> Answer:
+def answer(hostname: str) -> TalosAnswer:
     booted = int(NOON.timestamp()) - 7200
-    return Answer("10.0.0.9", hostname, "v1.12.4", booted, NOON - NOON.fromtimestamp(booted, NOON.tzinfo), "running")
+    return TalosAnswer(
+        "10.0.0.9", hostname, "v1.12.4", booted, NOON - NOON.fromtimestamp(booted, NOON.tzinfo), "running"
+    )
 
 
 NAMES: dict[str, tuple[dict[str, object], str | None]] = {
@@ -181,10 +183,10 @@ def test_machine_that_is_no_longer_an_etcd_member_may_be_remediated_if_two_healt
 ) -> None:
     told = Told(machines(size), healthy(size, without=[0]))
     assert (rules(told) == set()) is allowed
-    assert is_member(told.cps[0], told.cps[1:], told.views()) is False
+    assert is_etcd_member(told.cps[0], told.cps[1:], told.views()) is False
 
 
 def test_machine_that_left_etcd_is_not_remediated_while_another_etcd_member_does_not_answer() -> None:
     told = Told(machines(5), healthy(5, without=[0]), frozenset({3}))
     assert rules(told)
-    assert is_member(told.cps[0], told.cps[1:], told.views()) is None
+    assert is_etcd_member(told.cps[0], told.cps[1:], told.views()) is None

@@ -10,8 +10,8 @@ from itertools import combinations_with_replacement, product
 
 import pytest
 
-from guards.core.evidence import EtcdView, Member, Unanswered
-from guards.core.remediation.quorum import why_not_lose
+from guards.core.evidence import EtcdView, FailedQuery, Member
+from guards.core.remediation.quorum import find_quorum_risks
 from tests.guards.core.remediation.etcd_lists import NOBODY, machines, url
 
 ACTS = ("reboot", "delete")
@@ -113,7 +113,7 @@ def provable(states: tuple[str, ...], rows: tuple[Row, ...]) -> bool:
 # the product
 
 
-def views(size: int, states: tuple[str, ...], rows: tuple[Row, ...]) -> dict[str, EtcdView | Unanswered]:
+def views(size: int, states: tuple[str, ...], rows: tuple[Row, ...]) -> dict[str, EtcdView | FailedQuery]:
     members = tuple(
         Member(row.id, f"node-{row.name}" if row.started else "", not row.votes, (url(row.at),))
         for row in sorted(rows, key=lambda row: row.id)
@@ -133,7 +133,7 @@ def test_quorum_rules_agree_with_an_independent_count_of_etcd_votes_in_every_cas
     unsafe, timid, allowed = [], [], set()
     for states, rows in worlds(size):
         told = views(size, states, rows)
-        may = not why_not_lose(cps[0], cps[1:], told)
+        may = not find_quorum_risks(cps[0], cps[1:], told)
         for act in ACTS:
             good = provable(states, rows) and survives(rows, act)
             if may and not good:

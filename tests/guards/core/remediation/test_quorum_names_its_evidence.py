@@ -5,7 +5,7 @@ state.
 import pytest
 
 from guards.core.evidence import Member
-from guards.core.remediation.quorum import why_not_lose
+from guards.core.remediation.quorum import find_quorum_risks
 from tests.guards.core.remediation.etcd_lists import DARK, Told, healthy, machines, own, stale, url
 from tests.support.messages import says
 
@@ -62,7 +62,7 @@ CASES: dict[str, tuple[Told, str, tuple[str, ...]]] = {
 def test_refusal_to_remediate_names_the_machine_and_the_etcd_state_that_put_quorum_at_risk(
     told: Told, rule: str, words: tuple[str, ...]
 ) -> None:
-    found = why_not_lose(told.cps[0], told.cps[1:], told.views())
+    found = find_quorum_risks(told.cps[0], told.cps[1:], told.views())
     assert {each.rule for each in found} == {rule}
     for word in words:
         assert any(word in each.text for each in found), (word, found)
@@ -71,5 +71,5 @@ def test_refusal_to_remediate_names_the_machine_and_the_etcd_state_that_put_quor
 def test_refusal_to_remediate_names_the_etcd_peer_that_was_not_queried() -> None:
     told = Told(machines(3), healthy(3))
     views = {uid: view for uid, view in told.views().items() if uid != "uid-cp-2"}
-    (found,) = why_not_lose(told.cps[0], told.cps[1:], views)
+    (found,) = find_quorum_risks(told.cps[0], told.cps[1:], views)
     assert says(found, "[Q-silent]", "cp-2", "not queried")

@@ -6,23 +6,23 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from guards.core.evidence import Answer, EtcdView, Member, NoAnswer, Round, Unanswered
-from guards.core.lease_state import Action, LeaseState, RemediationRecord, State
+from guards.core.evidence import EtcdView, FailedQuery, Member, NoAnswerReason, TalosAnswer, TalosAnswers
+from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
 from guards.core.model import Machine
 from guards.core.poll import Poll
-from guards.core.remediation.advice import advise, stuck_since
-from guards.core.remediation.ladder import Rung, is_itself, rung
-from guards.core.run_state import Milestone, Progress, Rank, RunState
+from guards.core.remediation.advice import decide_remediation, stuck_since
+from guards.core.remediation.ladder import EscalationStep, choose_escalation_step, is_answer_from
+from guards.core.run_state import LifecycleStage, Milestone, Progress, RunState
 from guards.core.verdict import Finding
 from tests.support.core.builders import LONG_AGO, NOON, down, machine, old, parameters, snapshot
 
 HOUR = timedelta(hours=1)
 NO_ACTS = LeaseState()
 OTHERS = tuple(machine(f"cp-{number}", addresses=(f"10.0.0.{number}",)) for number in (2, 3))
-SILENT = Unanswered(NoAnswer.UNREACHABLE, "10.0.0.1: no answer")
+SILENT = FailedQuery(NoAnswerReason.UNREACHABLE, "10.0.0.1: no answer")
 
 
-def done(target: Machine, state: State = State.PROVEN, action: Action = Action.REBOOT) -> LeaseState:
+def done(target: Machine, state: ActionState = ActionState.PROVEN, action: Action = Action.REBOOT) -> LeaseState:
     act = RemediationRecord(action, target.name, target.uid, NOON - HOUR, "run-1", "uid-pool", 1, state, 5, "")
     return LeaseState(acts=(act,))
 
@@ -30,25 +30,28 @@ def done(target: Machine, state: State = State.PROVEN, action: Action = Action.R
 def next_for(
     target: Machine,
     lease_state: LeaseState,
-    etcd: dict[str, EtcdView | Unanswered] | None = None,
+    etcd: dict[str, EtcdView | FailedQuery] | None = None,
     silent: timedelta = HOUR,
     **told: str,
-) -> Rung | Finding:
+) -> EscalationStep | Finding:
     poll = snapshot(target, *(m for m in OTHERS if target.name.startswith("cp-")))
     run_state = RunState(started_at=NOON - HOUR, silent_since={target.uid: NOON - silent})
-    return rung(
-        target, Poll(poll, run_state, parameters(**told)), lease_state, Round(NOON, {target.uid: SILENT}, etcd or {})
+    return choose_escalation_step(
+        target,
+        Poll(poll, run_state, parameters(**told)),
+        lease_state,
+        TalosAnswers(NOON, {target.uid: SILENT}, etcd or {}),
     )
 
 
 def down_for_hours(target: Machine) -> RunState:
-    milestone = Milestone(target.name, target.scope, Rank.HAS_A_NODE, NOON - 3 * HOUR)
+    milestone = Milestone(target.name, target.scope, LifecycleStage.HAS_A_NODE, NOON - 3 * HOUR)
     return RunState(started_at=LONG_AGO, milestones={target.uid: milestone}, down_since={target.uid: milestone.at})
 
 
 def test_unsuccessful_reboot_escalates_to_delete() -> None:
     found = next_for(down("w-1"), done(down("w-1")))
-    assert isinstance(found, Rung)
+    assert isinstance(found, EscalationStep)
     assert found.action is Action.DELETE
 
 
@@ -61,9 +64,11 @@ def test_remediation_never_deletes_an_outdated_worker(lease_state: LeaseState) -
 
 def test_machine_that_has_been_unreachable_for_30_minutes_is_deleted_instead_of_rebooted() -> None:
     half_an_hour = timedelta(minutes=30)
-    assert next_for(down("w-1"), LeaseState(), silent=half_an_hour - timedelta(seconds=1)) == Rung(Action.REBOOT, "")
+    assert next_for(down("w-1"), LeaseState(), silent=half_an_hour - timedelta(seconds=1)) == EscalationStep(
+        Action.REBOOT, ""
+    )
     found = next_for(down("w-1"), LeaseState(), silent=half_an_hour)
-    assert found == Rung(Action.DELETE, "cannot be rebooted: unreachable for 30m")
+    assert found == EscalationStep(Action.DELETE, "cannot be rebooted: unreachable for 30m")
 
 
 def test_a_machine_of_an_unknown_pool_is_never_deleted() -> None:
@@ -78,7 +83,7 @@ def test_a_machine_of_an_unknown_pool_is_never_deleted() -> None:
 REFUSED = LeaseState(
     acts=tuple(
         RemediationRecord(
-            Action.REBOOT, "w-1", "uid-w-1", NOON - timedelta(minutes=ago), "run-1", "uid-pool", 1, State.REFUSED
+            Action.REBOOT, "w-1", "uid-w-1", NOON - timedelta(minutes=ago), "run-1", "uid-pool", 1, ActionState.REFUSED
         )
         for ago in (50, 40, 20)
     )
@@ -89,7 +94,7 @@ REFUSED = LeaseState(
     ("lease_state", "remediate", "why"),
     [
         (done(down("w-1"), action=Action.DELETE), "reboot-delete", "delete of w-1 at 2026-01-01 11:00:00 UTC (proven)"),
-        (done(down("w-1"), State.SENT), "reboot-delete", "reboot of w-1 at 2026-01-01 11:00:00 UTC (sent)"),
+        (done(down("w-1"), ActionState.SENT), "reboot-delete", "reboot of w-1 at 2026-01-01 11:00:00 UTC (sent)"),
         (done(down("w-1")), "reboot", "remediate is reboot"),
         (done(old("w-1")), "reboot-delete", "it is outdated"),
         (REFUSED, "reboot-delete", "has refused 3 reboots (the last at 11:40:00 UTC)"),
@@ -111,12 +116,12 @@ def test_outdated_control_plane_machine_that_left_etcd_may_be_deleted() -> None:
         Member(2, "node-cp-2", False, ("https://10.0.0.2:2380",)),
         Member(3, "node-cp-3", False, ("https://10.0.0.3:2380",)),
     )
-    etcd: dict[str, EtcdView | Unanswered] = {
+    etcd: dict[str, EtcdView | FailedQuery] = {
         f"uid-cp-{number}": EtcdView(number, 2, learner=False, errors=(), alarms=(), members=members)
         for number in (2, 3)
     }
     found = next_for(old("cp-1"), done(old("cp-1")), etcd)
-    assert isinstance(found, Rung)
+    assert isinstance(found, EscalationStep)
     assert found.action is Action.DELETE
     assert isinstance(next_for(old("cp-1"), done(old("cp-1")), {**etcd, "uid-cp-3": SILENT}), Finding)
 
@@ -126,34 +131,38 @@ def test_etcd_member_is_matched_by_its_talos_host_name_if_the_node_name_differs(
     others = (replace(OTHERS[0], node="ip-10-0-0-2"), OTHERS[1])
     members = tuple(Member(n, f"node-cp-{n}", False, (f"https://10.0.0.{n}:2380",)) for n in (2, 3))
     views = {f"uid-cp-{n}": EtcdView(n, 2, False, (), (), members) for n in (2, 3)}
-    said = Answer("10.0.0.2", "node-cp-2", "v1.12.4", 42, timedelta(days=1), "running")
+    said = TalosAnswer("10.0.0.2", "node-cp-2", "v1.12.4", 42, timedelta(days=1), "running")
     gone = old("cp-1")
-    for answers, expected in (({"uid-cp-2": said}, Rung), ({}, Finding)):
-        answered = Round(NOON, answers, views)
-        found = rung(gone, Poll(snapshot(gone, *others), RunState(started_at=NOON), parameters()), done(gone), answered)
+    for answers, expected in (({"uid-cp-2": said}, EscalationStep), ({}, Finding)):
+        answered = TalosAnswers(NOON, answers, views)
+        found = choose_escalation_step(
+            gone, Poll(snapshot(gone, *others), RunState(started_at=NOON), parameters()), done(gone), answered
+        )
         assert isinstance(found, expected)
 
 
 def test_machine_without_a_node_may_report_any_hostname_except_that_of_another_machine() -> None:
     new, others = machine("w-1", node=""), (machine("w-2"), machine("w-3"))
     for hostname, itself in (("talos-abc", True), ("node-w-2", False), ("node-w-3.lan", False)):
-        said = Answer("10.0.0.1", hostname, "v1.12.4", 42, timedelta(days=1), "running")
-        assert is_itself(new, said, others) is itself
+        said = TalosAnswer("10.0.0.1", hostname, "v1.12.4", 42, timedelta(days=1), "running")
+        assert is_answer_from(new, said, others) is itself
 
 
 @pytest.mark.parametrize("action", Action)
 def test_reboot_or_delete_that_had_no_visible_effect_is_not_repeated(action: Action) -> None:
-    found = next_for(down("w-1"), done(down("w-1"), State.UNPROVEN, action))
+    found = next_for(down("w-1"), done(down("w-1"), ActionState.UNPROVEN, action))
     assert isinstance(found, Finding)
     assert "it is not repeated" in found.text
 
 
 def test_reboot_is_chosen_for_a_stuck_machine_that_answers_over_the_talos_api() -> None:
     target = down("w-1")
-    answers = Round(NOON, {target.uid: Answer("10.0.0.7", "node-w-1", "v1.12.4", 42, timedelta(days=1), "running")}, {})
+    answers = TalosAnswers(
+        NOON, {target.uid: TalosAnswer("10.0.0.7", "node-w-1", "v1.12.4", 42, timedelta(days=1), "running")}, {}
+    )
     run_state = RunState(started_at=NOON - HOUR)
-    found = rung(target, Poll(snapshot(target), run_state, parameters()), LeaseState(), answers)
-    assert found == Rung(Action.REBOOT, "", 42)
+    found = choose_escalation_step(target, Poll(snapshot(target), run_state, parameters()), LeaseState(), answers)
+    assert found == EscalationStep(Action.REBOOT, "", 42)
 
 
 def test_time_that_a_machine_has_been_stuck_is_counted_from_its_latest_state_change_or_remediation() -> None:
@@ -178,11 +187,13 @@ def test_reboot_or_delete_with_unconfirmed_result_blocks_further_remediation() -
     target = down("w-1")
     run_state = down_for_hours(target)
     told = parameters(maxRemediations="9")
-    none = Round(NOON, {}, {})
-    free = advise(Poll(snapshot(target), run_state, told), LeaseState(), target.scope, none)
+    none = TalosAnswers(NOON, {}, {})
+    free = decide_remediation(Poll(snapshot(target), run_state, told), LeaseState(), target.scope, none)
     assert free.findings
     assert all(finding.rule.startswith("R-") for finding in free.findings)
-    pending = advise(Poll(snapshot(target), run_state, told), done(down("w-9"), State.SENT), target.scope, none)
+    pending = decide_remediation(
+        Poll(snapshot(target), run_state, told), done(down("w-9"), ActionState.SENT), target.scope, none
+    )
     assert [finding.rule for finding in pending.findings] == ["act"]
     assert pending.order is None
 
@@ -194,13 +205,13 @@ def test_unrepairable_machine_that_was_down_before_the_run_fails_it_only_if_the_
     target = down("w-1")
     since = NOON - 3 * HOUR
     stuck = replace(down_for_hours(target), silent_since={target.uid: since})
-    lease_state = done(down("w-9") if rule == "R-budget" else target, State.UNPROVEN)
+    lease_state = done(down("w-9") if rule == "R-budget" else target, ActionState.UNPROVEN)
     told = parameters(maxRemediations=budget)
     for before, last, ends in ((False, 1, True), (True, 1, False), (True, 30, True)):
         moved = {target.scope: Progress(NOON - timedelta(minutes=last), "w-2 Ready")}
         run_state = replace(stuck, down_before=frozenset({target.uid} if before else ()), progress=moved)
-        silent = Round(NOON, {target.uid: SILENT}, {})
-        found = advise(Poll(snapshot(target), run_state, told), lease_state, target.scope, silent)
+        silent = TalosAnswers(NOON, {target.uid: SILENT}, {})
+        found = decide_remediation(Poll(snapshot(target), run_state, told), lease_state, target.scope, silent)
         assert ([finding.rule for finding in found.findings], found.exhausted) == ([rule], ends)
 
 
@@ -215,8 +226,8 @@ def test_run_keeps_waiting_for_a_slowly_booting_machine_although_max_remediation
     """
     target = down("w-1")
     run_state = down_for_hours(target)
-    own = Answer("10.0.0.1", "node-w-1", "v1.12.4", 0, up_for * HOUR, stage)
+    own = TalosAnswer("10.0.0.1", "node-w-1", "v1.12.4", 0, up_for * HOUR, stage)
     poll = Poll(snapshot(target), run_state, parameters(maxRemediations="1"))
-    found = advise(poll, done(down("w-9")), target.scope, Round(NOON, {target.uid: own}, {}))
+    found = decide_remediation(poll, done(down("w-9")), target.scope, TalosAnswers(NOON, {target.uid: own}, {}))
     assert found.exhausted is ends
     assert found.order is None

@@ -8,37 +8,37 @@ from typing import Any
 
 import pytest
 
-from guards.core.evidence import Answer, NoAnswer, Round, Unanswered
+from guards.core.evidence import FailedQuery, NoAnswerReason, TalosAnswer, TalosAnswers
 from guards.core.lease_state import Action, LeaseState
 from guards.core.model import Machine
 from guards.core.poll import Poll
-from guards.core.remediation.case import Case
-from guards.core.remediation.ladder import Rung, rung
-from guards.core.remediation.objections import objections
-from guards.core.remediation.silence import note_answers
-from guards.core.remediation.talos_objections import may_come_up
+from guards.core.remediation.case import RemediationCase
+from guards.core.remediation.ladder import EscalationStep, choose_escalation_step
+from guards.core.remediation.objections import find_action_objections
+from guards.core.remediation.silence import record_silent_machines
+from guards.core.remediation.talos_objections import may_still_be_booting
 from guards.core.run_state import RunState
-from guards.talos.no_answer import silent
+from guards.talos.no_answer import classify_failure
 from tests.support.core.builders import NOON, after, down, machine, parameters, snapshot
 
 STUCK = down("w-1", addresses=("10.0.0.1",), kubelet_silent=True)
 OTHERS = (machine("w-2"), machine("w-3"))
-SILENT = Unanswered(NoAnswer.UNREACHABLE, "10.0.0.1: no answer")
+SILENT = FailedQuery(NoAnswerReason.UNREACHABLE, "10.0.0.1: no answer")
 UNSEEN = {
-    "no-address": (replace(STUCK, addresses=()), Unanswered(NoAnswer.NOT_ASKED, "no address")),
-    "no-credential": (STUCK, Unanswered(NoAnswer.NOT_ASKED, "no credential")),
+    "no-address": (replace(STUCK, addresses=()), FailedQuery(NoAnswerReason.NOT_ASKED, "no address")),
+    "no-credential": (STUCK, FailedQuery(NoAnswerReason.NOT_ASKED, "no credential")),
     "no-row": (STUCK, None),
 }
 
 
-def rounds(at: datetime, told: Answer | Unanswered | None) -> Round:
+def rounds(at: datetime, told: TalosAnswer | FailedQuery | None) -> TalosAnswers:
     found = {one.uid: answer(one.node) for one in OTHERS}
-    return Round(at, {**found, **({STUCK.uid: told} if told else {})}, {})
+    return TalosAnswers(at, {**found, **({STUCK.uid: told} if told else {})}, {})
 
 
-def answer(hostname: str) -> Answer:
+def answer(hostname: str) -> TalosAnswer:
     booted = int((NOON - timedelta(hours=4)).timestamp())
-    return Answer("10.0.0.2", hostname, "v1.12.4", booted, timedelta(hours=4), "running")
+    return TalosAnswer("10.0.0.2", hostname, "v1.12.4", booted, timedelta(hours=4), "running")
 
 
 @pytest.mark.parametrize("case", UNSEEN)
@@ -47,13 +47,15 @@ def test_machine_that_was_not_queried_is_not_remediated(case: str) -> None:
     wanted = parameters(maxRemediations="3", nodeName="management-1")
     run_state = RunState(started_at=after(-7200), down_since={STUCK.uid: after(-7000)})
     for second in range(-7000, 1, 100):
-        run_state = note_answers(run_state, rounds(after(second), told), (seen, *OTHERS), after(second))
+        run_state = record_silent_machines(run_state, rounds(after(second), told), (seen, *OTHERS), after(second))
     poll = snapshot(seen, *OTHERS)
-    found = rung(seen, Poll(poll, run_state, wanted), LeaseState(), rounds(NOON, told))
-    assert not (isinstance(found, Rung) and found.action is Action.DELETE)
+    found = choose_escalation_step(seen, Poll(poll, run_state, wanted), LeaseState(), rounds(NOON, told))
+    assert not (isinstance(found, EscalationStep) and found.action is Action.DELETE)
     for action in Action:
-        against = objections(
-            Case(seen, Rung(action, ""), Poll(poll, run_state, wanted), LeaseState(), rounds(NOON, told))
+        against = find_action_objections(
+            RemediationCase(
+                seen, EscalationStep(action, ""), Poll(poll, run_state, wanted), LeaseState(), rounds(NOON, told)
+            )
         )
         assert list(against), action
 
@@ -68,20 +70,23 @@ def test_local_socket_error_does_not_count_as_machine_unreachable(name: str) -> 
     The query never left: no route for the address family, a link-local address, or no free file descriptor.
     """
     number = getattr(errno, name)
-    connection: Any = SimpleNamespace(address="fe80::1", doing="connect", lost=None)
-    assert silent(OSError(number, "x"), connection).why is not NoAnswer.UNREACHABLE
+    connection: Any = SimpleNamespace(address="fe80::1", operation="connect", lost=None)
+    assert classify_failure(OSError(number, "x"), connection).why is not NoAnswerReason.UNREACHABLE
 
 
-SPANS = {"reached-in-between": answer("node-w-1"), "not-asked-in-between": Unanswered(NoAnswer.NOT_ASKED, "no address")}
+SPANS = {
+    "reached-in-between": answer("node-w-1"),
+    "not-asked-in-between": FailedQuery(NoAnswerReason.NOT_ASKED, "no address"),
+}
 
 
 @pytest.mark.parametrize("between", [*SPANS.values(), None], ids=[*SPANS, "no-row-in-between"])
 def test_machines_unreachable_timer_restarts_after_a_poll_that_does_not_find_it_unreachable(
-    between: Answer | Unanswered | None,
+    between: TalosAnswer | FailedQuery | None,
 ) -> None:
     run_state = RunState(started_at=after(-7200))
     for second, told in ((-120, SILENT), (-90, SILENT), (-60, between), (-30, SILENT), (0, SILENT)):
-        run_state = note_answers(run_state, rounds(after(second), told), (STUCK, *OTHERS), after(second))
+        run_state = record_silent_machines(run_state, rounds(after(second), told), (STUCK, *OTHERS), after(second))
     assert run_state.silent_since.get(STUCK.uid) == after(-30)
 
 
@@ -91,9 +96,11 @@ def test_unreachable_timer_restarts_after_long_gap_between_queries() -> None:
     """
     run_state = RunState(started_at=after(-7200))
     for second in (-2400, 0):
-        run_state = note_answers(run_state, rounds(after(second), SILENT), (STUCK, *OTHERS), after(second))
-    found = rung(STUCK, Poll(snapshot(STUCK, *OTHERS), run_state, parameters()), LeaseState(), rounds(NOON, SILENT))
-    assert not (isinstance(found, Rung) and found.action is Action.DELETE), found
+        run_state = record_silent_machines(run_state, rounds(after(second), SILENT), (STUCK, *OTHERS), after(second))
+    found = choose_escalation_step(
+        STUCK, Poll(snapshot(STUCK, *OTHERS), run_state, parameters()), LeaseState(), rounds(NOON, SILENT)
+    )
+    assert not (isinstance(found, EscalationStep) and found.action is Action.DELETE), found
 
 
 @pytest.mark.parametrize(("answering", "counts"), [(2, False), (3, True)])
@@ -101,7 +108,9 @@ def test_silent_machine_counts_as_unreachable_only_if_most_other_machines_answer
     others = [replace(OTHERS[0], uid=f"other-{number}") for number in range(5)]
     heard = rounds(NOON, SILENT).machines[OTHERS[0].uid]
     answers = {one.uid: heard if number < answering else SILENT for number, one in enumerate(others)}
-    run_state = note_answers(RunState(started_at=NOON), Round(NOON, {STUCK.uid: SILENT, **answers}, {}), (STUCK,), NOON)
+    run_state = record_silent_machines(
+        RunState(started_at=NOON), TalosAnswers(NOON, {STUCK.uid: SILENT, **answers}, {}), (STUCK,), NOON
+    )
     assert (STUCK.uid in run_state.silent_since) is counts
 
 
@@ -113,13 +122,13 @@ def test_machine_whose_kubelet_still_reports_does_not_count_as_unreachable() -> 
     alive = replace(STUCK, kubelet_silent=False)
     run_state = RunState(started_at=after(-7200))
     for second in range(-3600, 1, 30):
-        run_state = note_answers(run_state, rounds(after(second), SILENT), (alive, *OTHERS), after(second))
+        run_state = record_silent_machines(run_state, rounds(after(second), SILENT), (alive, *OTHERS), after(second))
     assert not run_state.silent_since
     poll = Poll(snapshot(alive, *OTHERS), run_state, parameters())
-    found = rung(alive, poll, LeaseState(), rounds(NOON, SILENT))
-    assert isinstance(found, Rung)
+    found = choose_escalation_step(alive, poll, LeaseState(), rounds(NOON, SILENT))
+    assert isinstance(found, EscalationStep)
     assert found.action is Action.REBOOT
-    against = objections(Case(alive, found, poll, LeaseState(), rounds(NOON, SILENT)))
+    against = find_action_objections(RemediationCase(alive, found, poll, LeaseState(), rounds(NOON, SILENT)))
     assert any("its kubelet still reports" in finding.text for finding in against if finding.rule == "R-silence")
 
 
@@ -133,11 +142,13 @@ def test_time_in_which_all_machines_were_unreachable_does_not_count_against_the_
     """
     run_state = RunState(started_at=after(-7200))
     for second in range(-3600, 0, 30):
-        nobody = Round(after(second), {one.uid: SILENT for one in (STUCK, *others)}, {})
-        run_state = note_answers(run_state, nobody, (STUCK,), after(second))
-    run_state = note_answers(run_state, rounds(NOON, SILENT), (STUCK,), NOON)
-    found = rung(STUCK, Poll(snapshot(STUCK, *OTHERS), run_state, parameters()), LeaseState(), rounds(NOON, SILENT))
-    assert isinstance(found, Rung)
+        nobody = TalosAnswers(after(second), {one.uid: SILENT for one in (STUCK, *others)}, {})
+        run_state = record_silent_machines(run_state, nobody, (STUCK,), after(second))
+    run_state = record_silent_machines(run_state, rounds(NOON, SILENT), (STUCK,), NOON)
+    found = choose_escalation_step(
+        STUCK, Poll(snapshot(STUCK, *OTHERS), run_state, parameters()), LeaseState(), rounds(NOON, SILENT)
+    )
+    assert isinstance(found, EscalationStep)
     assert found.action is Action.REBOOT
 
 
@@ -153,7 +164,11 @@ def test_rebooted_machine_that_does_not_answer_is_deleted_only_after_30_minutes_
         started_at=after(-7200), silent_since={} if silent_for is None else {STUCK.uid: after(-silent_for)}
     )
     poll = Poll(snapshot(STUCK, *OTHERS), run_state, parameters(stuckAfter="30m", scope="workers"))
-    against = objections(Case(STUCK, Rung(Action.DELETE, "rebooted in vain"), poll, LeaseState(), rounds(NOON, SILENT)))
+    against = find_action_objections(
+        RemediationCase(
+            STUCK, EscalationStep(Action.DELETE, "rebooted in vain"), poll, LeaseState(), rounds(NOON, SILENT)
+        )
+    )
     assert ("R-silence" in {finding.rule for finding in against}) is forbidden
 
 
@@ -161,4 +176,6 @@ def test_rebooted_machine_that_does_not_answer_is_deleted_only_after_30_minutes_
 def test_machine_counts_as_still_starting_while_talos_reports_that_it_is_installing(stage: str) -> None:
     poll = Poll(snapshot(STUCK, *OTHERS), RunState(started_at=NOON), parameters())
     answers = rounds(NOON, replace(answer(STUCK.node), stage=stage))
-    assert may_come_up(Case(STUCK, Rung(Action.REBOOT, ""), poll, LeaseState(), answers)) is (stage == "installing")
+    assert may_still_be_booting(
+        RemediationCase(STUCK, EscalationStep(Action.REBOOT, ""), poll, LeaseState(), answers)
+    ) is (stage == "installing")

@@ -4,7 +4,12 @@ import pytest
 
 from guards.core.gate import commands
 from guards.core.request_record import Ending, Origin, RequestRecord
-from guards.core.requests.admission import after_admitting, after_declining, declined, overtaken
+from guards.core.requests.admission import (
+    decline_unrequested_run,
+    record_admitted_run,
+    record_declined_run,
+    refuse_outdated_backstop_run,
+)
 from guards.core.requests.continuation import next_run_name
 from guards.parameters import Scope
 from tests.support.core.builders import CP, WORKERS, after
@@ -15,7 +20,9 @@ NONE, OLDER = RequestRecord(), replace(recorded(), generation=1)
 
 
 def verdict(state=None, record=OLDER, run=EVENT, last=None, **changes):
-    result = declined(polled(state, **{"tcpGeneration": "2", "maxRemediations": "1"} | changes), record, run, last)
+    result = decline_unrequested_run(
+        polled(state, **{"tcpGeneration": "2", "maxRemediations": "1"} | changes), record, run, last
+    )
     return result and (result.findings[0].rule if result.exit else result.decision)
 
 
@@ -67,18 +74,18 @@ def test_the_backstops_run_needs_the_state_for_which_it_was_created():
 @pytest.mark.parametrize(("changed", "state"), [(CP, seen(generation=3)), (WORKERS, seen(template="b"))])
 def test_a_commit_in_its_scope_overtakes_only_the_backstops_run(scope, changed, state):
     poll, record = polled(state, workflowUid="earlier"), recorded(None, Origin.BACKSTOP, scope)
-    assert bool(overtaken(poll, record)) == (scope in (Scope.ALL, changed))
-    assert not overtaken(poll, recorded(None, Origin.PERSON, scope))
-    assert not overtaken(polled(state, workflowUid="other"), record)
+    assert bool(refuse_outdated_backstop_run(poll, record)) == (scope in (Scope.ALL, changed))
+    assert not refuse_outdated_backstop_run(poll, recorded(None, Origin.PERSON, scope))
+    assert not refuse_outdated_backstop_run(polled(state, workflowUid="other"), record)
 
 
 def test_a_declined_event_is_used_up_and_leaves_its_work_to_a_person():
     poll = polled(tcpGeneration="2")
-    assert after_declining(poll, OLDER, EVENT) == recorded(Ending.FAILED)
-    assert after_declining(poll, replace(OLDER, ending=Ending.STOPPED), EVENT) == recorded(Ending.STOPPED)
-    assert after_declining(poll, recorded(), EVENT) == recorded()
-    assert after_declining(polled(seen(""), tcpGeneration="2"), OLDER, EVENT) == recorded()
-    assert after_declining(poll, OLDER, submission(Origin.BACKSTOP)) == OLDER
+    assert record_declined_run(poll, OLDER, EVENT) == recorded(Ending.FAILED)
+    assert record_declined_run(poll, replace(OLDER, ending=Ending.STOPPED), EVENT) == recorded(Ending.STOPPED)
+    assert record_declined_run(poll, recorded(), EVENT) == recorded()
+    assert record_declined_run(polled(seen(""), tcpGeneration="2"), OLDER, EVENT) == recorded()
+    assert record_declined_run(poll, OLDER, submission(Origin.BACKSTOP)) == OLDER
 
 
 @pytest.mark.parametrize(
@@ -89,16 +96,16 @@ def test_a_declined_event_is_used_up_and_leaves_its_work_to_a_person():
     ],
 )  # fmt: skip
 def test_which_generation_a_run_uses_up(arguments, generation):
-    assert after_admitting(polled(**arguments), OLDER, submission(name="new")).generation == generation
+    assert record_admitted_run(polled(**arguments), OLDER, submission(name="new")).generation == generation
 
 
 def test_a_second_preflight_lifts_no_stop():
-    assert after_admitting(polled(), recorded(Ending.STOPPED), submission()) == recorded(Ending.STOPPED)
+    assert record_admitted_run(polled(), recorded(Ending.STOPPED), submission()) == recorded(Ending.STOPPED)
 
 
 def test_the_backstops_run_inherits_the_scope_and_the_count_of_fruitless_runs():
     record = recorded(origin=Origin.BACKSTOP)
-    request = after_admitting(polled(scope=CP), record, submission(Origin.BACKSTOP, "new")).request
+    request = record_admitted_run(polled(scope=CP), record, submission(Origin.BACKSTOP, "new")).request
     assert (request.asked_scope, request.fruitless) == (Scope.ALL, 1)
 
 
@@ -113,7 +120,7 @@ def test_a_run_of_another_control_plane_covers_no_generation():
 
 def test_a_refusal_offers_a_run():
     poll = polled(tcpGeneration="2", maxRemediations="1")
-    result = declined(poll, replace(OLDER, stopped_at=after(-60)), EVENT, None)
+    result = decline_unrequested_run(poll, replace(OLDER, stopped_at=after(-60)), EVENT, None)
     (remedy,) = result.findings[0].remedies
     assert result.decision == result.label == "refused"
     assert (remedy.text, remedy.command) == ("start a run if you want the rollout", commands.submit(poll))
@@ -122,11 +129,11 @@ def test_a_refusal_offers_a_run():
 @pytest.mark.parametrize(("name", "started"), [("created", ""), ("other", "created")])
 def test_a_declined_run_of_the_backstop_makes_way_for_the_next(name, started):
     record = replace(OLDER, started="created")
-    assert after_declining(polled(), record, submission(Origin.BACKSTOP, name)).started == started
+    assert record_declined_run(polled(), record, submission(Origin.BACKSTOP, name)).started == started
 
 
 def test_a_declined_event_leaves_a_run_of_the_workers_and_later_generations():
-    assert after_declining(polled(seen("w-1", generation=3), tcpGeneration="2"), OLDER, EVENT) == recorded()
+    assert record_declined_run(polled(seen("w-1", generation=3), tcpGeneration="2"), OLDER, EVENT) == recorded()
 
 
 @pytest.mark.parametrize(
@@ -135,11 +142,11 @@ def test_a_declined_event_leaves_a_run_of_the_workers_and_later_generations():
 )
 def test_an_event_lifts_no_stop_of_a_cluster_without_a_status(origin, initialized, ending):
     poll = polled(seen(generation=3, control_plane_initialized=initialized), tcpGeneration="2")
-    record = after_admitting(poll, replace(OLDER, ending=Ending.STOPPED), submission(origin, "new"))
+    record = record_admitted_run(poll, replace(OLDER, ending=Ending.STOPPED), submission(origin, "new"))
     assert (record.ending, record.generation) == (ending, 2)
 
 
 def test_a_persons_request_is_recorded_and_the_backstop_never_widens_it():
-    record = after_admitting(polled(scope=CP), NONE, submission())
+    record = record_admitted_run(polled(scope=CP), NONE, submission())
     assert record == recorded(None, scope=CP)
-    assert after_admitting(polled(scope=CP), record, submission(Origin.BACKSTOP, "new")).request.asked_scope is CP
+    assert record_admitted_run(polled(scope=CP), record, submission(Origin.BACKSTOP, "new")).request.asked_scope is CP

@@ -4,7 +4,12 @@ import pytest
 
 from guards.core.lease_state import LeaseState
 from guards.core.request_record import Ending, Origin, with_generation
-from guards.core.requests.continuation import after_a_pass, arguments_of_next_run, fruitless_runs, next_run_name
+from guards.core.requests.continuation import (
+    arguments_of_next_run,
+    count_runs_without_progress,
+    next_run_name,
+    record_backstop_pass,
+)
 from guards.core.run_state import RunState
 from guards.parameters import BackstopStarts, Scope
 from tests.support.core.builders import CP, NOON, WORKERS, after
@@ -61,28 +66,28 @@ def test_a_run_that_saw_a_restore_is_not_followed():
 
 def test_which_runs_are_fruitless():
     record = recorded(origin=Origin.BACKSTOP)
-    assert fruitless_runs(seen(), record) == 1
-    assert fruitless_runs(seen(template="b"), recorded(origin=Origin.BACKSTOP, scope=CP)) == 1
-    assert fruitless_runs(seen(template="b"), record) == 0
-    assert fruitless_runs(seen("w-1"), record) == 0
-    assert fruitless_runs(seen(), replace(record, ending=Ending.HOLD)) == 0
-    assert fruitless_runs(seen(), recorded()) == 0
+    assert count_runs_without_progress(seen(), record) == 1
+    assert count_runs_without_progress(seen(template="b"), recorded(origin=Origin.BACKSTOP, scope=CP)) == 1
+    assert count_runs_without_progress(seen(template="b"), record) == 0
+    assert count_runs_without_progress(seen("w-1"), record) == 0
+    assert count_runs_without_progress(seen(), replace(record, ending=Ending.HOLD)) == 0
+    assert count_runs_without_progress(seen(), recorded()) == 0
 
 
 def test_a_request_closes_only_once_the_cluster_has_settled():
     record = recorded(Ending.FAILED)
-    assert after_a_pass(polled(seen("")), record) == CLOSED
-    assert after_a_pass(polled(seen("", age=5)), record) == record
-    assert after_a_pass(polled(seen("", broken="w-1")), record) == record
+    assert record_backstop_pass(polled(seen("")), record) == CLOSED
+    assert record_backstop_pass(polled(seen("", age=5)), record) == record
+    assert record_backstop_pass(polled(seen("", broken="w-1")), record) == record
 
 
 def test_work_waits_from_the_first_pass_that_sees_it():
-    assert after_a_pass(polled(), CLOSED).waiting_since == NOON
-    assert after_a_pass(polled(), replace(CLOSED, waiting_since=after(-9))).waiting_since == after(-9)
+    assert record_backstop_pass(polled(), CLOSED).waiting_since == NOON
+    assert record_backstop_pass(polled(), replace(CLOSED, waiting_since=after(-9))).waiting_since == after(-9)
 
 
 def test_work_that_is_gone_no_longer_waits():
-    assert after_a_pass(polled(seen("", age=5)), replace(CLOSED, waiting_since=NOON)) == CLOSED
+    assert record_backstop_pass(polled(seen("", age=5)), replace(CLOSED, waiting_since=NOON)) == CLOSED
 
 
 @pytest.mark.parametrize(("outdated", "asked", "expected"), [("w-1", "all", "all"), ("cp-1", CP, CP)])

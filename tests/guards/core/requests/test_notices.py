@@ -3,16 +3,16 @@ from dataclasses import replace
 import pytest
 
 from guards.core.lease_state import LeaseState
-from guards.core.request_record import ENDED, HELD, RECOVERED, Ending, RequestRecord
+from guards.core.request_record import ENDED_TOPIC, HELD_TOPIC, RECOVERED_TOPIC, Ending, RequestRecord
 from guards.core.requests.notices import (
     Notice,
     UnfinishedRun,
-    is_due,
-    of_unfinished_runs,
-    of_waiting_work,
+    is_notice_due,
+    stalled_run_notice,
+    waiting_work_notice,
     without_old_topics,
 )
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from tests.support.core.builders import NOON, after
 from tests.support.core.requests import last_run, polled, recorded, seen
 from tests.support.gate import polls
@@ -21,9 +21,13 @@ from tests.support.golden_cases import assert_golden
 
 @pytest.mark.parametrize(("is_deliberate", "period"), [(False, 86400), (True, 7 * 86400)])
 def test_a_reminder_is_daily_or_weekly(is_deliberate, period):
-    notice, record = Notice(HELD, (), is_deliberate), RequestRecord(notified={HELD: NOON})
-    assert is_due(notice, RequestRecord(), NOON)
-    assert [is_due(notice, record, after(seconds)) for seconds in (period - 1, period, -period)] == [False, True, True]
+    notice, record = Notice(HELD_TOPIC, (), is_deliberate), RequestRecord(notified={HELD_TOPIC: NOON})
+    assert is_notice_due(notice, RequestRecord(), NOON)
+    assert [is_notice_due(notice, record, after(seconds)) for seconds in (period - 1, period, -period)] == [
+        False,
+        True,
+        True,
+    ]
 
 
 @pytest.mark.parametrize(("run", "exit", "limit"), [("active", None, 900), ("active", 0, 2400), ("other", None, 2400)])
@@ -31,7 +35,7 @@ def test_how_long_a_run_may_be_silent(run, exit, limit):
     def notice(age, *, is_queued=False):
         active = UnfinishedRun("active", "active", False, is_queued, after(-9000))
         pending = UnfinishedRun("pending", "pending", True, False, after(-9999))
-        return of_unfinished_runs(polled(), [pending, active], LeaseState(outcome=last_run(exit, run=run, age=age)))
+        return stalled_run_notice(polled(), [pending, active], LeaseState(outcome=last_run(exit, run=run, age=age)))
 
     assert notice(limit).topic == "stalled active"
     assert not notice(limit - 1)
@@ -40,28 +44,28 @@ def test_how_long_a_run_may_be_silent(run, exit, limit):
 
 def test_commits_that_keep_coming_delay_the_notice_for_less_than_an_hour():
     poll = polled(seen(age=5))
-    assert not of_waiting_work(poll, RequestRecord(), LeaseState())
-    assert of_waiting_work(poll, RequestRecord(waiting_since=after(-2400)), LeaseState())
+    assert not waiting_work_notice(poll, RequestRecord(), LeaseState())
+    assert waiting_work_notice(poll, RequestRecord(waiting_since=after(-2400)), LeaseState())
 
 
 @pytest.mark.parametrize(
     ("state", "ending", "exit", "topic", "pages", "offers_a_run"),
     [
-        (seen(), Ending.SUCCEEDED, 0, HELD, True, True),
-        (seen(), Ending.STOPPED, 75, ENDED, False, True),
-        (seen(broken="w-1"), Ending.STOPPED, 75, ENDED, True, None),
-        (seen(template="b"), Ending.FULL, None, HELD, True, True),
-        (seen(template="b"), Ending.CHANGED, 0, ENDED, True, True),
-        (seen(), Ending.FAILED, 4, RECOVERED, True, True),
-        (seen(broken="w-1"), Ending.FAILED, 4, ENDED, True, False),
-        (seen(marks={"capi-rollout/hold": ""}), Ending.FAILED, 4, ENDED, False, False),
-        (seen(marks={"capi-rollout/hold": ""}), Ending.HOLD, 0, ENDED, False, False),
-        (seen(), Ending.HOLD, 0, RECOVERED, True, True),
+        (seen(), Ending.SUCCEEDED, 0, HELD_TOPIC, True, True),
+        (seen(), Ending.STOPPED, 75, ENDED_TOPIC, False, True),
+        (seen(broken="w-1"), Ending.STOPPED, 75, ENDED_TOPIC, True, None),
+        (seen(template="b"), Ending.FULL, None, HELD_TOPIC, True, True),
+        (seen(template="b"), Ending.CHANGED, 0, ENDED_TOPIC, True, True),
+        (seen(), Ending.FAILED, 4, RECOVERED_TOPIC, True, True),
+        (seen(broken="w-1"), Ending.FAILED, 4, ENDED_TOPIC, True, False),
+        (seen(marks={"capi-rollout/hold": ""}), Ending.FAILED, 4, ENDED_TOPIC, False, False),
+        (seen(marks={"capi-rollout/hold": ""}), Ending.HOLD, 0, ENDED_TOPIC, False, False),
+        (seen(), Ending.HOLD, 0, RECOVERED_TOPIC, True, True),
     ],
 )
 def test_the_notice_of_waiting_work(state, ending, exit, topic, pages, offers_a_run):
     record = replace(recorded(ending), waiting_since=NOON)
-    notice = of_waiting_work(polled(state), record, LeaseState(outcome=last_run(exit)))
+    notice = waiting_work_notice(polled(state), record, LeaseState(outcome=last_run(exit)))
     commands = " ".join(command for remedy in notice.findings[0].remedies for command in remedy.commands)
     assert (notice.topic, not notice.is_deliberate) == (topic, pages)
     assert offers_a_run in (None, "submit" in commands)
@@ -69,13 +73,13 @@ def test_the_notice_of_waiting_work(state, ending, exit, topic, pages, offers_a_
 
 
 def test_a_topic_is_forgotten_after_a_week():
-    record = RequestRecord(notified={HELD: NOON, ENDED: after(1)})
-    assert list(without_old_topics(record, after(7 * 86400)).notified) == [ENDED]
+    record = RequestRecord(notified={HELD_TOPIC: NOON, ENDED_TOPIC: after(1)})
+    assert list(without_old_topics(record, after(7 * 86400)).notified) == [ENDED_TOPIC]
 
 
 def test_the_advice_for_a_stalled_run():
     run = UnfinishedRun("active", "active", False, False, after(-9000))
-    assert_golden("requests", "stalled run", of_unfinished_runs(polled(), [run], LeaseState()))
+    assert_golden("requests", "stalled run", stalled_run_notice(polled(), [run], LeaseState()))
 
 
 SOAKING = {"w": "old old just-ready", "records": [polls.record("w", "w-3")]}
@@ -94,5 +98,7 @@ LEFT_OVER = {
 def test_the_advice_for_waiting_work(case):
     ending, facts = LEFT_OVER[case]
     poll = polls.make_poll(**facts)
-    notice = of_waiting_work(advance(poll.run_state, poll.snapshot, poll.parameters), recorded(ending), LeaseState())
+    notice = waiting_work_notice(
+        build_poll(poll.run_state, poll.snapshot, poll.parameters), recorded(ending), LeaseState()
+    )
     assert_golden("requests", case, notice.findings[0])

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from guards.core import request_record
-from guards.core.request_record import ENDED, Ending, Origin, RequestRecord, specs_of, with_ending
+from guards.core.request_record import ENDED_TOPIC, Ending, Origin, RequestRecord, fingerprint_specs, with_ending
 from guards.core.requests.lost_events import ControlPlaneGeneration
 from tests.support.core.builders import CLUSTER, NOON, after
 from tests.support.core.requests import recorded, seen
@@ -20,7 +20,7 @@ def test_stored_fingerprints_keep_their_value():
 def test_workers_count_with_the_template_that_they_are_yet_to_get():
     control_plane, workers = seen().pools
     pending = replace(seen(), pools=(control_plane, replace(workers, pending_template="b")))
-    assert specs_of(pending) == specs_of(seen(template="b"))
+    assert fingerprint_specs(pending) == fingerprint_specs(seen(template="b"))
 
 
 def test_generation_is_recorded_only_for_a_known_control_plane():
@@ -32,8 +32,8 @@ def test_generation_is_recorded_only_for_a_known_control_plane():
 def test_new_request_keeps_only_the_time_of_a_stop_and_unrelated_topics():
     kept = RequestRecord(stopped_at=NOON, notified={"expiry": NOON})
     earlier = replace(kept, ending=Ending.STOPPED, started="run", waiting_since=NOON)
-    earlier = request_record.with_notification(earlier, ENDED, NOON)
-    assert set(earlier.notified) == {"expiry", ENDED}
+    earlier = request_record.with_notification(earlier, ENDED_TOPIC, NOON)
+    assert set(earlier.notified) == {"expiry", ENDED_TOPIC}
     request = recorded().request
     expected = replace(kept, cluster_uid=CLUSTER.uid, request=request)
     assert request_record.with_request(earlier, seen(), request) == expected
@@ -52,6 +52,6 @@ def test_stop_of_any_run_is_recorded_and_outlasts_later_endings():
 
 def test_record_covers_the_generations_of_its_own_control_plane():
     generation = ControlPlaneGeneration("default", "cp", recorded().control_plane_uid, 2, "homelab", False, NOON)
-    assert generation.is_in(recorded())
-    assert not replace(generation, generation=3).is_in(recorded())
-    assert not replace(generation, uid="restored").is_in(recorded())
+    assert generation.is_recorded_in(recorded())
+    assert not replace(generation, generation=3).is_recorded_in(recorded())
+    assert not replace(generation, uid="restored").is_recorded_in(recorded())

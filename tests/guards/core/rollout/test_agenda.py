@@ -18,5 +18,5 @@ def test_argo_ui_does_not_show_a_replacement_as_abandoned_while_the_old_worker_i
     """The MachineSet is scaled down but its controller has not deleted w-1 yet, so w-2 is already predicted as the next
     removal.
     """
-    poll = make_poll(w="old old old", w_pool=sets(2, 0)).remembering(**in_round(machine, stage=Stage.REPLACE))
+    poll = make_poll(w="old old old", w_pool=sets(2, 0)).with_run_state(**in_round(machine, stage=Stage.REPLACE))
     assert bool(with_rounds(poll, Scope.WORKERS).run_state.rounds[0].abandoned) is abandoned

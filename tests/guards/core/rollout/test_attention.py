@@ -4,10 +4,17 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from guards.core.gate.conditions.checks import ROUTINE
+from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
 from guards.core.model import Ready
 from guards.core.poll import Poll
-from guards.core.rollout.tracking.attention import held_for, held_since, next_reminder, overdue, restarted, stable_at
+from guards.core.rollout.tracking.attention import (
+    compute_held_since,
+    estimate_stable_at,
+    held_duration,
+    overdue_waits,
+    restarted_waits,
+    time_to_next_reminder,
+)
 from guards.core.run_state import WorkflowState
 from guards.core.verdict import Wait
 from tests.support.core.builders import NOON, after, old, starting
@@ -15,7 +22,7 @@ from tests.support.gate.builders import CP_2, CP_3, ago, make_poll, soaking
 from tests.support.hooks.polls import in_round
 
 SOAK, APPROVAL = Wait("soak", ""), Wait("approval", "")
-FAILING, STABILIZING = Wait("check", "", key="ceph"), Wait("check", "", key=ROUTINE)
+FAILING, STABILIZING = Wait("check", "", key="ceph"), Wait("check", "", key=ROUTINE_WAIT_KEY)
 URGENT = Wait("cycle", "", urgent=True)
 EARLIER = ago(600)
 
@@ -40,15 +47,18 @@ def held(minutes: float | None, *waits: Wait) -> Poll:
 def test_timer_for_paging_an_operator_starts_when_a_run_waits_for_approval_or_a_failing_check(
     waits: list[Wait], moving: bool, started: datetime | None, continued: datetime | None
 ) -> None:
-    assert [held_since(held(minutes), iter(waits), moving=moving) for minutes in (None, 10)] == [started, continued]
+    assert [compute_held_since(held(minutes), iter(waits), moving=moving) for minutes in (None, 10)] == [
+        started,
+        continued,
+    ]
 
 
 def test_soak_that_keeps_restarting_counts_as_a_wait_that_may_need_an_operator() -> None:
-    assert held_since(soaking(), [SOAK], moving=True) == NOON
+    assert compute_held_since(soaking(), [SOAK], moving=True) == NOON
 
 
 def stabilizing(seconds: float) -> Wait:
-    return Wait("check", "", until=after(seconds), key=ROUTINE)
+    return Wait("check", "", until=after(seconds), key=ROUTINE_WAIT_KEY)
 
 
 @pytest.mark.parametrize(
@@ -64,7 +74,7 @@ def stabilizing(seconds: float) -> Wait:
 def test_estimated_end_of_the_wait_for_stable_health_checks_is_reused_by_later_polls(
     waits: list[Wait], moving: bool, started: datetime | None, continued: datetime | None
 ) -> None:
-    found = [stable_at(make_poll(run_state={"stable_at": at}), waits, moving=moving) for at in (None, EARLIER)]
+    found = [estimate_stable_at(make_poll(run_state={"stable_at": at}), waits, moving=moving) for at in (None, EARLIER)]
     assert found == [started, continued]
 
 
@@ -81,11 +91,11 @@ def test_estimated_end_of_the_wait_for_stable_health_checks_is_reused_by_later_p
 def test_timer_for_paging_an_operator_starts_when_a_health_check_restarts_its_stable_for_period(
     wait: Wait, due: datetime | None, since: datetime | None
 ) -> None:
-    assert held_since(make_poll(run_state={"stable_at": due}), [wait], moving=False) == since
+    assert compute_held_since(make_poll(run_state={"stable_at": due}), [wait], moving=False) == since
 
 
 def test_soak_is_reported_as_restarted_only_if_the_machine_replacement_is_taking_too_long() -> None:
-    assert (restarted(soaking(), [SOAK]), restarted(make_poll(), [SOAK])) == ([SOAK], [])
+    assert (restarted_waits(soaking(), [SOAK]), restarted_waits(make_poll(), [SOAK])) == ([SOAK], [])
 
 
 @pytest.mark.parametrize(
@@ -96,17 +106,17 @@ def test_approval_resets_the_wait_time_after_which_operators_are_alerted(
 ) -> None:
     workflow = WorkflowState(approved=frozenset(approved.split()))
     poll = make_poll(run_state={"held_since": EARLIER, "waits": (Wait(rule, "", key="a b"),), "workflow": workflow})
-    assert held_since(poll, [STABILIZING], moving=False) == since
+    assert compute_held_since(poll, [STABILIZING], moving=False) == since
 
 
 def test_machine_that_needs_a_manual_delete_starts_the_timer_for_alerting_an_operator() -> None:
     never_joined = starting("cp-1", ago(900), outdated=old("cp-1").outdated, available=Ready.FALSE)
-    assert held_since(make_poll(never_joined, CP_2, CP_3), [], moving=True) == NOON
+    assert compute_held_since(make_poll(never_joined, CP_2, CP_3), [], moving=True) == NOON
 
 
 @pytest.mark.parametrize(("minutes", "expected"), [(None, 0), (-1, 0), (10, 10)])
 def test_time_that_a_run_has_been_blocked_is_never_negative(minutes: int | None, expected: int) -> None:
-    assert held_for(held(minutes)) == timedelta(minutes=expected)
+    assert held_duration(held(minutes)) == timedelta(minutes=expected)
 
 
 @pytest.mark.parametrize(
@@ -122,15 +132,15 @@ def test_time_that_a_run_has_been_blocked_is_never_negative(minutes: int | None,
 def test_blocked_run_alerts_the_operator_after_55_minutes_but_immediately_for_an_urgent_cause(
     minutes: int | None, waits: list[Wait], expected: list[Wait]
 ) -> None:
-    assert overdue(held(minutes, *waits)) == expected
+    assert overdue_waits(held(minutes, *waits)) == expected
 
 
 @pytest.mark.parametrize(("minutes", "left"), [(None, None), (10, 45), (55, 1385), (1440, 1440), (1500, 1380)])
 def test_operator_is_reminded_of_a_blocked_rollout_after_55_minutes_and_then_daily(
     minutes: int | None, left: int | None
 ) -> None:
-    assert next_reminder(held(minutes)) == (timedelta(minutes=left) if left else timedelta.max)
+    assert time_to_next_reminder(held(minutes)) == (timedelta(minutes=left) if left else timedelta.max)
 
 
 def test_time_spent_waiting_for_hooks_counts_toward_the_needs_attention_alert() -> None:
-    assert held_since(make_poll(run_state=in_round("w-1")), [], moving=True) == NOON
+    assert compute_held_since(make_poll(run_state=in_round("w-1")), [], moving=True) == NOON

@@ -9,9 +9,9 @@ import pytest
 
 from guards.core.model import Machine
 from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
-from guards.core.rollout.rules.counts import budgets
-from guards.core.run_state import Milestone, Rank, RunState
+from guards.core.rollout.advance import build_poll
+from guards.core.rollout.rules.counts import count_budgets
+from guards.core.run_state import LifecycleStage, Milestone, RunState
 from tests.support.core.builders import NOON, WORKERS, deleting, machine, old, pool, starting
 from tests.support.gate.builders import (
     CP_2,
@@ -31,12 +31,12 @@ ROLLING = (old("w-1"), W_2, W_3)
 JOINING = failed("w-4", 10, created_at=ago(100))
 
 
-def reached(rank: Rank) -> dict[str, Any]:
+def reached(rank: LifecycleStage) -> dict[str, Any]:
     return {"run_state": {"milestones": {"uid-w-4": Milestone("w-4", WORKERS, rank, NOON)}}}
 
 
 def advanced(poll: Poll) -> Poll:
-    return advance(poll.run_state, poll.snapshot, poll.parameters)
+    return build_poll(poll.run_state, poll.snapshot, poll.parameters)
 
 
 @pytest.mark.parametrize(
@@ -44,8 +44,8 @@ def advanced(poll: Poll) -> Poll:
     [
         ([*ROLLING, hostless("w-4", 9000)], {}, []),
         ([*ROLLING, starting("w-4")], {}, []),
-        ([*ROLLING, JOINING], reached(Rank.HAS_A_NODE), []),
-        ([*ROLLING, JOINING], reached(Rank.READY), ["w-4"]),
+        ([*ROLLING, JOINING], reached(LifecycleStage.HAS_A_NODE), []),
+        ([*ROLLING, JOINING], reached(LifecycleStage.READY), ["w-4"]),
         ([*ROLLING, JOINING], {}, ["w-4"]),
         ([*ROLLING, starting("w-4", ago(9000))], {}, ["w-4"]),
         ([*ROLLING, starting("w-4", outdated=("version",))], {}, ["w-4"]),
@@ -66,7 +66,7 @@ def advanced(poll: Poll) -> Poll:
 def test_extra_worker_that_is_still_starting_does_not_count_against_the_unavailability_budget(
     machines: list[Machine], facts: dict[str, Any], counted: list[str]
 ) -> None:
-    assert [each.name for each in budgets(make_poll(*machines, **facts))[-1].not_ready] == counted
+    assert [each.name for each in count_budgets(make_poll(*machines, **facts))[-1].not_ready] == counted
 
 
 @pytest.mark.parametrize(
@@ -78,7 +78,7 @@ def test_run_postpones_a_pool_with_nonzero_max_surge_while_other_pools_can_roll_
     machines: list[Machine], parked: bool
 ) -> None:
     surging = pool(WORKERS, wrong_strategy="maxSurge is 1")
-    assert make_poll(*machines, pools=(CP_POOL, surging)).parked == (surging,) * parked
+    assert make_poll(*machines, pools=(CP_POOL, surging)).skipped_pools == (surging,) * parked
 
 
 @pytest.mark.parametrize(("unsupported", "before", "size"), [("", 0, 0), ("no adapter", 0, 2), ("no adapter", 3, 3)])
@@ -88,7 +88,7 @@ def test_run_remembers_the_peak_machine_count_of_a_control_plane_of_an_unsupport
     poll = make_poll(deleting("cp-1"), CP_2, CP_3)
     seen = replace(poll.snapshot, unsupported_control_plane=unsupported)
     run_state = RunState(started_at=poll.now, control_plane_size=before)
-    assert advance(run_state, seen, poll.parameters).run_state.control_plane_size == size
+    assert build_poll(run_state, seen, poll.parameters).run_state.control_plane_size == size
 
 
 def test_poll_leaves_out_a_worker_pool_that_is_exempt_from_the_gate() -> None:

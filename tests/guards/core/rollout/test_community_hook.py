@@ -3,8 +3,8 @@
 import pytest
 
 from guards.core.explain.deletions import deletion_findings
-from guards.core.rollout.advance import advance
-from guards.core.rollout.tracking.completion import blocker
+from guards.core.rollout.advance import build_poll
+from guards.core.rollout.tracking.completion import why_pool_is_blocked
 from guards.core.run_state import RunState
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters, Scope
@@ -30,7 +30,7 @@ def world() -> Simulation:
 def stages(world: Simulation, after: float = 0) -> dict[str, str]:
     world.advance(after)
     snapshot = Observer(world, world, PARAMETERS).poll()
-    poll = advance(RunState(started_at=snapshot.taken_at), snapshot, PARAMETERS)
+    poll = build_poll(RunState(started_at=snapshot.taken_at), snapshot, PARAMETERS)
     return {each.subject.removeprefix("Machine "): each.rule for each in deletion_findings(poll)}
 
 
@@ -46,7 +46,7 @@ def test_machine_deletion_is_reported_as_waiting_for_etcd_quorum_while_another_m
 ) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
     assert [stages(world, minutes * MINUTE) for minutes in (1, 28, 5, 60)] == [{"cp-1": "quorum-hold"}] * 4
-    faults.named(world, "cp-3").etcd_stopped = False
+    faults.get_machine(world, "cp-3").etcd_stopped = False
     assert "cp-1" not in stages(world, MINUTE)
     assert not world.etcd_quorum_lost
 
@@ -64,7 +64,7 @@ def test_etcd_hook_without_a_start_time_counts_as_stuck_15_minutes_after_the_mac
 ) -> None:
     community_faults.stop_provider(world)
     world.advance(MINUTE)
-    machine = faults.named(world, "cp-1")
+    machine = faults.get_machine(world, "cp-1")
     for minutes, expected in ((10, "etcd-hook"), (5, "unserved-hook")):
         world.advance(minutes * MINUTE)
         machine.hooks_started = None
@@ -101,7 +101,7 @@ def test_deleted_machine_is_reported_as_waiting_for_its_etcd_hook_while_another_
 def test_deleting_machine_that_lacks_the_providers_pre_terminate_hook_blocks_other_deletions(world: Simulation) -> None:
     community_faults.stop_provider(world)
     world.plan("cp-2", drain=NEVER)
-    del faults.named(world, "cp-2").annotations[ETCD_HOOK]
+    del faults.get_machine(world, "cp-2").annotations[ETCD_HOOK]
     faults.delete(world, "cp-2")
     extra_faults.start_provider(world)
     assert stages(world, MINUTE) == {"cp-1": "unserved-hook", "cp-2": "drain"}
@@ -116,12 +116,12 @@ def test_deletion_is_reported_as_waiting_for_the_etcd_hook_even_if_events_cannot
 
 
 def test_third_party_deletion_hook_is_not_mistaken_for_the_providers_etcd_cleanup_hook(world: Simulation) -> None:
-    faults.hook(world, "cp-1")
+    faults.add_stuck_hook(world, "cp-1")
     assert stages(world, 10 * MINUTE) == {}
 
 
 def test_deleted_machine_leaves_its_etcd_member_behind_if_another_member_is_down(world: Simulation) -> None:
-    machine = faults.named(world, "cp-1")
+    machine = faults.get_machine(world, "cp-1")
     etcd_faults.stop_etcd(world, "cp-2")
     assert stages(world, 2 * MINUTE) == {"cp-1": "etcd-hook"}
     assert stages(world, 2 * MINUTE) == {}
@@ -136,4 +136,7 @@ def test_unhealthy_etcd_is_reported_as_the_reason_why_the_provider_does_not_cont
     world.advance(5 * MINUTE)
     snapshot = Observer(world, world, PARAMETERS).poll()
     assert len(snapshot.machines_of(Scope.CONTROL_PLANE)) == 2
-    assert blocker(snapshot, snapshot.pools[0]) == "etcd cluster is not healthy: expected to have 2 members, got 1"
+    assert (
+        why_pool_is_blocked(snapshot, snapshot.pools[0])
+        == "etcd cluster is not healthy: expected to have 2 members, got 1"
+    )

@@ -8,8 +8,8 @@ import pytest
 
 from guards.core.model import Machine, Snapshot, Strategy
 from guards.core.poll import Poll, may_be_starting
-from guards.core.rollout.rules.requirements import configuration
-from guards.core.rollout.rules.strategy import resolve, strategy_of
+from guards.core.rollout.rules.requirements import check_configuration
+from guards.core.rollout.rules.strategy import check_pool_strategy, resolve_machine_count
 from guards.core.run_state import RunState
 from tests.support.core.builders import (
     CLUSTER,
@@ -34,7 +34,7 @@ def make_poll(seen: Snapshot, **changes: object) -> Poll:
 
 
 def found(seen: Snapshot, **changes: object) -> list[str]:
-    return [str(finding) for finding in configuration(make_poll(seen, **changes))]
+    return [str(finding) for finding in check_configuration(make_poll(seen, **changes))]
 
 
 def only(seen: Snapshot, **changes: object) -> str:
@@ -59,7 +59,7 @@ def test_max_surge_or_max_unavailable_as_integer_or_percentage_resolves_to_a_mac
     value: int | str | None, up: bool, resolved: int | None
 ) -> None:
     """maxSurge is rounded up, maxUnavailable down."""
-    assert resolve(value, 3, 9, up=up) == resolved
+    assert resolve_machine_count(value, 3, 9, up=up) == resolved
 
 
 @pytest.mark.parametrize(("surge", "value"), [(None, "absent"), (1, "is 1"), ("25%", "'25%'"), (False, "False")])
@@ -92,7 +92,7 @@ def test_preflight_refuses_a_machine_deployment_unless_it_replaces_one_machine_a
 
 def test_rollout_strategy_error_includes_the_path_of_the_offending_field() -> None:
     pools = [pool(WORKERS, strategy=Strategy(kind, 1, 2)) for kind in ("OnDelete", "RollingUpdate")]
-    fields = [".".join(finding.field) for each in pools for finding in strategy_of(each)]
+    fields = [".".join(finding.field) for each in pools for finding in check_pool_strategy(each)]
     assert fields == ["type", "rollingUpdate.maxSurge", "rollingUpdate.maxUnavailable"]
 
 
@@ -117,8 +117,8 @@ def test_poll_lists_the_paused_cluster_pools_and_machines_that_affect_the_run() 
     pools = (pool(CP, paused=("TalosControlPlane homelab-cp",)), pool(WORKERS, paused=("MachineSet x", "MachineSet y")))
     seen = snapshot(machine("w-1", paused=True), machine("w-2"), pools=pools, cluster=replace(CLUSTER, paused=True))
     workers = ["MachineSet x", "MachineSet y", "Machine w-1"]
-    assert make_poll(seen).paused == ("Cluster homelab", "TalosControlPlane homelab-cp", *workers)
-    assert make_poll(seen, scope="workers").paused == ("Cluster homelab", *workers)
+    assert make_poll(seen).paused_objects == ("Cluster homelab", "TalosControlPlane homelab-cp", *workers)
+    assert make_poll(seen, scope="workers").paused_objects == ("Cluster homelab", *workers)
     assert says(found(seen, scope="workers")[1], "[paused]", "MachineSet x", "cluster.x-k8s.io/paused-")
 
 

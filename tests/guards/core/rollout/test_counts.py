@@ -5,12 +5,12 @@ from typing import Any
 import pytest
 
 from guards.core.model import Machine
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
 from guards.core.rollout.rules import counts
-from guards.core.rollout.rules.counts import Counts, budgets
-from guards.core.run_state import Rank, RunState, acted
-from guards.core.wording import names
+from guards.core.rollout.rules.counts import BudgetCounts, count_budgets
+from guards.core.run_state import LifecycleStage, RunState, record_action_as_progress
+from guards.core.wording import join_machine_names
 from guards.exits import Exit
 from tests.support.core.builders import (
     CP,
@@ -28,10 +28,13 @@ from tests.support.core.builders import (
 )
 
 
-def counted(*machines: Machine, slots: int = 5, **told: str) -> dict[str, Counts]:
+def counted(*machines: Machine, slots: int = 5, **told: str) -> dict[str, BudgetCounts]:
     """Return the counts of a first poll by budget label, with three control-plane replicas and `slots` workers."""
     seen = snapshot(*machines, pools=(pool(CP), pool(WORKERS, replicas=slots)))
-    return {counts.label: counts for counts in budgets(advance(RunState(started_at=NOON), seen, parameters(**told)))}
+    return {
+        counts.label: counts
+        for counts in count_budgets(build_poll(RunState(started_at=NOON), seen, parameters(**told)))
+    }
 
 
 FOREIGN = machine("w-9", pool="", foreign="has no owner")
@@ -41,24 +44,26 @@ FIVE = (deleting("w-1"), down("w-2"), down("w-3"), machine("w-4"), machine("w-5"
 
 def test_replicas_and_machines_are_counted_separately_for_the_control_plane_and_the_workers() -> None:
     found = counted(*FIVE)
-    assert {label: counts.slots for label, counts in found.items()} == {"control-plane": 3, "workers": 5}
-    assert names(found["workers"].available) == "w-4, w-5"
-    assert names(found["workers"].not_ready) == "w-1, w-2, w-3, w-8"
-    assert names(found["workers"].deleting) == "w-1"
+    assert {label: counts.replicas for label, counts in found.items()} == {"control-plane": 3, "workers": 5}
+    assert join_machine_names(found["workers"].available) == "w-4, w-5"
+    assert join_machine_names(found["workers"].not_ready) == "w-1, w-2, w-3, w-8"
+    assert join_machine_names(found["workers"].deleting) == "w-1"
     assert found["workers"].missing == 3
-    assert found["workers"].living == 4, "w-2 to w-5: a stranger is none of the pool's, a deleting one is on its way"
+    assert found["workers"].living_count == 4, (
+        "w-2 to w-5: a stranger is none of the pool's, a deleting one is on its way"
+    )
 
 
 def test_machine_keeps_its_last_known_availability_for_a_short_time_after_its_status_goes_stale() -> None:
     before, now = snapshot(), snapshot(stale("w-1"), machine("w-2"), machine("w-3"), at=after(9))
-    run_state = advance(RunState(started_at=NOON), before, parameters()).run_state
-    workers = budgets(advance(run_state, now, parameters()))[1]
-    assert (names(workers.available), workers.not_ready, workers.living) == ("w-1, w-2, w-3", (), 3)
+    run_state = build_poll(RunState(started_at=NOON), before, parameters()).run_state
+    workers = count_budgets(build_poll(run_state, now, parameters()))[1]
+    assert (join_machine_names(workers.available), workers.not_ready, workers.living_count) == ("w-1, w-2, w-3", (), 3)
 
 
 def test_cluster_wide_budget_sums_the_replicas_of_the_control_plane_and_the_workers() -> None:
     found = counted(*FIVE, budgetScope="cluster")
-    assert {label: (counts.slots, counts.missing) for label, counts in found.items()} == {"cluster": (8, 3)}
+    assert {label: (counts.replicas, counts.missing) for label, counts in found.items()} == {"cluster": (8, 3)}
 
 
 @pytest.mark.parametrize(
@@ -72,16 +77,16 @@ def test_cluster_wide_budget_sums_the_replicas_of_the_control_plane_and_the_work
     ],
 )
 def test_machine_list_names_the_first_eight_and_counts_the_rest(count: int, told: str) -> None:
-    assert names(machine(f"w-{n + 1}") for n in range(count)) == told
+    assert join_machine_names(machine(f"w-{n + 1}") for n in range(count)) == told
 
 
 def test_remediating_a_control_plane_machine_restarts_only_the_control_plane_timeout() -> None:
     told = parameters(controlPlaneTimeout="15m")
     first, later = (snapshot(down("cp-1"), old("cp-2"), old("cp-3"), at=after(second)) for second in (0, 1000))
-    run_state = advance(RunState(started_at=NOON), first, told).run_state
-    rebooted = acted(run_state, CP, after(950), "our reboot of cp-1")
-    assert decide(advance(run_state, later, told), CP).exit is Exit.TIMED_OUT
-    assert decide(advance(rebooted, later, told), CP).exit is None
+    run_state = build_poll(RunState(started_at=NOON), first, told).run_state
+    rebooted = record_action_as_progress(run_state, CP, after(950), "our reboot of cp-1")
+    assert decide(build_poll(run_state, later, told), CP).exit is Exit.TIMED_OUT
+    assert decide(build_poll(rebooted, later, told), CP).exit is None
     assert rebooted.progress[WORKERS] == run_state.progress[WORKERS]
 
 
@@ -91,13 +96,13 @@ def test_machines_are_counted_only_once_per_poll_for_each_unavailability_budget(
     """All consumers of a poll share one machine count per budget, because counting thousands of machines is slow."""
     counted: list[str] = []
 
-    def counting(label: str, *rest: Any) -> counts.Counts:
+    def counting(label: str, *rest: Any) -> counts.BudgetCounts:
         counted.append(label)
         return count(label, *rest)
 
     count = counts._count
     monkeypatch.setattr(counts, "_count", counting)
-    decide(advance(RunState(started_at=NOON), snapshot(down("w-1")), parameters()), CP)
+    decide(build_poll(RunState(started_at=NOON), snapshot(down("w-1")), parameters()), CP)
     assert counted == ["control-plane", "workers"]
 
 
@@ -107,7 +112,7 @@ def test_counting_machines_during_an_api_outage_avoids_slow_pairwise_comparisons
     """With thousands of machines, pairwise comparison would take seconds per poll."""
     workers = counted(stale("cp-1"), *(stale(f"w-{number}") for number in range(5)))["workers"]
     monkeypatch.setattr(Machine, "__eq__", lambda *_: pytest.fail("compared field by field"))
-    assert workers.explained == 5
+    assert workers.excused_count == 5
 
 
 def test_control_plane_budget_still_applies_if_the_cluster_wide_budget_is_larger() -> None:
@@ -121,4 +126,4 @@ def test_starting_machine_may_briefly_overlap_with_a_deleting_one_only_in_the_co
 
 
 def test_machine_lifecycle_stages_have_readable_names() -> None:
-    assert [*map(str, Rank)] == ["created", "infrastructure ready", "has a node", "Ready", "deleting"]
+    assert [*map(str, LifecycleStage)] == ["created", "infrastructure ready", "has a node", "Ready", "deleting"]

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from guards.core.model import MachineSet, Pool, Snapshot, Strategy
-from guards.core.rollout.rules.exemptions import left_to_delete, with_exemptions
+from guards.core.rollout.rules.exemptions import describe_on_delete_pools, with_exemptions
 from tests.support.core.builders import CP, HEALTHY_CP, WORKERS, machine, old, parameters, pool, snapshot
 from tests.support.gate.builders import CP_KEY, CP_POOL, W_2, WORKER_POOL, WORKERS_KEY
 
@@ -62,4 +62,4 @@ def test_an_on_delete_pool_counts_as_up_to_date(left: int, unfinished: tuple[str
 
 
 def test_successful_run_reports_the_outdated_machines_left_in_a_pool_with_the_ondelete_strategy() -> None:
-    assert left_to_delete(snapshot(pools=(WORKER_POOL, OTHER))) == [KEEPS.format("other", 2)]
+    assert describe_on_delete_pools(snapshot(pools=(WORKER_POOL, OTHER))) == [KEEPS.format("other", 2)]

@@ -6,9 +6,9 @@ import pytest
 
 from guards.core.lease_state import LastRun, LeaseState
 from guards.core.model import Machine, Pool, Snapshot, Strategy
-from guards.core.rollout.advance import advance
-from guards.core.rollout.messages.notifications import waiting
-from guards.core.rollout.rules.last_run import last_run
+from guards.core.rollout.advance import build_poll
+from guards.core.rollout.messages.notifications import attention_messages
+from guards.core.rollout.rules.last_run import check_last_run
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision
 from guards.exits import Exit
@@ -137,10 +137,10 @@ def test_run_fails_if_a_pools_replica_count_changes_during_its_rollout() -> None
 def test_failed_run_still_blocks_new_runs_after_scaling_but_not_after_a_template_change(
     machine_of_it: Machine, refused: bool
 ) -> None:
-    failed = advance(RunState(started_at=NOON), make_poll(0, 2, A, B), parameters())
+    failed = build_poll(RunState(started_at=NOON), make_poll(0, 2, A, B), parameters())
     ended = LastRun("earlier", "earlier", {each.uid: 1 for each in failed.pools}, int(Exit.TIMED_OUT), "stuck", NOON)
-    poll = advance(RunState(started_at=NOON), make_poll(60, 1, machine_of_it, generation=2), parameters())
-    assert any(last_run(poll, LeaseState(outcome=ended, progress=failed.run_state))) is refused
+    poll = build_poll(RunState(started_at=NOON), make_poll(60, 1, machine_of_it, generation=2), parameters())
+    assert any(check_last_run(poll, LeaseState(outcome=ended, progress=failed.run_state))) is refused
 
 
 # pauses
@@ -151,8 +151,8 @@ PAUSED = {"paused": ("MachineDeployment burst", "MachineSet burst-1")}
 def test_paused_pool_does_not_count_as_a_parallel_rollout() -> None:
     parked = make_poll(0, 2, old("a", paused=True), old("b"), **PAUSED)
     assert ask(parked).decision is Decision.ROLL
-    poll = advance(RunState(started_at=NOON), parked, parameters())
-    assert not list(waiting(poll, last([parked], parameters(), WORKERS), WORKERS)), "nobody is paged"
+    poll = build_poll(RunState(started_at=NOON), parked, parameters())
+    assert not list(attention_messages(poll, last([parked], parameters(), WORKERS), WORKERS)), "nobody is paged"
     assert rules(last([parked, make_poll(10, 2, old("a"), old("b"))], parameters(), WORKERS)) == {
         "parallel-deployments"
     }

@@ -7,7 +7,7 @@ import pytest
 
 from guards.core.lease_state import LeaseState
 from guards.core.model import HealthCheck, Machine, MachineSet, Snapshot
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import preflight
 from guards.core.rollout.rules.pause_commands import pause_commands
 from guards.core.run_state import RunState
@@ -44,7 +44,9 @@ def step(**given: object) -> Step:
 
 
 def start(seen: Snapshot, **given: object) -> Result:
-    return preflight(advance(RunState(started_at=seen.taken_at), seen, parameters(**given)), LeaseState(), None, None)
+    return preflight(
+        build_poll(RunState(started_at=seen.taken_at), seen, parameters(**given)), LeaseState(), None, None
+    )
 
 
 def done_at(*states: tuple[int, Machine]) -> int:

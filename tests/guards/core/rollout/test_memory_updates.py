@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from guards.core.model import Machine, Ready, Snapshot
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState, Streak
 from tests.support.core.builders import (
     CLUSTER,
@@ -28,7 +28,7 @@ from tests.support.core.builders import (
 def taught(looks: Iterable[Snapshot], **known: object) -> RunState:
     run_state = replace(RunState(started_at=NOON), **known)  # type: ignore[arg-type]
     for poll in looks:
-        run_state = advance(run_state, poll, parameters()).run_state
+        run_state = build_poll(run_state, poll, parameters()).run_state
     return run_state
 
 
@@ -118,8 +118,10 @@ def test_run_state_keeps_the_cluster_uid_and_the_pools_that_the_first_poll_saw()
 def test_run_that_starts_during_an_api_outage_records_the_down_machines_after_the_outage() -> None:
     """A run may begin during an outage, when no machine's state is known."""
     dark = snapshot(*(stale(name) for name in ("cp-1", "cp-2", "cp-3", "w-1", "w-2", "w-3")))
-    run_state = advance(RunState(started_at=NOON), dark, parameters()).run_state
+    run_state = build_poll(RunState(started_at=NOON), dark, parameters()).run_state
     assert run_state.down_before == frozenset()
     ill = down("w-1")
-    run_state = advance(run_state, snapshot(ill, machine("w-2"), machine("w-3"), at=after(30)), parameters()).run_state
+    run_state = build_poll(
+        run_state, snapshot(ill, machine("w-2"), machine("w-3"), at=after(30)), parameters()
+    ).run_state
     assert run_state.down_before == {ill.uid}

@@ -5,8 +5,8 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.lease_state import State
-from guards.core.rollout.messages.notifications import Event, last_message, news
+from guards.core.lease_state import ActionState
+from guards.core.rollout.messages.notifications import NotificationEvent, current_notifications, result_message
 from guards.core.rollout.rules.pause_commands import pause_commands
 from guards.core.verdict import Finding, Result, Verdict
 from guards.exits import Exit
@@ -22,7 +22,7 @@ def test_no_notification_is_sent_before_a_rollout_starts() -> None:
 
 def test_start_notification_names_the_pool_cluster_and_run() -> None:
     (message,) = told(at(NOON, old("w-1")))
-    assert message.event is Event.STARTED
+    assert message.event is NotificationEvent.STARTED
     assert "MachineDeployment homelab-workers" in message.text
     assert (message.cluster, message.run) == ("default/homelab", "argo/capi-x")
 
@@ -37,12 +37,17 @@ def test_notification_id_is_stable_across_polls_and_differs_between_runs() -> No
 
 def test_pause_is_notified_at_once() -> None:
     message = told(at(NOON, old("w-1", paused=True)))[-1]
-    assert message.event is Event.WAITING
+    assert message.event is NotificationEvent.WAITING
     assert says(message.text, "Paused", "Machine w-1")
 
 
-@pytest.mark.parametrize(("minutes", "events"), [(29, [Event.STARTED]), (30, [Event.STARTED, Event.WAITING])])
-def test_stalled_rollout_is_notified_after_the_stuck_after_duration(minutes: int, events: list[Event]) -> None:
+@pytest.mark.parametrize(
+    ("minutes", "events"),
+    [(29, [NotificationEvent.STARTED]), (30, [NotificationEvent.STARTED, NotificationEvent.WAITING])],
+)
+def test_stalled_rollout_is_notified_after_the_stuck_after_duration(
+    minutes: int, events: list[NotificationEvent]
+) -> None:
     first = at(NOON, deleting("w-1"))
     later = at(NOON + timedelta(minutes=minutes), deleting("w-1"), run_state=first.run_state)
     assert [each.event for each in told(later)] == events
@@ -60,46 +65,50 @@ def test_second_stall_after_some_progress_is_not_treated_as_a_duplicate_of_the_f
     one = told(at(after(1900), deleting("w-1"), run_state=run_state))[-1]
     run_state = at(after(2000), old("w-2"), run_state=run_state).run_state  # w-1 is gone
     two = told(at(after(4000), old("w-2"), run_state=run_state))[-1]
-    assert one.event is two.event is Event.WAITING
+    assert one.event is two.event is NotificationEvent.WAITING
     assert one.id != two.id
 
 
 def test_run_sends_one_notification_for_its_own_reboot_and_none_for_another_runs_reboot() -> None:
     poll = at(NOON)
-    assert told(poll, [replace(REBOOT, state=State.INTENDED), replace(REBOOT, run="another")]) == []
+    assert told(poll, [replace(REBOOT, state=ActionState.INTENDED), replace(REBOOT, run="another")]) == []
     (message,) = told(poll, [REBOOT])
-    assert message.event is Event.ACT
+    assert message.event is NotificationEvent.ACT
     assert says(message.text, "reboot of w-1", "12:00:00 UTC", "(sent)", "it hangs")
-    assert [each.id for each in told(poll, [replace(REBOOT, state=State.PROVEN)])] == [message.id], "no second message"
+    assert [each.id for each in told(poll, [replace(REBOOT, state=ActionState.PROVEN)])] == [message.id], (
+        "no second message"
+    )
 
 
 def test_failure_notification_keeps_the_reason_and_the_pause_commands() -> None:
     brake = pause_commands(snapshot(old("cp-1"), old("w-1")))
-    message = last_message(ASKED, Result(Exit.REFUSED, "down [G2]; a reboot", commands=brake), NOON)
-    assert message.event is Event.FAILED
+    message = result_message(ASKED, Result(Exit.REFUSED, "down [G2]; a reboot", commands=brake), NOON)
+    assert message.event is NotificationEvent.FAILED
     assert message.text.splitlines()[0] == "down [G2]; a reboot"
     assert message.commands == brake != ()
 
 
-@pytest.mark.parametrize(("code", "event"), [(Exit.DONE, Event.FINISHED), (Exit.REFUSED, Event.FAILED)])
+@pytest.mark.parametrize(
+    ("code", "event"), [(Exit.DONE, NotificationEvent.FINISHED), (Exit.REFUSED, NotificationEvent.FAILED)]
+)
 def test_final_notification_of_a_run_without_suggested_commands_is_just_its_status_message(
-    code: Exit, event: Event
+    code: Exit, event: NotificationEvent
 ) -> None:
-    message = last_message(ASKED, Result(code, "the reason"), NOON)
+    message = result_message(ASKED, Result(code, "the reason"), NOON)
     assert (message.event, message.text, message.commands) == (event, "the reason", ())
 
 
 def test_different_results_of_the_same_run_get_different_notification_ids() -> None:
     """A run can end more than once because of `argo retry`."""
     ends = (Result(Exit.REFUSED, "one"), Result(Exit.REFUSED, "two"), Result(Exit.TIMED_OUT, "one"))
-    assert len({last_message(ASKED, end, NOON).id for end in ends}) == 3
+    assert len({result_message(ASKED, end, NOON).id for end in ends}) == 3
 
 
 def test_stall_notification_includes_the_findings_that_block_remediation() -> None:
     verdict = Verdict(None, "waiting", (Finding("R-hold", "held"), Finding("G6", "a stranger")))
-    (message,) = news(at(after(1900)), verdict, Scope.WORKERS, ())
+    (message,) = current_notifications(at(after(1900)), verdict, Scope.WORKERS, ())
     assert message.cause.endswith("waiting; held [R-hold]; a stranger [G6]")
 
 
 def test_final_notifications_that_differ_only_at_the_end_of_a_long_message_get_the_same_id() -> None:
-    assert len({last_message(ASKED, Result(Exit.REFUSED, "x" * 199 + more), NOON).id for more in ("one", "two")}) == 1
+    assert len({result_message(ASKED, Result(Exit.REFUSED, "x" * 199 + more), NOON).id for more in ("one", "two")}) == 1

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from guards.core.poll import Poll
-from guards.core.rollout.messages.notifications import waiting
+from guards.core.rollout.messages.notifications import attention_messages
 from guards.exits import Exit
 from tests.support.core.builders import CP, WORKERS, after, deleting, down, machine, old, parameters, snapshot
 from tests.support.core.looks import last, rules
@@ -37,7 +37,7 @@ def test_control_plane_run_finishes_its_rollout_before_failing_because_too_many_
     step = Step(parameters(scope="control-plane"), CP).see(seen)
     assert step.last.exit is None
     assert step.run_state is not None
-    (message,) = waiting(Poll(seen, step.run_state, step.parameters), step.last, CP)
+    (message,) = attention_messages(Poll(seen, step.run_state, step.parameters), step.last, CP)
     assert message.urgent is True
     assert "[G2]" in message.text
     assert message.commands

@@ -12,10 +12,10 @@ from guards.core.poll import Poll, is_available
 from guards.core.rollout.tracking.connectivity import (
     counts_as_down,
     counts_as_ready,
-    explained_by_outage,
+    is_explained_by_outage,
     is_unreachable,
 )
-from guards.core.run_state import Handover, Milestone, Rank, RunState, Streak
+from guards.core.run_state import Handover, LifecycleStage, Milestone, RunState, Streak
 from tests.guards.core.rollout.test_memory_updates import taught
 from tests.support.core.builders import (
     CLUSTER,
@@ -39,7 +39,7 @@ WELL = replace(DARK, seen={UID: True})
 COMING_BACK = replace(DARK, sight=Streak(NOON, 1), unavailable=frozenset({UID}))
 
 
-def on_the_way(rank: Rank) -> RunState:
+def on_the_way(rank: LifecycleStage) -> RunState:
     """Return a run state in which connectivity is returning, and w-1 was starting at the last poll
     before the outage.
     """
@@ -63,7 +63,7 @@ def on_the_way(rank: Rank) -> RunState:
 def test_machine_last_seen_healthy_does_not_count_as_down_while_an_api_outage_hides_its_status(
     seen: Machine, run_state: RunState, explained: bool
 ) -> None:
-    assert explained_by_outage(seen, run_state) is explained
+    assert is_explained_by_outage(seen, run_state) is explained
 
 
 @pytest.mark.parametrize(
@@ -76,7 +76,7 @@ def test_starting_machine_is_exempt_from_the_budget_during_an_api_outage_until_i
 ) -> None:
     run_state = replace(DARK, handover=Handover("uid-w-9", starting, after(-90)))
     one = down("w-1", ready_since=None if reported is None else after(reported))
-    assert explained_by_outage(one, run_state) is explained
+    assert is_explained_by_outage(one, run_state) is explained
 
 
 @pytest.mark.parametrize(
@@ -93,20 +93,20 @@ def test_starting_machine_is_exempt_from_the_budget_during_an_api_outage_until_i
 def test_machine_does_not_count_as_down_during_an_api_outage_if_it_was_available_before(
     created: datetime, run_state: RunState, explained: bool
 ) -> None:
-    assert explained_by_outage(stale("w-1", created_at=created), run_state) is explained
+    assert is_explained_by_outage(stale("w-1", created_at=created), run_state) is explained
 
 
 @pytest.mark.parametrize(
     ("seen", "run_state", "explained"),
     [
-        (stale("w-1"), on_the_way(Rank.HAS_A_NODE), True),
-        (stale("w-1", created_at=after(-60)), on_the_way(Rank.HAS_A_NODE), True),
-        (stale("w-1", created_at=after(-59)), on_the_way(Rank.HAS_A_NODE), False),
-        (stale("w-1", outdated=("version",)), on_the_way(Rank.HAS_A_NODE), False),
-        (stale("w-1"), on_the_way(Rank.READY), False),
+        (stale("w-1"), on_the_way(LifecycleStage.HAS_A_NODE), True),
+        (stale("w-1", created_at=after(-60)), on_the_way(LifecycleStage.HAS_A_NODE), True),
+        (stale("w-1", created_at=after(-59)), on_the_way(LifecycleStage.HAS_A_NODE), False),
+        (stale("w-1", outdated=("version",)), on_the_way(LifecycleStage.HAS_A_NODE), False),
+        (stale("w-1"), on_the_way(LifecycleStage.READY), False),
         (stale("w-1"), COMING_BACK, False),
-        (stale("w-1"), replace(on_the_way(Rank.HAS_A_NODE), sight=None), False),
-        (down("w-1"), on_the_way(Rank.HAS_A_NODE), False),
+        (stale("w-1"), replace(on_the_way(LifecycleStage.HAS_A_NODE), sight=None), False),
+        (down("w-1"), on_the_way(LifecycleStage.HAS_A_NODE), False),
     ],
     ids=["starting", "just made", "newer", "outdated", "was Ready", "unknown", "still dark", "seen to be ill"],
 )
@@ -116,7 +116,7 @@ def test_starting_machine_with_stale_status_is_exempt_from_the_budget_just_after
     """Cluster API may already be replacing the next machine because this one is Ready, although its conditions do not
     show that yet.
     """
-    assert explained_by_outage(seen, run_state) is explained
+    assert is_explained_by_outage(seen, run_state) is explained
 
 
 @pytest.mark.parametrize(
@@ -140,7 +140,7 @@ def test_machine_with_a_stale_status_keeps_its_last_known_readiness(
 def test_api_outage_exempts_a_machine_from_the_budget_even_if_it_lacks_a_required_condition() -> None:
     unmet = {"unmet": ("StorageSettled is False",)}
     assert not is_available(machine("w-1", **unmet))
-    assert explained_by_outage(stale("w-1", **unmet), WELL)
+    assert is_explained_by_outage(stale("w-1", **unmet), WELL)
 
 
 @pytest.mark.parametrize(

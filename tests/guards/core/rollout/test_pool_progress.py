@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from guards.core.model import Machine, Ready
-from guards.core.rollout.tracking.completion import is_outdated, newest_transition, unfinished
+from guards.core.rollout.tracking.completion import describe_unfinished, is_outdated, newest_transition
 from tests.support.core.builders import (
     CP,
     LONG_AGO,
@@ -29,7 +29,7 @@ UNMET = ("StorageSettled is False: 3 volumes rebuild", "Quiet is False")
 def said(*machines: Machine, replicas: int = 0, **changes: object) -> str:
     """Return why a MachineDeployment with these machines is unfinished; replicas default to their number."""
     workers = pool(WORKERS, replicas=replicas or len(machines), **changes)
-    return "; ".join(unfinished(snapshot(*machines, pools=(pool(CP), workers)), (WORKERS,)))
+    return "; ".join(describe_unfinished(snapshot(*machines, pools=(pool(CP), workers)), (WORKERS,)))
 
 
 DOWN: dict[str, tuple[Machine, str]] = {
@@ -68,10 +68,10 @@ def test_progress_message_quotes_a_failing_etcd_condition_unless_a_down_machine_
     control_plane = pool(CP, held_up=(etcd,))
     waiting = "TalosControlPlane homelab-cp: 1 outdated (cp-1)"
     others = (machine("cp-2"), machine("cp-3"))
-    assert unfinished(snapshot(old("cp-1"), *others, pools=(control_plane,)), (CP,)) == [f"{waiting}, {etcd}"]
-    (said,) = unfinished(snapshot(old("cp-1"), down("cp-2"), machine("cp-3"), pools=(control_plane,)), (CP,))
+    assert describe_unfinished(snapshot(old("cp-1"), *others, pools=(control_plane,)), (CP,)) == [f"{waiting}, {etcd}"]
+    (said,) = describe_unfinished(snapshot(old("cp-1"), down("cp-2"), machine("cp-3"), pools=(control_plane,)), (CP,))
     assert etcd not in said, "the machine that is down is the reason"
-    (said,) = unfinished(snapshot(machine("cp-1"), *others, pools=(control_plane,)), (CP,))
+    (said,) = describe_unfinished(snapshot(machine("cp-1"), *others, pools=(control_plane,)), (CP,))
     assert said == f"TalosControlPlane homelab-cp: {etcd}", "three machines and two members are not done"
 
 
@@ -88,11 +88,11 @@ def test_worker_pool_is_unfinished_until_its_machines_are_available() -> None:
     """Only workers must also be Available, because the control plane has no minReadySeconds."""
     fresh = machine("w-1", available=Ready.FALSE)
     assert says(said(fresh, machine("w-2"), min_ready=timedelta(minutes=10)), "(w-1;", "minReadySeconds 10m")
-    assert unfinished(snapshot(*(machine(f"cp-{n}", available=Ready.FALSE) for n in (1, 2, 3))), (CP,)) == []
+    assert describe_unfinished(snapshot(*(machine(f"cp-{n}", available=Ready.FALSE) for n in (1, 2, 3))), (CP,)) == []
 
 
 def test_workers_are_reported_as_unfinished_if_no_worker_pool_is_found() -> None:
-    assert unfinished(snapshot(pools=(pool(CP),)), (CP, WORKERS)) == ["workers: no pool found"]
+    assert describe_unfinished(snapshot(pools=(pool(CP),)), (CP, WORKERS)) == ["workers: no pool found"]
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,8 @@ import pytest
 from guards.core.lease_state import LeaseState
 from guards.core.model import HealthCheck, Ready, Snapshot, Strategy
 from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
-from guards.core.rollout.preflight import preflight, step_may_begin
+from guards.core.rollout.advance import build_poll
+from guards.core.rollout.preflight import check_step_start, preflight
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
@@ -33,7 +33,7 @@ from tests.support.messages import says
 
 def ask(seen: Snapshot, newer_run: str = "", **changes: object) -> Result:
     wanted = parameters(**changes)
-    poll = advance(RunState(started_at=seen.taken_at), seen, wanted)
+    poll = build_poll(RunState(started_at=seen.taken_at), seen, wanted)
     return preflight(poll, LeaseState(), newer_run or None, None)
 
 
@@ -266,11 +266,11 @@ def test_preflight_lets_a_run_start_while_the_last_new_machine_of_a_rollout_is_s
     """
     seen = snapshot(starting("cp-4"), machine("cp-2"), machine("cp-3"), at=NOON)
     assert ask(seen).decision is Decision.ROLL
-    assert step_may_begin(Poll(seen, RunState(started_at=seen.taken_at), parameters()), LeaseState()) is None
+    assert check_step_start(Poll(seen, RunState(started_at=seen.taken_at), parameters()), LeaseState()) is None
 
 
 def test_rollout_step_repeats_the_preflight_checks_and_refuses_a_paused_cluster() -> None:
-    ending = step_may_begin(
+    ending = check_step_start(
         Poll(snapshot(*OLD_CP, cluster=replace(CLUSTER, paused=True)), RunState(started_at=NOON), parameters()),
         LeaseState(),
     )

@@ -5,8 +5,8 @@ from datetime import timedelta
 
 from guards.core.model import HealthCheck, Snapshot
 from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
-from guards.core.rollout.messages.remarks import remarks
+from guards.core.rollout.advance import build_poll
+from guards.core.rollout.messages.remarks import collect_remarks
 from guards.core.run_state import RunState
 from tests.support.core.builders import (
     CLUSTER,
@@ -30,8 +30,8 @@ def said(*looks: Snapshot, **told: object) -> list[str]:
     """Return the informational findings that a run reports at the last of these snapshots."""
     wanted, run_state = parameters(**told), RunState(started_at=looks[0].taken_at)
     for each in looks:
-        run_state = advance(run_state, each, wanted).run_state
-    return [str(finding) for finding in remarks(Poll(looks[-1], run_state, wanted))]
+        run_state = build_poll(run_state, each, wanted).run_state
+    return [str(finding) for finding in collect_remarks(Poll(looks[-1], run_state, wanted))]
 
 
 def test_healthy_cluster_or_normal_rollout_produces_no_informational_findings() -> None:

@@ -5,12 +5,12 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.checkpoint import lasting_part
+from guards.core.checkpoint import extract_persisted_state
 from guards.core.lease_state import LeaseState
 from guards.core.model import Machine, MachineSet, Snapshot
-from guards.core.run_state import acted
+from guards.core.run_state import record_action_as_progress
 from guards.exits import Exit
-from guards.kube.lease.annotations import annotations, lease_state_of
+from guards.kube.lease.annotations import encode_lease_state, parse_lease_state
 from tests.support.core.builders import CP, WORKERS, after, deleting, machine, old, pool, snapshot, starting
 from tests.support.core.outages import Step
 
@@ -41,10 +41,12 @@ def times_out_at(polls: Iterable[Snapshot], *, restarts: bool = False, step: Ste
             assert step.run_state is not None
             stored = {
                 key: value
-                for key, value in annotations(LeaseState(progress=lasting_part(step.run_state))).items()
+                for key, value in encode_lease_state(
+                    LeaseState(progress=extract_persisted_state(step.run_state))
+                ).items()
                 if value
             }
-            step.run_state = lease_state_of({"kind": "Lease", "metadata": {"annotations": stored}}).progress
+            step.run_state = parse_lease_state({"kind": "Lease", "metadata": {"annotations": stored}}).progress
             step.restart(second + 10)
     return None
 
@@ -74,7 +76,7 @@ def test_count_of_failed_machine_replacements_is_reset_by_progress_such_as_a_rea
     step = Step(scope=WORKERS).see(*loop(LIVES["no node"], 5))
     assert step.run_state is not None
     if event == "remediation":
-        step.run_state = acted(step.run_state, WORKERS, after(2900), "deleted")
+        step.run_state = record_action_as_progress(step.run_state, WORKERS, after(2900), "deleted")
     spec = {"commit": {"generation": 2}, "new MachineSet": {"sets": (MachineSet("next", "next", 1, 1, False),)}}
     pools = (pool(CP), pool(WORKERS, **spec.get(event or "", {})))
     later = [starting("w-9"), machine("w-9") if event == "Ready" else starting("w-9", node="n")]

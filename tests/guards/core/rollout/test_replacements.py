@@ -1,8 +1,8 @@
 """Tests of how a run counts the machines that it has replaced."""
 
-from guards.core.checkpoint import lasting_part
+from guards.core.checkpoint import extract_persisted_state
 from guards.core.model import Machine
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
 from tests.support.core.builders import (
     CP,
@@ -22,7 +22,7 @@ from tests.support.core.builders import (
 
 def make_poll(run_state: RunState, *machines: Machine, replicas: int = 3) -> RunState:
     seen = snapshot(*machines, at=after(60), pools=(pool(CP), pool(WORKERS, replicas=replicas)))
-    return advance(run_state, seen, parameters()).run_state
+    return build_poll(run_state, seen, parameters()).run_state
 
 
 def new(name: str, second: int = 10) -> Machine:
@@ -32,7 +32,7 @@ def new(name: str, second: int = 10) -> Machine:
 def test_run_counts_a_machine_that_was_already_starting_as_replaced_once_it_becomes_ready() -> None:
     first = make_poll(RunState(NOON), starting("w-4", after(-60)), old("w-2"), old("w-3"))
     assert first.replaced == 0
-    assert make_poll(lasting_part(first), new("w-4", -60), new("w-5"), new("w-6")).replaced == 3
+    assert make_poll(extract_persisted_state(first), new("w-4", -60), new("w-5"), new("w-6")).replaced == 3
 
 
 def test_new_machine_that_was_ready_before_the_run_is_not_counted_as_replaced_by_the_run() -> None:

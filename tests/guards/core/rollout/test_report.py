@@ -4,7 +4,12 @@ import pytest
 
 from guards.core.model import Ready
 from guards.core.poll import Poll
-from guards.core.rollout.messages.log_lines import MOST_PODS, lines, progress, weighted_progress
+from guards.core.rollout.messages.log_lines import (
+    MAX_PODS_PER_MACHINE,
+    count_progress,
+    verdict_lines,
+    weighted_progress,
+)
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
@@ -14,7 +19,7 @@ FOUND = (Finding("G6", "one too many"),)
 
 
 def test_poll_logs_the_machine_counts_then_its_findings_then_the_status_message() -> None:
-    assert lines(Verdict(None, "waiting", FOUND, counts=("workers: 2/3",))) == [
+    assert verdict_lines(Verdict(None, "waiting", FOUND, counts=("workers: 2/3",))) == [
         "workers: 2/3",
         *FOUND,
         "  waiting",
@@ -22,7 +27,7 @@ def test_poll_logs_the_machine_counts_then_its_findings_then_the_status_message(
 
 
 def test_log_lines_of_a_finished_rollout_contain_its_findings_but_not_its_final_status_message() -> None:
-    assert lines(Verdict(Exit.DONE, "done", FOUND)) == [*FOUND]
+    assert verdict_lines(Verdict(Exit.DONE, "done", FOUND)) == [*FOUND]
 
 
 @pytest.mark.parametrize(
@@ -38,7 +43,7 @@ def test_log_lines_of_a_finished_rollout_contain_its_findings_but_not_its_final_
 )
 def test_progress_counts_machines_that_are_up_to_date_and_ready(machines: tuple, through: int) -> None:  # type: ignore[type-arg]
     def through_of(scope: str) -> tuple[int, int]:
-        return progress(Poll(snapshot(*machines), RunState(started_at=NOON), parameters(scope=scope)))
+        return count_progress(Poll(snapshot(*machines), RunState(started_at=NOON), parameters(scope=scope)))
 
     assert through_of("workers") == (through, 3)
     assert through_of("control-plane") == (3, 3)
@@ -48,4 +53,4 @@ def test_progress_counts_machines_that_are_up_to_date_and_ready(machines: tuple,
 def test_progress_is_not_ahead_of_the_machines_when_argo_adds_the_finished_pods() -> None:
     machines = old("w-1"), machine("w-2"), machine("w-3")
     done, total = weighted_progress(Poll(snapshot(*machines), RunState(started_at=NOON), parameters(scope="workers")))
-    assert 0.65 < done / total < (done + 2 * MOST_PODS) / (total + 2 * MOST_PODS) <= 2 / 3
+    assert 0.65 < done / total < (done + 2 * MAX_PODS_PER_MACHINE) / (total + 2 * MAX_PODS_PER_MACHINE) <= 2 / 3

@@ -2,13 +2,13 @@
 
 import pytest
 
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
-from guards.core.rollout.messages.remarks import remarks
+from guards.core.rollout.messages.remarks import collect_remarks
 from guards.core.run_state import RunState
 from guards.exits import Exit
 from guards.flags import BadInput, read_parameters
-from guards.kube.capi.rows import machine_row
+from guards.kube.capi.rows import parse_machine
 from tests.support.core.builders import NOON, WORKERS, after, down, machine, parameters, snapshot
 from tests.support.kube import wire
 
@@ -28,7 +28,7 @@ def test_required_condition_can_be_limited_to_the_workers_or_the_control_plane_w
 ) -> None:
     required = read_parameters({"clusterName": "x", "requiredConditions": value}).required_conditions
     for item, types in ((wire.control_plane_machine(), control_plane), (wire.machine(), workers)):
-        assert [each.split()[0] for each in machine_row(item, "v1beta2", required).unmet] == types
+        assert [each.split()[0] for each in parse_machine(item, "v1beta2", required).unmet] == types
 
 
 @pytest.mark.parametrize("value", ["worker:A", "all:A", ":A", "workers:", "workers:workers:A"])
@@ -41,7 +41,7 @@ def test_budget_violation_message_names_the_unmet_required_condition() -> None:
     machines = machine("w-1", unmet=UNMET), machine("w-2", unmet=UNMET), machine("w-3")
     run_state = RunState(started_at=NOON)
     for seconds in (0, 15, 30):
-        poll = advance(run_state, snapshot(*machines, at=after(seconds)), parameters())
+        poll = build_poll(run_state, snapshot(*machines, at=after(seconds)), parameters())
         run_state = poll.run_state
     verdict = decide(poll, WORKERS)
     assert verdict.exit is Exit.REFUSED
@@ -50,7 +50,7 @@ def test_budget_violation_message_names_the_unmet_required_condition() -> None:
 
 def test_budget_violation_message_includes_why_machines_are_not_ready() -> None:
     machines = down("w-1", cause="no network plugin"), down("w-2"), machine("w-3")
-    verdict = decide(advance(RunState(started_at=NOON), snapshot(*machines), parameters()), WORKERS)
+    verdict = decide(build_poll(RunState(started_at=NOON), snapshot(*machines), parameters()), WORKERS)
     assert all(part in verdict.sentence for part in ("[G2]", "w-1: no network plugin"))
 
 
@@ -59,6 +59,6 @@ def test_enforced_worker_rollout_reports_a_control_plane_machine_that_fails_a_re
     enforce: str, reported: bool
 ) -> None:
     seen = snapshot(machine("cp-1", unmet=UNMET), machine("cp-2"), machine("cp-3"))
-    poll = advance(RunState(started_at=NOON), seen, parameters(scope="workers", enforce=enforce))
-    found = [each.text for each in remarks(poll) if each.rule == "required-condition"]
+    poll = build_poll(RunState(started_at=NOON), seen, parameters(scope="workers", enforce=enforce))
+    found = [each.text for each in collect_remarks(poll) if each.rule == "required-condition"]
     assert any("cp-1" in text and UNMET[0] in text for text in found) is reported

@@ -7,8 +7,8 @@ import pytest
 
 from guards.core.lease_state import Pace
 from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
-from guards.core.rollout.tracking.timings import learnt, pace
+from guards.core.rollout.advance import build_poll
+from guards.core.rollout.tracking.timings import measure_pace, updated_paces
 from guards.core.run_state import RunState
 from tests.support.core.builders import NOON, after, down, machine, parameters, snapshot
 
@@ -20,7 +20,7 @@ from tests.support.core.builders import NOON, after, down, machine, parameters, 
 def test_estimate_of_the_time_per_replacement_ignores_implausibly_short_or_long_measurements(
     starts_in: int, apart: int, is_a_turn: bool
 ) -> None:
-    found = pace(machine("w-1", created_at=after(at), ready_since=after(at + starts_in)) for at in (0, apart))
+    found = measure_pace(machine("w-1", created_at=after(at), ready_since=after(at + starts_in)) for at in (0, apart))
     assert found.turn == (timedelta(seconds=apart) if is_a_turn else None)
     assert found.starting == (timedelta(seconds=starts_in) or None)
 
@@ -32,16 +32,16 @@ def three(second: int, run_state: RunState) -> Poll:
     """
     workers = (machine(f"w-{at}", created_at=after(at), ready_since=after(at + 10)) for at in (59, 60, 360))
     seen = replace(snapshot(*workers, at=after(second)), server_ahead=timedelta(minutes=1))
-    return advance(run_state, seen, parameters())
+    return build_poll(run_state, seen, parameters())
 
 
 def test_stored_replacement_durations_come_only_from_machines_created_during_the_run() -> None:
     usual = Pace(timedelta(minutes=5), timedelta(seconds=10), 2)
-    assert learnt({}, three(400, RunState(started_at=NOON))) == {"MachineDeployment homelab-workers": usual}
+    assert updated_paces({}, three(400, RunState(started_at=NOON))) == {"MachineDeployment homelab-workers": usual}
 
 
 def test_run_counts_the_replaced_machines_and_the_most_machines_that_were_down_at_once() -> None:
-    first = advance(
+    first = build_poll(
         RunState(started_at=NOON), snapshot(down("w-1", created_at=NOON), down("w-2")), parameters()
     ).run_state
     assert (first.replaced, first.most_down) == (0, 2)

@@ -7,9 +7,9 @@ import pytest
 
 from guards.core.model import Machine, Ready
 from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
-from guards.core.rollout.messages.notifications import waiting
-from guards.core.run_state import RunState, acted
+from guards.core.rollout.advance import build_poll
+from guards.core.rollout.messages.notifications import attention_messages
+from guards.core.run_state import RunState, record_action_as_progress
 from guards.core.verdict import Verdict
 from guards.parameters import Scope
 from tests.support.core.builders import (
@@ -25,7 +25,7 @@ from tests.support.core.builders import (
     pool,
     snapshot,
 )
-from workflows.live.progress import Delay, delay
+from workflows.live.progress import Delay, classify_delay
 
 POOLS = pool(CP), pool(WORKERS, min_ready=timedelta(minutes=40))
 SETTLING = machine("w-1", ready_since=NOON, available=Ready.FALSE)
@@ -33,12 +33,12 @@ SETTLING = machine("w-1", ready_since=NOON, available=Ready.FALSE)
 
 def at(minutes: int, *machines: Machine, **asked: str) -> Poll:
     """Return a poll of a run that began `minutes` ago and has seen no progress since. stuckAfter is 30 minutes."""
-    first = advance(RunState(started_at=NOON), snapshot(*machines, pools=POOLS), parameters(**asked))
-    return advance(first.run_state, snapshot(*machines, pools=POOLS, at=after(60 * minutes)), first.parameters)
+    first = build_poll(RunState(started_at=NOON), snapshot(*machines, pools=POOLS), parameters(**asked))
+    return build_poll(first.run_state, snapshot(*machines, pools=POOLS, at=after(60 * minutes)), first.parameters)
 
 
 def pages(poll: Poll, scope: Scope = WORKERS) -> bool:
-    return any(message.urgent for message in waiting(poll, Verdict(None, ""), scope))
+    return any(message.urgent for message in attention_messages(poll, Verdict(None, ""), scope))
 
 
 @pytest.mark.parametrize(("minutes", "stalled"), [(30, False), (41, False), (69, False), (71, True)])
@@ -47,7 +47,7 @@ def test_time_spent_waiting_for_min_ready_seconds_does_not_count_as_a_stalled_ro
 ) -> None:
     poll = at(minutes, SETTLING, old("w-2"), old("w-3"))
     assert pages(poll) is stalled
-    assert (delay(SETTLING, poll, None) is Delay.STALLED) is stalled
+    assert (classify_delay(SETTLING, poll, None) is Delay.STALLED) is stalled
 
 
 @pytest.mark.parametrize("stuck", [down("w-2"), deleting("w-2")], ids=["not-ready", "deleting"])
@@ -70,7 +70,10 @@ def test_flapping_machine_does_not_postpone_the_stall_alert_indefinitely() -> No
 @pytest.mark.parametrize(("moved", "paged"), [(40, False), (10, True)])
 def test_workers_are_not_stalled_while_the_control_plane_makes_progress(moved: int, paged: bool) -> None:
     poll = at(45, old("w-1"), old("w-2"), scope="workers")
-    assert pages(replace(poll, run_state=acted(poll.run_state, CP, after(60 * moved), "cp-1 Ready"))) is paged
+    assert (
+        pages(replace(poll, run_state=record_action_as_progress(poll.run_state, CP, after(60 * moved), "cp-1 Ready")))
+        is paged
+    )
 
 
 @pytest.mark.parametrize(

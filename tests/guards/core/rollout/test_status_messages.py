@@ -6,11 +6,11 @@ import pytest
 
 from guards.core.model import Ready, Snapshot, Strategy
 from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
-from guards.core.rollout.rules.pause_commands import moving, pause_commands
-from guards.core.rollout.rules.spec_changes import changed, refusal
-from guards.core.rollout.tracking.milestones import note_milestones, rank
-from guards.core.run_state import Milestone, Progress, Rank, RunState
+from guards.core.rollout.advance import build_poll
+from guards.core.rollout.rules.pause_commands import pause_commands, unpaused_rolling_pools
+from guards.core.rollout.rules.spec_changes import find_fatal_changes, spec_change_verdict
+from guards.core.rollout.tracking.milestones import lifecycle_rank, note_milestones
+from guards.core.run_state import LifecycleStage, Milestone, Progress, RunState
 from guards.core.verdict import Verdict
 from tests.support.core.builders import (
     CLUSTER,
@@ -45,14 +45,14 @@ def test_pause_commands_cover_every_object_in_an_active_rollout() -> None:
 def test_paused_pool_does_not_count_as_being_rolled_out() -> None:
     paused = pool(WORKERS, paused=("MachineDeployment homelab-workers",))
     seen = snapshot(old("cp-1"), old("w-1"), pools=(pool(CP), paused))
-    assert [each.name for each in moving(seen)] == ["homelab-cp"]
+    assert [each.name for each in unpaused_rolling_pools(seen)] == ["homelab-cp"]
 
 
 def found(seen: Snapshot, **told: object) -> list[str]:
     """Return the findings that end a run which began with a healthy cluster and now sees this snapshot."""
     wanted = parameters(**told)
-    began = advance(RunState(started_at=NOON), snapshot(), wanted).run_state
-    return [str(each) for each in changed(advance(began, replace(seen, taken_at=after(9)), wanted))]
+    began = build_poll(RunState(started_at=NOON), snapshot(), wanted).run_state
+    return [str(each) for each in find_fatal_changes(build_poll(began, replace(seen, taken_at=after(9)), wanted))]
 
 
 @pytest.mark.parametrize(
@@ -89,11 +89,11 @@ def test_spec_change_during_a_run_makes_the_run_repeat_its_preflight_checks() ->
 def test_failure_message_suggests_pause_commands_only_if_the_rollout_is_unsafe_to_continue() -> None:
     rolling = snapshot(old("w-1"), machine("w-2"), machine("w-3"))
     wanted = parameters()
-    began = advance(RunState(started_at=NOON), rolling, wanted).run_state
+    began = build_poll(RunState(started_at=NOON), rolling, wanted).run_state
 
     def last_word(seen: Snapshot) -> Verdict:
         poll = Poll(seen, began, wanted)
-        return refusal(list(changed(poll)), poll)
+        return spec_change_verdict(list(find_fatal_changes(poll)), poll)
 
     scaled = pool(WORKERS, replicas=4)
     assert not last_word(replace(rolling, pools=(pool(CP), scaled))).commands
@@ -111,7 +111,7 @@ def test_lifecycle_stages_of_a_machine_are_numbered_in_order_from_creation_to_de
         machine("w-1"),
         deleting("w-1", ready=Ready.TRUE),
     )
-    assert [rank(each) for each in way] == [0, 1, 2, 3, 4]
+    assert [lifecycle_rank(each) for each in way] == [0, 1, 2, 3, 4]
 
 
 def test_time_of_last_progress_is_tracked_separately_for_the_control_plane_and_the_workers() -> None:
@@ -126,7 +126,7 @@ def test_time_of_last_progress_is_tracked_separately_for_the_control_plane_and_t
         poll = Poll(replace(snapshot(), machines=seen, taken_at=after(second)), run_state, parameters())
         run_state = note_milestones(poll)
         run_state = replace(run_state, looked_at=after(second))
-    assert run_state.milestones["uid-w-1"] == Milestone("w-1", WORKERS, Rank.READY, NOON)
+    assert run_state.milestones["uid-w-1"] == Milestone("w-1", WORKERS, LifecycleStage.READY, NOON)
     assert [(each.at, each.what) for each in (run_state.progress[CP], run_state.progress[WORKERS])] == [
         (after(2), "cp-1 is gone, cp-4 created"),
         (after(1), "w-2 Ready"),

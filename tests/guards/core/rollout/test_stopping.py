@@ -3,9 +3,9 @@
 import pytest
 
 from guards.core.gate import commands
-from guards.core.rollout.rules.stopping import stop_reached
+from guards.core.rollout.rules.stopping import completed_stop_finding
 from guards.core.run_state import Preparation
-from guards.core.undone import CONTINUE
+from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from tests.support.core.builders import NOON
 from tests.support.gate.polls import OLD, cases, make_poll, permit, record
 from tests.support.hooks.polls import BEFORE, in_round
@@ -21,13 +21,15 @@ GOES_ON = {
 
 @pytest.mark.parametrize("facts", **cases(GOES_ON))
 def test_run_does_not_stop_in_a_replacement_or_after_the_last(facts) -> None:
-    assert stop_reached(make_poll(**facts)) is None
+    assert completed_stop_finding(make_poll(**facts)) is None
 
 
 def test_stop_names_the_held_pools_the_called_hooks_and_the_next_run() -> None:
     poll = make_poll(w=OLD, run_state={"preparations": {"w-1": Preparation(1, "drain", NOON, NOON)}})
-    stop = stop_reached(poll)
+    stop = completed_stop_finding(poll)
     assert stop.rule == "stopped"
     assert says(stop.gist, "rollout of w stays held")
     assert says(stop.text, stop.gist, "drain", "w-1")
-    assert [(remedy.text, remedy.command) for remedy in stop.remedies] == [(CONTINUE, commands.submit(poll))]
+    assert [(remedy.text, remedy.command) for remedy in stop.remedies] == [
+        (CONTINUE_ROLLOUT_TEXT, commands.submit(poll))
+    ]

@@ -9,10 +9,10 @@ import pytest
 from guards.core.lease_state import LeaseState
 from guards.core.model import Machine, MachineSet, Pool, Ready, Snapshot
 from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
-from guards.core.rollout.preflight import preflight, step_may_begin
-from guards.core.rollout.rules.preflight_waits import refused_too_soon
-from guards.core.rollout.tracking.pools import pin
+from guards.core.rollout.advance import build_poll
+from guards.core.rollout.preflight import check_step_start, preflight
+from guards.core.rollout.rules.preflight_waits import wait_before_refusing
+from guards.core.rollout.tracking.pools import create_pin
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision
 from guards.exits import Exit
@@ -36,7 +36,7 @@ NO_RECORD = LeaseState()
 
 
 def polled(seen: Snapshot, **asked: str) -> Poll:
-    return advance(RunState(started_at=NOON), seen, parameters(**asked))
+    return build_poll(RunState(started_at=NOON), seen, parameters(**asked))
 
 
 def outcome(seen: Snapshot, lease_state: LeaseState = NO_RECORD, newer: str | None = None, **asked: str) -> str:
@@ -44,11 +44,11 @@ def outcome(seen: Snapshot, lease_state: LeaseState = NO_RECORD, newer: str | No
     poll = polled(seen, **asked)
     result = preflight(poll, lease_state, newer, None)
     assert (result.exit is Exit.REFUSED) is (result.decision in (Decision.UNHEALTHY, Decision.REFUSED))
-    return "waits" if result.exit and refused_too_soon(poll, lease_state) else str(result.decision)
+    return "waits" if result.exit and wait_before_refusing(poll, lease_state) else str(result.decision)
 
 
 def last_run_saw(*pools: Pool) -> LeaseState:
-    return LeaseState(progress=RunState(started_at=after(-3000), pinned={each.uid: pin(each) for each in pools}))
+    return LeaseState(progress=RunState(started_at=after(-3000), pinned={each.uid: create_pin(each) for each in pools}))
 
 
 def workers(available: int, new: int, name: str = "homelab-workers") -> list[Machine]:
@@ -150,7 +150,7 @@ def test_preflight_ends_as_superseded_by_a_newer_run_only_if_the_cluster_is_with
 def test_cluster_still_bootstrapping_after_the_timeout_is_unhealthy(age: int, expected: str) -> None:
     seen = snapshot(starting("cp-1", after(-age)), cluster=replace(CLUSTER, control_plane_initialized=False))
     assert outcome(seen) == expected
-    result = step_may_begin(polled(seen), NO_RECORD)
+    result = check_step_start(polled(seen), NO_RECORD)
     assert result is not None
     assert result.decision == expected
 

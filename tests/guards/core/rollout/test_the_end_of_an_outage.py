@@ -8,15 +8,15 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from guards.core.checkpoint import lasting_part
+from guards.core.checkpoint import extract_persisted_state
 from guards.core.lease_state import LeaseState
 from guards.core.model import Ready
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import preflight
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision
 from guards.exits import Exit
-from guards.kube.lease.annotations import annotations, lease_state_of
+from guards.kube.lease.annotations import encode_lease_state, parse_lease_state
 from guards.parameters import SCOPES, Scope
 from tests.support.core.builders import CP, WORKERS, after, deleting, machine, parameters, snapshot
 from tests.support.core.outages import NAMES, Step, cluster, make_poll
@@ -193,9 +193,9 @@ def test_pod_restart_during_an_outage_fails_the_run_if_the_run_state_was_too_lar
     step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES))
     assert step.run_state is not None
     many = frozenset(str(uuid.UUID(int=n)) for n in range(5000))
-    lease_state = LeaseState(progress=lasting_part(replace(step.run_state, unavailable=many)))
-    kept = {key: value for key, value in annotations(lease_state).items() if value is not None}
-    step.run_state = lease_state_of({"kind": "Lease", "metadata": {"annotations": kept}}).progress
+    lease_state = LeaseState(progress=extract_persisted_state(replace(step.run_state, unavailable=many)))
+    kept = {key: value for key, value in encode_lease_state(lease_state).items() if value is not None}
+    step.run_state = parse_lease_state({"kind": "Lease", "metadata": {"annotations": kept}}).progress
     step.restart(40).see(make_poll(40, NAMES))
     assert step.last.exit is Exit.REFUSED
 
@@ -275,7 +275,7 @@ def test_preflight_never_reports_the_cluster_as_up_to_date_while_a_machines_stat
     changes: dict[str, object],
 ) -> None:
     seen = snapshot(machine("cp-1"), machine("cp-2", **changes), machine("cp-3"))
-    make_poll = advance(RunState(started_at=after(0)), seen, parameters())
+    make_poll = build_poll(RunState(started_at=after(0)), seen, parameters())
     assert preflight(make_poll, LeaseState(), None, None).decision is not Decision.CONVERGED
 
 

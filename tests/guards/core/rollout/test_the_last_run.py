@@ -5,14 +5,22 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.lease_state import Action, LastRun, LeaseState, RemediationRecord, State, figures, unseen
+from guards.core.lease_state import (
+    Action,
+    ActionState,
+    LastRun,
+    LeaseState,
+    RemediationRecord,
+    collect_run_metrics,
+    find_uncovered_failure,
+)
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import preflight
-from guards.core.rollout.rules.last_run import last_run
-from guards.core.rollout.rules.preflight_waits import refused_too_soon
-from guards.core.run_state import Pin, RunState
+from guards.core.rollout.rules.last_run import check_last_run
+from guards.core.rollout.rules.preflight_waits import wait_before_refusing
+from guards.core.run_state import PinnedPool, RunState
 from guards.core.verdict import Decision
 from guards.exits import Exit
 from tests.support.core.builders import (
@@ -34,13 +42,13 @@ from tests.support.messages import says
 LIVE = {"uid-control-plane": 1, "uid-workers": 1}
 BREACH = LastRun("uid-1", "run-1", LIVE, 3, "two were down\x1b", NOON - timedelta(hours=2))
 ACT = RemediationRecord(
-    Action.REBOOT, "w-1", "uid-w-1", NOON - timedelta(hours=3), "uid-1", "uid-workers", 1, State.PROVEN
+    Action.REBOOT, "w-1", "uid-w-1", NOON - timedelta(hours=3), "uid-1", "uid-workers", 1, ActionState.PROVEN
 )
 SILENT = replace(BREACH, exit=None, sentence="it did not say how it ended")
 
 
 def refused(ended: LastRun | None, *acts: RemediationRecord, **changes: object) -> str:
-    found = last_run(
+    found = check_last_run(
         Poll(snapshot(old("w-1"), old("cp-1")), RunState(started_at=NOON), parameters(**changes)),
         LeaseState(acts, ended),
     )
@@ -98,7 +106,7 @@ def test_preflight_reports_both_that_the_last_run_failed_and_that_another_run_ho
 
 def too_soon(seen: Snapshot, waited: float) -> bool:
     poll = Poll(seen, RunState(started_at=NOON - timedelta(seconds=waited)), parameters())
-    awaited = refused_too_soon(poll, LeaseState())
+    awaited = wait_before_refusing(poll, LeaseState())
     return awaited is not None and "to report the status" in awaited.text
 
 
@@ -121,10 +129,10 @@ def test_preflight_waits_instead_of_refusing_while_machines_from_a_scale_up_are_
 ) -> None:
     """The replica change ended the last run; this is the next run, started by the same commit."""
     workers = pool(WORKERS, replicas=5, generation=2)
-    known = {workers.uid: Pin(workers.kind, workers.name, WORKERS, 1, before, workers.strategy)}
+    known = {workers.uid: PinnedPool(workers.kind, workers.name, WORKERS, 1, before, workers.strategy)}
     machines = [old("w-1"), machine("w-2"), deleting("w-3"), starting("w-4"), starting("w-5")]
-    poll = advance(RunState(started_at=NOON), snapshot(*machines, pools=(pool(CP), workers)), parameters())
-    awaited = refused_too_soon(poll, LeaseState(progress=RunState(started_at=NOON, pinned=known)))
+    poll = build_poll(RunState(started_at=NOON), snapshot(*machines, pools=(pool(CP), workers)), parameters())
+    awaited = wait_before_refusing(poll, LeaseState(progress=RunState(started_at=NOON, pinned=known)))
     assert (awaited is not None and "w-4, w-5" in awaited.text) is waits
 
 
@@ -134,8 +142,8 @@ def test_failed_run_does_not_block_the_next_run_once_its_pools_are_up_to_date() 
     """
     workers = replace(BREACH, generations={"uid-workers": 1})
     known = LeaseState(outcome=workers)
-    assert not [*last_run(Poll(snapshot(old("cp-1")), RunState(started_at=NOON), parameters()), known)]
-    assert [*last_run(Poll(snapshot(old("cp-1"), old("w-1")), RunState(started_at=NOON), parameters()), known)]
+    assert not [*check_last_run(Poll(snapshot(old("cp-1")), RunState(started_at=NOON), parameters()), known)]
+    assert [*check_last_run(Poll(snapshot(old("cp-1"), old("w-1")), RunState(started_at=NOON), parameters()), known)]
 
 
 @pytest.mark.parametrize("code", [Exit.INTERRUPTED, Exit.UNREACHABLE, Exit.FORBIDDEN])
@@ -150,25 +158,37 @@ def test_control_plane_budget_violation_still_blocks_new_runs_after_a_workers_on
     """A control-plane budget violation is followed by a workers-only run."""
     breach = replace(BREACH, generations={"uid-control-plane": 1})
     for code in (0, 4):
-        later = LastRun("uid-2", "run-2", {"uid-workers": 1}, code, "x", NOON, unseen(breach, "uid-2", ["uid-workers"]))
+        later = LastRun(
+            "uid-2",
+            "run-2",
+            {"uid-workers": 1},
+            code,
+            "x",
+            NOON,
+            find_uncovered_failure(breach, "uid-2", ["uid-workers"]),
+        )
         assert "two were down" in refused(later)
-        again = unseen(later, "uid-3", ["uid-workers"])
+        again = find_uncovered_failure(later, "uid-3", ["uid-workers"])
         assert again == breach, "however many there are"
-    assert unseen(breach, "uid-2", ["uid-control-plane", "uid-workers"]) is None, "that one has looked after it"
-    assert unseen(replace(breach, exit=0), "uid-2", ["uid-workers"]) is None
+    assert find_uncovered_failure(breach, "uid-2", ["uid-control-plane", "uid-workers"]) is None, (
+        "that one has looked after it"
+    )
+    assert find_uncovered_failure(replace(breach, exit=0), "uid-2", ["uid-workers"]) is None
 
 
 def test_lease_remembers_only_the_later_of_two_failed_runs() -> None:
-    assert unseen(replace(BREACH, earlier=BREACH), "uid-2", ["uid-workers"]) == BREACH
+    assert find_uncovered_failure(replace(BREACH, earlier=BREACH), "uid-2", ["uid-workers"]) == BREACH
 
 
 def test_metric_of_remediation_actions_excludes_refused_actions_and_those_of_other_runs() -> None:
     lease_state = LeaseState(
-        (ACT, replace(ACT, state=State.REFUSED)), progress_run="uid-1", progress=RunState(NOON, replaced=2, most_down=1)
+        (ACT, replace(ACT, state=ActionState.REFUSED)),
+        progress_run="uid-1",
+        progress=RunState(NOON, replaced=2, most_down=1),
     )
-    assert figures(lease_state, "uid-1") == {"replaced": 2, "down": 1, "acts": 1}
-    assert figures(lease_state, "uid-2") == {"replaced": 0, "down": 0, "acts": 0}
+    assert collect_run_metrics(lease_state, "uid-1") == {"replaced": 2, "down": 1, "acts": 1}
+    assert collect_run_metrics(lease_state, "uid-2") == {"replaced": 0, "down": 0, "acts": 0}
 
 
 def test_failure_of_an_earlier_run_stays_recorded_when_the_current_run_is_retried() -> None:
-    assert unseen(replace(SILENT, run="uid-2", earlier=BREACH), "uid-2", ["uid-workers"]) == BREACH
+    assert find_uncovered_failure(replace(SILENT, run="uid-2", earlier=BREACH), "uid-2", ["uid-workers"]) == BREACH

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.requests.lost_events import ControlPlaneGeneration, Need, judge
+from guards.core.requests.lost_events import ControlPlaneGeneration, RunNeed, decide_start
 from tests.support.core.builders import NOON
 
 LOST = ControlPlaneGeneration(
@@ -22,21 +22,21 @@ MOMENT = timedelta(microseconds=1)
 
 
 def test_periodic_resync_starts_a_run_for_a_control_plane_generation_that_never_had_one() -> None:
-    decision = judge(LOST, False, NOON)
+    decision = decide_start(LOST, False, NOON)
 
-    assert decision.need is Need.START
+    assert decision.need is RunNeed.START
     assert "2026-01-01 11:40:00 UTC" in decision.why
-    assert LOST.run == "capi-homelab-control-plane-2b1c5f0e-g7"
+    assert LOST.workflow_name == "capi-homelab-control-plane-2b1c5f0e-g7"
 
 
 CASES = {
-    "has its run": (LOST, True, Need.NOTHING, "already has run capi-homelab-control-plane-2b1c5f0e-g7"),
-    "deleting": (replace(LOST, deleting=True), False, Need.NOTHING, "is being deleted"),
-    "no label": (replace(LOST, cluster=""), False, Need.NOTHING, "has no label cluster.x-k8s.io/cluster-name"),
-    "almost a week": (replace(LOST, changed_at=NOON - WEEK + MOMENT), False, Need.START, "has had no run since"),
-    "a week": (replace(LOST, changed_at=NOON - WEEK), False, Need.NOTHING, "is older than 7 days"),
-    "age unknown": (replace(LOST, changed_at=None), False, Need.UNKNOWN, "no managedFields"),
-    "age unknown, has its run": (replace(LOST, changed_at=None), True, Need.NOTHING, "already has run"),
+    "has its run": (LOST, True, RunNeed.NOTHING, "already has run capi-homelab-control-plane-2b1c5f0e-g7"),
+    "deleting": (replace(LOST, deleting=True), False, RunNeed.NOTHING, "is being deleted"),
+    "no label": (replace(LOST, cluster=""), False, RunNeed.NOTHING, "has no label cluster.x-k8s.io/cluster-name"),
+    "almost a week": (replace(LOST, changed_at=NOON - WEEK + MOMENT), False, RunNeed.START, "has had no run since"),
+    "a week": (replace(LOST, changed_at=NOON - WEEK), False, RunNeed.NOTHING, "is older than 7 days"),
+    "age unknown": (replace(LOST, changed_at=None), False, RunNeed.UNKNOWN, "no managedFields"),
+    "age unknown, has its run": (replace(LOST, changed_at=None), True, RunNeed.NOTHING, "already has run"),
 }
 
 
@@ -46,7 +46,7 @@ def test_periodic_resync_starts_a_run_only_for_a_recent_change_whose_trigger_eve
 ) -> None:
     watched, has_run, answer, why = CASES[case]
 
-    decision = judge(watched, has_run, NOON)
+    decision = decide_start(watched, has_run, NOON)
 
     assert decision.need is answer
     assert why in decision.why

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from guards.kube.api.calls import Calls
+from guards.kube.api.calls import RequestSender
 from guards.kube.api.client import Client
 from guards.kube.api.clock import ServerClock
 from guards.kube.api.endpoint import Connection, Endpoint
@@ -58,8 +58,8 @@ def client(server: Faulty, fake_time: FakeTime) -> Iterator[Client]:
 
 
 @pytest.fixture
-def calls(server: Faulty, fake_time: FakeTime) -> Iterator[Calls]:
-    """Yield a `Calls` with three attempts and a 30 s deadline, on a fake clock that starts at noon."""
+def calls(server: Faulty, fake_time: FakeTime) -> Iterator[RequestSender]:
+    """Yield a `RequestSender` with three attempts and a 30 s deadline, on a fake clock that starts at noon."""
     made = calls_of(connection_to(server), fake_time)
     yield made
     made.close()
@@ -74,9 +74,9 @@ def hasty(server: Faulty) -> Iterator[Client]:
     made.close()
 
 
-def calls_of(connection: Connection, fake_time: FakeTime) -> Calls:
+def calls_of(connection: Connection, fake_time: FakeTime) -> RequestSender:
     clock = ServerClock(fake_time.monotonic, NOON.timestamp)
-    return Calls(connection, Limits(body=200_000, tries=3), fake_time.sleep, clock, threading.Event())
+    return RequestSender(connection, Limits(body=200_000, tries=3), fake_time.sleep, clock, threading.Event())
 
 
 def connection_to(server: Faulty) -> Connection:

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.kube.api.calls import Calls
+from guards.kube.api.calls import RequestSender
 from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.api.transport import Response
 from guards.kube.errors import Conflict, Forbidden, NotFound, Unauthenticated, Unreachable
@@ -17,11 +17,11 @@ from tests.support.messages import says
 DONE = reply(200, {"done": True})
 
 
-def get(calls: Calls) -> bytes:
+def get(calls: RequestSender) -> bytes:
     return calls.read("/version", "get it").body
 
 
-def create(calls: Calls) -> tuple[int, str]:
+def create(calls: RequestSender) -> tuple[int, str]:
     """Send a POST, and return its status and the error prefix for a malformed response."""
 
     def stored(answer: Response, doubt: str) -> tuple[int, str]:
@@ -42,7 +42,7 @@ def own_headers(request: Request) -> dict[str, str]:
 # what is sent
 
 
-def test_requests_carry_json_user_agent_and_authorization_headers(calls: Calls, server: Faulty) -> None:
+def test_requests_carry_json_user_agent_and_authorization_headers(calls: RequestSender, server: Faulty) -> None:
     server.script = [DONE]
     assert calls.read("/reviews", "ask", body={"a": 1}).body == b'{"done": true}'
     assert create(calls) == (200, "create it: whether it was done is unknown")
@@ -84,7 +84,7 @@ def test_credential_echoed_in_response_is_redacted(
 # connections and credentials
 
 
-def test_401_reloads_credentials_once_and_opens_new_connection(calls: Calls, server: Faulty) -> None:
+def test_401_reloads_credentials_once_and_opens_new_connection(calls: RequestSender, server: Faulty) -> None:
     """After a 401 the client certificates may have changed along with the token, so the old connection cannot be
     reused.
     """
@@ -103,7 +103,7 @@ def test_401_reloads_credentials_once_and_opens_new_connection(calls: Calls, ser
 
 @pytest.mark.parametrize(("status", "renewed"), [(401, True), (402, False), (409, False)])
 def test_401_on_write_reloads_credentials_for_next_call(
-    calls: Calls, server: Faulty, status: int, renewed: bool
+    calls: RequestSender, server: Faulty, status: int, renewed: bool
 ) -> None:
     before, server.script = calls.connection.endpoint, [failure(status, "no")]
     with pytest.raises((Forbidden, Conflict, Unreachable)):
@@ -115,7 +115,7 @@ def test_401_on_write_reloads_credentials_for_next_call(
 
 
 def test_read_gives_up_after_three_attempts_if_the_server_keeps_returning_http_500(
-    calls: Calls, server: Faulty, fake_time: FakeTime
+    calls: RequestSender, server: Faulty, fake_time: FakeTime
 ) -> None:
     server.script = [failure(500, "later")]
     with pytest.raises(Unreachable, match=r"^get it: HTTP 500: later$"):
@@ -124,14 +124,14 @@ def test_read_gives_up_after_three_attempts_if_the_server_keeps_returning_http_5
 
 
 def test_retry_after_reloading_credentials_does_not_count_toward_the_attempt_limit(
-    calls: Calls, server: Faulty
+    calls: RequestSender, server: Faulty
 ) -> None:
     server.script = [failure(500, "later"), failure(500, "later"), failure(401, "expired"), DONE]
     assert get(calls) == b'{"done": true}'
 
 
 def test_http_error_status_is_returned_instead_of_raised_if_the_caller_lists_it_as_expected(
-    calls: Calls, server: Faulty
+    calls: RequestSender, server: Faulty
 ) -> None:
     server.script = [failure(404, "none")]
     assert calls.read("/version", "get it", allowed_statuses=frozenset({404})).status == 404
@@ -139,7 +139,7 @@ def test_http_error_status_is_returned_instead_of_raised_if_the_caller_lists_it_
         get(calls)
 
 
-def test_oversized_response_is_not_retried(calls: Calls, server: Faulty) -> None:
+def test_oversized_response_is_not_retried(calls: RequestSender, server: Faulty) -> None:
     server.script = [reply(200, b" " * 200_001)]
     with pytest.raises(Unreachable) as caught:
         get(calls)
@@ -148,14 +148,14 @@ def test_oversized_response_is_not_retried(calls: Calls, server: Faulty) -> None
 
 
 @pytest.mark.parametrize("status", [199, 300])
-def test_write_counts_as_done_only_if_the_http_status_is_2xx(calls: Calls, server: Faulty, status: int) -> None:
+def test_write_counts_as_done_only_if_the_http_status_is_2xx(calls: RequestSender, server: Faulty, status: int) -> None:
     server.script = [reply(299, {}), reply(status, b"")]
     assert create(calls)[0] == 299
     with pytest.raises(Unreachable, match=r"^create it: whether it was done is unknown: "):
         create(calls)
 
 
-def test_error_for_unanswered_write_names_the_server(calls: Calls, server: Faulty) -> None:
+def test_error_for_unanswered_write_names_the_server(calls: RequestSender, server: Faulty) -> None:
     calls.stop.set()
     with pytest.raises(Unreachable) as caught:
         create(calls)
@@ -166,9 +166,9 @@ def test_error_for_unanswered_write_names_the_server(calls: Calls, server: Fault
 
 
 def test_calls_that_share_a_time_budget_fail_once_it_is_used_up(
-    calls: Calls, server: Faulty, fake_time: FakeTime
+    calls: RequestSender, server: Faulty, fake_time: FakeTime
 ) -> None:
-    server.script, budget = [DONE], calls.budget()
+    server.script, budget = [DONE], calls.new_deadline()
     fake_time.at += 29
     assert calls.read("/version", "get it", deadline=budget).status == 200
     fake_time.at += 1
@@ -180,7 +180,7 @@ def test_calls_that_share_a_time_budget_fail_once_it_is_used_up(
 
 @pytest.mark.parametrize(("wish", "slept"), [(0, [0]), (7, [7]), (29, [29]), (30, []), (31, [])])
 def test_client_waits_for_retry_after_only_if_the_wait_fits_in_the_calls_time_limit(
-    calls: Calls, server: Faulty, fake_time: FakeTime, wish: int, slept: list[float]
+    calls: RequestSender, server: Faulty, fake_time: FakeTime, wish: int, slept: list[float]
 ) -> None:
     server.script = [failure(429, "busy", Retry_After=str(wish)), DONE]
     if slept:
@@ -191,7 +191,7 @@ def test_client_waits_for_retry_after_only_if_the_wait_fits_in_the_calls_time_li
     assert fake_time.slept == slept
 
 
-def told_to_wait(calls: Calls, server: Faulty, *wishes: int, status: int = 429) -> None:
+def told_to_wait(calls: RequestSender, server: Faulty, *wishes: int, status: int = 429) -> None:
     """Send one write per Retry-After value and make the server reject it with that value.
 
     Writes are not retried, so no time passes.
@@ -204,7 +204,7 @@ def told_to_wait(calls: Calls, server: Faulty, *wishes: int, status: int = 429) 
 
 @pytest.mark.parametrize(("later", "slept"), [(0, [20]), (19.5, [0.5]), (20, []), (21, [])])
 def test_later_calls_wait_for_the_longest_delay_that_a_retry_after_header_requested(
-    calls: Calls, server: Faulty, fake_time: FakeTime, later: float, slept: list[float]
+    calls: RequestSender, server: Faulty, fake_time: FakeTime, later: float, slept: list[float]
 ) -> None:
     told_to_wait(calls, server, 20, 5)
     fake_time.at += later
@@ -213,7 +213,7 @@ def test_later_calls_wait_for_the_longest_delay_that_a_retry_after_header_reques
 
 
 def test_call_fails_at_once_if_the_servers_retry_after_delay_exceeds_the_calls_time_limit(
-    calls: Calls, server: Faulty, fake_time: FakeTime
+    calls: RequestSender, server: Faulty, fake_time: FakeTime
 ) -> None:
     told_to_wait(calls, server, 45)
     fake_time.at += 15
@@ -224,7 +224,7 @@ def test_call_fails_at_once_if_the_servers_retry_after_delay_exceeds_the_calls_t
 
 
 def test_client_ignores_the_retry_after_header_of_a_403_response(
-    calls: Calls, server: Faulty, fake_time: FakeTime
+    calls: RequestSender, server: Faulty, fake_time: FakeTime
 ) -> None:
     told_to_wait(calls, server, 20, status=403)
     get(calls)
@@ -233,7 +233,7 @@ def test_client_ignores_the_retry_after_header_of_a_403_response(
 
 @pytest.mark.parametrize(("status", "ahead"), [(404, 3600), (500, 0), (503, 0)])
 def test_date_header_of_5xx_response_does_not_set_clock(
-    calls: Calls, server: Faulty, fake_time: FakeTime, status: int, ahead: int
+    calls: RequestSender, server: Faulty, fake_time: FakeTime, status: int, ahead: int
 ) -> None:
     """A 5xx may come from a proxy, which has its own clock."""
     date = f"{NOON + timedelta(hours=1):%a, %d %b %Y %H:%M:%S} GMT"

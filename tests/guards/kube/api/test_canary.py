@@ -57,7 +57,7 @@ def test_secret_leak_detector_reports_nothing_for_text_without_a_secret() -> Non
 
 
 def printed(secret: str) -> None:
-    Journal(io.StringIO()).end(datetime(2026, 1, 1, tzinfo=UTC), Result(Exit.BUG, f"a bug: {secret}"))
+    Journal(io.StringIO()).finish(datetime(2026, 1, 1, tzinfo=UTC), Result(Exit.BUG, f"a bug: {secret}"))
 
 
 def logged(secret: str) -> None:

@@ -9,8 +9,8 @@ import pytest
 from guards.kube.access import MACHINE
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection, Endpoint
-from guards.kube.api.service_account import Token
-from guards.kube.api.sockets import pools
+from guards.kube.api.service_account import TokenFile
+from guards.kube.api.sockets import create_pool_manager
 from guards.kube.api.transport import Transport
 from guards.kube.errors import Forbidden, Unreachable
 from tests.guards.kube.api.conftest import PATIENT, FakeTime, connection_to
@@ -43,7 +43,7 @@ def test_connections_enable_tcp_keepalive(server: Faulty, by_proxy: bool) -> Non
     opened: list[socket.socket] = []
     server.script = [reply(200, {})]
     endpoint = Endpoint("http://192.0.2.1", proxy=server.url) if by_proxy else Endpoint(server.url)
-    made = pools(endpoint, opened.append)
+    made = create_pool_manager(endpoint, opened.append)
     assert made.request("GET", endpoint.url, retries=False).status == 200
     (connection,) = opened
     assert connection.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
@@ -73,7 +73,7 @@ def test_a_rotated_token_is_sent_after_a_minute_and_at_once_after_a_401(
     """The kubelet replaces the token file. The refresh does not depend on the wall clock."""
     file, sent = tmp_path / "token", lambda: server.seen[-1].headers["authorization"]
     file.write_text(f"{canary.TOKEN}-1")
-    connection = Connection("test", "default", lambda: Endpoint(server.url, Token(file, fake_time.monotonic)))
+    connection = Connection("test", "default", lambda: Endpoint(server.url, TokenFile(file, fake_time.monotonic)))
     client = Client(connection, PATIENT, fake_time.sleep, fake_time.monotonic)
     server.script = [reply(200, page())]
     for number, passed, expected in ((1, 0, 1), (2, 59, 1), (2, 1, 2)):

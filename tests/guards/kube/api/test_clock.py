@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from guards.kube.api.client import Client
-from guards.kube.api.clock import BOOT_ID, ServerClock, http_date, steady
+from guards.kube.api.clock import BOOT_ID_PATH, ServerClock, monotonic_seconds, parse_http_date
 from tests.guards.kube.api.conftest import NOON, FakeTime
 from tests.support.api.faulty import Faulty, reply
 from tests.support.api.wire import names, page
@@ -30,7 +30,7 @@ class Clocks:
 
 def test_monotonic_clock_includes_system_suspend_time() -> None:
     before = time.clock_gettime(time.CLOCK_BOOTTIME)
-    assert before <= steady() <= time.clock_gettime(time.CLOCK_BOOTTIME)
+    assert before <= monotonic_seconds() <= time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 @pytest.mark.parametrize("jump", [-86_400, -7_200, -1, 1, 7_200, 10**9])
@@ -89,7 +89,7 @@ def test_date_header_rounding_is_not_mistaken_for_clock_skew() -> None:
 def test_invalid_date_header_is_ignored(header: str | None) -> None:
     clocks = Clocks(NOON)
     clocks.server.observe(header, clocks.steady)
-    assert (http_date(header), clocks.pass_by(1)) == (None, NOON + timedelta(seconds=1))
+    assert (parse_http_date(header), clocks.pass_by(1)) == (None, NOON + timedelta(seconds=1))
 
 
 @pytest.mark.parametrize(
@@ -103,7 +103,7 @@ def test_invalid_date_header_is_ignored(header: str | None) -> None:
     ],
 )
 def test_http_date_is_parsed_as_utc_for_years_2000_to_2999_only(header: str, read: datetime | None) -> None:
-    found = http_date(header)
+    found = parse_http_date(header)
     assert found == read
     assert found is None or found.tzinfo is UTC
 
@@ -129,11 +129,11 @@ def test_list_request_succeeds_even_if_the_servers_date_header_goes_back_in_time
     assert abs(client.server_ahead() + timedelta(hours=1)) <= timedelta(seconds=3)
 
 
-@pytest.mark.skipif(not BOOT_ID.exists(), reason="needs Linux")
+@pytest.mark.skipif(not BOOT_ID_PATH.exists(), reason="needs Linux")
 def test_two_processes_of_one_host_compute_boot_times_that_differ_by_the_step_between_them() -> None:
     before, after = ServerClock(), ServerClock()
-    before.observe(date(), steady())
-    after.observe(date(hours=2), steady())
+    before.observe(date(), monotonic_seconds())
+    after.observe(date(hours=2), monotonic_seconds())
     first, second = before.boot(), after.boot()
     assert first is not None
     assert second is not None

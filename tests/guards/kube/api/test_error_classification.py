@@ -29,9 +29,9 @@ def answer(status: int, body: Any) -> Response:
 
 @pytest.mark.parametrize("status", [199, 300])
 def test_only_a_2xx_is_a_success(status: int) -> None:
-    assert [answers.success(answer(good, b""), "get a").status for good in (200, 299)] == [200, 299]
+    assert [answers.require_success(answer(good, b""), "get a").status for good in (200, 299)] == [200, 299]
     with pytest.raises(Unreachable, match=rf"^get a: HTTP {status}: no message$"):
-        answers.success(answer(status, b""), "get a")
+        answers.require_success(answer(status, b""), "get a")
 
 
 @pytest.mark.parametrize(
@@ -40,18 +40,18 @@ def test_only_a_2xx_is_a_success(status: int) -> None:
      (429, Unreachable), (500, Unreachable)],
 )  # fmt: skip
 def test_http_status_maps_to_error_type(status: int, error: type[KubeError]) -> None:
-    found = answers.failure(answer(status, STATUS | {"message": " no\n"}), "get a")
+    found = answers.error_from_status(answer(status, STATUS | {"message": " no\n"}), "get a")
     assert (type(found), str(found)) == (error, f"get a: HTTP {status}: no")
 
 
 def test_401_raises_unauthenticated_instead_of_forbidden() -> None:
-    found = answers.failure(answer(401, STATUS | {"message": "no"}), "get a")
+    found = answers.error_from_status(answer(401, STATUS | {"message": "no"}), "get a")
     assert (type(found), str(found)) == (Unauthenticated, "get a: HTTP 401: no (credentials refused or expired)")
 
 
 @pytest.mark.parametrize(("body", "words"), [([1], "[1]"), (b"<p>", "<p>"), ({"code": 5}, "{'code': 5}")])
 def test_exception_shows_the_whole_response_body_if_the_body_has_no_message_field(body: Any, words: str) -> None:
-    assert str(answers.failure(answer(502, body), "get a")) == f"get a: HTTP 502: {words}"
+    assert str(answers.error_from_status(answer(502, body), "get a")) == f"get a: HTTP 502: {words}"
 
 
 @pytest.mark.parametrize(
@@ -66,17 +66,17 @@ def test_exception_shows_the_whole_response_body_if_the_body_has_no_message_fiel
 )  # fmt: skip
 def test_unexpected_document_error_describes_what_was_received(body: Any, said: str) -> None:
     with pytest.raises(Unreachable) as caught:
-        answers.document(answer(200, body), "get a", V2, "Machine")
+        answers.parse_document(answer(200, body), "get a", V2, "Machine")
     assert str(caught.value) == f"get a: {said}"
 
 
 def test_delete_fails_if_the_response_has_a_failure_status_or_an_object_with_another_uid() -> None:
     for body in (STATUS | {"status": "Success"}, MACHINE):
-        answers.deleted(answer(200, body), "delete a", V2, "Machine", "1")
+        answers.verify_deletion(answer(200, body), "delete a", V2, "Machine", "1")
     with pytest.raises(Unreachable, match=r"^delete a: the answer is a Machine of UID 1, expected 2$"):
-        answers.deleted(answer(200, MACHINE), "delete a", V2, "Machine", "2")
+        answers.verify_deletion(answer(200, MACHINE), "delete a", V2, "Machine", "2")
     with pytest.raises(Unreachable, match=r"the answer is a Status \(v1\)"):
-        answers.deleted(answer(200, STATUS | {"status": "Failure"}), "delete a", V2, "Machine", "1")
+        answers.verify_deletion(answer(200, STATUS | {"status": "Failure"}), "delete a", V2, "Machine", "1")
 
 
 def missing(details: Any) -> Response:
@@ -85,7 +85,7 @@ def missing(details: Any) -> Response:
 
 def test_rejected_write_is_distinguished_from_unknown_outcome() -> None:
     def refusal(of: Response) -> tuple[type[KubeError], str]:
-        found = answers.refusal(of, "create a", "create a: perhaps done")
+        found = answers.error_from_write(of, "create a", "create a: perhaps done")
         return type(found), str(found)
 
     said = STATUS | {"message": "no"}
@@ -100,24 +100,28 @@ def test_rejected_write_is_distinguished_from_unknown_outcome() -> None:
 
 @pytest.mark.parametrize("details", [None, [], {}, {"name": ""}, {"name": 5}])
 def test_parsing_a_404_response_that_names_no_missing_object_returns_none(details: Any) -> None:
-    assert answers.missing_name(missing(details)) is None
-    assert answers.missing_name(missing({"name": "a"})) == "a"
-    assert [answers.missing_name(answer(404, body)) for body in (b"404 page not found", [])] == [None, None]
+    assert answers.missing_object_name(missing(details)) is None
+    assert answers.missing_object_name(missing({"name": "a"})) == "a"
+    assert [answers.missing_object_name(answer(404, body)) for body in (b"404 page not found", [])] == [None, None]
 
 
 def test_api_response_raises_an_error_if_its_object_has_no_name_or_is_in_the_wrong_namespace() -> None:
-    assert answers.metadata(MACHINE, "get a", "default") == answers.metadata(MACHINE, "get a", "")
+    assert answers.require_metadata(MACHINE, "get a", "default") == answers.require_metadata(MACHINE, "get a", "")
     with pytest.raises(Unreachable, match=r"^get a: got a of namespace default, asked for other$"):
-        answers.metadata(MACHINE, "get a", "other")
+        answers.require_metadata(MACHINE, "get a", "other")
     for nameless in ({}, {"metadata": {"name": 5}}, []):
         with pytest.raises(Unreachable, match=r"^get a: an object has no metadata\.name$"):
-            answers.metadata(nameless, "get a", "")
+            answers.require_metadata(nameless, "get a", "")
 
 
 def test_api_discovery_maps_a_kind_to_its_resource_name_and_ignores_subresources() -> None:
     rows = [{"kind": "Box", "name": "boxen/status"}, {"kind": "Fox", "name": "foxes"}, {"kind": "Box", "name": "boxen"}]
     listed = answer(200, {"apiVersion": "v1", "kind": "APIResourceList", "resources": rows})
-    assert [answers.resource(listed, "discover", kind) for kind in ("Box", "Fox", "Ox")] == ["boxen", "foxes", ""]
+    assert [answers.find_resource_name(listed, "discover", kind) for kind in ("Box", "Fox", "Ox")] == [
+        "boxen",
+        "foxes",
+        "",
+    ]
     broken = answer(200, {"apiVersion": "v1", "kind": "APIResourceList", "resources": "boxen"})
     with pytest.raises(Unreachable, match=r"^discover: resources is 'boxen', expected a list of objects$"):
-        answers.resource(broken, "discover", "Box")
+        answers.find_resource_name(broken, "discover", "Box")

@@ -7,7 +7,7 @@ import pytest
 
 from guards.kube.access import CLUSTER, MACHINE
 from guards.kube.api.client import Client
-from guards.kube.errors import Forbidden, KubeError, Unreachable, WentBack
+from guards.kube.errors import Forbidden, KubeError, Unreachable, VersionRegressed
 from tests.guards.kube.api.conftest import FakeTime
 from tests.support.api.faulty import Faulty, failure, reply
 from tests.support.api.wire import V2, machine, names, page, truncated
@@ -124,7 +124,9 @@ def test_etcd_restore_is_suspected_if_lists_return_an_older_resource_version_for
         with pytest.raises(Unreachable, match="stale list"):
             names(client)
         fake_time.at += 10
-    with pytest.raises(WentBack, match=r"resourceVersion 99, but 100 .*, for 300s: was etcd restored.*Next: compare"):
+    with pytest.raises(
+        VersionRegressed, match=r"resourceVersion 99, but 100 .*, for 300s: was etcd restored.*Next: compare"
+    ):
         names(client)
 
 
@@ -203,7 +205,7 @@ def test_truncated_page_is_requested_again(client: Client, server: Faulty) -> No
 def test_endless_pagination_fails_at_page_limit(
     client: Client, server: Faulty, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("guards.kube.api.lists.MOST_PAGES", 20)
+    monkeypatch.setattr("guards.kube.api.lists.MAX_PAGES", 20)
     server.script = [reply(200, page(f"m-{n}", token=f"t-{n}")) for n in range(40)]
     with pytest.raises(Unreachable, match="more than 20 pages"):
         names(client)

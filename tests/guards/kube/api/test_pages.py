@@ -5,8 +5,15 @@ from typing import Any
 
 import pytest
 
-from guards.kube.api.lists import LONGEST_LAG, MOST_PAGES, RESTARTS, Expired, Versions, read_pages
-from guards.kube.errors import Unreachable, WentBack
+from guards.kube.api.lists import (
+    MAX_LAG_SECONDS,
+    MAX_LIST_ATTEMPTS,
+    MAX_PAGES,
+    ContinueTokenExpired,
+    VersionTracker,
+    read_pages,
+)
+from guards.kube.errors import Unreachable, VersionRegressed
 from guards.kube.ports import Object
 from tests.guards.kube.api.conftest import FakeTime
 from tests.support.api.wire import machine, page
@@ -33,11 +40,11 @@ def test_list_fails_when_continue_token_keeps_expiring() -> None:
 
     def expire(token: str) -> Object:
         asked.append(token)
-        raise Expired
+        raise ContinueTokenExpired
 
     with pytest.raises(Unreachable, match=r"^list: the continue token expired 3 times in a row$"):
         read(expire)
-    assert asked == [""] * RESTARTS
+    assert asked == [""] * MAX_LIST_ATTEMPTS
 
 
 def test_endless_pagination_fails_at_page_limit() -> None:
@@ -49,7 +56,7 @@ def test_endless_pagination_fails_at_page_limit() -> None:
 
     with pytest.raises(Unreachable, match=r"^list: more than 400 pages$"):
         read(another)
-    assert len(asked) == MOST_PAGES
+    assert len(asked) == MAX_PAGES
 
 
 def odd(**more: Any) -> Object:
@@ -83,65 +90,65 @@ def test_malformed_or_inconsistent_pages_raise_unreachable(pages: list[Object], 
 
 
 @pytest.fixture
-def versions(fake_time: FakeTime) -> Versions:
-    return Versions(fake_time.monotonic)
+def versions(fake_time: FakeTime) -> VersionTracker:
+    return VersionTracker(fake_time.monotonic)
 
 
 def test_resource_version_zero_is_stored_as_zero_and_not_as_none(
-    versions: Versions,
+    versions: VersionTracker,
 ) -> None:
-    assert (versions.went_back, versions.newest("machines")) == ("", None)
-    versions.accept("machines", 0, "list")
-    assert (versions.went_back, versions.newest("machines")) == ("", 0)
+    assert (versions.first_regression, versions.newest_version("machines")) == ("", None)
+    versions.record_list("machines", 0, "list")
+    assert (versions.first_regression, versions.newest_version("machines")) == ("", 0)
 
 
 def test_list_response_is_rejected_as_stale_if_its_resource_version_is_older_than_one_seen_before(
-    versions: Versions,
+    versions: VersionTracker,
 ) -> None:
-    versions.accept("machines", 20, "list")
+    versions.record_list("machines", 20, "list")
     for older in (19, 18):
         with pytest.raises(Unreachable, match=f"^list: stale list: resourceVersion {older}, but 20 was seen before$"):
-            versions.accept("machines", older, "list")
-    assert versions.newest("machines") == 20
-    assert versions.went_back == "list: stale list: resourceVersion 19, but 20 was seen before"
+            versions.record_list("machines", older, "list")
+    assert versions.newest_version("machines") == 20
+    assert versions.first_regression == "list: stale list: resourceVersion 19, but 20 was seen before"
 
 
 def test_list_that_stays_stale_for_five_minutes_raises_an_error_that_suspects_an_etcd_restore(
-    versions: Versions, fake_time: FakeTime
+    versions: VersionTracker, fake_time: FakeTime
 ) -> None:
     """The timer starts at a collection's first stale list, and resets when that collection catches up."""
 
     def older() -> None:
-        versions.accept("machines", 19, "list")
+        versions.record_list("machines", 19, "list")
 
     for _ in range(2):
-        versions.accept("machines", 20, "list")
+        versions.record_list("machines", 20, "list")
         with pytest.raises(Unreachable, match="stale"):
             older()
-        fake_time.at += LONGEST_LAG - 1
+        fake_time.at += MAX_LAG_SECONDS - 1
         with pytest.raises(Unreachable, match="stale"):
             older()
     fake_time.at += 1
-    with pytest.raises(WentBack, match=r"^list: stale list: .*, for 300s: was etcd restored from a backup\?"):
+    with pytest.raises(VersionRegressed, match=r"^list: stale list: .*, for 300s: was etcd restored from a backup\?"):
         older()
 
 
 def test_decreasing_resource_version_is_detected_separately_for_each_object(
-    versions: Versions,
+    versions: VersionTracker,
 ) -> None:
-    versions.saw("u-1", "20", "get a")
-    versions.saw("u-1", "20", "get a")
-    versions.saw("u-2", "5", "get b")
-    assert versions.went_back == ""
-    versions.saw("u-1", "19", "get a")
-    versions.saw("u-1", "18", "get a")
-    assert versions.went_back == "get a: resourceVersion 19, but 20 was seen before"
+    versions.record_object("u-1", "20", "get a")
+    versions.record_object("u-1", "20", "get a")
+    versions.record_object("u-2", "5", "get b")
+    assert versions.first_regression == ""
+    versions.record_object("u-1", "19", "get a")
+    versions.record_object("u-1", "18", "get a")
+    assert versions.first_regression == "get a: resourceVersion 19, but 20 was seen before"
 
 
 @pytest.mark.parametrize(("uid", "version"), [(None, "{}"), ("u-1", None), ("u-1", "x{}"), (5, "{}"), (None, None)])
 def test_detection_of_decreasing_resource_versions_skips_objects_with_a_malformed_uid_or_version(
-    versions: Versions, uid: object, version: str | None
+    versions: VersionTracker, uid: object, version: str | None
 ) -> None:
     for number in (2, 1):
-        versions.saw(uid, version and version.format(number), "get a")
-    assert versions.went_back == ""
+        versions.record_object(uid, version and version.format(number), "get a")
+    assert versions.first_regression == ""

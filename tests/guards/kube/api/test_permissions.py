@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from guards.kube import access
-from guards.kube.api.permissions import missing_on_lease, missing_permissions, used_kinds
+from guards.kube.api.permissions import missing_lease_permissions, missing_permissions, used_kinds
 from guards.parameters import Parameters, Scope
 
 ALWAYS = {access.CLUSTER, access.MACHINE, access.MACHINE_HEALTH_CHECK}
@@ -41,7 +41,7 @@ def test_run_needs_read_access_only_to_the_resource_kinds_of_its_scope(scope: Sc
 
 
 def test_missing_permission_is_named_by_verb_resource_and_namespace() -> None:
-    only_list = reviewer(("list", access.CAPI, "machines", "fleet", ""))
+    only_list = reviewer(("list", access.CAPI_GROUP, "machines", "fleet", ""))
     denied = ["get machines.cluster.x-k8s.io in fleet", "watch machines.cluster.x-k8s.io in fleet"]
     assert missing_permissions(only_list, [access.MACHINE], "fleet") == denied
     named = missing_permissions(reviewer(), [access.MACHINE], "fleet", ["delete"], "w-1")
@@ -52,10 +52,10 @@ def test_rbac_check_includes_the_lease_name_for_get_and_update_but_not_for_creat
     parameters = Parameters(cluster_name="homelab", cluster_namespace="fleet")
     leases, lease = "leases.coordination.k8s.io", "capi-rollout-homelab"
     everything = [f"create {leases} in fleet", f"get {leases} {lease} in fleet", f"update {leases} {lease} in fleet"]
-    assert missing_on_lease(reviewer(), parameters, ("create", "get", "update")) == everything
-    assert missing_on_lease(reviewer(), parameters, ("get",)) == everything[1:2]
+    assert missing_lease_permissions(reviewer(), parameters, ("create", "get", "update")) == everything
+    assert missing_lease_permissions(reviewer(), parameters, ("get",)) == everything[1:2]
     granted = reviewer(
-        ("create", access.COORDINATION, "leases", "fleet", ""),
-        *((verb, access.COORDINATION, "leases", "fleet", lease) for verb in ("get", "update")),
+        ("create", access.COORDINATION_GROUP, "leases", "fleet", ""),
+        *((verb, access.COORDINATION_GROUP, "leases", "fleet", lease) for verb in ("get", "update")),
     )
-    assert missing_on_lease(granted, parameters, ("create", "get", "update")) == []
+    assert missing_lease_permissions(granted, parameters, ("create", "get", "update")) == []

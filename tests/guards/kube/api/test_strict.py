@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from guards.kube.api.retry import Budget, pause, retry_after
-from guards.kube.api.strict import DEPTH, parse
+from guards.kube.api.retry import Deadline, backoff_seconds, parse_retry_after
+from guards.kube.api.strict import MAX_JSON_DEPTH, parse_strict_json
 
 
 def nested(levels: int) -> bytes:
@@ -27,7 +27,7 @@ def nested(levels: int) -> bytes:
     ],
 )
 def test_strict_parser_returns_the_value_of_valid_json(data: bytes, value: Any) -> None:
-    assert parse(data) == value
+    assert parse_strict_json(data) == value
 
 
 @pytest.mark.parametrize(
@@ -41,30 +41,30 @@ def test_strict_parser_returns_the_value_of_valid_json(data: bytes, value: Any) 
         (b"[" * 100_000, "^nested too deeply$"),
         (b"\xff", "utf-8"),
         (b"{} {}", "Extra data"),
-        (nested(DEPTH + 1), "^nested too deeply, expected at most 64 levels$"),
+        (nested(MAX_JSON_DEPTH + 1), "^nested too deeply, expected at most 64 levels$"),
     ],
 )
 def test_strict_parser_raises_value_error_for_ambiguous_or_invalid_json(data: bytes, why: str) -> None:
     with pytest.raises(ValueError, match=why):
-        parse(data)
+        parse_strict_json(data)
 
 
 def test_json_parser_accepts_nesting_up_to_its_limit_of_64_levels() -> None:
-    assert parse(nested(DEPTH))
+    assert parse_strict_json(nested(MAX_JSON_DEPTH))
 
 
 def test_time_left_for_an_api_call_counts_down_and_stops_at_zero() -> None:
     now = [100.0]
-    budget = Budget(30, lambda: now[0])
+    budget = Deadline(30, lambda: now[0])
     left = []
     for now[0] in (100, 129, 130, 200):
-        left.append(budget.left())
+        left.append(budget.seconds_left())
     assert left == [30, 1, 0, 0]
 
 
 @pytest.mark.parametrize(("attempt", "longest"), [(0, 0.2), (1, 0.4), (4, 3.2), (5, 5.0), (10_000, 5.0)])
 def test_backoff_doubles_with_jitter_up_to_five_seconds(attempt: int, longest: float) -> None:
-    pauses = [pause(attempt) for _ in range(200)]
+    pauses = [backoff_seconds(attempt) for _ in range(200)]
     assert longest / 2 <= min(pauses) < 0.6 * longest
     assert 0.9 * longest < max(pauses) <= longest
 
@@ -87,4 +87,4 @@ DATE = "Tue, 24 Nov 2026 12:00:00 GMT"
     ],
 )
 def test_retry_after_is_parsed_and_capped_at_one_minute(headers: dict[str, str], seconds: float | None) -> None:
-    assert retry_after(headers) == seconds
+    assert parse_retry_after(headers) == seconds

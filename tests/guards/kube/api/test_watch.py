@@ -9,7 +9,7 @@ import pytest
 from guards.kube.access import CLUSTER, MACHINE
 from guards.kube.api.client import Client
 from guards.kube.api.watch import Watcher
-from guards.kube.rate_limit import WATCHES
+from guards.kube.rate_limit import WATCH_RATE
 from tests.guards.kube.api.conftest import FakeTime
 from tests.support.api.faulty import Faulty, Reply, Request, failure, reply
 from tests.support.api.wire import event, page
@@ -132,7 +132,7 @@ def test_repeatedly_closed_watches_restart_at_most_twice_a_minute(
 ) -> None:
     """Check that watch restarts are rate-limited behind a simulated proxy with a six-second idle timeout."""
     server.script = [stream(server, then=lambda: fake_time.sleep(6))]
-    began, (at_once, a_minute) = fake_time.at, WATCHES
+    began, (at_once, a_minute) = fake_time.at, WATCH_RATE
     ran = Scripted(client, server, fake_time, rounds=30)
     assert (len(server.seen), ran.pauses) == (30, [])
     assert fake_time.at - began >= (30 - at_once) / a_minute * 60
@@ -153,7 +153,7 @@ def test_client_keeps_a_watch_open_past_its_timeout_seconds_until_the_api_server
 
     If it disconnected right at the timeout, it would treat every end as missed events.
     """
-    monkeypatch.setattr("guards.kube.api.watch.SECONDS", (0, 0))
+    monkeypatch.setattr("guards.kube.api.watch.TIMEOUT_RANGE_SECONDS", (0, 0))
     server.script = [stream(server, then=lambda: fake_time.sleep(300))]
     ran = Scripted(client, server, fake_time, rounds=2)
     assert query(server.seen[0])["timeoutSeconds"] == ["0"]

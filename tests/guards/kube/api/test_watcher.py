@@ -10,7 +10,16 @@ import pytest
 
 from guards.kube.access import CLUSTER, MACHINE, Kind
 from guards.kube.api.transport import Response
-from guards.kube.api.watch import COALESCE, HEAD, Alarm, Collection, Watcher, bookmark, lines, start
+from guards.kube.api.watch import (
+    COALESCE_SECONDS,
+    MAX_LINE_BYTES,
+    ChangedKinds,
+    Watcher,
+    WatchTarget,
+    parse_bookmark_version,
+    split_stream_lines,
+    start_watchers,
+)
 from guards.kube.errors import Unreachable
 from tests.guards.kube.api.conftest import FakeTime
 from tests.support.api.wire import event
@@ -43,7 +52,7 @@ class Life(threading.Event):
         self.changed: list[Kind] = []
         self.pauses: list[float | None] = []
         turn, now = (lambda: None), self.time.monotonic
-        Watcher(Collection(MACHINE, self.begin, lambda: listed), turn, self.changed.append, now, self).run()
+        Watcher(WatchTarget(MACHINE, self.begin, lambda: listed), turn, self.changed.append, now, self).run()
 
     @contextmanager
     def begin(self, version: int | None, seconds: int) -> Iterator[tuple[Response, Iterator[bytes]]]:
@@ -131,7 +140,7 @@ def test_watching_does_not_keep_the_process_alive() -> None:
         stop.set()
         threads.put(threading.current_thread())
 
-    start([Watcher(Collection(MACHINE, Life(OK).begin, lambda: None), turn, [].append, lambda: 0, stop)])
+    start_watchers([Watcher(WatchTarget(MACHINE, Life(OK).begin, lambda: None), turn, [].append, lambda: 0, stop)])
     assert threads.get(timeout=20).daemon
 
 
@@ -145,29 +154,29 @@ def test_burst_of_events_is_coalesced_into_one_wakeup() -> None:
         slept.append(seconds)
         alarm.mark(CLUSTER)
 
-    alarm = Alarm(meanwhile)
+    alarm = ChangedKinds(meanwhile)
     alarm.mark(MACHINE)
     assert alarm.wait(threading.TIMEOUT_MAX) == {MACHINE, CLUSTER}
     assert alarm.wait(0) == frozenset(), "a change is told once"
     alarm.mark(MACHINE)
     alarm.wait(0.1)
-    assert slept == [COALESCE, 0.1], "the rest of a burst is not waited for beyond the time of the look"
+    assert slept == [COALESCE_SECONDS, 0.1], "the rest of a burst is not waited for beyond the time of the look"
 
 
 @pytest.mark.thorough
 def test_long_lines_of_a_watch_stream_are_truncated_however_the_stream_is_split_into_chunks() -> None:
-    data = event("MODIFIED", padding="x" * 10 * HEAD) + event("BOOKMARK", "7")
+    data = event("MODIFIED", padding="x" * 10 * MAX_LINE_BYTES) + event("BOOKMARK", "7")
     for size in (1, 7, 4096, len(data)):
         pieces = [data[at : at + size] for at in range(0, len(data), size)]
-        first, second = lines(pieces)
-        assert len(first) == HEAD
-        assert (bookmark(first), bookmark(second)) == (0, 7)
+        first, second = split_stream_lines(pieces)
+        assert len(first) == MAX_LINE_BYTES
+        assert (parse_bookmark_version(first), parse_bookmark_version(second)) == (0, 7)
 
 
 def test_last_line_of_a_watch_stream_is_yielded_even_without_a_trailing_newline() -> None:
-    assert list(lines([b"a\nb", b"c"])) == [b"a", b"bc"]
+    assert list(split_stream_lines([b"a\nb", b"c"])) == [b"a", b"bc"]
 
 
 @pytest.mark.parametrize("line", [b"", b"{}", b'{"type":"BOOKMARK"', b'{"type":"BOOKMARK","object":{}}', b"\xff"])
 def test_malformed_watch_event_gives_no_resource_version_to_resume_from(line: bytes) -> None:
-    assert bookmark(line) == 0
+    assert parse_bookmark_version(line) == 0

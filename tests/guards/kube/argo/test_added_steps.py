@@ -4,7 +4,7 @@ import pytest
 
 from guards.core.verdict import Result
 from guards.exits import Exit
-from guards.kube.argo.workflow import judge
+from guards.kube.argo.workflow import derive_run_result
 from tests.guards.kube.argo.test_outcome import ME
 from tests.support.kube.workflows import GO, OK, node, step, workflow
 
@@ -18,7 +18,7 @@ def added(name, phase, kind="Pod", started=9, **fields):
 def result(*steps, entrypoint="Failed"):
     run = workflow(*steps)
     run["status"]["nodes"]["0"]["phase"] = entrypoint
-    return judge(run, ME)
+    return derive_run_result(run, ME)
 
 
 @pytest.mark.parametrize("before", [[GO], [GO, CONTROL_PLANE]], ids=["after-preflight", "after-control-plane"])

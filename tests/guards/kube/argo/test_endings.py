@@ -2,12 +2,12 @@ import pytest
 
 from guards.core.request_record import Ending
 from guards.core.verdict import Decision, Finding, Result
-from guards.core.workflow_size import NO_ROOM
+from guards.core.workflow_size import WORKFLOW_FULL_KEY
 from guards.exits import Exit
-from guards.kube.argo.endings import ending_of
+from guards.kube.argo.endings import classify_ending
 from guards.shared.hooks import Phase
 from guards.shared.naming import STOP_AFTER_MACHINE
-from guards.shared.suspension import APPROVAL, WAITING
+from guards.shared.suspension import APPROVAL_TEMPLATE, WAITING_TEMPLATE
 from tests.support.core.builders import NOON, after
 from tests.support.core.requests import last_run
 
@@ -24,7 +24,7 @@ LOST = node("pod deleted", "Error")
 def ending(*nodes, result=None, stored=None, spec=(), annotations=(), **status):
     status |= {"nodes": {str(index): node for index, node in enumerate(nodes)}, "startedAt": f"{NOON:%FT%TZ}"}
     metadata = {"name": "run", "uid": "earlier", "annotations": dict(annotations)}
-    return ending_of({"metadata": metadata, "spec": dict(spec), "status": status}, result, stored, after(60))
+    return classify_ending({"metadata": metadata, "spec": dict(spec), "status": status}, result, stored, after(60))
 
 
 def verdict(*rules, exit=Exit.REFUSED, key=""):
@@ -40,7 +40,7 @@ def verdict(*rules, exit=Exit.REFUSED, key=""):
         (verdict("hold", "last-run"), Ending.FAILED),
         (verdict("hold", exit=Exit.TIMED_OUT), Ending.FAILED),
         (verdict("new-run"), Ending.CHANGED),
-        (verdict("new-run", key=NO_ROOM), Ending.FULL),
+        (verdict("new-run", key=WORKFLOW_FULL_KEY), Ending.FULL),
         (verdict("G2"), Ending.FAILED),
     ],
 )
@@ -79,8 +79,8 @@ def test_a_lost_pod_hides_no_failed_hook():
 
 @pytest.mark.parametrize(("phase", "expected"), [("Failed", Ending.FAILED), ("Running", Ending.LOST_POD)])
 def test_a_lost_pod_hides_no_rejected_approval(phase, expected):
-    waiting = node(kind="Steps", template=WAITING, name="run[1].wait")
-    assert ending(LOST, waiting, node("", phase, "Suspend", APPROVAL, "run[1].wait[0].approval")) is expected
+    waiting = node(kind="Steps", template=WAITING_TEMPLATE, name="run[1].wait")
+    assert ending(LOST, waiting, node("", phase, "Suspend", APPROVAL_TEMPLATE, "run[1].wait[0].approval")) is expected
 
 
 def test_argos_deadline_is_no_accident():

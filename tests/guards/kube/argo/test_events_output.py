@@ -12,12 +12,22 @@ from typing import Any
 
 import pytest
 
-from guards.core.history import Dropped, Ended, Event, MachineChanged, PermitChanged, Reported, Started, State, Waiting
+from guards.core.history import (
+    Ended,
+    Event,
+    EventsDropped,
+    FindingReported,
+    MachineChanged,
+    MachineState,
+    MachineWaiting,
+    PermitChanged,
+    StepStarted,
+)
 from guards.core.verdict import Finding, Result, Wait
 from guards.exits import Exit
-from guards.kube.argo.event_output import events_of
-from guards.kube.argo.workflow import judge, of_message
-from guards.output.event_log import FINAL, RETRIED, EventLog
+from guards.kube.argo.event_output import read_node_events
+from guards.kube.argo.workflow import derive_run_result, parse_failure_message
+from guards.output.event_log import MAX_EVENTS_BYTES, MAX_RETRIED_EVENTS_BYTES, EventLog
 from guards.output.journal import Journal
 from tests.support.core.builders import NOON, after, parameters
 from tests.support.status.world import node, run
@@ -35,16 +45,16 @@ STORED = [
      "replaced": 0},
 ]  # fmt: skip
 EVENTS: list[Event] = [
-    Started(NOON.astimezone(timezone(timedelta(hours=2)))),
-    MachineChanged(NOON, "w-4", State.READY, "workers", "w", after(-600), after(-60)),
-    Waiting(NOON, "w-2", "DrainingNode"),
-    Reported(NOON, "G6", "one too many", "w"),
+    StepStarted(NOON.astimezone(timezone(timedelta(hours=2)))),
+    MachineChanged(NOON, "w-4", MachineState.READY, "workers", "w", after(-600), after(-60)),
+    MachineWaiting(NOON, "w-2", "DrainingNode"),
+    FindingReported(NOON, "G6", "one too many", "w"),
     PermitChanged(NOON, True, "MachineSet", "w-1", 0),
     Ended(NOON, 3, "down", ("a",), "G2", 0),
 ]
 
 
-def written(events: list[Event], limit: int = FINAL) -> str:
+def written(events: list[Event], limit: int = MAX_EVENTS_BYTES) -> str:
     log = EventLog(limit)
     for event in events:
         log.add(event)
@@ -52,11 +62,11 @@ def written(events: list[Event], limit: int = FINAL) -> str:
 
 
 def read(text: str) -> list[Event]:
-    return events_of(node("workers", "Failed", events=text))
+    return read_node_events(node("workers", "Failed", events=text))
 
 
 def outputs(journal: Journal, result: Result, folder: Path) -> dict[str, str]:
-    journal.end(NOON, result)
+    journal.finish(NOON, result)
     return {path.name: path.read_text(encoding="utf-8") for path in folder.iterdir()}
 
 
@@ -76,22 +86,22 @@ def test_invalid_events_output_parameter_is_read_as_an_empty_list(text: str) -> 
     assert read(text) == []
 
 
-@pytest.mark.parametrize("limit", [FINAL, RETRIED])
+@pytest.mark.parametrize("limit", [MAX_EVENTS_BYTES, MAX_RETRIED_EVENTS_BYTES])
 def test_flood_of_one_event_type_does_not_displace_other_events_from_the_steps_output(limit: int) -> None:
-    flood = [Waiting(after(second), "w-2", f'{second} "é\\' * 50) for second in range(500)]
+    flood = [MachineWaiting(after(second), "w-2", f'{second} "é\\' * 50) for second in range(500)]
     found = read(written([*flood[:250], *EVENTS[3:5], *flood[250:], EVENTS[-1]], limit))
-    kept = [event.at for event in found if isinstance(event, Waiting)]
-    (dropped,) = [event for event in found if isinstance(event, Dropped)]
+    kept = [event.at for event in found if isinstance(event, MachineWaiting)]
+    (dropped,) = [event for event in found if isinstance(event, EventsDropped)]
     assert (kept[0], kept[-1]) == (after(0), after(499))
     assert (dropped.of, dropped.count) == ("waiting", 500 - len(kept))
     assert dropped.at == min({event.at for event in flood} - set(kept))
-    assert [event for event in found if not isinstance(event, Waiting | Dropped)] == EVENTS[3:]
+    assert [event for event in found if not isinstance(event, MachineWaiting | EventsDropped)] == EVENTS[3:]
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("limit", [FINAL, RETRIED])
+@pytest.mark.parametrize("limit", [MAX_EVENTS_BYTES, MAX_RETRIED_EVENTS_BYTES])
 def test_events_output_stays_within_its_size_limit(limit: int) -> None:
-    events = [*EVENTS[:-1], Reported(NOON, "G6", "\U0001f600" * 1_000), Waiting(NOON, "w", '"' * 1_000)]
+    events = [*EVENTS[:-1], FindingReported(NOON, "G6", "\U0001f600" * 1_000), MachineWaiting(NOON, "w", '"' * 1_000)]
     assert len(written(events * 200, limit).encode()) <= limit
 
 
@@ -105,14 +115,17 @@ def test_suggested_commands_are_all_dropped_if_they_do_not_all_fit_in_the_steps_
 def test_finding_is_recorded_as_an_event_when_it_appears_and_again_when_it_returns(tmp_path: Path) -> None:
     journal, finding = Journal(io.StringIO(), outputs=tmp_path), Finding("G6", "one too many")
     for second, lines in enumerate([(finding,), (finding, "text [G3]"), (), (finding,)]):
-        journal.say(after(second), *lines)
+        journal.log_new_lines(after(second), *lines)
     *findings, _ = read(outputs(journal, FAILED, tmp_path)["events"])
-    assert findings == [Reported(after(0), "G6", "one too many"), Reported(after(3), "G6", "one too many")]
+    assert findings == [
+        FindingReported(after(0), "G6", "one too many"),
+        FindingReported(after(3), "G6", "one too many"),
+    ]
 
 
 def test_interrupted_step_reports_number_of_replaced_machines(tmp_path: Path) -> None:
     journal = Journal(io.StringIO(), outputs=tmp_path)
-    journal.record([], replaced=2)
+    journal.record_events([], replaced=2)
     found = read(outputs(journal, Result(Exit.INTERRUPTED, "interrupted"), tmp_path)["events"])
     assert found == [Ended(NOON, 75, "interrupted", replaced=2)]
 
@@ -121,17 +134,22 @@ def test_exit_hook_reads_suggested_commands_from_end_event_of_failed_step(tmp_pa
     kept = outputs(Journal(io.StringIO(), outputs=tmp_path), FAILED, tmp_path)
     workflow = run("Running", node("workers", "Failed", "main: Error (exit code 3): two are do", **kept))
     workflow["metadata"]["uid"] = "uid-1"
-    assert judge(workflow, parameters(workflowName="run", workflowNamespace="argo", workflowUid="uid-1")) == FAILED
+    assert (
+        derive_run_result(workflow, parameters(workflowName="run", workflowNamespace="argo", workflowUid="uid-1"))
+        == FAILED
+    )
 
 
 def test_exit_code_that_argo_reports_for_a_step_overrides_the_one_that_the_step_itself_recorded() -> None:
     pod = node("workers", "Failed", events=written([Ended(NOON, 0, "done")]))
-    assert of_message("main: Error (exit code 75): interrupted", pod) == Result(Exit.INTERRUPTED, "interrupted")
+    assert parse_failure_message("main: Error (exit code 75): interrupted", pod) == Result(
+        Exit.INTERRUPTED, "interrupted"
+    )
 
 
 def test_suggested_commands_are_recovered_from_the_failure_message_of_a_step_that_has_no_outputs() -> None:
     result = replace(FAILED, commands=("kubectl a", "kubectl b"))
-    found = of_message(f"main: Error (exit code 3): {result.text}", node("workers", "Failed"))
+    found = parse_failure_message(f"main: Error (exit code 3): {result.text}", node("workers", "Failed"))
     assert found is not None
     assert (found.exit, found.commands) == (Exit.REFUSED, result.commands)
 
@@ -147,13 +165,15 @@ def test_workflow_stays_within_argos_size_limit_after_fifty_retries_or_suspensio
         for poll in range(polls):
             at = after(poll * 97)
             names = [f"homelab-workers-{chance.getrandbits(25):x}-{chance.getrandbits(25):x}" for _ in range(3)]
-            journal.say(at, f"workers: {', '.join(names)} are not Ready", Finding("G6", f"{names[0]} is orphaned"))
+            journal.log_new_lines(
+                at, f"workers: {', '.join(names)} are not Ready", Finding("G6", f"{names[0]} is orphaned")
+            )
             events: list[Event] = [
-                MachineChanged(at, names[0], State.DOWN, "workers", "homelab-workers"),
-                Waiting(at, names[1], f"no node yet: {chance.getrandbits(128):x}"),
+                MachineChanged(at, names[0], MachineState.DOWN, "workers", "homelab-workers"),
+                MachineWaiting(at, names[1], f"no node yet: {chance.getrandbits(128):x}"),
                 PermitChanged(at, True, "Machine", names[2]),
             ]
-            journal.record(events, poll)
+            journal.record_events(events, poll)
         return node("workers", "Failed", **outputs(journal, Result(code, "ended", suspension=wait), tmp_path))
 
     final = [attempt(Exit.REFUSED, 400) for _ in range(3)] * 2  # the Retry node repeats the last attempt's outputs

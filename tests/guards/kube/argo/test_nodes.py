@@ -8,12 +8,19 @@ import pytest
 
 from guards.core.replacements import Departure, Records
 from guards.core.rounds import HookRun
-from guards.kube.argo.progress import TRIES, count_as_one
-from guards.kube.argo.rounds import FULL, display_of, hook_runs, pools_shown, shown, supervisor_of
+from guards.kube.argo.progress import MAX_ATTEMPTS, mark_progress_complete
+from guards.kube.argo.rounds import (
+    MAX_WORKFLOW_BYTES,
+    find_supervisor_node,
+    latest_round_number,
+    pools_with_rounds,
+    read_hook_runs,
+    read_rounds_state,
+)
 from guards.kube.errors import Conflict, Malformed, NotFound
-from guards.kube.replacements import parse_records, record_fields
+from guards.kube.replacements import parse_records, serialize_records
 from guards.shared.hooks import encode_call
-from guards.shared.remedies import safe
+from guards.shared.remedies import safe_remedy
 from tests.support.gate.builders import succeeded
 from tests.support.hooks.nodes import node
 from tests.support.hooks.polls import BEFORE, END
@@ -53,24 +60,29 @@ def failed_hook() -> dict:
     ids=["running", "not stored yet", "older template", "ended"],
 )
 def test_per_machine_workflow_steps_count_as_active_while_running_or_about_to_start(workflow, nodes, active):
-    assert display_of(workflow, dict(enumerate(nodes))).active is active
+    assert read_rounds_state(workflow, dict(enumerate(nodes))).active is active
 
 
 @pytest.mark.parametrize(
-    ("key", "size", "full"), [("compressedNodes", FULL, True), ("compressedNodes", 9, False), ("message", FULL, False)]
+    ("key", "size", "full"),
+    [
+        ("compressedNodes", MAX_WORKFLOW_BYTES, True),
+        ("compressedNodes", 9, False),
+        ("message", MAX_WORKFLOW_BYTES, False),
+    ],
 )
 def test_workflow_is_considered_near_argos_size_limit_only_if_its_compressed_status_is_large(key, size, full):
-    assert display_of({"status": {key: "x" * size}}, {}).full is full
+    assert read_rounds_state({"status": {key: "x" * size}}, {}).full is full
 
 
 def test_latest_shown_round_is_the_highest_one_that_has_a_machine_node():
     nodes = {n: node("machine", "Running", inputs=inputs(number=n)) for n in ("2", "10", "")}
-    assert shown(nodes | {"11": node("next", outputs=inputs(number="11"))}) == 10
+    assert latest_round_number(nodes | {"11": node("next", outputs=inputs(number="11"))}) == 10
 
 
 def test_per_machine_step_that_argo_skipped_is_not_counted_as_a_machine_replacement():
     nodes = {kind: node("machine", kind=kind, inputs=inputs(pool=kind)) for kind in ("Steps", "Skipped")}
-    assert pools_shown(nodes) == ["Steps"]
+    assert pools_with_rounds(nodes) == ["Steps"]
 
 
 def test_lookup_of_the_workers_step_ignores_argo_nodes_that_belong_to_another_step_group():
@@ -79,22 +91,22 @@ def test_lookup_of_the_workers_step_ignores_argo_nodes_that_belong_to_another_st
         nodes[f"{group} rounds"] = node("rounds", boundaryID=group, inputs=inputs(id=group))
         nodes[f"{group} preflight"] = node("preflight", kind="Retry", boundaryID=group)
         nodes[group] = node("workers", kind="Retry", boundaryID=group)
-    assert [supervisor_of(nodes, each, "workers") for each in ("second", "third")] == [nodes["second"], {}]
+    assert [find_supervisor_node(nodes, each, "workers") for each in ("second", "third")] == [nodes["second"], {}]
 
 
 def test_hook_result_larger_than_4_kib_is_dropped_when_reading_the_workflow_status():
     nodes = phase_nodes("before-machine", "Succeeded", outputs=inputs(a="x" * 4096, b="x" * 4097))
-    assert list(hook_runs(nodes)) == [HookRun(7, BEFORE, ("a", "b"), "", {"a": "x" * 4096})]
+    assert list(read_hook_runs(nodes)) == [HookRun(7, BEFORE, ("a", "b"), "", {"a": "x" * 4096})]
 
 
 @pytest.mark.parametrize("phase", ["Pending", "Running", "Skipped"])
 def test_no_hook_result_is_read_from_an_argo_node_that_is_pending_running_or_skipped(phase):
-    assert list(hook_runs(phase_nodes("before-machine", phase))) == []
+    assert list(read_hook_runs(phase_nodes("before-machine", phase))) == []
 
 
 @pytest.mark.parametrize(("phase", "ended"), [(BEFORE, "Failed"), (BEFORE, "Error"), (END, "Succeeded")])
 def test_hook_failure_message_names_the_hook_and_quotes_its_last_attempt(phase, ended):
-    (run,) = hook_runs(phase_nodes(phase.template, ended) | failed_hook())
+    (run,) = read_hook_runs(phase_nodes(phase.template, ended) | failed_hook())
     assert run.failure == f"{phase} hook b failed (try 1)"
 
 
@@ -107,21 +119,25 @@ def test_hook_failure_message_names_the_hook_and_quotes_its_last_attempt(phase, 
 )
 def test_failed_storage_step_passes_its_cause_and_remedies_on_as_data(value, cause, remedies):
     nodes = {key: each | {"outputs": inputs(refusal=value)} for key, each in failed_hook().items()}
-    (run,) = hook_runs(phase_nodes("before-machine", "Failed") | nodes)
-    assert (run.failure, run.remedies) == (f"beforeMachine hook b failed ({cause})", (safe("look", "ls"),) * remedies)
+    (run,) = read_hook_runs(phase_nodes("before-machine", "Failed") | nodes)
+    assert (run.failure, run.remedies) == (
+        f"beforeMachine hook b failed ({cause})",
+        (safe_remedy("look", "ls"),) * remedies,
+    )
 
 
 def test_message_from_argo_is_reported_if_hooks_fail_before_any_pod_is_created():
-    (run,) = hook_runs(phase_nodes("before-machine", "Error", message="no such template"))
+    (run,) = read_hook_runs(phase_nodes("before-machine", "Error", message="no such template"))
     assert run.failure == "beforeMachine hooks failed (no such template)"
 
 
 @pytest.mark.parametrize(
-    ("answers", "writes"), [([{}], 1), ([Conflict("old"), {}], 2), (Conflict("old"), TRIES), (NotFound("gone"), 1)]
+    ("answers", "writes"),
+    [([{}], 1), ([Conflict("old"), {}], 2), (Conflict("old"), MAX_ATTEMPTS), (NotFound("gone"), 1)],
 )
 def test_finished_argo_step_sets_its_progress_to_complete_and_tolerates_api_errors(answers, writes):
     cluster = Mock(get=Mock(return_value={"progress": "0/40", "kind": "K"}), update=Mock(side_effect=answers))
-    count_as_one(cluster, "argo", "node-1")
+    mark_progress_complete(cluster, "argo", "node-1")
     assert [call.args[1:] for call in cluster.update.mock_calls] == [
         ("argo", {"progress": "1/1", "kind": "K"})
     ] * writes
@@ -130,7 +146,7 @@ def test_finished_argo_step_sets_its_progress_to_complete_and_tolerates_api_erro
 def test_hook_values_round_trip_through_the_rollout_permit_status():
     full = Departure("w-0", "node", "10.0.0.1,fd00::1", "v1.34.0", {"my-hook": "007", "too-long": ""})
     records = Records((succeeded("w-0", "w-1", permitted=full, pending=(full, Departure("w-9"))),))
-    status = record_fields(records)
+    status = serialize_records(records)
     assert parse_records({"status": status}) == records
     assert status["replacements"]["w-0"]["pending"][1] == {"machine": "w-9"}
     status["replacements"]["w-0"]["pending"][1] = {"node": "node"}

@@ -6,8 +6,8 @@ import pytest
 
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
-from guards.kube.argo.nodes import attempts
-from guards.kube.argo.workflow import judge
+from guards.kube.argo.nodes import count_attempts
+from guards.kube.argo.workflow import derive_run_result
 from guards.kube.errors import Malformed
 from tests.support.core.builders import parameters
 from tests.support.kube.workflows import GO, OK, node, skipped, step, workflow
@@ -16,7 +16,7 @@ ME = parameters(workflowName="run", workflowNamespace="argo", workflowUid="uid-1
 
 
 def end(*steps: list[dict[str, Any]]) -> Result | None:
-    return judge(workflow(*steps), ME)
+    return derive_run_result(workflow(*steps), ME)
 
 
 def test_run_succeeds_if_all_steps_succeed_and_its_status_message_combines_their_summaries() -> None:
@@ -101,7 +101,7 @@ def test_argo_status_nodes_with_unexpected_shape_raise_malformed_error(nodes: An
     odd = workflow()
     odd["status"]["nodes"] = nodes
     with pytest.raises(Malformed):
-        judge(odd, ME)
+        derive_run_result(odd, ME)
 
 
 def test_workflow_whose_node_status_is_offloaded_to_argo_database_raises_malformed_error() -> None:
@@ -112,10 +112,10 @@ def test_workflow_whose_node_status_is_offloaded_to_argo_database_raises_malform
     away = workflow()
     away["status"] |= {"nodes": None, "offloadNodeStatusVersion": "fnv:1"}
     with pytest.raises(Malformed, match="in Argo's database"):
-        attempts(away, ["workers"])
+        count_attempts(away, ["workers"])
 
 
 def test_exit_handler_reports_an_internal_error_if_the_workflow_that_it_reads_has_an_unexpected_uid() -> None:
-    ending = judge(workflow(GO, uid="uid-2"), ME)
+    ending = derive_run_result(workflow(GO, uid="uid-2"), ME)
     assert ending is not None
     assert ending.exit is Exit.BUG

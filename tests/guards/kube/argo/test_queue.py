@@ -8,9 +8,9 @@ import pytest
 from guards.exits import Exit
 from guards.flags import read_parameters
 from guards.kube.argo.nodes import read_steps
-from guards.kube.argo.queue import stays, waiting_since
-from guards.kube.argo.workflow import judge
-from guards.runner.follower import result_of
+from guards.kube.argo.queue import find_queue_periods, in_queue_since
+from guards.kube.argo.workflow import derive_run_result
+from guards.runner.follower import read_run_result
 from tests.support.status.queue import queued
 from tests.support.status.world import node
 
@@ -18,14 +18,14 @@ PARAMETERS = read_parameters({"clusterName": "homelab", "workflowUid": "u"})
 
 
 def result(workflow: dict[str, Any], **spec: str) -> Any:
-    return judge(workflow | {"metadata": {"uid": "u"}, "spec": spec}, PARAMETERS)
+    return derive_run_result(workflow | {"metadata": {"uid": "u"}, "spec": spec}, PARAMETERS)
 
 
 def test_run_is_no_longer_reported_as_queued_once_it_has_the_semaphore_and_runs_a_step() -> None:
-    assert waiting_since(queued()).minute == 1
+    assert in_queue_since(queued()).minute == 1
     working = queued(node("preflight", "Running"))
-    assert [each.until - each.since for each in stays(working)] == [timedelta(minutes=20)]
-    assert waiting_since(working) is None
+    assert [each.until - each.since for each in find_queue_periods(working)] == [timedelta(minutes=20)]
+    assert in_queue_since(working) is None
     assert [(step.name, step.phase) for step in read_steps(working)] == [("preflight", "Running")]
 
 
@@ -51,4 +51,4 @@ def test_run_that_never_left_the_queue_is_not_reported_as_successful() -> None:
 def test_run_that_is_stopped_while_queued_is_reported_as_interrupted() -> None:
     stopped = queued(phase="Failed") | {"spec": {"shutdown": "Stop"}}
     stopped["status"]["phase"] = "Failed"
-    assert result_of(stopped).exit is Exit.INTERRUPTED
+    assert read_run_result(stopped).exit is Exit.INTERRUPTED

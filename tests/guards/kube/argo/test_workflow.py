@@ -15,9 +15,9 @@ import pytest
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.nodes import attempts, read_steps
+from guards.kube.argo.nodes import count_attempts, read_steps
 from guards.kube.argo.run_status import why_not_running
-from guards.kube.argo.workflow import of_message, result_of_run
+from guards.kube.argo.workflow import parse_failure_message, wait_for_run_result
 from guards.kube.errors import KubeError, Malformed, NotFound, Unreachable
 from guards.kube.ports import Clock
 from tests.guards.kube.argo.test_outcome import ME
@@ -54,7 +54,7 @@ def test_step_may_change_the_cluster_only_while_it_and_its_workflow_are_running(
 
 
 def test_number_of_attempts_of_a_step_is_the_number_of_its_pods() -> None:
-    assert [attempts(workflow(GO, RUNNING), names) for names in (["workers"], ["preflight", "workers"], [])] == [
+    assert [count_attempts(workflow(GO, RUNNING), names) for names in (["workers"], ["preflight", "workers"], [])] == [
         2,
         3,
         0,
@@ -87,7 +87,7 @@ def test_invalid_compressed_nodes_field_of_a_workflow_raises_a_malformed_error(p
     with pytest.raises(
         Malformed, match=r"^status\.compressedNodes of the Workflow: .+, expected base64 of gzip of JSON$"
     ):
-        attempts({"status": {"compressedNodes": packed}}, ["workers"])
+        count_attempts({"status": {"compressedNodes": packed}}, ["workers"])
 
 
 @pytest.mark.parametrize(
@@ -101,7 +101,7 @@ def test_invalid_compressed_nodes_field_of_a_workflow_raises_a_malformed_error(p
     ],
 )
 def test_nonzero_exit_code_and_text_are_parsed_from_node_message(message: str, result: Result | None) -> None:
-    assert of_message(message) == result
+    assert parse_failure_message(message) == result
 
 
 class Time:
@@ -124,7 +124,7 @@ def ended(*answers: dict[str, Any] | KubeError) -> tuple[Exit, str, int]:
     """
     time, cluster = Time(), Mock()
     cluster.get.side_effect = chain(answers, repeat(answers[-1]))
-    result = result_of_run(cluster, cast("Clock", time), ME)
+    result = wait_for_run_result(cluster, cast("Clock", time), ME)
     assert {call.args for call in cluster.get.call_args_list} == {(WORKFLOW, "argo", "run")}
     return result.exit, result.sentence, int(time.waited.total_seconds())
 
@@ -145,5 +145,5 @@ def test_exit_handler_waits_up_to_30_seconds_for_the_workflow_to_show_its_steps_
 @pytest.mark.parametrize("missing", ["workflowName", "workflowNamespace", "workflowUid"])
 def test_reading_the_run_result_without_the_workflows_name_namespace_or_uid_is_a_usage_error(missing: str) -> None:
     known = {"workflowName": "run", "workflowNamespace": "argo", "workflowUid": "uid-1"}
-    found = result_of_run(Mock(spec=()), Mock(spec=()), parameters(**{**known, missing: ""}))
+    found = wait_for_run_result(Mock(spec=()), Mock(spec=()), parameters(**{**known, missing: ""}))
     assert found.exit is Exit.USAGE

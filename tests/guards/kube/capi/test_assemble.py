@@ -7,15 +7,15 @@ from typing import Any
 import pytest
 
 from guards.core.model import Snapshot
-from guards.kube.capi.assemble import Rows, assemble
+from guards.kube.capi.assemble import ParsedObjects, assemble_snapshot
 from guards.kube.capi.rows import (
-    cluster_row,
-    control_plane_row,
-    deployment_row,
-    infrastructure_row,
-    machine_row,
-    machine_set_row,
-    talos_config_row,
+    parse_cluster,
+    parse_control_plane,
+    parse_deployment,
+    parse_infrastructure_machine,
+    parse_machine,
+    parse_machine_set,
+    parse_talos_config,
 )
 from tests.support.kube.wire import (
     before_the_upgrade,
@@ -47,20 +47,20 @@ def rows(
     md: dict[str, Any] | None = None,
     infra: dict[str, Any] | None = None,
     config: dict[str, Any] | None = None,
-) -> Rows:
-    return Rows(
-        cluster=cluster_row(cluster(), "v1beta2"),
-        control_plane=control_plane_row(control_plane(), "v1alpha3"),
-        deployments=(deployment_row(md or deployment(), "v1beta2"),),
-        machine_sets=tuple(machine_set_row(one, "v1beta2") for one in sets),
-        machines=tuple(machine_row(one, "v1beta2") for one in machines),
-        talos_configs=dict([talos_config_row(config or talos_config("cp-1-config"), "v1alpha3")]),
-        infrastructure=dict([infrastructure_row(infra or infrastructure_machine("cp-1-metal"), "v1alpha3")]),
+) -> ParsedObjects:
+    return ParsedObjects(
+        cluster=parse_cluster(cluster(), "v1beta2"),
+        control_plane=parse_control_plane(control_plane(), "v1alpha3"),
+        deployments=(parse_deployment(md or deployment(), "v1beta2"),),
+        machine_sets=tuple(parse_machine_set(one, "v1beta2") for one in sets),
+        machines=tuple(parse_machine(one, "v1beta2") for one in machines),
+        talos_configs=dict([parse_talos_config(config or talos_config("cp-1-config"), "v1alpha3")]),
+        infrastructure=dict([parse_infrastructure_machine(infra or infrastructure_machine("cp-1-metal"), "v1alpha3")]),
     )
 
 
-def only(found: Rows) -> Any:
-    return assemble(found, NOW).machines[0]
+def only(found: ParsedObjects) -> Any:
+    return assemble_snapshot(found, NOW).machines[0]
 
 
 @pytest.mark.parametrize(
@@ -119,7 +119,9 @@ def test_empty_talos_patch_list_makes_it_unknown_whether_the_control_plane_is_up
     wire = control_plane()
     wire["spec"]["controlPlaneConfig"]["controlplane"] = {**bare, "strategicPatches": []}
     config = {**talos_config("cp-1-config"), "spec": bare}
-    found = assemble(replace(rows(cp_machine(), config=config), control_plane=control_plane_row(wire, "v1alpha3")), NOW)
+    found = assemble_snapshot(
+        replace(rows(cp_machine(), config=config), control_plane=parse_control_plane(wire, "v1alpha3")), NOW
+    )
     assert found.machines[0].outdated == ()
     (note,) = found.notes
     assert "homelab-cp: controlPlaneConfig.strategicPatches" in note
@@ -128,7 +130,9 @@ def test_empty_talos_patch_list_makes_it_unknown_whether_the_control_plane_is_up
 
 
 def test_control_plane_state_is_unknown_if_its_infrastructure_machines_cannot_be_read() -> None:
-    found = assemble(replace(rows(cp_machine(), machine()), unknown=("devmachines cannot be read",)), NOW)
+    found = assemble_snapshot(
+        replace(rows(cp_machine(), machine()), unknown_reasons=("devmachines cannot be read",)), NOW
+    )
     assert [pool.unknown for pool in found.pools] == [("devmachines cannot be read",), ()]
 
 
@@ -140,7 +144,7 @@ def test_missing_talos_config_and_infrastructure_machine_do_not_make_a_machine_o
 @pytest.mark.parametrize("change", [{"version": "v1.36.0"}, {"config": "workers-2"}])
 def test_worker_is_outdated_when_machine_set_template_differs_from_deployment(change: dict[str, str]) -> None:
     newer = deployment(template=template(**change))
-    found = assemble(rows(machine(), md=newer), NOW)
+    found = assemble_snapshot(rows(machine(), md=newer), NOW)
     assert found.machines[0].outdated
     assert any("no MachineSet" in why for why in found.pools[1].unfinished)
 
@@ -149,7 +153,7 @@ def test_worker_is_outdated_when_machine_set_template_differs_from_deployment(ch
 def test_pool_is_unfinished_while_old_machine_set_has_replicas(replicas: int) -> None:
     older = machine_set(name="set-0", template=template("v1.34.0"), replicas=0)
     older["status"]["replicas"] = replicas
-    found = assemble(rows(machine(), sets=(machine_set(), older)), NOW).pools[1]
+    found = assemble_snapshot(rows(machine(), sets=(machine_set(), older)), NOW).pools[1]
     assert ["MachineSet set-0" in why for why in found.unfinished] == [True] * replicas
 
 
@@ -160,8 +164,8 @@ def test_rollout_after_time_is_compared_with_the_api_server_clock() -> None:
     md = deployment()
     md["spec"]["rollout"]["after"] = "2026-01-01T12:30:00Z"
     found = rows(machine(), md=md)
-    assert not assemble(found, NOW).machines[0].outdated
-    ahead = assemble(found, NOW, timedelta(minutes=30))
+    assert not assemble_snapshot(found, NOW).machines[0].outdated
+    ahead = assemble_snapshot(found, NOW, timedelta(minutes=30))
     assert ahead.machines[0].outdated
     assert (ahead.taken_at, ahead.server_ahead) == (NOW, timedelta(minutes=30))
 
@@ -169,31 +173,33 @@ def test_rollout_after_time_is_compared_with_the_api_server_clock() -> None:
 def test_if_two_machine_sets_have_the_same_template_only_one_counts_as_up_to_date() -> None:
     mine, theirs = machine(name="w-1"), machine(name="w-2")
     theirs["metadata"]["ownerReferences"] = owned_by("MachineSet", "set-2")
-    found = assemble(rows(mine, theirs, sets=(machine_set(replicas=2), machine_set(name="set-2", replicas=1))), NOW)
+    found = assemble_snapshot(
+        rows(mine, theirs, sets=(machine_set(replicas=2), machine_set(name="set-2", replicas=1))), NOW
+    )
     assert [bool(each.outdated) for each in found.machines] == [False, True]
 
 
 def test_pool_in_the_snapshot_records_its_min_ready_seconds_and_whether_it_has_readiness_gates() -> None:
     md = deployment()
     md["spec"]["template"]["spec"]["minReadySeconds"] = 600
-    plain, waiting = assemble(rows(), NOW).pools[1], assemble(rows(md=md), NOW).pools[1]
+    plain, waiting = assemble_snapshot(rows(), NOW).pools[1], assemble_snapshot(rows(md=md), NOW).pools[1]
     assert plain.min_ready == timedelta(0)
     assert plain.gated is False
     assert waiting.min_ready == timedelta(minutes=10)
     assert waiting.gated is True
     md["spec"]["template"]["spec"] |= {"minReadySeconds": 0, "readinessGates": [{"conditionType": "Settled"}]}
-    assert assemble(rows(md=md), NOW).pools[1].gated
-    assert assemble(rows(), NOW).pools[0].gated is False
+    assert assemble_snapshot(rows(md=md), NOW).pools[1].gated
+    assert assemble_snapshot(rows(), NOW).pools[0].gated is False
 
 
 def test_snapshot_records_which_machine_set_of_a_machine_deployment_is_paused() -> None:
     paused = machine_set()
     paused["metadata"]["annotations"] = {"cluster.x-k8s.io/paused": ""}
-    assert assemble(rows(machine(), sets=(paused,)), NOW).pools[1].paused == ("MachineSet set-1",)
+    assert assemble_snapshot(rows(machine(), sets=(paused,)), NOW).pools[1].paused == ("MachineSet set-1",)
 
 
 def test_deployment_of_another_cluster_is_not_a_pool() -> None:
-    pools = assemble(rows(machine(), md=deployment(clusterName="other")), NOW).pools
+    pools = assemble_snapshot(rows(machine(), md=deployment(clusterName="other")), NOW).pools
     assert [pool.kind for pool in pools] == ["TalosControlPlane"]
 
 
@@ -201,8 +207,8 @@ def test_deployment_of_another_cluster_is_not_a_pool() -> None:
 
 
 def fleet(*wires: dict[str, Any], version: str) -> Snapshot:
-    found = replace(rows(), machines=tuple(machine_row(wire, version) for wire in wires))
-    return assemble(found, NOW)
+    found = replace(rows(), machines=tuple(parse_machine(wire, version) for wire in wires))
+    return assemble_snapshot(found, NOW)
 
 
 def test_legacy_conditions_are_used_when_no_machine_has_v1beta2_conditions() -> None:
@@ -253,7 +259,7 @@ def test_snapshot_records_a_machines_in_place_update_its_addresses_and_its_unmet
         {"type": "Hostname", "address": "w-1"},
         {"type": "InternalIP", "address": "10.0.0.1"},
     ]
-    found = assemble(replace(rows(), machines=(machine_row(wire, version, ("Settled",)),)), NOW).machines[0]
+    found = assemble_snapshot(replace(rows(), machines=(parse_machine(wire, version, ("Settled",)),)), NOW).machines[0]
     assert "update-in-progress" in found.updating
     assert (found.hostnames, found.addresses, found.unmet) == (("w-1",), ("10.0.0.1",), ("Settled is missing",))
 
@@ -272,7 +278,9 @@ def test_a_set_moves_its_machines_only_if_the_current_set_expects_them(holder: s
     sets["current"] = machine_set(name="current")
     value = "superseded" if holder == "first" else "other,first"
     sets[holder]["metadata"]["annotations"] = {f"in-place-updates.internal.cluster.x-k8s.io/{key}": value}
-    found = {each.name: each for pool in assemble(rows(sets=tuple(sets.values())), NOW).pools for each in pool.sets}
+    found = {
+        each.name: each for pool in assemble_snapshot(rows(sets=tuple(sets.values())), NOW).pools for each in pool.sets
+    }
     assert found["first"].outdated is True
     assert found["current"].outdated is False
     assert found["first"].moves == moves

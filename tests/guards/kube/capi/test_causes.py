@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from guards.core.rollout.tracking.completion import unfinished, waits_for
-from guards.kube.capi.assemble import assemble
-from guards.kube.capi.causes import LONGEST_CAUSE, redacted
-from guards.kube.capi.rows import control_plane_row, deployment_row, machine_row, machine_set_row
+from guards.core.rollout.tracking.completion import describe_machine_wait, describe_unfinished
+from guards.kube.capi.assemble import assemble_snapshot
+from guards.kube.capi.causes import MAX_CAUSE_CHARS, redact_config
+from guards.kube.capi.rows import parse_control_plane, parse_deployment, parse_machine, parse_machine_set
 from guards.parameters import Scope
 from tests.guards.kube.capi.test_snapshot import BOTH, NOW, rows
 from tests.support.kube.wire import (
@@ -46,7 +46,7 @@ def unprovisioned(version: str, **conditions: tuple[str, str, str]) -> Wire:
 
 
 def reason(wire: Wire, version: str = "v1beta2") -> str:
-    return waits_for(assemble(rows(version, wire), NOW).machines[0])
+    return describe_machine_wait(assemble_snapshot(rows(version, wire), NOW).machines[0])
 
 
 @BOTH
@@ -100,10 +100,10 @@ def test_condition_messages_are_truncated_and_stripped_of_control_characters() -
     nasty = "\x1b[2J\r\u202e\n" + "word " * 5_000
     wire = reporting(machine(), "v1beta2", Ready=("False", "NotReady", nasty), Deleting=("True", "Draining", nasty))
     wire["metadata"]["deletionTimestamp"] = "2026-01-01T11:00:00Z"
-    row = machine_row(wire, "v1beta2")
+    row = parse_machine(wire, "v1beta2")
     assert (row.cause + row.deletion).isprintable()
-    assert 0 < len(row.cause) <= LONGEST_CAUSE
-    assert 0 < len(row.deletion) <= 2 * LONGEST_CAUSE
+    assert 0 < len(row.cause) <= MAX_CAUSE_CHARS
+    assert 0 < len(row.deletion) <= 2 * MAX_CAUSE_CHARS
 
 
 @pytest.mark.parametrize(
@@ -128,13 +128,13 @@ def test_configuration_values_are_redacted_from_bootstrap_error_messages(message
         "NodeReady": ("True", "NodeReady", ""),
     }
     for wire in (unprovisioned("v1beta2", **conditions), reporting(machine(), "v1beta2", **conditions)):
-        row = machine_row(wire, "v1beta2", ("Ready", "BootstrapConfigReady"))
+        row = parse_machine(wire, "v1beta2", ("Ready", "BootstrapConfigReady"))
         assert message[:7] in row.cause
-        assert secret not in repr(assemble(rows("v1beta2", machines=(row,)), NOW))
+        assert secret not in repr(assemble_snapshot(rows("v1beta2", machines=(row,)), NOW))
     provider = reporting(
         control_plane(), "v1beta2", MachinesCreated=("False", "BootstrapTemplateCloningFailed", message)
     )
-    assert secret not in control_plane_row(provider, "v1alpha3").blocked
+    assert secret not in parse_control_plane(provider, "v1alpha3").blocked_reason
 
 
 @pytest.mark.parametrize(
@@ -146,18 +146,18 @@ def test_configuration_values_are_redacted_from_bootstrap_error_messages(message
     ],
 )
 def test_bootstrap_error_without_configuration_values_is_not_redacted(message: str) -> None:
-    assert redacted(message) == message
+    assert redact_config(message) == message
 
 
 def workers(version: str, machine_set_wire: Wire, deployment_wire: Wire, count: int = 2) -> str:
     machines = [machine(version, f"w-{number}") for number in range(count)]
     found = rows(
         version,
-        machines=tuple(machine_row(each, version) for each in machines),
-        machine_sets=(machine_set_row(machine_set_wire, version),),
-        deployments=(deployment_row(deployment_wire, version),),
+        machines=tuple(parse_machine(each, version) for each in machines),
+        machine_sets=(parse_machine_set(machine_set_wire, version),),
+        deployments=(parse_deployment(deployment_wire, version),),
     )
-    return "".join(unfinished(assemble(found, NOW), [Scope.WORKERS]))
+    return "".join(describe_unfinished(assemble_snapshot(found, NOW), [Scope.WORKERS]))
 
 
 @BOTH
@@ -211,6 +211,6 @@ def test_internal_error_condition_of_a_machine_deployment_is_reported_as_the_rea
 def test_control_plane_scale_up_failure_is_reported_as_blocker(
     conditions: dict[str, tuple[str, str, str]], cause: str
 ) -> None:
-    row = control_plane_row(reporting(control_plane(), "v1beta2", **conditions), "v1alpha3")
-    snapshot = assemble(rows("v1beta2", control_plane_machine(), control_plane=row), NOW)
-    assert unfinished(snapshot, [Scope.CONTROL_PLANE])[0].partition("blocked: ")[2] == cause
+    row = parse_control_plane(reporting(control_plane(), "v1beta2", **conditions), "v1alpha3")
+    snapshot = assemble_snapshot(rows("v1beta2", control_plane_machine(), control_plane=row), NOW)
+    assert describe_unfinished(snapshot, [Scope.CONTROL_PLANE])[0].partition("blocked: ")[2] == cause

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from guards.kube.capi.drains import drain_timeout
+from guards.kube.capi.drains import read_drain_timeout
 from guards.kube.errors import Malformed
 
 WRITTEN: dict[str, tuple[str, dict[str, Any], int | None]] = {
@@ -24,11 +24,11 @@ def deployment(machine: dict[str, Any]) -> dict[str, Any]:
 @pytest.mark.parametrize("case", WRITTEN)
 def test_drain_timeout_is_parsed_and_zero_or_absent_means_unlimited(case: str) -> None:
     version, machine, expected = WRITTEN[case]
-    found = drain_timeout(deployment(machine), version)
+    found = read_drain_timeout(deployment(machine), version)
     assert (None if found is None else found.total_seconds()) == expected
 
 
 def test_invalid_drain_timeout_error_names_the_field() -> None:
     with pytest.raises(Malformed) as caught:
-        drain_timeout(deployment({"nodeDrainTimeout": "soon"}), "v1beta1")
+        read_drain_timeout(deployment({"nodeDrainTimeout": "soon"}), "v1beta1")
     assert "nodeDrainTimeout is 'soon'" in str(caught.value)

@@ -7,11 +7,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from guards.core.lease_state import Action, RemediationRecord, State
+from guards.core.lease_state import Action, ActionState, RemediationRecord
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import CLUSTER, EVENT
-from guards.kube.capi.events import announce, announce_end
+from guards.kube.capi.events import emit_end_event, emit_remediation_event
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden
 from guards.output.journal import Journal
@@ -21,7 +21,7 @@ from guards.runner.poller import Poller
 from guards.runner.session import NoLease
 from guards.simulator import Simulation
 from guards.simulator.scenarios import SCENARIOS
-from guards.simulator.stored import Stored
+from guards.simulator.stored import StoredObject
 
 AT = datetime(2026, 1, 1, 12, 0, 0, 250_000, tzinfo=UTC)
 PARAMETERS = Parameters(
@@ -34,7 +34,7 @@ def announced(act: RemediationRecord, parameters: Parameters = PARAMETERS, **mor
     cluster = Mock(**{"served_version.return_value": "v1beta2", **more})
     snapshot = Mock(**{"cluster.uid": "uid-homelab"})
     snapshot.cluster.name = "homelab"
-    announce(cluster, Mock(**{"now.return_value": AT}), parameters, snapshot, act)
+    emit_remediation_event(cluster, Mock(**{"now.return_value": AT}), parameters, snapshot, act)
     assert [call.args[:2] for call in cluster.create.call_args_list] == [(EVENT, "fleet")] * 2
     return [call.args[2] for call in cluster.create.call_args_list]
 
@@ -46,7 +46,7 @@ def regarding(kind: str, name: str) -> dict[str, str]:
 
 @pytest.mark.parametrize(("action", "verb"), [(Action.REBOOT, "Reboot"), (Action.DELETE, "Delete")])
 def test_remediation_creates_events_on_machine_and_cluster(action: Action, verb: str) -> None:
-    act = RemediationRecord(action, "w-1", "uid-w-1", AT, "run", "pool", 1, State.SENT, why="silent")
+    act = RemediationRecord(action, "w-1", "uid-w-1", AT, "run", "pool", 1, ActionState.SENT, why="silent")
     common = {
         "apiVersion": "events.k8s.io/v1",
         "kind": "Event",
@@ -69,7 +69,7 @@ def test_remediation_creates_events_on_machine_and_cluster(action: Action, verb:
 
 
 def test_overlong_fields_of_a_kubernetes_event_are_truncated() -> None:
-    act = RemediationRecord(Action.REBOOT, "w-1", "0123456789", AT, "run", "pool", 1, State.SENT, why="é" * 2_000)
+    act = RemediationRecord(Action.REBOOT, "w-1", "0123456789", AT, "run", "pool", 1, ActionState.SENT, why="é" * 2_000)
     long = PARAMETERS.model_copy(update={"workflow_name": "r" * 200})
     first, second = announced(act, long, **{"create.side_effect": Forbidden("no")})
     assert first["metadata"]["name"] == "capi-rollout-reboot-01234567-machine"
@@ -93,9 +93,9 @@ def test_end_of_run_creates_one_event_with_status_message(result: Result, reason
     world = Simulation(cluster="homelab")
     own = Parameters(cluster_name="homelab", workflow_name="roll-1", workflow_namespace="argo", workflow_uid="uid-1")
     for _ in range(2):  # the pod was lost, and its replacement reports the end again
-        announce_end(world, world, own, result)
+        emit_end_event(world, world, own, result)
     (record,) = world.all("Event")
-    assert isinstance(record, Stored)
+    assert isinstance(record, StoredObject)
     event = record.body
     assert (event["action"], event["reason"], event["type"], event["note"]) == ("Watch", reason, kind, note)
     assert event["regarding"]["uid"] == world.get(CLUSTER, "default", "homelab")["metadata"]["uid"]
@@ -103,7 +103,7 @@ def test_end_of_run_creates_one_event_with_status_message(result: Result, reason
 
 def test_missing_cluster_gets_no_event_and_raises_no_error() -> None:
     world = Simulation(cluster="homelab")
-    announce_end(world, world, Parameters(cluster_name="another"), Result(Exit.BUG, "gone"))
+    emit_end_event(world, world, Parameters(cluster_name="another"), Result(Exit.BUG, "gone"))
     assert world.all("Event") == []
 
 
@@ -115,7 +115,7 @@ def test_stalled_run_in_an_argo_workflow_creates_one_kubernetes_event(uid: str, 
     own = Parameters(cluster_name="homelab", workflow_name="roll-1", workflow_namespace="argo", workflow_uid=uid)
     poller = Poller(Observer(world, world, own), world, Journal(log))
     assert supervise(poller, poller.poll(), NoLease(Scope.WORKERS)).exit is Exit.TIMED_OUT
-    told = [record.body for record in world.all("Event") if isinstance(record, Stored)]
+    told = [record.body for record in world.all("Event") if isinstance(record, StoredObject)]
     assert [(event["reason"], event["regarding"]["kind"]) for event in told] == [("RolloutWaits", "Cluster")] * events
     assert all(event["action"] == "Watch" for event in told)
     waited = [line.split(None, 1)[1] for line in log.getvalue().splitlines() if "workers: waiting for" in line]

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from guards.core.model import HealthCheck
-from guards.kube.capi.health_checks import health_check_row, health_checks, selects
+from guards.kube.capi.health_checks import match_health_checks, parse_health_check, selects_machine
 from guards.kube.errors import Malformed
 from tests.support.kube.wire import metadata
 
@@ -34,14 +34,14 @@ STARTUP: dict[str, tuple[str, dict[str, Any], int | None]] = {
 def test_node_startup_timeout_is_parsed_in_both_api_versions(case: str) -> None:
     """Check parsing of the node startup timeout: zero disables it, and the default is Cluster API's ten minutes."""
     version, spec, expected = STARTUP[case]
-    found = health_check_row(check(spec), version).startup_timeout
+    found = parse_health_check(check(spec), version).startup_timeout
     assert (None if found is None else int(found.total_seconds())) == expected
 
 
 @pytest.mark.parametrize("written", ["10", "10m x", "m10", "-5m", "m" * 41])
 def test_invalid_node_startup_timeout_raises_malformed(written: str) -> None:
     with pytest.raises(Malformed) as caught:
-        health_check_row(check({"nodeStartupTimeout": written}), "v1beta1")
+        parse_health_check(check({"nodeStartupTimeout": written}), "v1beta1")
     told = f"nodeStartupTimeout is '{written[:40]}', expected a duration like 10m0s"
     assert str(caught.value) == f"MachineHealthCheck default/boot: {told}"
     assert caught.value.path == ("spec", "nodeStartupTimeout")
@@ -71,19 +71,19 @@ def test_machine_health_check_selects_machines_by_match_labels_and_match_express
     An unknown operator counts as a match, because the MachineHealthCheck might remediate the machine.
     """
     selector, expected = SELECTORS[case]
-    row = health_check_row(check({"selector": selector}), "v1beta2")
+    row = parse_health_check(check({"selector": selector}), "v1beta2")
     machines = {"none": {"role": "x"}, "a": {"zone": "a"}, "b": {"zone": "b"}}
-    assert [name for name, labels in machines.items() if selects(row, labels)] == expected.split()
+    assert [name for name, labels in machines.items() if selects_machine(row, labels)] == expected.split()
 
 
 def test_machine_health_checks_of_a_cluster_are_listed_by_name_each_with_the_machines_that_it_selects() -> None:
     only_a = {"selector": {"matchLabels": {"zone": "a"}}}
     rows = [
-        health_check_row(item, "v1beta2")
+        parse_health_check(item, "v1beta2")
         for item in (check(name="z"), check(only_a, name="b"), check(name="other", cluster="homelab-2"))
     ]
     ten = timedelta(minutes=10)
-    assert health_checks(rows, "homelab", iter([("w-1", {"zone": "a"}), ("w-2", {})])) == (
+    assert match_health_checks(rows, "homelab", iter([("w-1", {"zone": "a"}), ("w-2", {})])) == (
         HealthCheck("b", ten, ("w-1",)),
         HealthCheck("z", ten, ("w-1", "w-2")),
     )

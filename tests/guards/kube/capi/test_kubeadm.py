@@ -2,8 +2,8 @@
 
 import pytest
 
-from guards.core.explain.findings import findings
-from guards.core.gate.machines.attribution import unpermitted
+from guards.core.explain.findings import report_gate_state
+from guards.core.gate.machines.attribution import find_unpermitted_removals
 from guards.core.rollout.decide import decide
 from guards.exits import Exit
 from guards.parameters import Scope
@@ -152,7 +152,7 @@ def test_new_machine_that_never_joined_may_be_removed_only_if_it_has_the_delete_
     del lab.named("cp-3")["status"]["nodeRef"]
     lab.report("cp-3", Ready="False", EtcdMemberHealthy="Unknown")
     lab.report("homelab-cp", EtcdClusterHealthy="Unknown")
-    advice = {(each.rule, each.subject) for each in findings(lab.poll()) if "delete" in each.rule}
+    advice = {(each.rule, each.subject) for each in report_gate_state(lab.poll()) if "delete" in each.rule}
     assert (permitted(lab.poll()), advice) == ([], {("delete-machine", "Machine cp-3")})
     mark(lab, "cp-3")
     assert permitted(lab.poll()) == ["cp-3"]
@@ -185,9 +185,9 @@ def test_a_scale_down_needs_a_permit_for_each_machine(lab: Kubeadm) -> None:
 def test_deletion_without_a_permit_is_flagged_unless_kubeadm_control_plane_remediated_the_machine(lab: Kubeadm) -> None:
     lab.named("cp-2")["metadata"]["deletionTimestamp"] = "2026-01-01T23:59:00Z"
     lab.report("cp-2", HealthCheckSucceeded="False")
-    assert [machine.name for machine in unpermitted(lab.poll().snapshot)] == ["cp-2"]
+    assert [machine.name for machine in find_unpermitted_removals(lab.poll().snapshot)] == ["cp-2"]
     lab.report("cp-2", OwnerRemediated="False")
-    assert unpermitted(lab.poll().snapshot) == []
+    assert find_unpermitted_removals(lab.poll().snapshot) == []
 
 
 def test_no_worker_permit_when_version_skew_prevents_replacement(lab: Kubeadm) -> None:

@@ -5,10 +5,10 @@ from typing import Any
 import pytest
 
 from guards.kube.access import MACHINE, MACHINE_SET, Kind
-from guards.kube.capi.listings import Listings, served_at
+from guards.kube.capi.listings import ObjectCache, read_api_version
 from guards.kube.errors import Malformed
 from guards.kube.ports import Object
-from guards.kube.rate_limit import Pace
+from guards.kube.rate_limit import RateLimiter
 from tests.support.kube.plain import Plain
 from tests.support.kube.wire import machine, machine_set
 
@@ -16,8 +16,8 @@ LABEL = "cluster.x-k8s.io/cluster-name=homelab"
 LISTED = f"list machines in fleet {LABEL}"
 
 
-def listings(cluster: Plain, pace: Pace | None = None) -> Listings:
-    return Listings(cluster.port, "fleet", LABEL, pace or Pace(1, 60, lambda: 0.0))
+def listings(cluster: Plain, pace: RateLimiter | None = None) -> ObjectCache:
+    return ObjectCache(cluster.port, "fleet", LABEL, pace or RateLimiter(1, 60, lambda: 0.0))
 
 
 def name(item: Object, version: str) -> str:
@@ -25,7 +25,7 @@ def name(item: Object, version: str) -> str:
 
 
 def keyed(item: Object, version: str) -> tuple[str, str]:
-    """Return the (key, value) pair that `Listings.named` expects for an object."""
+    """Return the (key, value) pair that `ObjectCache.named` expects for an object."""
     return name(item, version), version
 
 
@@ -38,15 +38,15 @@ def test_list_is_cached_until_kind_is_invalidated() -> None:
     cluster = Plain(machine(name="w-1"), machine_set())
     mine = listings(cluster)
     assert mine.kinds == set()
-    assert mine.all(MACHINE, name) == mine.all(MACHINE, name) == ["w-1"]
-    assert mine.all(MACHINE_SET, name) == ["set-1"]
+    assert mine.list_all(MACHINE, name) == mine.list_all(MACHINE, name) == ["w-1"]
+    assert mine.list_all(MACHINE_SET, name) == ["set-1"]
     assert mine.kinds == {MACHINE, MACHINE_SET}
     assert cluster.forgotten() == [LISTED, f"list machinesets in fleet {LABEL}"]
-    mine.forget([MACHINE])
-    mine.forget([MACHINE])
+    mine.invalidate([MACHINE])
+    mine.invalidate([MACHINE])
     assert mine.kinds == {MACHINE_SET}
     cluster.objects.append(machine(name="w-2"))
-    assert mine.all(MACHINE, name) == ["w-1", "w-2"]
+    assert mine.list_all(MACHINE, name) == ["w-1", "w-2"]
     assert cluster.forgotten() == [LISTED]
 
 
@@ -55,16 +55,16 @@ def test_objects_are_listed_by_the_cluster_name_label_unless_the_caller_passes_i
     lack that label.
     """
     cluster = Plain(machine(name="w-1"), without_label(machine(name="w-2")))
-    assert listings(cluster).all(MACHINE, name) == ["w-1"]
-    assert listings(cluster).all(MACHINE, name, labels="") == ["w-1", "w-2"]
+    assert listings(cluster).list_all(MACHINE, name) == ["w-1"]
+    assert listings(cluster).list_all(MACHINE, name, labels="") == ["w-1", "w-2"]
 
 
 def test_list_served_from_the_cache_does_not_count_against_the_api_rate_limit() -> None:
-    pace = Pace(1, 60, lambda: 0.0)
+    pace = RateLimiter(1, 60, lambda: 0.0)
     mine = listings(Plain(), pace)
-    mine.all(MACHINE, name)
-    mine.all(MACHINE, name)
-    assert pace.owed() == 1
+    mine.list_all(MACHINE, name)
+    mine.list_all(MACHINE, name)
+    assert pace.seconds_until_allowed() == 1
 
 
 @pytest.mark.parametrize(
@@ -76,10 +76,10 @@ def test_objects_are_listed_again_if_a_needed_object_is_missing_from_the_cache(
 ) -> None:
     cluster = Plain(machine(name="w-1"), machine(name="w-2"))
     mine = listings(cluster)
-    mine.all(MACHINE, name)
+    mine.list_all(MACHINE, name)
     cluster.objects.append(machine(name="w-3"))
     cluster.forgotten()
-    found = mine.complete(MACHINE, name, lambda row: row, needed)
+    found = mine.list_including(MACHINE, name, lambda row: row, needed)
     assert (found, cluster.forgotten()) == (["w-1", "w-2", "w-3"] if asked else ["w-1", "w-2"], asked)
 
 
@@ -89,14 +89,14 @@ def test_list_fetched_in_same_poll_is_not_refetched() -> None:
     Otherwise a deleted owner would cost every poll a second list request.
     """
     cluster = Plain(machine(name="w-1"))
-    assert listings(cluster).complete(MACHINE, name, lambda row: row, {"w-9"}) == ["w-1"]
+    assert listings(cluster).list_including(MACHINE, name, lambda row: row, {"w-9"}) == ["w-1"]
     assert cluster.asked == [LISTED]
 
 
 def test_objects_missing_from_the_list_by_label_are_fetched_individually_by_name() -> None:
     cluster = Plain(machine(name="a"), without_label(machine(name="c")), without_label(machine("v1beta1", "b")))
     needed = {one: one for one in ("d", "c", "b", "a")}
-    assert listings(cluster).named(MACHINE, keyed, needed) == {"a": "v1beta2", "b": "v1beta1", "c": "v1beta2"}
+    assert listings(cluster).list_or_fetch(MACHINE, keyed, needed) == {"a": "v1beta2", "b": "v1beta1", "c": "v1beta2"}
     assert cluster.asked == [LISTED, *(f"get machines {one} in fleet" for one in "bcd")]
 
 
@@ -112,8 +112,8 @@ def test_only_changed_objects_are_parsed_again() -> None:
 
     def again() -> list[str]:
         read.clear()
-        mine.forget([MACHINE])
-        assert len(mine.all(MACHINE, note)) == 4
+        mine.invalidate([MACHINE])
+        assert len(mine.list_all(MACHINE, note)) == 4
         return read
 
     assert len(again()) == 4
@@ -126,9 +126,11 @@ def test_only_changed_objects_are_parsed_again() -> None:
 
 
 def test_unsupported_api_version_raises_malformed() -> None:
-    assert served_at(machine("v1beta1"), MACHINE) == "v1beta1"
-    assert served_at({"apiVersion": "v1"}, Kind("Node", "", "nodes", ("v1",))) == "v1", "the core group has no name"
+    assert read_api_version(machine("v1beta1"), MACHINE) == "v1beta1"
+    assert read_api_version({"apiVersion": "v1"}, Kind("Node", "", "nodes", ("v1",))) == "v1", (
+        "the core group has no name"
+    )
     with pytest.raises(Malformed) as caught:
-        served_at(machine("v1beta3"), MACHINE)
+        read_api_version(machine("v1beta3"), MACHINE)
     seen = "apiVersion is cluster.x-k8s.io/v1beta3, expected v1beta2 or v1beta1"
     assert str(caught.value) == f"Machine default/w-1: {seen}"

@@ -6,7 +6,7 @@ import pytest
 
 from guards.core.model import Ready
 from guards.kube.capi.machine_health import Health
-from guards.kube.capi.rows import machine_row
+from guards.kube.capi.rows import parse_machine
 from tests.support.kube.wire import (
     HEALTHY,
     before_the_upgrade,
@@ -19,7 +19,7 @@ BOTH = pytest.mark.parametrize("version", VERSIONS)
 
 
 def health(wire: dict[str, Any], version: str) -> Health:
-    found = machine_row(wire, version).health
+    found = parse_machine(wire, version).health
     assert found is not None
     return found
 
@@ -93,7 +93,7 @@ def test_machine_is_ready_but_not_available_while_it_waits_for_min_ready_seconds
 def test_false_node_healthy_condition_makes_a_machine_not_ready_on_cluster_api_older_than_1_9() -> None:
     wire = before_the_upgrade(machine("v1beta1"))
     wire["status"]["conditions"] = conditions(Ready=("True", ""), NodeHealthy=("False", "NodeProvisioning"))
-    row = machine_row(wire, "v1beta1")
+    row = parse_machine(wire, "v1beta1")
     assert row.health is None
     assert row.only_old_conditions
     assert row.legacy_health is not None
@@ -101,7 +101,7 @@ def test_false_node_healthy_condition_makes_a_machine_not_ready_on_cluster_api_o
 
 
 def test_readiness_of_a_v1beta2_machine_is_never_read_from_its_legacy_conditions() -> None:
-    row = machine_row(before_the_upgrade(machine("v1beta2")), "v1beta2")
+    row = parse_machine(before_the_upgrade(machine("v1beta2")), "v1beta2")
     assert row.health is None
     assert row.legacy_health is None
     assert row.only_old_conditions is True

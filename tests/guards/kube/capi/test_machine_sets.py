@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from guards.kube.capi.machine_sets import reasons, unfinished
-from guards.kube.capi.rows import PoolRow, deployment_row, machine_set_row
+from guards.kube.capi.machine_sets import find_outdated_reasons, why_unfinished
+from guards.kube.capi.rows import PoolRow, parse_deployment, parse_machine_set
 from tests.support.kube.wire import deployment, machine_set, template
 from tests.support.messages import says
 
@@ -27,7 +27,7 @@ def one(name: str, version: str = "v1beta2", made: float = 0, kubernetes: str = 
     wire = machine_set(version, name, template=template(kubernetes, api=version), **spec)
     wire["metadata"]["creationTimestamp"] = stamp(made)
     wire["status"]["replicas"] = wire["spec"]["replicas"]
-    return machine_set_row(wire, version)
+    return parse_machine_set(wire, version)
 
 
 def wanted(version: str = "v1beta2", after: float | None = None) -> PoolRow:
@@ -37,11 +37,11 @@ def wanted(version: str = "v1beta2", after: float | None = None) -> PoolRow:
             wire["spec"]["rollout"]["after"] = stamp(after)
         else:
             wire["spec"]["rolloutAfter"] = stamp(after)
-    return deployment_row(wire, version)
+    return parse_deployment(wire, version)
 
 
 def current(md: PoolRow, *sets: PoolRow, now: datetime = NOW) -> list[str]:
-    why = reasons(md, sets, now)
+    why = find_outdated_reasons(md, sets, now)
     assert why.keys() == {each.uid for each in sets}
     return [each.name for each in sets if not why[each.uid]]
 
@@ -58,9 +58,9 @@ def test_tie_between_matching_machine_sets_is_broken_by_most_replicas_then_oldes
 def test_machine_set_counts_as_outdated_if_it_duplicates_the_template_of_the_current_one(version: str) -> None:
     twin, taken = one("a", version, replicas=1), one("b", version, replicas=2)
     md = wanted(version)
-    why = reasons(md, (twin, taken), NOW)
+    why = find_outdated_reasons(md, (twin, taken), NOW)
     assert says(why[twin.uid], "MachineSet a", "same template as b")
-    (left,) = unfinished(md, (twin, taken), why)
+    (left,) = why_unfinished(md, (twin, taken), why)
     assert says(left, *why[twin.uid], "1 replicas")
 
 
@@ -79,9 +79,9 @@ def test_rollout_after_outdates_older_machine_sets_once_reached(
 @BOTH
 def test_machine_set_outdated_by_rollout_after_reports_that_reason(version: str) -> None:
     md, old = wanted(version, 1), one("old", version)
-    why = reasons(md, (old,), NOW)
+    why = find_outdated_reasons(md, (old,), NOW)
     assert says(why[old.uid], "MachineSet old", f"rollout.after {stamp(1)}")
-    left, missing = unfinished(md, (old,), why)
+    left, missing = why_unfinished(md, (old,), why)
     assert says(left, *why[old.uid], "3 replicas")
     assert says(missing, "no MachineSet", stamp(1))
 
@@ -92,17 +92,17 @@ def test_changed_data_secret_name_outdates_machine_set(version: str) -> None:
     wire["spec"]["template"]["spec"]["bootstrap"] = {"dataSecretName": "new"}
     set_wire = machine_set(version)
     set_wire["spec"]["template"]["spec"]["bootstrap"] = {"dataSecretName": "old"}
-    md, only = deployment_row(wire, version), machine_set_row(set_wire, version)
-    assert reasons(md, (only,), NOW)[only.uid] == ("dataSecretName old, wanted new",)
+    md, only = parse_deployment(wire, version), parse_machine_set(set_wire, version)
+    assert find_outdated_reasons(md, (only,), NOW)[only.uid] == ("dataSecretName old, wanted new",)
 
 
 def test_deployment_without_machine_set_is_unfinished() -> None:
-    assert says(unfinished(wanted(), (), {}), "no MachineSet")
+    assert says(why_unfinished(wanted(), (), {}), "no MachineSet")
 
 
 def test_machine_deployment_rollout_is_finished_when_all_but_its_current_machine_set_are_empty() -> None:
     sets = (one("new"), one("old", kubernetes="v1.34.0", replicas=0), one("twin", replicas=0))
-    assert unfinished(wanted(), sets, reasons(wanted(), sets, NOW)) == ()
+    assert why_unfinished(wanted(), sets, find_outdated_reasons(wanted(), sets, NOW)) == ()
 
 
 # against the rule as the controllers write it

@@ -8,7 +8,7 @@ import pytest
 from guards.core.model import Ready
 from guards.kube.capi.conditions import Condition
 from guards.kube.capi.machine_health import Health
-from guards.kube.capi.machines import MachineRow, machine_row
+from guards.kube.capi.machines import MachineRow, parse_machine
 from guards.kube.capi.references import Reference
 from guards.kube.fields import Owner
 from tests.support.kube.wire import (
@@ -29,7 +29,7 @@ CUT = f"{'x' * 199}…"
 
 @BOTH
 def test_healthy_control_plane_machine_parses_to_expected_row(version: str) -> None:
-    assert machine_row(control_plane_machine(version), version) == MachineRow(
+    assert parse_machine(control_plane_machine(version), version) == MachineRow(
         name="cp-1",
         uid="uid-cp-1",
         resource_version="10",
@@ -83,20 +83,20 @@ def test_reason_and_message_of_the_deleting_condition_are_reported_only_for_a_ma
     status: str, reason: str, message: str, deletion: str
 ) -> None:
     wire = with_message("Deleting", status, reason, message)
-    assert machine_row(wire, "v1beta2").deletion == "", "it is not marked"
+    assert parse_machine(wire, "v1beta2").deletion == "", "it is not marked"
     wire["metadata"]["deletionTimestamp"] = "2026-01-01T11:00:00Z"
-    row = machine_row(wire, "v1beta2")
+    row = parse_machine(wire, "v1beta2")
     assert (row.deletion, row.deleting_since) == (deletion, CREATED + timedelta(hours=1))
 
 
 def test_condition_message_is_truncated_to_200_characters() -> None:
     unmet = with_message("Settled", "False", "", LONG)
-    assert machine_row(unmet, "v1beta2", ("Settled",)).unmet == (f"Settled is False: {CUT}",)
+    assert parse_machine(unmet, "v1beta2", ("Settled",)).unmet == (f"Settled is False: {CUT}",)
     awaited = with_message("NodeHealthy", "Unknown", "", LONG)
     del awaited["status"]["nodeRef"]
-    assert machine_row(awaited, "v1beta2").node_awaited == CUT
+    assert parse_machine(awaited, "v1beta2").node_awaited == CUT
     awaited["status"]["conditions"] = []
-    assert machine_row(awaited, "v1beta2").node_awaited == "", "nothing is said of it"
+    assert parse_machine(awaited, "v1beta2").node_awaited == "", "nothing is said of it"
 
 
 @BOTH
@@ -105,7 +105,7 @@ def test_machine_is_not_remediated_if_its_conditions_show_that_a_machine_health_
     version: str, kind: str
 ) -> None:
     def claims(status: str) -> tuple[str, ...]:
-        return machine_row(machine(version, seen={**HEALTHY, kind: (status, "")}), version).remediation_blocked_by
+        return parse_machine(machine(version, seen={**HEALTHY, kind: (status, "")}), version).remediation_blocked_by
 
     (why,) = claims("False")
     assert f"{kind} is False" in why
@@ -121,14 +121,14 @@ def test_machine_status_is_stale_if_its_observed_generation_is_behind_the_spec(
 ) -> None:
     wire = machine(generation=generation)
     wire["status"]["observedGeneration"] = observed
-    row = machine_row(wire, "v1beta2")
+    row = parse_machine(wire, "v1beta2")
     assert row.health is not None
     assert row.health.stale is stale
 
 
 def test_status_of_a_machine_without_a_ready_condition_does_not_count_as_stale() -> None:
     """Check that a Machine without a Ready condition is not stale, because it has no earlier state to fall back on."""
-    row = machine_row(machine(generation=2, seen={"NodeHealthy": ("Unknown", "")}), "v1beta2")
+    row = parse_machine(machine(generation=2, seen={"NodeHealthy": ("Unknown", "")}), "v1beta2")
     assert row.health == Health()
 
 
@@ -138,7 +138,7 @@ def test_connection_down_marks_a_machine_as_unreachable_only_while_its_ready_con
 ) -> None:
     def seen(status: str) -> tuple[bool, bool]:
         found = {"Ready": (status, ready), "NodeHealthy": ("Unknown", healthy)}
-        health = machine_row(machine(seen=found), "v1beta2").health
+        health = parse_machine(machine(seen=found), "v1beta2").health
         assert health is not None
         return health.stale, health.connection_down
 
@@ -149,14 +149,14 @@ def test_connection_down_marks_a_machine_as_unreachable_only_while_its_ready_con
 def test_readiness_is_read_from_the_node_healthy_condition_on_cluster_api_older_than_1_9() -> None:
     wire = before_the_upgrade(machine("v1beta1"))
     wire["status"]["conditions"] = conditions(Ready=("False", "x"), NodeHealthy=("True", "y"))
-    row = machine_row(wire, "v1beta1")
+    row = parse_machine(wire, "v1beta1")
     assert row.legacy_health == Health(Condition(Ready.TRUE, "y", "", CREATED, found=True), Ready.TRUE)
     wire["status"]["conditions"] = []
-    row = machine_row(wire, "v1beta1")
+    row = parse_machine(wire, "v1beta1")
     assert row.health is None
     assert row.legacy_health is None
     assert row.only_old_conditions is False
-    assert machine_row(machine("v1beta1"), "v1beta1").legacy_health is None, "the newer ones are there"
+    assert parse_machine(machine("v1beta1"), "v1beta1").legacy_health is None, "the newer ones are there"
 
 
 @pytest.mark.parametrize(("provisioned", "ready"), [(True, True), (False, False), (None, False)])
@@ -169,15 +169,15 @@ def test_machines_infrastructure_counts_as_ready_only_if_its_status_says_that_it
         wire["status"]["initialization"] = {"infrastructureProvisioned": provisioned}
     else:
         wire["status"]["infrastructureReady"] = provisioned
-    assert machine_row(wire, version).infrastructure_ready is ready
+    assert parse_machine(wire, version).infrastructure_ready is ready
 
 
 @BOTH
 def test_infrastructure_ready_false_is_parsed_as_not_ready_even_if_the_machine_was_provisioned(version: str) -> None:
     """Check that InfrastructureReady=False overrides `infrastructureProvisioned`, which Cluster API never resets."""
-    assert machine_row(machine(version), version).infrastructure_ready
+    assert parse_machine(machine(version), version).infrastructure_ready
     broken = {**HEALTHY, "InfrastructureReady": ("False", "ServerBroken")}
-    assert not machine_row(machine(version, seen=broken), version).infrastructure_ready
+    assert not parse_machine(machine(version, seen=broken), version).infrastructure_ready
 
 
 @BOTH
@@ -186,15 +186,15 @@ def test_v1beta2_infrastructure_ready_condition_takes_precedence_over_the_deprec
     wire = machine(version, seen={**HEALTHY, "InfrastructureReady": ("True", "Ready")})
     old = wire["status"]["deprecated"]["v1beta1"] if version == "v1beta2" else wire["status"]
     old["conditions"] = conditions(InfrastructureReady=("False", "WaitingForClusterInfrastructure"))
-    assert machine_row(wire, version).infrastructure_ready
+    assert parse_machine(wire, version).infrastructure_ready
     (wire["status"] if version == "v1beta2" else wire["status"]["v1beta2"])["conditions"] = []
-    assert not machine_row(wire, version).infrastructure_ready
+    assert not parse_machine(wire, version).infrastructure_ready
 
 
 @BOTH
 @pytest.mark.parametrize(("kind", "status"), [("Paused", "True"), ("Paused", "False"), ("StorageSettled", "True")])
 def test_pause_and_required_conditions_give_their_transition_time(version: str, kind: str, status: str) -> None:
-    row = machine_row(machine(version, seen={**HEALTHY, kind: (status, "Reason")}), version, ("StorageSettled",))
+    row = parse_machine(machine(version, seen={**HEALTHY, kind: (status, "Reason")}), version, ("StorageSettled",))
     assert (row.requirements_since, row.shows_pause) == (CREATED, (kind, status) == ("Paused", "True"))
 
 
@@ -204,13 +204,13 @@ def test_machine_is_not_remediated_if_its_node_is_ready_but_a_readiness_gate_fai
 
     Storage may take hours to rebuild: a reboot would restart that, and a delete could destroy the last good copy.
     """
-    assert machine_row(machine(version), version).remediation_blocked_by == ()
+    assert parse_machine(machine(version), version).remediation_blocked_by == ()
     gated = {**HEALTHY, "Ready": ("False", "NotReady"), "StorageSettled": ("False", "Rebuilding")}
-    (why,) = machine_row(machine(version, seen=gated), version).remediation_blocked_by
+    (why,) = parse_machine(machine(version, seen=gated), version).remediation_blocked_by
     assert why.startswith("its Node is Ready")
     assert why.rpartition(": ")[2] == "NotReady"
     hung = {**gated, "NodeReady": ("False", "NodeNotReady")}
-    assert machine_row(machine(version, seen=hung), version).remediation_blocked_by == ()
+    assert parse_machine(machine(version, seen=hung), version).remediation_blocked_by == ()
 
 
 @BOTH
@@ -220,12 +220,12 @@ def test_machine_is_not_remediated_if_its_node_is_ready_but_has_a_problem_such_a
     It still serves, although its Machine is not Ready.
     """
     full = {**HEALTHY, "Ready": ("False", "NotReady"), "NodeHealthy": ("False", "NodeNotHealthy")}
-    (why,) = machine_row(machine(version, seen=full), version).remediation_blocked_by
+    (why,) = parse_machine(machine(version, seen=full), version).remediation_blocked_by
     assert why.startswith("its Node is Ready")
     hung = {**full, "NodeReady": ("False", "NodeNotReady")}
-    assert machine_row(machine(version, seen=hung), version).remediation_blocked_by == ()
+    assert parse_machine(machine(version, seen=hung), version).remediation_blocked_by == ()
     untold = {kind: seen for kind, seen in full.items() if kind != "NodeReady"}
-    (why,) = machine_row(machine(version, seen=untold), version).remediation_blocked_by
+    (why,) = parse_machine(machine(version, seen=untold), version).remediation_blocked_by
     assert "no condition" in why
 
 
@@ -247,7 +247,7 @@ def test_kubelet_counts_as_unresponsive_when_node_readiness_is_unknown_or_node_i
 ) -> None:
     others = {kind: each for kind, each in HEALTHY.items() if kind != "NodeReady"}
     told = others if seen is None else {**others, "NodeReady": seen}
-    assert machine_row(machine(version, seen=told), version).kubelet_silent is silent
+    assert parse_machine(machine(version, seen=told), version).kubelet_silent is silent
 
 
 @pytest.mark.parametrize(("status", "silent"), [("Unknown", True), ("False", False)])
@@ -256,7 +256,7 @@ def test_unresponsive_kubelet_is_detected_from_node_healthy_condition_on_older_c
 ) -> None:
     wire = before_the_upgrade(machine("v1beta1"))
     wire["status"]["conditions"] = [{"type": "NodeHealthy", "status": status}]
-    assert machine_row(wire, "v1beta1").kubelet_silent is silent
+    assert parse_machine(wire, "v1beta1").kubelet_silent is silent
 
 
 @BOTH
@@ -267,7 +267,7 @@ def test_remediation_skips_a_talos_control_plane_machine_that_is_being_remediate
 
     def claims(kind: str) -> int:
         seen = {**HEALTHY, kind: ("False", "")}
-        return len(machine_row(control_plane_machine(version, seen=seen), version).remediation_blocked_by)
+        return len(parse_machine(control_plane_machine(version, seen=seen), version).remediation_blocked_by)
 
     assert [claims(kind) for kind in ("OwnerRemediated", "HealthCheckSucceeded", "ExternallyRemediated")] == [0, 0, 1]
 
@@ -277,5 +277,5 @@ def test_remediation_skips_a_talos_control_plane_machine_that_is_being_remediate
 def test_skip_remediation_remediate_machine_and_delete_machine_annotations_each_block_remediation(
     version: str, mark: str
 ) -> None:
-    found = machine_row(machine(version, annotations={f"{LABEL}{mark}": ""}), version)
+    found = parse_machine(machine(version, annotations={f"{LABEL}{mark}": ""}), version)
     assert found.remediation_blocked_by == (f"it carries the annotation {LABEL}{mark}",)

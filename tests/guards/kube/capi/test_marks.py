@@ -8,7 +8,7 @@ import pytest
 
 from guards.core.model import Pool
 from guards.kube.access import Kind
-from guards.kube.capi.marks import why_not_now
+from guards.kube.capi.marks import recheck_before_remediation
 from guards.parameters import Parameters, Scope
 from tests.support.core.builders import machine, pool
 from tests.support.kube import wire
@@ -32,7 +32,7 @@ def why(change: Change, pool: Pool = WORKERS) -> str | None:
 
     cluster = Mock(**{"get": get, "served_version.return_value": "v1beta2"})
     parameters = Parameters(cluster_name="homelab", cluster_namespace="fleet")
-    return why_not_now(cluster, parameters, machine("w-1", resource_version="10"), pool)
+    return recheck_before_remediation(cluster, parameters, machine("w-1", resource_version="10"), pool)
 
 
 def annotated(kind: str, key: str, value: str = "") -> Change:

@@ -8,7 +8,7 @@ import pytest
 
 from guards.core.model import Pool, Snapshot
 from guards.kube.access import MACHINE_SET
-from guards.kube.capi.observe import RELIST_ALL, Observer
+from guards.kube.capi.observe import FULL_RELIST_INTERVAL, Observer
 from guards.kube.errors import Forbidden, Unreachable
 from tests.support.kube.homelab import CONFIGS, NAMES, PLANES, homelab
 from tests.support.kube.served import CAPI, METAL, Served, StandingClock, observer
@@ -115,7 +115,7 @@ def test_list_request_denied_by_rbac_is_not_retried_until_the_next_full_refresh(
     reviews = len(server.seen)
     assert plane(eye.poll()).unknown, "not asked at every look"
     assert not any(request.method == "POST" for request in server.seen[reviews:])
-    clock.wait(RELIST_ALL.total_seconds())
+    clock.wait(FULL_RELIST_INTERVAL.total_seconds())
     seen = eye.poll()
     assert (plane(seen).unknown, outdated(seen)) == ((), {})
 
@@ -292,7 +292,7 @@ def test_snapshot_is_marked_fully_refreshed_only_when_the_poll_listed_every_kind
     assert {one.split()[1] for one in server.asked()[listed:] if one.startswith("list")} == {
         "machines", "machinesets", "machinedeployments", "machinehealthchecks", "talosconfigs", "metalmachines",
     }  # fmt: skip
-    clock.wait(RELIST_ALL.total_seconds())
+    clock.wait(FULL_RELIST_INTERVAL.total_seconds())
     assert looks(eye)
 
 

@@ -4,8 +4,8 @@ import pytest
 
 from ci.cluster.record import KEPT, VERSION
 from guards.core.poll import Poll
-from guards.core.rollout.rules.counts import budgets
-from guards.core.rollout.tracking.completion import outdated
+from guards.core.rollout.rules.counts import count_budgets
+from guards.core.rollout.tracking.completion import outdated_machines_in
 from guards.core.run_state import RunState
 from guards.kube.capi import rows
 from guards.parameters import Parameters, Scope
@@ -61,12 +61,12 @@ def test_recordings_in_v1beta1_and_v1beta2_give_the_same_snapshot(lab: str, mome
 
 @pytest.mark.parametrize("moment", RECORDINGS["talos"]["moments"])
 def test_objects_recorded_from_the_real_talos_providers_can_all_be_parsed(moment: str) -> None:
-    (plane,) = [rows.control_plane_row(item, "v1alpha3") for item in seen("talos", moment, CONTROL_PLANES)]
+    (plane,) = [rows.parse_control_plane(item, "v1alpha3") for item in seen("talos", moment, CONTROL_PLANES)]
     assert (plane.replicas, plane.strategy.max_surge) == (3, 0)
     assert plane.state.config
     machines = read("talos", moment, "machines", "v1beta2")
-    configs = dict(rows.talos_config_row(item, "v1alpha3") for item in seen("talos", moment, CONFIGS))
-    devices = dict(rows.infrastructure_row(item, "v1beta2") for item in seen("talos", moment, DEVICES))
+    configs = dict(rows.parse_talos_config(item, "v1alpha3") for item in seen("talos", moment, CONFIGS))
+    devices = dict(rows.parse_infrastructure_machine(item, "v1beta2") for item in seen("talos", moment, DEVICES))
     # One moment later another object exists, so the newest machine may still lack them.
     assert sum(1 for machine in machines if machine.bootstrap in configs) >= len(machines) - 1
     assert all(origin == plane.state.infrastructure for name, origin in devices.items() if origin)
@@ -76,9 +76,9 @@ def count(lab: str, moment: str, scope: Scope) -> tuple[int, int, int, int, int]
     """Return a scope's budget counts: (replicas, machines, available, not ready, deleting)."""
     snapshot = make_poll(lab, moment)
     parameters = Parameters(cluster_name="homelab", scope=scope)
-    (counts,) = budgets(Poll(snapshot, RunState(started_at=snapshot.taken_at), parameters))
+    (counts,) = count_budgets(Poll(snapshot, RunState(started_at=snapshot.taken_at), parameters))
     machines = snapshot.machines_of(scope)
-    return counts.slots, len(machines), len(counts.available), len(counts.not_ready), len(counts.deleting)
+    return counts.replicas, len(machines), len(counts.available), len(counts.not_ready), len(counts.deleting)
 
 
 WHOLE = (3, 3, 3, 0, 0)
@@ -122,7 +122,7 @@ def test_machines_with_old_version_are_outdated(lab: str, moment: str, scope: Sc
         and item["spec"]["version"] != VERSION
         and "deletionTimestamp" not in item["metadata"]
     }
-    assert {machine.name for machine in outdated(snapshot, pool)} == old
+    assert {machine.name for machine in outdated_machines_in(snapshot, pool)} == old
     assert (not old and not pool.unfinished) is (shown == "rolled")
 
 

@@ -191,8 +191,8 @@ def test_polls_are_rate_limited_after_an_initial_burst_of_25_list_requests() -> 
     eye = Eye()
     for _ in range(19):
         eye.poll()
-    assert eye.observer.pace.owed() == pytest.approx(0, abs=1e-3), "six lists, then one a look"
+    assert eye.observer.rate_limiter.seconds_until_allowed() == pytest.approx(0, abs=1e-3), "six lists, then one a look"
     eye.poll()
-    assert eye.observer.pace.owed() == pytest.approx(60 / 9, abs=1e-3)
+    assert eye.observer.rate_limiter.seconds_until_allowed() == pytest.approx(60 / 9, abs=1e-3)
     eye.clock.wait(7)
-    assert eye.observer.pace.owed() == 0
+    assert eye.observer.rate_limiter.seconds_until_allowed() == 0

@@ -6,11 +6,11 @@ import pytest
 
 from guards.core.model import Ready, Strategy
 from guards.kube.capi.rows import (
-    cluster_row,
-    control_plane_row,
-    deployment_row,
-    machine_row,
-    talos_config_row,
+    parse_cluster,
+    parse_control_plane,
+    parse_deployment,
+    parse_machine,
+    parse_talos_config,
 )
 from guards.kube.errors import Malformed
 from tests.support.kube.wire import (
@@ -47,7 +47,7 @@ BOTH = pytest.mark.parametrize("version", VERSIONS)
 def test_in_place_update_is_detected_from_update_in_progress_or_pending_hooks_annotation(
     version: str, annotations: dict[str, str], updating: str
 ) -> None:
-    found = machine_row(machine(version, annotations=annotations), version).updating
+    found = parse_machine(machine(version, annotations=annotations), version).updating
     assert found.endswith(updating)
     assert bool(found) is bool(updating)
 
@@ -70,7 +70,7 @@ def test_only_valid_ip_addresses_and_hostnames_are_kept(version: str) -> None:
         {"type": "InternalDNS", "address": "node-7.internal"},
         {"type": "Weird", "address": "10.0.0.8"},
     ]
-    row = machine_row(wire, version)
+    row = parse_machine(wire, version)
     assert row.addresses == ("10.0.0.7", "fd00::7", "203.0.113.7")
     assert row.hostnames == ("Node-7.lan",)
 
@@ -81,15 +81,15 @@ def test_required_machine_condition_is_unmet_if_it_is_false_unknown_or_missing(v
     wire = machine(version, seen=seen)
     new = wire["status"]["conditions"] if version == "v1beta2" else wire["status"]["v1beta2"]["conditions"]
     next(one for one in new if one["type"] == "Quiet")["message"] = "3 volumes\nleft"
-    row = machine_row(wire, version, ("Settled", "Quiet", "Asked", "Absent"))
+    row = parse_machine(wire, version, ("Settled", "Quiet", "Asked", "Absent"))
     assert row.unmet == ("Quiet is False: Resync: 3 volumes left", "Asked is Unknown", "Absent is missing")
-    assert machine_row(wire, version).unmet == ()
+    assert parse_machine(wire, version).unmet == ()
 
 
 @BOTH
 def test_legacy_v1beta1_condition_does_not_satisfy_the_required_conditions_parameter(version: str) -> None:
     wire = before_the_upgrade(machine(version))
-    assert machine_row(wire, version, ("NodeHealthy",)).unmet == ("NodeHealthy is missing",)
+    assert parse_machine(wire, version, ("NodeHealthy",)).unmet == ("NodeHealthy is missing",)
 
 
 @BOTH
@@ -97,7 +97,7 @@ def test_missing_max_surge_and_max_unavailable_are_parsed_as_none_instead_of_def
     bare = deployment(version)
     root = bare["spec"]["rollout"] if version == "v1beta2" else bare["spec"]
     root["strategy"] = {}
-    assert deployment_row(bare, version).strategy == Strategy("RollingUpdate", None, None)
+    assert parse_deployment(bare, version).strategy == Strategy("RollingUpdate", None, None)
 
 
 @BOTH
@@ -107,8 +107,8 @@ def test_min_ready_seconds_and_readiness_gates_are_parsed(version: str) -> None:
         wire["spec"]["template"]["spec"]["readinessGates"] = gates
         where = wire["spec"]["template"]["spec"] if version == "v1beta2" else wire["spec"]
         where["minReadySeconds"] = seconds
-        found = deployment_row(wire, version)
-        return found.min_ready, found.gates
+        found = parse_deployment(wire, version)
+        return found.min_ready, found.has_readiness_gates
 
     assert row([], None) == (timedelta(0), False)
     assert row([{"conditionType": "Settled"}], 90) == (timedelta(seconds=90), True)
@@ -118,14 +118,14 @@ def test_min_ready_seconds_and_readiness_gates_are_parsed(version: str) -> None:
 def test_out_of_range_or_non_integer_min_ready_seconds_is_malformed(seconds: object) -> None:
     wire = deployment("v1beta1", minReadySeconds=seconds)
     with pytest.raises(Malformed, match=r"MachineDeployment default/homelab-workers: spec\.minReadySeconds"):
-        deployment_row(wire, "v1beta1")
+        parse_deployment(wire, "v1beta1")
 
 
 def test_a_control_plane_without_a_version_is_malformed() -> None:
     wire = control_plane()
     del wire["spec"]["version"]
     with pytest.raises(Malformed, match=r"TalosControlPlane default/homelab-cp: spec\.version"):
-        control_plane_row(wire, "v1alpha3")
+        parse_control_plane(wire, "v1alpha3")
 
 
 def test_parsed_talos_config_contains_no_secret_values() -> None:
@@ -135,7 +135,7 @@ def test_parsed_talos_config_contains_no_secret_values() -> None:
         "spec": {"generateType": "worker", "data": "SECRET-DATA", "configPatches": [{"value": "SECRET-PATCH"}]},
         "status": {"talosConfig": "SECRET-STATUS", "dataSecretName": "x"},
     }
-    assert "SECRET" not in repr(talos_config_row(wire, "v1alpha3"))
+    assert "SECRET" not in repr(parse_talos_config(wire, "v1alpha3"))
 
 
 @BOTH
@@ -143,12 +143,12 @@ def test_failed_remote_connection_probe_condition_of_a_cluster_is_parsed_as_a_lo
     wire = cluster(version)
     status = wire["status"] if version == "v1beta2" else wire["status"]["v1beta2"]
     status["conditions"] = conditions(RemoteConnectionProbe=("False", "ProbeFailed"))
-    assert cluster_row(wire, version).remote_connection is Ready.FALSE
+    assert parse_cluster(wire, version).remote_connection is Ready.FALSE
 
 
 def test_hold_annotation_on_a_cluster_counts_as_set_even_if_its_value_is_empty() -> None:
     wire = {"kind": "Cluster", "metadata": metadata("Cluster", "homelab", annotations={"capi-rollout/hold": ""})}
-    assert cluster_row(wire, "v1beta2").hold == ""
+    assert parse_cluster(wire, "v1beta2").hold == ""
 
 
 def test_waiting_for_node_message_comes_from_node_healthy_condition_or_else_ready_condition() -> None:
@@ -156,8 +156,8 @@ def test_waiting_for_node_message_comes_from_node_healthy_condition_or_else_read
     del wire["status"]["nodeRef"]
     ready, healthy = wire["status"]["conditions"] = conditions(Ready=("False", ""), NodeHealthy=("Unknown", ""))
     ready["message"] = "* InfrastructureReady: ok\n* NodeHealthy: Waiting for a Node with spec.providerID metal://4711"
-    assert machine_row(wire, "v1beta2").node_awaited == "Waiting for a Node with spec.providerID metal://4711"
+    assert parse_machine(wire, "v1beta2").node_awaited == "Waiting for a Node with spec.providerID metal://4711"
     healthy["message"] = "Waiting for it"
-    assert machine_row(wire, "v1beta2").node_awaited == "Waiting for it"
+    assert parse_machine(wire, "v1beta2").node_awaited == "Waiting for it"
     wire["status"]["nodeRef"] = {"name": "w-1"}
-    assert machine_row(wire, "v1beta2").node_awaited == ""
+    assert parse_machine(wire, "v1beta2").node_awaited == ""

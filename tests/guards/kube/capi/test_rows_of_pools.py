@@ -9,18 +9,18 @@ from typing import Any
 import pytest
 
 from guards.core.model import Strategy
-from guards.kube.capi.control_planes.adapter import State
+from guards.kube.capi.control_planes.adapter import ControlPlaneState
 from guards.kube.capi.references import Reference
 from guards.kube.capi.rows import (
     PoolRow,
-    cluster_row,
-    control_plane_row,
-    deployment_row,
-    infrastructure_row,
-    machine_set_row,
-    talos_config_row,
+    parse_cluster,
+    parse_control_plane,
+    parse_deployment,
+    parse_infrastructure_machine,
+    parse_machine_set,
+    parse_talos_config,
 )
-from guards.kube.capi.templates import machine_template, talos_fingerprints
+from guards.kube.capi.templates import parse_machine_template, talos_fingerprints
 from guards.kube.errors import Malformed
 from guards.kube.fields import Owner
 from tests.support.kube.wire import (
@@ -55,13 +55,13 @@ SET = PoolRow(
 @BOTH
 def test_all_needed_fields_of_a_machine_set_are_parsed(version: str) -> None:
     wire = machine_set(version, replicas=2)
-    whole = replace(SET, template=machine_template(wire), ready=0)
-    assert machine_set_row(wire, version) == whole
+    whole = replace(SET, template=parse_machine_template(wire), ready_replicas=0)
+    assert parse_machine_set(wire, version) == whole
     counters = wire["status"] if version == "v1beta2" else wire["status"].setdefault("v1beta2", {})
     counters["readyReplicas"] = 2
-    assert machine_set_row(wire, version).ready == 2
+    assert parse_machine_set(wire, version).ready_replicas == 2
     del wire["metadata"]["generation"], wire["status"]
-    assert machine_set_row(wire, version) == replace(whole, generation=0, status_replicas=0), "none is made yet"
+    assert parse_machine_set(wire, version) == replace(whole, generation=0, status_replicas=0), "none is made yet"
 
 
 @BOTH
@@ -72,7 +72,7 @@ def test_parsing_a_machine_deployment_reads_its_replicas_strategy_template_and_p
         wire["spec"]["rollout"]["after"] = "2026-01-01T12:00:00Z"
     else:
         wire["spec"]["rolloutAfter"] = "2026-01-01T12:00:00Z"
-    assert deployment_row(wire, version) == replace(
+    assert parse_deployment(wire, version) == replace(
         SET,
         kind="MachineDeployment",
         name="homelab-workers",
@@ -81,14 +81,14 @@ def test_parsing_a_machine_deployment_reads_its_replicas_strategy_template_and_p
         replicas=3,
         strategy=Strategy("RollingUpdate", 0, 1),
         paused=True,
-        template=machine_template(wire),
+        template=parse_machine_template(wire),
         rollout_after=CREATED + timedelta(hours=2),
     )
 
 
 def test_all_needed_fields_of_a_talos_control_plane_are_parsed() -> None:
     wire = control_plane()
-    assert control_plane_row(wire, "v1alpha3") == replace(
+    assert parse_control_plane(wire, "v1alpha3") == replace(
         SET,
         kind="TalosControlPlane",
         name="homelab-cp",
@@ -98,7 +98,7 @@ def test_all_needed_fields_of_a_talos_control_plane_are_parsed() -> None:
         replicas=3,
         strategy=Strategy("RollingUpdate", 0, None),
         api_version="v1alpha3",
-        state=State(
+        state=ControlPlaneState(
             version="v1.35.0",
             infrastructure=Reference(INFRASTRUCTURE, "MetalMachineTemplate", "metal-1"),
             config=talos_fingerprints(wire["spec"]["controlPlaneConfig"]["controlplane"]),
@@ -111,7 +111,7 @@ def test_incomplete_infrastructure_template_reference_is_malformed(field: str) -
     wire = control_plane()
     del wire["spec"]["infrastructureTemplate"][field]
     with pytest.raises(Malformed, match=rf"homelab-cp: spec\.infrastructureTemplate\.{field} is missing$"):
-        control_plane_row(wire, "v1alpha3")
+        parse_control_plane(wire, "v1alpha3")
 
 
 def test_each_failing_control_plane_health_condition_is_reported_with_its_message_or_reason() -> None:
@@ -124,25 +124,25 @@ def test_each_failing_control_plane_health_condition_is_reported_with_its_messag
     wire["status"]["conditions"] = found = conditions(**dict.fromkeys(names, ("False", "Unhealthy")))
     found += conditions(Ready=("False", "Other"))
     found[1]["message"], found[2]["message"] = "a member is gone", "x" * 201
-    assert control_plane_row(wire, "v1alpha3").state.held_up == (
+    assert parse_control_plane(wire, "v1alpha3").state.health_problems == (
         "EtcdClusterHealthy is False: Unhealthy",
         "EtcdClusterHealthyCondition is False: a member is gone",
         f"ControlPlaneComponentsHealthy is False: {'x' * 199}…",
         "ControlPlaneComponentsHealthyCondition is False: Unhealthy",
     )
     wire["status"]["conditions"] = conditions(**dict.fromkeys(names, ("True", "")))
-    assert control_plane_row(wire, "v1alpha3").state.held_up == ()
+    assert parse_control_plane(wire, "v1alpha3").state.health_problems == ()
 
 
 def test_parsed_talos_config_and_infrastructure_machine_are_identified_by_their_names() -> None:
     config = talos_config("cp-1-config")
-    assert talos_config_row(config, "v1alpha3") == ("cp-1-config", talos_fingerprints(config["spec"]))
-    assert infrastructure_row(infrastructure_machine("cp-1-metal"), "v1alpha3") == (
+    assert parse_talos_config(config, "v1alpha3") == ("cp-1-config", talos_fingerprints(config["spec"]))
+    assert parse_infrastructure_machine(infrastructure_machine("cp-1-metal"), "v1alpha3") == (
         Reference(INFRASTRUCTURE, "MetalMachine", "cp-1-metal"),
         Reference(INFRASTRUCTURE, "MetalMachineTemplate", "metal-1"),
     )
     node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a"}}
-    assert infrastructure_row(node, "v1") == (Reference("", "Node", "a"), None)
+    assert parse_infrastructure_machine(node, "v1") == (Reference("", "Node", "a"), None)
 
 
 INITIALIZED = conditions(ControlPlaneInitialized=("True", ""))
@@ -165,7 +165,7 @@ def test_control_plane_counts_as_initialized_if_any_status_field_or_condition_re
 ) -> None:
     wire = cluster(version)
     wire["status"] = status
-    assert cluster_row(wire, version).control_plane_initialized is initialized
+    assert parse_cluster(wire, version).control_plane_initialized is initialized
 
 
 @pytest.mark.parametrize(("field", "told"), [("kind", "homelab-cp"), ("name", "TalosControlPlane"), ("", "None")])
@@ -174,4 +174,4 @@ def test_parsing_a_cluster_tolerates_an_incomplete_or_missing_control_plane_ref(
     wire["spec"]["controlPlaneRef"].pop(field, None)
     if not field:
         wire["spec"] = {}
-    assert str(cluster_row(wire, "v1beta2").control_plane_ref) == told
+    assert str(parse_cluster(wire, "v1beta2").control_plane_ref) == told

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from guards.core.model import ClusterFacts, HealthCheck, Machine, MachineSet, Pool, Ready, Reference, Strategy
-from guards.kube.capi.assemble import Rows, assemble
-from guards.kube.capi.health_checks import health_check_row
-from guards.kube.capi.rows import cluster_row, control_plane_row, deployment_row, machine_row, machine_set_row
+from guards.kube.capi.assemble import ParsedObjects, assemble_snapshot
+from guards.kube.capi.health_checks import parse_health_check
+from guards.kube.capi.rows import parse_cluster, parse_control_plane, parse_deployment, parse_machine, parse_machine_set
 from guards.kube.capi.templates import template_fingerprint
 from guards.parameters import Scope
 from tests.support.kube.wire import (
@@ -32,13 +32,13 @@ FIRST = {"cluster.x-k8s.io/delete-machine": ""}
 BOTH = pytest.mark.parametrize("version", ["v1beta2", "v1beta1"])
 
 
-def rows(version: str, *machines: dict[str, Any], **more: Any) -> Rows:
-    empty = Rows(
-        cluster=cluster_row(cluster(version), version),
-        control_plane=control_plane_row(control_plane(), "v1alpha3"),
-        deployments=(deployment_row(deployment(version), version),),
-        machine_sets=(machine_set_row(machine_set(version), version),),
-        machines=tuple(machine_row(one, version, ("Settled",)) for one in machines),
+def rows(version: str, *machines: dict[str, Any], **more: Any) -> ParsedObjects:
+    empty = ParsedObjects(
+        cluster=parse_cluster(cluster(version), version),
+        control_plane=parse_control_plane(control_plane(), "v1alpha3"),
+        deployments=(parse_deployment(deployment(version), version),),
+        machine_sets=(parse_machine_set(machine_set(version), version),),
+        machines=tuple(parse_machine(one, version, ("Settled",)) for one in machines),
         talos_configs={},
         infrastructure={},
     )
@@ -66,7 +66,7 @@ def dying(version: str) -> dict[str, Any]:
 
 @BOTH
 def test_all_fields_of_a_machine_are_parsed_into_the_snapshot(version: str) -> None:
-    (parsed,) = assemble(rows(version, dying(version)), NOW).machines
+    (parsed,) = assemble_snapshot(rows(version, dying(version)), NOW).machines
     assert (parsed.teardown.reason, parsed.teardown.infrastructure.name) == ("DrainingNode", "w-1-metal")
     assert (parsed,) == (
         Machine(
@@ -117,7 +117,7 @@ def test_snapshot_keeps_the_condition_message_that_says_which_node_a_machine_is_
     where = wire["status"] if version == "v1beta2" else wire["status"]["v1beta2"]
     where["conditions"] = conditions(NodeHealthy=("Unknown", "NodeDoesNotExist"))
     where["conditions"][0]["message"] = "waits for 10.0.0.1"
-    (found,) = assemble(rows(version, wire), NOW).machines
+    (found,) = assemble_snapshot(rows(version, wire), NOW).machines
     assert (found.scope, found.pool, found.foreign) == (Scope.CONTROL_PLANE, "homelab-cp", "")
     assert (found.node, found.node_awaited) == ("", "waits for 10.0.0.1")
 
@@ -133,10 +133,12 @@ def test_all_fields_of_the_control_plane_and_worker_pools_are_parsed_into_the_sn
     else:
         md["spec"]["strategy"]["rollingUpdate"]["deletePolicy"] = "Oldest"
     cp["status"]["conditions"] = conditions(EtcdClusterHealthy=("False", "Unhealthy"))
-    found = rows(version, deployments=(deployment_row(md, version),), control_plane=control_plane_row(cp, "v1alpha3"))
+    found = rows(
+        version, deployments=(parse_deployment(md, version),), control_plane=parse_control_plane(cp, "v1alpha3")
+    )
     common: dict[str, Any] = {"generation": 7, "deleting": True, "unfinished": (), "unknown": ()}
     common |= {"min_ready": timedelta(0), "gated": False, "version": "v1.35.0"}
-    assert assemble(found, NOW).pools == (
+    assert assemble_snapshot(found, NOW).pools == (
         Pool(
             kind="TalosControlPlane",
             name="homelab-cp",
@@ -160,7 +162,7 @@ def test_all_fields_of_the_control_plane_and_worker_pools_are_parsed_into_the_sn
             deletion_order="Oldest",
             skipped_checks=("One", "Two"),
             sets=(MachineSet("set-1", "uid-set-1", generation=1, replicas=3, outdated=False, ready=0),),
-            template=template_fingerprint(deployment_row(deployment("v1beta2"), "v1beta2").template, None),
+            template=template_fingerprint(parse_deployment(deployment("v1beta2"), "v1beta2").template, None),
             **common,
         ),
     )
@@ -173,7 +175,7 @@ def test_parser_fills_every_cluster_field_from_both_v1beta1_and_v1beta2_objects(
     where = wire["status"] if version == "v1beta2" else wire["status"]["v1beta2"]
     where["conditions"][0]["message"] = "probed"
     where["controlPlane"] = {"desiredReplicas": 3, "upToDateReplicas": 1}
-    assert cluster_row(wire, version) == ClusterFacts(
+    assert parse_cluster(wire, version) == ClusterFacts(
         name="homelab",
         namespace="default",
         uid="uid-homelab",
@@ -192,15 +194,15 @@ def test_parser_fills_every_cluster_field_from_both_v1beta1_and_v1beta2_objects(
 
 def test_snapshot_lists_health_checks_with_selected_machines() -> None:
     check = {"metadata": {"name": "all"}, "spec": {"clusterName": "homelab", "selector": {}}}
-    found = rows("v1beta2", machine(), health_checks=(health_check_row(check, "v1beta2"),))
-    assert assemble(found, NOW).health_checks == (HealthCheck("all", timedelta(minutes=10), ("w-1",)),)
+    found = rows("v1beta2", machine(), health_checks=(parse_health_check(check, "v1beta2"),))
+    assert assemble_snapshot(found, NOW).health_checks == (HealthCheck("all", timedelta(minutes=10), ("w-1",)),)
 
 
 def strange(**changes: Any) -> str:
     wire = machine()
     wire["metadata"]["ownerReferences"] = changes.pop("owners", [])
     wire["spec"] |= changes
-    (found,) = assemble(rows("v1beta2", wire), NOW).machines
+    (found,) = assemble_snapshot(rows("v1beta2", wire), NOW).machines
     assert found.pool == ""
     return found.foreign
 
@@ -216,7 +218,7 @@ def test_snapshot_states_why_an_orphaned_machine_belongs_to_no_pool() -> None:
 def test_a_control_plane_machine_without_a_version_is_outdated() -> None:
     wire = control_plane_machine()
     del wire["spec"]["version"]
-    assert assemble(rows("v1beta2", wire), NOW).machines[0].outdated == ("version absent, wanted v1.35.0",)
+    assert assemble_snapshot(rows("v1beta2", wire), NOW).machines[0].outdated == ("version absent, wanted v1.35.0",)
 
 
 def test_snapshot_sorts_machines_and_pools_by_name() -> None:
@@ -232,10 +234,10 @@ def test_snapshot_sorts_machines_and_pools_by_name() -> None:
     found = rows(
         "v1beta2",
         *machines,
-        deployments=tuple(deployment_row(one, "v1beta2") for one in deployments),
-        machine_sets=tuple(machine_set_row(one, "v1beta2") for one in sets),
+        deployments=tuple(parse_deployment(one, "v1beta2") for one in deployments),
+        machine_sets=tuple(parse_machine_set(one, "v1beta2") for one in sets),
     )
-    seen = assemble(found, NOW)
+    seen = assemble_snapshot(found, NOW)
     assert [(pool.name, bool(pool.unfinished)) for pool in seen.pools] == [
         ("homelab-cp", False),
         ("md-a", False),
@@ -251,4 +253,4 @@ def test_machines_without_conditions_do_not_trigger_the_note_that_cluster_api_is
     """Check that the note about an old Cluster API version appears only if Machines have legacy conditions."""
     bare = machine("v1beta1", seen={})
     bare["status"]["conditions"] = []
-    assert assemble(rows("v1beta1"), NOW).notes == assemble(rows("v1beta1", bare), NOW).notes == ()
+    assert assemble_snapshot(rows("v1beta1"), NOW).notes == assemble_snapshot(rows("v1beta1", bare), NOW).notes == ()

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from guards.kube.capi.templates import only_empty_in_one, talos_differences, talos_fingerprints
+from guards.kube.capi.templates import find_empty_field_mismatches, talos_differences, talos_fingerprints
 
 OVERLAY = {"name": "rpi", "options": {}}
 
@@ -26,7 +26,7 @@ def test_empty_versus_absent_field_is_reported_only_if_it_is_the_sole_difference
     have: dict[str, Any], want: dict[str, Any], apart: set[str]
 ) -> None:
     one, other = talos_fingerprints(have), talos_fingerprints(want)
-    assert only_empty_in_one(one, other) == only_empty_in_one(other, one) == apart
+    assert find_empty_field_mismatches(one, other) == find_empty_field_mismatches(other, one) == apart
     assert bool(talos_differences(one, other)) is not bool(apart)
 
 

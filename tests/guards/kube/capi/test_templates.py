@@ -9,17 +9,17 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from guards.kube.capi.templates import (
-    cloned_from,
-    machine_template,
-    only_empty_in_one,
+    find_empty_field_mismatches,
+    parse_machine_template,
+    read_source_template,
     talos_differences,
     talos_fingerprints,
     template_differences,
 )
 from tests.support.kube.wire import BOOTSTRAP, INFRASTRUCTURE, deployment, infrastructure_machine
-from workflows.verify.edits.effect import Effect, consequences
+from workflows.verify.edits.effect import Effect, predict_consequences
 from workflows.verify.objects import Object
-from workflows.yamls.reading import documents
+from workflows.yamls.reading import parse_documents
 
 BASE = {"generateType": "controlplane"}
 
@@ -76,15 +76,15 @@ def test_talos_configs_are_compared_like_the_talos_provider_compares_them(case: 
     have, want, equal = DEEP_EQUAL[case]
     assert (not differences(have, want)) == equal
     assert (not differences(want, have)) == equal
-    assert only_empty_in_one(talos_fingerprints(have), talos_fingerprints(want)) == set()
+    assert find_empty_field_mismatches(talos_fingerprints(have), talos_fingerprints(want)) == set()
 
 
 @pytest.mark.parametrize("case", EMPTY_LISTS)
 def test_empty_list_in_a_talos_config_does_not_count_as_a_change_from_a_missing_list(case: str) -> None:
     one, other = (talos_fingerprints(spec) for spec in EMPTY_LISTS[case])
     assert talos_differences(one, other) == []
-    assert only_empty_in_one(one, other) == only_empty_in_one(other, one) == {case}
-    assert only_empty_in_one(one, one) == set()
+    assert find_empty_field_mismatches(one, other) == find_empty_field_mismatches(other, one) == {case}
+    assert find_empty_field_mismatches(one, one) == set()
 
 
 @pytest.mark.parametrize("empty", [{"imageFactory": {}}, {"imageFactory": {"extensions": [], "bootloader": ""}}])
@@ -93,7 +93,7 @@ def test_adding_an_empty_image_factory_field_does_not_count_as_a_talos_config_ch
 ) -> None:
     one, other = talos_fingerprints({**BASE, **empty}), talos_fingerprints(BASE)
     assert talos_differences(one, other) == []
-    assert only_empty_in_one(one, other)
+    assert find_empty_field_mismatches(one, other)
 
 
 def test_change_to_image_factory_or_to_an_unknown_config_field_makes_a_machine_outdated() -> None:
@@ -105,7 +105,7 @@ def test_change_to_image_factory_or_to_an_unknown_config_field_makes_a_machine_o
 def test_adding_a_patch_to_an_empty_config_patch_list_counts_as_a_real_change() -> None:
     one, other = talos_fingerprints({**BASE, "configPatches": []}), talos_fingerprints(patch(1))
     assert len(talos_differences(one, other)) == 1
-    assert only_empty_in_one(one, other) == set()
+    assert find_empty_field_mismatches(one, other) == set()
 
 
 JSON = st.recursive(
@@ -165,7 +165,7 @@ def edited(version: str, *path: str, to: Any) -> Any:
 
 def changed(version: str, *path: str, to: Any) -> list[str]:
     have, want = deployment(version), edited(version, *path, to=to)
-    return list(template_differences(machine_template(have), machine_template(want)))
+    return list(template_differences(parse_machine_template(have), parse_machine_template(want)))
 
 
 ROLLS = {
@@ -205,8 +205,8 @@ def test_verify_command_and_running_workflow_agree_on_which_template_fields_trig
 ) -> None:
     value = (ROLLS | IN_PLACE)[path]
     bodies = edited(version, *path, to=value), deployment(version)
-    new, old = (Object(next(documents(json.dumps(each), "pool.yaml"))) for each in bodies)
-    replaces = any(each.effect is Effect.REPLACES for each in consequences(new, old))
+    new, old = (Object(next(parse_documents(json.dumps(each), "pool.yaml"))) for each in bodies)
+    replaces = any(each.effect is Effect.REPLACES for each in predict_consequences(new, old))
     assert replaces == bool(changed(version, *path, to=value))
 
 
@@ -253,7 +253,7 @@ def test_template_difference_describes_a_missing_field_as_absent() -> None:
     del bare["spec"]["template"]["spec"]["version"]
     full["spec"]["template"]["spec"] |= {"failureDomain": "rack-2", "bootstrap": {"dataSecretName": "a"}}
     bare["spec"]["template"]["spec"]["bootstrap"] = {}
-    have, want = machine_template(bare), machine_template(full)
+    have, want = parse_machine_template(bare), parse_machine_template(full)
     fields = {"version": "v1.35.0", "dataSecretName": "a", "failureDomain": "rack-2"}
     assert template_differences(have, want) == tuple(f"{name} absent, wanted {value}" for name, value in fields.items())
     assert template_differences(want, have) == tuple(f"{name} {value}, wanted absent" for name, value in fields.items())
@@ -268,13 +268,13 @@ def test_talos_config_difference_shows_short_hashes_of_actual_and_wanted_value()
 
 
 def test_machine_template_parses_equally_from_v1beta1_and_v1beta2() -> None:
-    assert machine_template(deployment("v1beta1")) == machine_template(deployment("v1beta2"))
+    assert parse_machine_template(deployment("v1beta1")) == parse_machine_template(deployment("v1beta2"))
 
 
 def test_infrastructure_machines_source_template_is_unknown_if_a_cloned_from_annotation_is_missing() -> None:
     wire = infrastructure_machine("cp-1-metal")
-    origin = cloned_from(wire)
+    origin = read_source_template(wire)
     assert origin is not None
     assert (origin.name, origin.kind, origin.group) == ("metal-1", "MetalMachineTemplate", INFRASTRUCTURE)
     del wire["metadata"]["annotations"]["cluster.x-k8s.io/cloned-from-groupkind"]
-    assert cloned_from(wire) is None
+    assert read_source_template(wire) is None

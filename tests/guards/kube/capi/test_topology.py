@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.rollout.tracking.completion import unfinished
+from guards.core.rollout.tracking.completion import describe_unfinished
 from guards.parameters import SCOPES
 from tests.support.kube import wire
 from tests.support.kube.kubeadm import NEW, OLD, Kubeadm, decision, permitted, refused_by
@@ -24,7 +24,7 @@ def lab(request: pytest.FixtureRequest) -> Kubeadm:
 
 
 def open_scopes(lab: Kubeadm) -> list[str]:
-    return [scope for scope in SCOPES if unfinished(lab.poll().snapshot, [scope])]
+    return [scope for scope in SCOPES if describe_unfinished(lab.poll().snapshot, [scope])]
 
 
 @pytest.mark.thorough

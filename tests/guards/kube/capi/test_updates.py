@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from guards.kube.capi.health_checks import health_check_row
-from guards.kube.capi.machines import MachineRow, machine_row
-from guards.kube.capi.rows import machine_set_row
+from guards.kube.capi.health_checks import parse_health_check
+from guards.kube.capi.machines import MachineRow, parse_machine
+from guards.kube.capi.rows import parse_machine_set
 from tests.support.kube.wire import CREATED, HEALTHY, machine, machine_set, metadata
 
 PREFIX = "in-place-updates.internal.cluster.x-k8s.io/"
@@ -21,7 +21,7 @@ def read(annotations: dict[str, str], status: str, kubelet: str = "v1.35.0", **f
     updating = {"type": "Updating", "status": status, "reason": "InPlaceUpdating", "lastTransitionTime": LATER}
     item["status"]["conditions"].append(updating | fields)
     item["status"]["nodeInfo"] = {"kubeletVersion": kubelet}
-    return machine_row(item, "v1beta2")
+    return parse_machine(item, "v1beta2")
 
 
 @pytest.mark.parametrize(
@@ -68,9 +68,9 @@ def test_kubelet_counts_as_old_only_if_it_is_older_than_the_version_in_the_machi
 
 def test_annotation_reveals_which_machine_sets_give_up_machines_for_an_in_place_update() -> None:
     item = machine_set()
-    assert machine_set_row(item, "v1beta2").move_sources == ()
+    assert parse_machine_set(item, "v1beta2").move_sources == ()
     item["metadata"]["annotations"] = {f"{PREFIX}receive-machines-from-machinesets": "a,b"}
-    assert machine_set_row(item, "v1beta2").move_sources == ("a", "b")
+    assert parse_machine_set(item, "v1beta2").move_sources == ("a", "b")
 
 
 def check(kind: str, status: str, **timeout: object) -> dict[str, object]:
@@ -96,4 +96,4 @@ def test_parsing_a_machine_health_check_keeps_the_shortest_timeout_that_a_reboot
 ) -> None:
     item = {"kind": "MachineHealthCheck", "metadata": metadata("MachineHealthCheck", "check"), "spec": spec}
     expected = None if seconds is None else timedelta(seconds=seconds)
-    assert health_check_row(item, version).unhealthy_timeout == expected
+    assert parse_health_check(item, version).unhealthy_timeout == expected

@@ -15,15 +15,15 @@ from typing import Any, get_args, get_origin, get_type_hints
 
 import pytest
 
-from guards.core.checkpoint import lasting_part, resumed, same
+from guards.core.checkpoint import extract_persisted_state, is_same_state, restore_run_state
 from guards.core.freed import HostStage
-from guards.core.lease_state import Action, LastRun, LeaseState, Pace, RemediationRecord, State
+from guards.core.lease_state import Action, ActionState, LastRun, LeaseState, Pace, RemediationRecord
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
-from guards.core.run_state import Rank, RunState
-from guards.kube.lease.annotations import LIMIT, annotations, fits, lease_state_of
+from guards.core.run_state import LifecycleStage, RunState
+from guards.kube.lease.annotations import MAX_STATE_BYTES, encode_lease_state, fits_in_lease, parse_lease_state
 from guards.parameters import Scope
 from guards.shared.hooks import Phase
 from guards.shared.remedies import Purpose, Risk
@@ -64,7 +64,7 @@ def filled(hint: Any, number: int = 1) -> Any:
         return hint(**{f.name: filled(get_type_hints(hint)[f.name], number) for f in fields(hint)})
     plain = {
         datetime: after(-number), timedelta: timedelta(seconds=number), str: f"text {number}", bool: True, int: number,
-        Scope: WORKERS, Rank: Rank(1 + number % 2), Phase: list(Phase)[number % 4], Stage: list(Stage)[number % 8],
+        Scope: WORKERS, LifecycleStage: LifecycleStage(1 + number % 2), Phase: list(Phase)[number % 4], Stage: list(Stage)[number % 8],
         Risk: Risk.QUORUM, Purpose: Purpose.RUN, HostStage: list(HostStage)[number % 6],
     }  # fmt: skip
     return plain[hint]
@@ -76,12 +76,12 @@ def full(number: int = 1) -> RunState:
 
 
 def written(ledger: LeaseState) -> dict[str, str]:
-    return {key: value for key, value in annotations(ledger).items() if value is not None}
+    return {key: value for key, value in encode_lease_state(ledger).items() if value is not None}
 
 
 def read(kept: Mapping[str, str]) -> LeaseState:
     metadata = {"name": "capi-rollout-homelab", "namespace": "default", "annotations": dict(kept)}
-    return lease_state_of({"kind": "Lease", "metadata": metadata})
+    return parse_lease_state({"kind": "Lease", "metadata": metadata})
 
 
 def default(field: "Field[Any]") -> Any:
@@ -95,13 +95,13 @@ def test_every_run_state_field_declares_whether_it_is_persisted(name: str) -> No
 
 @pytest.mark.parametrize("name", FIELDS)
 def test_run_state_saved_to_the_lease_keeps_only_the_fields_declared_as_persistent(name: str) -> None:
-    kept = getattr(lasting_part(full()), name)
+    kept = getattr(extract_persisted_state(full()), name)
     assert kept == (getattr(full(), name) if name in LASTING else default(FIELDS[name]))
 
 
 @pytest.mark.parametrize("name", LASTING)
 def test_every_persisted_field_round_trips_through_annotations(name: str) -> None:
-    ledger = LeaseState(progress_run="run-1", progress_step="workers", progress=lasting_part(full()))
+    ledger = LeaseState(progress_run="run-1", progress_step="workers", progress=extract_persisted_state(full()))
     again = read(written(ledger))
     assert again == ledger
     assert again.progress is not None
@@ -113,7 +113,7 @@ def test_every_persisted_field_round_trips_through_annotations(name: str) -> Non
 @pytest.mark.parametrize("name", LASTING)
 def test_restarted_pod_recovers_every_run_state_field_that_is_persisted_in_the_lease(name: str) -> None:
     active = replace(full(), suspended_until=None)
-    assert getattr(resumed(lasting_part(active), NOON, NOON), name) == getattr(active, name)
+    assert getattr(restore_run_state(extract_persisted_state(active), NOON, NOON), name) == getattr(active, name)
 
 
 @pytest.mark.parametrize("name", LASTING)
@@ -121,12 +121,15 @@ def test_lease_is_written_when_a_persisted_field_of_the_run_state_changes(name: 
     """Check that changing a persisted field triggers a Lease write, except for fields that change on every poll, which
     are written with the next renewal.
     """
-    one, other = lasting_part(full()), lasting_part(replace(full(), **{name: filled(HINTS[name], 7)}))
+    one, other = (
+        extract_persisted_state(full()),
+        extract_persisted_state(replace(full(), **{name: filled(HINTS[name], 7)})),
+    )
     if one == other:  # a type with few values
         other = replace(one, **{name: type(getattr(one, name))()})
     assert one != other
-    assert same(one, other) is FIELDS[name].metadata["volatile"]
-    assert same(one, one)
+    assert is_same_state(one, other) is FIELDS[name].metadata["volatile"]
+    assert is_same_state(one, one)
 
 
 # size
@@ -151,7 +154,7 @@ STATES = {"healthy": machine, "down": down, "stale": stale}
 
 def acts(count: int) -> tuple[RemediationRecord, ...]:
     one = RemediationRecord(
-        Action.REBOOT, "homelab-workers-00000-abcde", "", NOON, uid(1), uid(2), 7, State.PROVEN, 1_767_000_000
+        Action.REBOOT, "homelab-workers-00000-abcde", "", NOON, uid(1), uid(2), 7, ActionState.PROVEN, 1_767_000_000
     )
     return tuple(replace(one, uid=uid(n), at=after(-n * 60), why="because " * 40) for n in range(count))
 
@@ -164,21 +167,23 @@ def test_lease_state_fits_size_limit_for_any_cluster_size(state: str, count: int
     told = parameters()
     before = many(count, machine, deployments)
     now = replace(many(count, STATES[state], deployments), taken_at=after(100))
-    memory = advance(advance(RunState(started_at=NOON), before, told).run_state, now, told).run_state
+    memory = build_poll(build_poll(RunState(started_at=NOON), before, told).run_state, now, told).run_state
     sentence = decide(Poll(now, memory, told), WORKERS).sentence[:500]
     generations = {each.uid: each.generation for each in now.pools}
     ledger = LeaseState(
-        acts=(*acts(done), replace(acts(1)[0], uid="uid-open", state=State.INTENDED)),
+        acts=(*acts(done), replace(acts(1)[0], uid="uid-open", state=ActionState.INTENDED)),
         outcome=LastRun(uid(3), "capi-homelab-x", generations, 3, sentence, NOON),
         progress_run=uid(4),
         progress_step="workers",
-        progress=lasting_part(memory),
+        progress=extract_persisted_state(memory),
         paces={
             f"MachineDeployment {'w' * 63}-{n}": Pace(timedelta(hours=1), timedelta(hours=1), 99) for n in range(50)
         },
     )
     kept = written(ledger)
-    assert sum(len(key.encode()) + len(value.encode()) for key, value in kept.items()) <= min(LIMIT, 64 * 1024)
+    assert sum(len(key.encode()) + len(value.encode()) for key, value in kept.items()) <= min(
+        MAX_STATE_BYTES, 64 * 1024
+    )
     again = read(kept)
     facts = [replace(act, why="") for act in ledger.acts]
     assert sorted(map(str, (replace(act, why="") for act in again.acts))) == sorted(map(str, facts)), "no act is lost"
@@ -193,7 +198,7 @@ def test_duration_estimates_are_dropped_first_when_the_state_does_not_fit_into_t
     stays intact.
     """
     paces = {"MachineDeployment w": Pace(timedelta(minutes=9), timedelta(minutes=6), 3)}
-    room = bisect_left(range(2_000), True, key=lambda count: not fits(knowing(count)))
+    room = bisect_left(range(2_000), True, key=lambda count: not fits_in_lease(knowing(count)))
     assert read(written(replace(knowing(room - 1), paces=paces))) == knowing(room - 1)
     assert read(written(replace(knowing(room - 9), paces=paces))).paces == paces
 
@@ -206,7 +211,9 @@ def test_run_state_that_is_too_large_for_the_lease_is_stored_without_per_machine
     """Check that trimming oversized state keeps the fields that name no single machine, and those that rule out G3, the
     budget exception for overlapping control-plane machines.
     """
-    memory = replace(lasting_part(full()), forgetful=False, unavailable=frozenset(uid(n) for n in range(5_000)))
+    memory = replace(
+        extract_persisted_state(full()), forgetful=False, unavailable=frozenset(uid(n) for n in range(5_000))
+    )
     again = read(written(LeaseState(progress_run="run-1", progress_step="workers", progress=memory))).progress
     assert again is not None
     assert again.forgetful
@@ -219,15 +226,15 @@ def test_run_state_that_is_too_large_for_the_lease_is_stored_without_per_machine
 @pytest.mark.parametrize(("more", "whole"), [(0, True), (1, False)])
 def test_state_size_limit_is_exactly_64_kib(more: int, whole: bool) -> None:
     ended = LastRun("run-1", "capi-x", {}, 3, "", NOON)
-    ledger = LeaseState(outcome=ended, progress=lasting_part(full()))
+    ledger = LeaseState(outcome=ended, progress=extract_persisted_state(full()))
     size = sum(len(key) + len(value.encode()) for key, value in written(ledger).items())
-    ledger = replace(ledger, outcome=replace(ended, sentence="x" * (LIMIT - size + more)))
-    assert fits(ledger) is whole
+    ledger = replace(ledger, outcome=replace(ended, sentence="x" * (MAX_STATE_BYTES - size + more)))
+    assert fits_in_lease(ledger) is whole
     assert (read(written(ledger)).progress == ledger.progress) is whole
 
 
 def test_default_values_are_not_serialized() -> None:
-    assert set(annotations(LeaseState()).values()) == {None}
+    assert set(encode_lease_state(LeaseState()).values()) == {None}
     kept = json.loads(written(LeaseState(progress=RunState(started_at=NOON)))["capi-rollout/progress"])
     assert kept["memory"] == {"started_at": "2026-01-01T12:00:00Z"}
 
@@ -253,16 +260,18 @@ def test_machines_that_the_run_does_not_roll_out_do_not_fill_up_the_lease_annota
     own = pool(CP if scope == "control-plane" else WORKERS)
     seen = snapshot(*theirs, pools=(own,))
     told = parameters(scope=scope)
-    memory = advance(RunState(started_at=NOON), seen, told).run_state
-    again = read(written(LeaseState(progress_run="r", progress_step=scope, progress=lasting_part(memory)))).progress
+    memory = build_poll(RunState(started_at=NOON), seen, told).run_state
+    again = read(
+        written(LeaseState(progress_run="r", progress_step=scope, progress=extract_persisted_state(memory)))
+    ).progress
     assert again is not None
     assert not again.forgetful
 
 
 @pytest.mark.thorough
 def test_run_state_fits_in_lease_annotations_with_thousands_of_machine_changes_or_notifications() -> None:
-    before = advance(RunState(started_at=NOON), snapshot(), parameters()).run_state
+    before = build_poll(RunState(started_at=NOON), snapshot(), parameters()).run_state
     many = snapshot(*(down(f"homelab-workers-{number:05}-abcde") for number in range(2000)), at=after(10))
     told = replace(before, told={f"{number:016}": True for number in range(3000)})
-    for memory in (advance(before, many, parameters()).run_state, told):
-        assert sum(map(len, written(LeaseState(progress=lasting_part(memory))).values())) <= LIMIT
+    for memory in (build_poll(before, many, parameters()).run_state, told):
+        assert sum(map(len, written(LeaseState(progress=extract_persisted_state(memory))).values())) <= MAX_STATE_BYTES

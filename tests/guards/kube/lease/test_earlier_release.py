@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from guards.core.lease_state import Action, State
+from guards.core.lease_state import Action, ActionState
 from guards.exits import Exit
 from guards.kube.access import LEASE
-from guards.kube.lease.annotations import lease_state_of
+from guards.kube.lease.annotations import parse_lease_state
 from guards.simulator.scenarios import WORKERS
-from guards.simulator.stored import Stored
+from guards.simulator.stored import StoredObject
 from tests.support.driver import Killed
 from tests.support.remediation.bench import LEASE_NAME, MINUTE, UID, Bench, hang_at_birth, kill, next_run
 
@@ -43,7 +43,7 @@ def until(minute: float, **parameters: str) -> Bench:
 def replaced(bench: Bench, moment: str) -> None:
     """Replace the simulated Lease with the one that the previous release wrote at this moment."""
     record = bench.simulation.find("Lease", LEASE_NAME)
-    assert isinstance(record, Stored)
+    assert isinstance(record, StoredObject)
     record.annotations.clear()
     record.annotations.update(RECORDED[moment]["metadata"]["annotations"])
     record.body = {**record.body, "spec": RECORDED[moment]["spec"]}
@@ -52,10 +52,14 @@ def replaced(bench: Bench, moment: str) -> None:
 
 @pytest.mark.parametrize(
     ("moment", "states"),
-    [("act-sent", [State.SENT]), ("reboot-proven", [State.PROVEN]), ("ended", [State.PROVEN, State.PROVEN])],
+    [
+        ("act-sent", [ActionState.SENT]),
+        ("reboot-proven", [ActionState.PROVEN]),
+        ("ended", [ActionState.PROVEN, ActionState.PROVEN]),
+    ],
 )
-def test_previous_release_lease_is_parsed_with_all_remediation_records(moment: str, states: list[State]) -> None:
-    ledger = lease_state_of(RECORDED[moment])
+def test_previous_release_lease_is_parsed_with_all_remediation_records(moment: str, states: list[ActionState]) -> None:
+    ledger = parse_lease_state(RECORDED[moment])
     assert [act.state for act in ledger.acts] == states
     assert ledger.acts[0].action is Action.REBOOT
     assert (ledger.acts[0].machine, ledger.acts[0].run, ledger.progress_run) == (NAME, UID, UID)
@@ -77,7 +81,7 @@ def test_current_format_is_read_if_the_lease_also_holds_the_same_data_in_the_leg
     pins = {uid: {**pin, "generation": 77} for uid, pin in kept["memory"]["pins"].items()}
     kept["memory"]["pinned"] = pins
     lease = {"metadata": {"annotations": {"capi-rollout/progress": json.dumps(kept)}}}
-    memory = lease_state_of(lease).progress
+    memory = parse_lease_state(lease).progress
     assert memory is not None
     assert {pin.generation for pin in memory.pinned.values()} == {77}
 
@@ -153,7 +157,7 @@ def test_lease_still_has_every_key_that_previous_release_requires(moment: str) -
 
 def test_remediation_states_and_machine_stages_in_the_lease_are_readable_by_the_previous_release() -> None:
     known = {"intended", "sent", "unknown", "proven", "not come back", "unproven", "refused"}
-    assert {state.value for state in State} <= known
-    memory = lease_state_of(RECORDED["act-sent"]).progress
+    assert {state.value for state in ActionState} <= known
+    memory = parse_lease_state(RECORDED["act-sent"]).progress
     assert memory is not None
     assert {milestone.rank for milestone in memory.milestones.values()} <= set(range(4))

@@ -4,12 +4,12 @@ from typing import Any
 
 import pytest
 
-from guards.core.lease_state import Action, LastRun, LeaseState, RemediationRecord, State
+from guards.core.lease_state import Action, ActionState, LastRun, LeaseState, RemediationRecord
 from guards.core.request_record import Ending, with_stop
 from guards.kube.access import LEASE
 from guards.kube.errors import Conflict
-from guards.kube.lease.lock import LeaseLock, Lost, Unreadable
-from guards.kube.lease.requests import change_record, read_record
+from guards.kube.lease.lock import LeaseLock, LeaseLost, UnreadableLease
+from guards.kube.lease.requests import read_request_record, update_request_record
 from guards.simulator import faults
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from tests.support.messages import says
@@ -73,7 +73,7 @@ def test_later_pod_of_same_run_keeps_the_lease(bench: Bench, world: Simulation) 
     later = fence(bench)
     assert later.renewed_at is None
     assert later.acquire(first_pod=False) is None
-    assert later.held
+    assert later.is_held
     assert later.renewed_at == began
 
 
@@ -90,7 +90,7 @@ def test_restarted_pod_treats_a_lease_without_a_holder_or_state_as_deleted(bench
     put_bare_lease(world, {})
     later = fence(bench)
     assert f"Lease {LEASE_NAME} was deleted" in later.acquire(first_pod=False)
-    assert later.lost
+    assert later.lost_reason
 
 
 @pytest.mark.parametrize("holders", [0, 4])
@@ -139,7 +139,7 @@ def test_lease_of_running_or_unknown_holder_is_never_taken_over(
         assert told in mine.acquire(first_pod=True)
         world.advance(600)
     assert told in mine.peek()[1]
-    assert not mine.lost
+    assert not mine.lost_reason
 
 
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed", "Error"])
@@ -157,7 +157,7 @@ def test_lease_held_by_a_finished_workflow_does_not_block_a_new_run(
     [
         LeaseState(outcome=outcome(None)),
         LeaseState(
-            acts=(RemediationRecord(Action.REBOOT, "w", "uid-w", Simulation().now(), UID, "p", 1, State.PROVEN),)
+            acts=(RemediationRecord(Action.REBOOT, "w", "uid-w", Simulation().now(), UID, "p", 1, ActionState.PROVEN),)
         ),
     ],
     ids=["its outcome", "its act"],
@@ -169,11 +169,11 @@ def test_run_treats_its_lease_as_lost_once_the_lease_names_another_holder_or_non
     later = fence(bench)
     why = f"Lease {LEASE_NAME} is no longer held by this run (holder: {told})"
     assert later.acquire(first_pod=False) == why
-    assert later.lost == why
+    assert later.lost_reason == why
 
 
 def test_writing_to_the_lease_without_holding_it_raises_an_error(bench: Bench) -> None:
-    with pytest.raises(Lost, match=f"Lease {LEASE_NAME} is not held"):
+    with pytest.raises(LeaseLost, match=f"Lease {LEASE_NAME} is not held"):
         fence(bench).write(LeaseState())
 
 
@@ -189,15 +189,15 @@ def test_writing_an_empty_state_to_the_lease_removes_the_annotations_of_the_prev
 
 def test_two_processes_of_one_run_detect_each_others_writes_to_the_lease(bench: Bench) -> None:
     first, second = holding(bench), holding(bench)
-    assert first.confirm()
+    assert first.confirm_unchanged()
     second.write(LeaseState(outcome=outcome(None)))
     with pytest.raises(Conflict, match=f"Lease {LEASE_NAME} was modified concurrently"):
         first.write(LeaseState())
     assert first.lease_state == second.lease_state == LeaseState(outcome=outcome(None))
     second.write(LeaseState(outcome=outcome(3)))
-    assert not first.confirm(), "it says what this process did not know"
-    assert first.confirm()
-    assert not fence(bench).confirm(), "who has never read it has known nothing"
+    assert not first.confirm_unchanged(), "it says what this process did not know"
+    assert first.confirm_unchanged()
+    assert not fence(bench).confirm_unchanged(), "who has never read it has known nothing"
 
 
 @pytest.mark.parametrize(
@@ -217,10 +217,10 @@ def test_lease_loss_reports_whether_released_taken_or_deleted(
         extra_faults.drop_lease(world, LEASE_NAME)
     else:
         faults.edit_lease(world, LEASE_NAME, **change)
-    with pytest.raises(Lost, match=f"Lease {LEASE_NAME} {told}"):
-        mine.confirm()
-    assert mine.lost == f"Lease {LEASE_NAME} {told}"
-    assert mine.held is False
+    with pytest.raises(LeaseLost, match=f"Lease {LEASE_NAME} {told}"):
+        mine.confirm_unchanged()
+    assert mine.lost_reason == f"Lease {LEASE_NAME} {told}"
+    assert mine.is_held is False
 
 
 def test_lost_lease_is_never_reacquired(bench: Bench, world: Simulation) -> None:
@@ -229,9 +229,9 @@ def test_lost_lease_is_never_reacquired(bench: Bench, world: Simulation) -> None
     """
     mine = holding(bench)
     extra_faults.drop_lease(world, LEASE_NAME)
-    with pytest.raises(Lost):
-        mine.confirm()
-    assert mine.acquire(first_pod=True) == mine.lost is not None
+    with pytest.raises(LeaseLost):
+        mine.confirm_unchanged()
+    assert mine.acquire(first_pod=True) == mine.lost_reason is not None
     assert world.find("Lease", LEASE_NAME) is None
 
 
@@ -246,7 +246,7 @@ def test_reading_the_lease_reports_no_other_holder_if_it_is_free_or_held_by_this
     record = world.find("Lease", LEASE_NAME)
     assert record is not None
     record.annotations["capi-rollout/budget"] = "[{]"
-    with pytest.raises(Unreadable, match="annotation capi-rollout/budget cannot be read"):
+    with pytest.raises(UnreadableLease, match="annotation capi-rollout/budget cannot be read"):
         fence(bench).peek()
 
 
@@ -256,9 +256,9 @@ def test_run_treats_its_lease_as_lost_when_a_lease_annotation_cannot_be_parsed(b
     assert record is not None
     record.annotations["capi-rollout/budget"] = "[{]"
     world.touch(record)
-    with pytest.raises(Lost, match="annotation capi-rollout/budget cannot be read"):
-        mine.confirm()
-    assert "capi-rollout/budget" in mine.lost
+    with pytest.raises(LeaseLost, match="annotation capi-rollout/budget cannot be read"):
+        mine.confirm_unchanged()
+    assert "capi-rollout/budget" in mine.lost_reason
 
 
 # the end of a run
@@ -300,7 +300,7 @@ def test_releasing_the_lease_does_not_erase_an_earlier_runs_stored_failure(bench
 
 
 def record_a_stop(bench: Bench) -> None:
-    change_record(bench.simulation, bench.settings(), lambda record: with_stop(record, bench.simulation.now()))
+    update_request_record(bench.simulation, bench.settings(), lambda record: with_stop(record, bench.simulation.now()))
 
 
 def test_a_recorded_stop_does_not_fail_the_holders_write(bench: Bench, world: Simulation) -> None:
@@ -308,7 +308,7 @@ def test_a_recorded_stop_does_not_fail_the_holders_write(bench: Bench, world: Si
     record_a_stop(bench)
     mine.write(LeaseState(outcome=outcome(4)))
     assert fence(bench).peek()[0].outcome == outcome(4)
-    assert read_record(world, bench.settings()).ending is Ending.STOPPED
+    assert read_request_record(world, bench.settings()).ending is Ending.STOPPED
 
 
 @pytest.mark.parametrize(("seconds", "written"), [(1, LeaseState()), (0, LeaseState(outcome=outcome(3)))])

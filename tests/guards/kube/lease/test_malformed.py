@@ -8,7 +8,7 @@ import pytest
 
 from guards.exits import Exit
 from guards.kube.errors import Malformed
-from guards.kube.lease.annotations import lease_state_of
+from guards.kube.lease.annotations import parse_lease_state
 from guards.simulator.scenarios import WORKERS
 from guards.steps import run_step
 from tests.support.remediation.bench import LEASE_NAME, Bench, next_run
@@ -117,10 +117,10 @@ def test_lease_timestamp_outside_the_years_2000_to_2999_raises_malformed_error(a
     """
     kept = lease(budget=json.dumps(acts(at=at)))
     if readable:
-        assert f"{lease_state_of(kept).acts[0].at:%Y-%m-%dT%H:%M:%SZ}" == at
+        assert f"{parse_lease_state(kept).acts[0].at:%Y-%m-%dT%H:%M:%SZ}" == at
     else:
         with pytest.raises(Malformed, match="is not a timestamp"):
-            lease_state_of(kept)
+            parse_lease_state(kept)
 
 
 def command(message: str) -> None:
@@ -137,7 +137,7 @@ def command(message: str) -> None:
 def test_error_for_an_invalid_lease_annotation_gives_its_name_and_a_repair_command(case: str) -> None:
     name, content = {**WRONG, **UNNOTICED}[case]
     with pytest.raises(Malformed) as caught:
-        lease_state_of(lease(**{name: json.dumps(content)}))
+        parse_lease_state(lease(**{name: json.dumps(content)}))
     message = str(caught.value)
     assert f"annotation capi-rollout/{name}" in message
     assert f"-n default get lease {LEASE_NAME}" in message or f"-n default annotate lease {LEASE_NAME}" in message
@@ -165,7 +165,7 @@ def test_error_for_a_malformed_lease_annotation_names_the_path_of_the_invalid_va
     name: str, text: str, where: str
 ) -> None:
     with pytest.raises(Malformed) as caught:
-        lease_state_of(lease(**{name: text}))
+        parse_lease_state(lease(**{name: text}))
     assert where in str(caught.value)
 
 
@@ -176,18 +176,18 @@ WHOLE = {"budget": [ACT], "intent": acts(state="sent"), "outcome": OUTCOME, "pro
 @pytest.mark.parametrize("name", WHOLE)
 def test_parsing_a_truncated_or_corrupted_lease_annotation_raises_an_error_that_names_it(name: str) -> None:
     text = json.dumps(WHOLE[name])
-    assert lease_state_of(lease(**{name: text}))
+    assert parse_lease_state(lease(**{name: text}))
     for length in range(len(text)):
         with pytest.raises(Malformed, match=f"capi-rollout/{name}"):
-            lease_state_of(lease(**{name: text[:length]}))
+            parse_lease_state(lease(**{name: text[:length]}))
     for more in (text + text, text + "}", text[:-1] + ",NaN]", "\x00" + text, text.replace('"run-1"', "NaN")):
         with pytest.raises(Malformed, match=f"capi-rollout/{name}"):
-            lease_state_of(lease(**{name: more}))
+            parse_lease_state(lease(**{name: more}))
 
 
 def test_lease_is_malformed_if_it_lists_both_a_completed_and_a_pending_reboot_for_one_machine() -> None:
     with pytest.raises(Malformed, match="capi-rollout/"):
-        lease_state_of(lease(budget=json.dumps([ACT]), intent=json.dumps(acts(state="intended", run="run-2"))))
+        parse_lease_state(lease(budget=json.dumps([ACT]), intent=json.dumps(acts(state="intended", run="run-2"))))
 
 
 @pytest.mark.thorough
@@ -213,4 +213,4 @@ def test_run_is_refused_if_a_lease_annotation_is_malformed_and_does_not_overwrit
 @pytest.mark.parametrize("text", ["uid-w-1", '"uid-w-1"', "[1]", "{}"])
 def test_unreadable_record_of_last_copies_is_never_taken_for_empty_or_offered_for_removal(text: str) -> None:
     with pytest.raises(Malformed, match=r"capi-rollout/last-copies cannot be read.* last copy and must be kept"):
-        lease_state_of(lease(**{"last-copies": text}))
+        parse_lease_state(lease(**{"last-copies": text}))

@@ -153,12 +153,12 @@ def test_run_that_lost_its_lease_does_not_reacquire_it_after_the_new_holder_ends
     held_by_another(world, **{"capi-rollout/progress": progress})
     later = fence(world, bench)
     assert later.acquire(first_pod=False) is not None
-    assert later.lost
+    assert later.lost_reason
     other_ends(world)
     for _ in range(5):
         world.advance(60)
         assert later.acquire(first_pod=False) is not None
-    assert not later.held
+    assert not later.is_held
 
 
 def test_restarted_pod_may_wait_for_the_lease_if_its_run_has_never_held_it() -> None:
@@ -167,4 +167,4 @@ def test_restarted_pod_may_wait_for_the_lease_if_its_run_has_never_held_it() -> 
     held_by_another(world)
     waiting = fence(world, bench)
     assert waiting.acquire(first_pod=False) is not None
-    assert not waiting.lost
+    assert not waiting.lost_reason

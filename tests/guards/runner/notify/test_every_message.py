@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from guards.core.rollout.messages.notifications import Event, Message
+from guards.core.rollout.messages.notifications import Message, NotificationEvent
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.api.clock import ServerClock
@@ -76,7 +76,11 @@ def told(form: Notify, url: str, folder: Path) -> dict[str, list[Message]]:
                 ended(world, result)
             assert step(world, to, "report").exit is result.exit
     marks = [(tries[0].event, [each.repeat for each in tries]) for tries in to.tries.values()]
-    assert {event for event, _ in marks} == set(Event) - {Event.HELD, Event.DRILL, Event.FORECAST}  # tested elsewhere
+    assert {event for event, _ in marks} == set(NotificationEvent) - {
+        NotificationEvent.HELD,
+        NotificationEvent.DRILL,
+        NotificationEvent.FORECAST,
+    }  # tested elsewhere
     assert marks == [(event, [False, True, True]) for event, _ in marks]
     return dict(to.tries)
 

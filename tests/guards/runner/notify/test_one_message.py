@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from guards.core.rollout.messages.notifications import last_message
+from guards.core.rollout.messages.notifications import result_message
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.parameters import Notify
@@ -28,7 +28,7 @@ def test_notification_request_has_time_and_size_limits_and_fails_on_a_redirect(
     monkeypatch.setattr(notify, "SEND_TIMEOUT_SECONDS", 3)
     (tmp_path / "url").write_text("http://127.0.0.1/hook")
     assert (
-        notify.Receiver(Notify.WEBHOOK, "argo/x", tmp_path).send(last_message(ASKED, END, NOON))
+        notify.Receiver(Notify.WEBHOOK, "argo/x", tmp_path).send(result_message(ASKED, END, NOON))
         == "webhook answered 300"
     )
     limits = transport.call_args.args[1]
@@ -37,18 +37,20 @@ def test_notification_request_has_time_and_size_limits_and_fails_on_a_redirect(
 
 def test_undelivered_final_notification_is_retried_for_a_minute_and_each_retry_is_marked_as_a_repeat() -> None:
     clock, receiver = StandingClock(NOON), Mock(**{"send.return_value": "it is away"})
-    assert notify.tell_end(clock, receiver, ASKED, END, None) == "notification not sent: it is away"
+    assert notify.send_final_notification(clock, receiver, ASKED, END, None) == "notification not sent: it is away"
     assert [call.args[0].repeat for call in receiver.send.call_args_list] == [False, *[True] * 6]
     assert clock.now() == after(60)
 
 
 def test_no_warning_is_appended_to_the_status_message_if_the_final_notification_was_delivered() -> None:
-    assert notify.tell_end(StandingClock(NOON), Mock(**{"send.return_value": None}), ASKED, END, None) == ""
+    assert (
+        notify.send_final_notification(StandingClock(NOON), Mock(**{"send.return_value": None}), ASKED, END, None) == ""
+    )
 
 
 def test_run_with_nothing_to_roll_out_does_not_warn_about_an_undelivered_final_notification() -> None:
     nothing = Result(Exit.DONE, "converged", Decision.CONVERGED)
-    assert notify.tell_end(StandingClock(NOON), Mock(), ASKED, nothing, None) == ""
+    assert notify.send_final_notification(StandingClock(NOON), Mock(), ASKED, nothing, None) == ""
 
 
 @pytest.mark.parametrize(
@@ -59,20 +61,20 @@ def test_notification_of_a_failed_run_is_sent_to_alertmanager_repeatedly_for_a_m
     answers: list[str | None], suffix: str
 ) -> None:
     clock, receiver = StandingClock(NOON), Mock(form=Notify.ALERTMANAGER, **{"send.side_effect": answers})
-    assert notify.tell_end(clock, receiver, ASKED, END, None) == suffix
+    assert notify.send_final_notification(clock, receiver, ASKED, END, None) == suffix
     assert (receiver.send.call_count, clock.now()) == (7, after(60))
 
 
 def test_success_notification_is_sent_to_alertmanager_once_without_waiting() -> None:
     clock, receiver = StandingClock(NOON), Mock(form=Notify.ALERTMANAGER, **{"send.return_value": None})
-    assert notify.tell_end(clock, receiver, ASKED, Result(Exit.DONE, "done"), None) == ""
+    assert notify.send_final_notification(clock, receiver, ASKED, Result(Exit.DONE, "done"), None) == ""
     assert (receiver.send.call_count, clock.now()) == (1, NOON)
 
 
 def test_notification_uses_the_proxy_from_its_secret_and_ignores_proxy_environment_variables(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    message = last_message(ASKED, END, NOON)
+    message = result_message(ASKED, END, NOON)
     with closing(Inbox()) as target, closing(Inbox()) as proxy:
         for name in ("HTTP_PROXY", "http_proxy"):
             monkeypatch.setenv(name, proxy.url)

@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from guards.core.rollout.messages.notifications import Event, Message, last_message
+from guards.core.rollout.messages.notifications import Message, NotificationEvent, result_message
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.parameters import Notify
-from guards.runner.receivers import DISCORD_LIMIT, request
+from guards.runner.receivers import DISCORD_LIMIT, build_request
 from tests.support.core.builders import NOON, old
 from tests.support.core.notifications import ASKED, REBOOT, at, told
 
@@ -33,11 +33,11 @@ BRAKE = ("kubectl -n default annotate machinedeployment homelab-workers cluster.
 
 def messages() -> list[Message]:
     started, act = told(at(NOON, old("w-1")), [REBOOT])
-    (waiting,) = [each for each in told(at(NOON, old("w-1", paused=True))) if each.event is Event.WAITING]
-    failed = last_message(
+    (waiting,) = [each for each in told(at(NOON, old("w-1", paused=True))) if each.event is NotificationEvent.WAITING]
+    failed = result_message(
         ASKED, Result(Exit.REFUSED, f"workers: 2 machines are not Ready, {HOSTILE} [G2].", commands=BRAKE), NOON
     )
-    finished = last_message(
+    finished = result_message(
         ASKED, Result(Exit.DONE, "workers: all 3 machines are up to date, available and stable"), NOON
     )
     return [started, waiting, act, failed, replace(failed, repeat=True), finished]
@@ -45,7 +45,7 @@ def messages() -> list[Message]:
 
 @pytest.mark.parametrize("receiver", URLS)
 def test_notification_requests_for_each_receiver_match_the_golden_file(receiver: Notify) -> None:
-    sent = [asdict(request(receiver, URLS[receiver], "", message)) for message in messages()]
+    sent = [asdict(build_request(receiver, URLS[receiver], "", message)) for message in messages()]
     text = json.dumps(sent, indent=2, ensure_ascii=False) + "\n"
     golden = GOLDEN / f"{receiver}.json"
     if os.environ.get("REWRITE"):
@@ -54,13 +54,13 @@ def test_notification_requests_for_each_receiver_match_the_golden_file(receiver:
 
 
 def failed(text: str, commands: tuple[str, ...] = BRAKE) -> Message:
-    return last_message(ASKED, Result(Exit.REFUSED, text, commands=commands), NOON)
+    return result_message(ASKED, Result(Exit.REFUSED, text, commands=commands), NOON)
 
 
 def test_long_notification_text_is_truncated_but_suggested_commands_are_kept() -> None:
     message = failed("x" * 10_000)
-    ntfy = request(Notify.NTFY, URLS[Notify.NTFY], "", message).body["message"]
-    discord = request(Notify.DISCORD, URLS[Notify.DISCORD], "", message).body["embeds"][0]["description"]
+    ntfy = build_request(Notify.NTFY, URLS[Notify.NTFY], "", message).body["message"]
+    discord = build_request(Notify.DISCORD, URLS[Notify.DISCORD], "", message).body["embeds"][0]["description"]
     assert len(ntfy.encode()) == 4095
     assert len(discord.encode()) == DISCORD_LIMIT
     assert ntfy.endswith(message.commands[0])
@@ -70,7 +70,7 @@ def test_long_notification_text_is_truncated_but_suggested_commands_are_kept() -
 @pytest.mark.parametrize("character", ["ä", "€", "🔥", '"'])
 def test_ntfy_request_stays_within_size_limit_after_json_escaping(character: str) -> None:
     message = failed(character * 10_000)
-    body = request(Notify.NTFY, URLS[Notify.NTFY], "", message).body
+    body = build_request(Notify.NTFY, URLS[Notify.NTFY], "", message).body
     assert 7900 < len(json.dumps(body)) < 8192
     assert len(body["message"].encode()) < 4096
     assert body["message"].endswith(message.commands[0])
@@ -78,16 +78,20 @@ def test_ntfy_request_stays_within_size_limit_after_json_escaping(character: str
 
 def test_discord_message_stays_within_the_size_limit_even_with_many_suggested_commands() -> None:
     message = replace(failed("text"), commands=("x" * 100,) * 50)
-    assert len(request(Notify.DISCORD, URLS[Notify.DISCORD], "", message).body["embeds"][0]["description"]) <= 4096
+    assert (
+        len(build_request(Notify.DISCORD, URLS[Notify.DISCORD], "", message).body["embeds"][0]["description"]) <= 4096
+    )
 
 
 @pytest.mark.parametrize(("query", "sent"), [("", "?wait=true"), ("?wait=false&thread_id=7", "?thread_id=7&wait=true")])
 def test_discord_is_asked_to_confirm_the_delivery(query: str, sent: str) -> None:
-    assert request(Notify.DISCORD, URLS[Notify.DISCORD] + query, "", failed("x")).url == URLS[Notify.DISCORD] + sent
+    assert (
+        build_request(Notify.DISCORD, URLS[Notify.DISCORD] + query, "", failed("x")).url == URLS[Notify.DISCORD] + sent
+    )
 
 
 def test_url_credentials_move_to_basic_auth_header() -> None:
-    made = request(Notify.NTFY, "https://me:p%40ss@ntfy.example.org/t", "", failed("x"))
+    made = build_request(Notify.NTFY, "https://me:p%40ss@ntfy.example.org/t", "", failed("x"))
     assert made.url == "https://ntfy.example.org/"
     assert base64.b64decode(made.headers["Authorization"].removeprefix("Basic ")) == b"me:p@ss"
 
@@ -105,7 +109,7 @@ def test_url_credentials_move_to_basic_auth_header() -> None:
 )
 def test_webhook_request_is_signed_with_the_configured_key(key: str, secrets: list[bytes]) -> None:
     """The signature covers ID, timestamp and body, joined by dots, as https://www.standardwebhooks.com specifies."""
-    made = request(Notify.WEBHOOK, URLS[Notify.WEBHOOK], key, failed("ä"))
+    made = build_request(Notify.WEBHOOK, URLS[Notify.WEBHOOK], key, failed("ä"))
     signed = f"{made.headers['webhook-id']}.{made.headers['webhook-timestamp']}.{json.dumps(made.body)}"
     digests = [hmac.new(secret, signed.encode(), hashlib.sha256).digest() for secret in secrets]
     assert made.headers["webhook-signature"].split(" ") == [f"v1,{base64.b64encode(each).decode()}" for each in digests]
@@ -115,7 +119,7 @@ def test_webhook_request_is_signed_with_the_configured_key(key: str, secrets: li
 @pytest.mark.parametrize("url", ["ntfy.sh/topic", "file:///etc/passwd", "https://", "https://[::1/x"])
 def test_building_a_notification_for_an_invalid_url_raises_value_error(url: str) -> None:
     with pytest.raises(ValueError, match=r"URL"):
-        request(Notify.SLACK, url, "", failed("x"))
+        build_request(Notify.SLACK, url, "", failed("x"))
 
 
 @pytest.mark.parametrize(
@@ -123,7 +127,7 @@ def test_building_a_notification_for_an_invalid_url_raises_value_error(url: str)
     [(Notify.NTFY, "one\ntwo"), (Notify.SLACK, "one```\n```two"), (Notify.DISCORD, "one\n```\n```sh\ntwo")],
 )
 def test_each_command_gets_its_own_line_or_code_block(receiver: Notify, both: str) -> None:
-    body = request(receiver, URLS[receiver], "", failed("x", ("one", "two"))).body
+    body = build_request(receiver, URLS[receiver], "", failed("x", ("one", "two"))).body
     assert json.dumps(both).strip('"') in json.dumps(body)
 
 
@@ -131,6 +135,6 @@ def test_each_command_gets_its_own_line_or_code_block(receiver: Notify, both: st
 def test_receiver_url_with_only_a_username_or_only_a_password_is_sent_with_basic_authentication(
     written: str, sent: bytes
 ) -> None:
-    made = request(Notify.NTFY, f"https://{written}@ntfy.example.org/Xmas/", "", failed("x"))
+    made = build_request(Notify.NTFY, f"https://{written}@ntfy.example.org/Xmas/", "", failed("x"))
     assert made.headers["Authorization"] == f"Basic {base64.b64encode(sent).decode()}"
     assert made.body["topic"] == "Xmas"

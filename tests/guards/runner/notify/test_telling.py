@@ -14,7 +14,7 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import LEASE
 from guards.parameters import Notify
-from guards.runner.notifier import AGAIN_AFTER, Receiver
+from guards.runner.notifier import RESEND_INTERVAL, Receiver
 from guards.simulator.scenarios import SCENARIOS, WORKERS
 from guards.simulator.simulation import Simulation
 from guards.steps import run_step
@@ -60,7 +60,7 @@ def test_undelivered_message_is_resent_marked_as_repeat(inbox: Inbox, tmp_path: 
                             ("finished", False, 200)]  # fmt: skip
     assert len({each.body["id"] for each in inbox.delivered[:3]}) == 1
     first, second, third, *_ = (datetime.fromisoformat(each.body["at"]) for each in inbox.delivered)
-    assert min(second - first, third - second) >= AGAIN_AFTER, "a dead receiver must not hold up every look"
+    assert min(second - first, third - second) >= RESEND_INTERVAL, "a dead receiver must not hold up every look"
     assert says(world.text, "not sent", "webhook answered 503")
 
 

@@ -5,8 +5,8 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from guards.core.evidence import Round
-from guards.core.remediation.invariants import too_old
+from guards.core.evidence import TalosAnswers
+from guards.core.remediation.invariants import is_evidence_too_old
 from guards.exits import Exit
 from guards.kube.access import Kind
 from guards.kube.lease.lock import LeaseLock
@@ -16,7 +16,7 @@ from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from guards.steps import Environment
 from tests.support.core.builders import after, snapshot
-from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, with_node
+from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, node_registered_condition
 
 JUMPS = [timedelta(seconds=s) for s in (31, -31)] + [timedelta(minutes=m) for m in (40, -40)] + [timedelta(days=1)]
 NAME = f"{WORKERS}-4"
@@ -42,7 +42,7 @@ def jumping(jump: timedelta, minutes_after_its_node: float, **parameters: str) -
     bench = Bench(parameters=parameters).roll()
     world, clock = bench.simulation, Clock(bench.simulation)
     world.once(
-        with_node(world, NAME),
+        node_registered_condition(world, NAME),
         lambda: world.engine.after(minutes_after_its_node * MINUTE, lambda: setattr(clock, "jump", jump)),
     )
     bench.world = lambda: Environment(world, clock, Journal(bench.said), bench.talos)  # type: ignore[method-assign]
@@ -89,8 +89,8 @@ def test_clock_jump_restarts_the_wait_before_a_stuck_machine_is_rebooted(jump: t
 @pytest.mark.parametrize("older", ["look", "round"])
 def test_remediation_is_blocked_if_its_evidence_is_more_than_ten_seconds_old(seconds: float, older: str) -> None:
     ages = (seconds, 1) if older == "look" else (1, seconds)
-    poll, answers = snapshot(at=after(-ages[0])), Round(after(-ages[1]), {}, {})
-    assert too_old(poll, answers, after(0), timedelta(0)) is (seconds > 10)
+    poll, answers = snapshot(at=after(-ages[0])), TalosAnswers(after(-ages[1]), {}, {})
+    assert is_evidence_too_old(poll, answers, after(0), timedelta(0)) is (seconds > 10)
 
 
 @pytest.mark.parametrize("jump", [jump for jump in JUMPS if jump > timedelta(0)], ids=str)
@@ -100,7 +100,7 @@ def test_forward_jump_of_the_api_server_clock_makes_polled_data_too_old_for_reme
     """Check that a forward jump of the API server's clock expires the observed data, because the pod's own clock may
     have stopped while its host was frozen.
     """
-    assert too_old(snapshot(at=after(-1)), Round(after(-1), {}, {}), after(0), jump)
+    assert is_evidence_too_old(snapshot(at=after(-1)), TalosAnswers(after(-1), {}, {}), after(0), jump)
 
 
 # the Lease
@@ -125,12 +125,14 @@ def test_api_server_clock_jump_does_not_let_a_new_run_take_over_the_lease_early(
     for _ in range(59):
         world.advance(1)
         assert new.acquire(first_pod=True) is not None
-        assert not new.held
+        assert not new.is_held
     world.advance(2)
     assert new.acquire(first_pod=True) is None
-    assert new.held
+    assert new.is_held
 
 
 def test_constant_clock_skew_does_not_make_fresh_data_look_too_old_for_remediation() -> None:
     ahead = timedelta(hours=1)
-    assert not too_old(replace(snapshot(), server_ahead=ahead), Round(after(0), {}, {}), after(1), ahead)
+    assert not is_evidence_too_old(
+        replace(snapshot(), server_ahead=ahead), TalosAnswers(after(0), {}, {}), after(1), ahead
+    )

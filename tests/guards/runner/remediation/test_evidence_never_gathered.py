@@ -9,13 +9,13 @@ from typing import Any
 
 import pytest
 
-from guards.core.evidence import Round
+from guards.core.evidence import TalosAnswers
 from guards.exits import Exit
 from guards.simulator import faults
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from guards.talos.ports import NoCredential
 from tests.support.driver import Killed
-from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, kill, with_node
+from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, kill, node_registered_condition
 
 pytestmark = pytest.mark.thorough
 
@@ -58,7 +58,9 @@ def stuck(step: str, addresses: Callable[[float], Addresses | None], *changes: f
     hang_at_birth(bench, NEW[step], heals=True)
     lists(bench, NEW[step], addresses)
     for minute in changes:
-        bench.simulation.at(minute * MINUTE, lambda: bench.simulation.touch(faults.named(bench.simulation, NEW[step])))
+        bench.simulation.at(
+            minute * MINUTE, lambda: bench.simulation.touch(faults.get_machine(bench.simulation, NEW[step]))
+        )
     return bench
 
 
@@ -99,7 +101,9 @@ def test_stuck_machine_is_rebooted_once_its_status_lists_ip_addresses_again() ->
 
 
 def unreachable(bench: Bench, name: str) -> None:
-    bench.simulation.once(with_node(bench.simulation, name), lambda: faults.power_loss(bench.simulation, name))
+    bench.simulation.once(
+        node_registered_condition(bench.simulation, name), lambda: faults.power_loss(bench.simulation, name)
+    )
 
 
 def deleted_at(bench: Bench) -> list[float]:
@@ -135,11 +139,11 @@ def test_stuck_machine_is_not_remediated_if_it_loses_its_ip_address_right_after_
     lists(bench, NEW["workers"], lambda _: [] if lost else None)
     world, ask = bench.simulation, bench.talos.ask
 
-    def asked(targets: Any) -> Round:
+    def asked(targets: Any) -> TalosAnswers:
         answers = ask(targets)
         if world.engine.seconds >= 18.5 * MINUTE and not lost:
             lost.append(world.engine.seconds)
-            world.touch(faults.named(world, NEW["workers"]))
+            world.touch(faults.get_machine(world, NEW["workers"]))
         return answers
 
     bench.talos.ask = asked  # type: ignore[method-assign]

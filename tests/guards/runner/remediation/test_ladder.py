@@ -10,7 +10,7 @@ from guards.simulator.records import RebootFault
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from guards.simulator.simulation import Simulation
 from tests.support.messages import says
-from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, next_run, votes, with_node
+from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, next_run, node_registered_condition, votes
 from tests.support.simulator import extra_faults
 
 pytestmark = pytest.mark.thorough
@@ -91,7 +91,7 @@ def test_machine_is_deleted_only_after_being_unreachable_for_the_whole_stuck_aft
         silent.append(world.engine.seconds)
         faults.power_loss(world, name)
 
-    world.once(with_node(world, name), lambda: world.engine.after(25 * MINUTE, fall_silent))
+    world.once(node_registered_condition(world, name), lambda: world.engine.after(25 * MINUTE, fall_silent))
     deleted: list[float] = []
     world.once(lambda: bool(world.deletes_by_api), lambda: deleted.append(world.engine.seconds))
     assert bench.run().exit is Exit.DONE, bench.text
@@ -114,7 +114,9 @@ def test_reboot_request_is_repeated_only_if_talos_refused_it(
     bench = Bench().roll()
     world = bench.simulation
     hang_at_birth(bench, NEW["workers"], heals=False)
-    world.once(with_node(world, NEW["workers"]), lambda: faults.reboot_fault(world, NEW["workers"], fault))
+    world.once(
+        node_registered_condition(world, NEW["workers"]), lambda: faults.set_reboot_fault(world, NEW["workers"], fault)
+    )
     bench.run()
     assert (bench.reboots, bench.deletes) == (reboots, deletes), bench.text
     assert sentence in bench.text

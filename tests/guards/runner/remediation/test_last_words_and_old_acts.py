@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from guards.core.lease_state import Action, LeaseState, RemediationRecord, State
+from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
 from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
 from guards.core.verdict import Result
 from guards.exits import Exit
@@ -123,7 +123,7 @@ def test_report_step_does_not_write_to_a_lease_held_by_another_run() -> None:
 # old remediation records
 
 OLD = RemediationRecord(
-    Action.REBOOT, "w-1", "uid-w-1", NOON - timedelta(days=2), "run-0", "uid-workers", 0, State.PROVEN
+    Action.REBOOT, "w-1", "uid-w-1", NOON - timedelta(days=2), "run-0", "uid-workers", 0, ActionState.PROVEN
 )
 THERE = (machine("w-1"), machine("w-2"), machine("w-3"))
 
@@ -143,12 +143,12 @@ def kept(act: RemediationRecord, seen: dict[float, bool], *, generation: int = 1
     session = LeaseSession(world, world, Journal(bench.said), bench.settings(), Scope.WORKERS)
     run_state = session.begin(looks[0])
     for poll in looks:
-        seen_now = advance(run_state, poll, bench.settings())
+        seen_now = build_poll(run_state, poll, bench.settings())
         session.renew_and_store(seen_now)
         run_state = seen_now.run_state
     rows = stored(world)
     in_lease = "uid-w-1" in rows.get("capi-rollout/budget", "") + rows.get("capi-rollout/intent", "")
-    in_ledger = bool(session.lease_state(seen_now).acts)
+    in_ledger = bool(session.build_lease_state(seen_now).acts)
     assert in_lease or not in_ledger
     return in_ledger
 
@@ -187,9 +187,9 @@ def test_record_of_a_reboot_or_delete_is_kept_if_the_machine_disappears_only_bri
     [
         replace(OLD, at=NOON - timedelta(hours=23, minutes=50)),
         replace(OLD, generation=1),
-        replace(OLD, state=State.UNKNOWN),
-        replace(OLD, state=State.INTENDED),
-        replace(OLD, state=State.SENT),
+        replace(OLD, state=ActionState.UNKNOWN),
+        replace(OLD, state=ActionState.INTENDED),
+        replace(OLD, state=ActionState.SENT),
     ],
     ids=["younger-than-a-day", "of-the-live-generation", "unknown", "intended", "sent"],
 )
@@ -207,7 +207,7 @@ def test_machine_that_was_missing_from_one_poll_is_not_rebooted_a_second_time() 
     bench = Bench().roll()
     world = bench.simulation
     name = f"{WORKERS}-2"
-    uid = faults.named(world, name).uid
+    uid = faults.get_machine(world, name).uid
     hidden: list[bool] = [False]
     inner = world.list
 
@@ -219,7 +219,9 @@ def test_machine_that_was_missing_from_one_poll_is_not_rebooted_a_second_time() 
     old = replace(OLD, machine=name, uid=uid, at=world.now() - timedelta(days=2))
     put_lease(world, LeaseState(acts=(old,)))
     for second, value in ((400, True), (402, False)):
-        world.at(second, lambda value=value: (hidden.__setitem__(0, value), world.touch(faults.named(world, name))))
+        world.at(
+            second, lambda value=value: (hidden.__setitem__(0, value), world.touch(faults.get_machine(world, name)))
+        )
     world.at(420, lambda: extra_faults.hang(world, name))
     bench.run()
     assert uid in stored(world)["capi-rollout/budget"]

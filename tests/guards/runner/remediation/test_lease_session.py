@@ -10,11 +10,11 @@ from typing import Any
 
 import pytest
 
-from guards.core.checkpoint import lasting_part
-from guards.core.lease_state import LONGEST_SENTENCE, Action, LastRun, LeaseState, RemediationRecord, State
+from guards.core.checkpoint import extract_persisted_state
+from guards.core.lease_state import MAX_SENTENCE_BYTES, Action, ActionState, LastRun, LeaseState, RemediationRecord
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
 from guards.core.verdict import Result
 from guards.exits import Exit
@@ -83,7 +83,7 @@ class Pod:
 
     def keep(self, run_state: RunState, *machines: Any) -> RunState:
         poll = self.poll(*machines)
-        seen = advance(run_state, poll, self.parameters)
+        seen = build_poll(run_state, poll, self.parameters)
         self.session.renew_and_store(seen)
         return seen.run_state
 
@@ -105,7 +105,7 @@ def first_pod(minutes: float = 10, **known: Any) -> tuple[Pod, RunState]:
     pod.world.advance(60 * minutes)
     run_state = pod.keep(run_state, down("w-1"))
     if known:
-        pod.session.fence.write(replace(pod.session.fence.lease_state, **known))
+        pod.session.lock.write(replace(pod.session.lock.lease_state, **known))
     return pod, run_state
 
 
@@ -118,14 +118,14 @@ def outcome(pod: Pod, exit: int | None, run: str = UID) -> LastRun:
 
 def test_new_run_starts_with_empty_run_state() -> None:
     pod = Pod()
-    assert pod.session.why_not == "the Lease is not held"
+    assert pod.session.why_not_held == "the Lease is not held"
     assert pod.begin() == RunState(started_at=pod.world.now())
-    assert pod.session.why_not is None
+    assert pod.session.why_not_held is None
 
 
 def test_next_pod_resumes_persisted_run_state() -> None:
     pod, run_state = first_pod()
-    assert Pod(pod.bench).begin() == lasting_part(run_state)
+    assert Pod(pod.bench).begin() == extract_persisted_state(run_state)
 
 
 def test_next_step_keeps_the_stored_run_state_but_starts_a_new_progress_timeout() -> None:
@@ -151,7 +151,7 @@ def test_run_state_is_reset_when_a_run_that_had_already_ended_is_restarted_with_
     """Check that the run state is reset after `argo retry` of a step that had already ended."""
     pod, _ = first_pod()
     known = outcome(pod, exit, run)
-    pod.session.fence.write(replace(pod.session.fence.lease_state, outcome=known))
+    pod.session.lock.write(replace(pod.session.lock.lease_state, outcome=known))
     assert (Pod(pod.bench).begin() != RunState(started_at=pod.world.now())) is goes_on
 
 
@@ -171,17 +171,17 @@ def test_later_pod_of_a_run_does_not_recreate_a_deleted_lease() -> None:
     bench.again()
     later = Pod(bench)
     assert later.begin() == RunState(started_at=later.world.now())
-    assert says(later.session.why_not, LEASE_NAME, "deleted")
+    assert says(later.session.why_not_held, LEASE_NAME, "deleted")
     assert later.world.find("Lease", LEASE_NAME) is None
 
 
 def test_failed_lease_acquisition_is_explained_and_retried() -> None:
     pod = Pod(error=failing(Unreachable("connection reset"), 10, 0))
     run_state = pod.begin()
-    assert says(pod.session.why_not, "connection reset", "suspended")
+    assert says(pod.session.why_not_held, "connection reset", "suspended")
     pod.world.advance(15)
     pod.keep(run_state)
-    assert pod.session.why_not is None
+    assert pod.session.why_not_held is None
 
 
 # keep
@@ -224,14 +224,14 @@ def test_lease_held_by_another_run_is_logged_once() -> None:
         run_state = pod.keep(run_state)
     (line,) = pod.lines
     assert says(line, "argo/other", "running", "suspended")
-    assert "argo/other, which is running" in pod.session.why_not
+    assert "argo/other, which is running" in pod.session.why_not_held
     assert OTHER in pod.world.get(LEASE, "default", LEASE_NAME)["spec"]["holderIdentity"]
 
 
 def test_both_the_current_and_the_next_pod_log_that_the_run_state_was_too_large_for_the_lease() -> None:
     pod = Pod()
     run_state = replace(pod.begin(), unavailable=frozenset(f"uid-{n:08}" for n in range(9_000)))
-    assert pod.session.store(pod.session.lease_state(pod.knowing(run_state)))
+    assert pod.session.store(pod.session.build_lease_state(pod.knowing(run_state)))
     assert "too large to persist" in pod.lines[0]
     later = Pod(pod.bench)
     assert later.begin().forgetful
@@ -242,9 +242,9 @@ def test_both_the_current_and_the_next_pod_log_that_the_run_state_was_too_large_
 def test_summary_lists_only_remediation_actions_of_this_run() -> None:
     pod, _ = first_pod()
     assert pod.session.summary_of_acts() == ""
-    mine = RemediationRecord(Action.REBOOT, "w-1", "uid-w-1", pod.world.now(), UID, "p", 1, State.PROVEN)
+    mine = RemediationRecord(Action.REBOOT, "w-1", "uid-w-1", pod.world.now(), UID, "p", 1, ActionState.PROVEN)
     acts = (mine, replace(mine, machine="w-2", uid="uid-w-2", run="uid-2"), replace(mine, action=Action.DELETE))
-    pod.session.fence.write(LeaseState(acts=acts))
+    pod.session.lock.write(LeaseState(acts=acts))
     assert pod.session.summary_of_acts() == f"this run did: {mine}, {acts[2]}"
 
 
@@ -254,18 +254,18 @@ def test_remediation_record_is_dropped_only_after_its_machine_has_been_absent_fo
     """
     pod, run_state = first_pod()
     old = pod.world.now() - timedelta(days=2)
-    act = RemediationRecord(Action.REBOOT, "w-9", "uid-w-9", old, "run-0", "p", 0, State.PROVEN)
-    pod.session.fence.write(LeaseState(acts=(act,)))
+    act = RemediationRecord(Action.REBOOT, "w-9", "uid-w-9", old, "run-0", "p", 0, ActionState.PROVEN)
+    pod.session.lock.write(LeaseState(acts=(act,)))
     pod.world.advance(15)
     for _ in range(2):
         poll = pod.poll()
         for _ in range(3):
             pod.session.renew_and_store(pod.knowing(run_state, poll))
         pod.world.advance(40)
-    assert pod.session.lease_state(pod.knowing(run_state, poll)).acts == (act,)
+    assert pod.session.build_lease_state(pod.knowing(run_state, poll)).acts == (act,)
     poll = pod.poll()
     pod.session.renew_and_store(pod.knowing(run_state, poll))
-    assert pod.session.lease_state(pod.knowing(run_state, poll)).acts == ()
+    assert pod.session.build_lease_state(pod.knowing(run_state, poll)).acts == ()
 
 
 # the end of a step
@@ -276,7 +276,7 @@ def finished(pod: Pod, exit: Exit, *pools: Any) -> tuple[str, int | None, str]:
     run_state, poll = pod.begin(), pod.poll()
     poll = replace(poll, pools=pools or poll.pools)
     added = pod.session.finish(pod.knowing(run_state, poll), Result(exit, "as its step says"))
-    kept = Pod(pod.bench).session.fence.peek()[0].outcome
+    kept = Pod(pod.bench).session.lock.peek()[0].outcome
     assert kept is not None
     return added, kept.exit, kept.sentence
 
@@ -306,7 +306,7 @@ def test_step_tries_again_to_acquire_the_lease_before_it_exits_so_that_it_can_sa
     run_state = pod.begin()
     pod.world.advance(11)
     assert pod.session.finish(pod.knowing(run_state), Result(Exit.REFUSED, "two machines are down")) == ""
-    kept = Pod(pod.bench).session.fence.peek()[0].outcome
+    kept = Pod(pod.bench).session.lock.peek()[0].outcome
     assert kept is not None
     assert kept.exit == 3
 
@@ -333,10 +333,10 @@ def test_storing_a_steps_result_keeps_remediation_records_written_by_another_pro
     pod, run_state = first_pod()
     other = Pod(pod.bench)
     other.begin()
-    act = RemediationRecord(Action.REBOOT, "w-1", "uid-w-1", pod.world.now(), UID, "p", 1, State.SENT)
-    other.session.fence.write(LeaseState(acts=(act,)))
+    act = RemediationRecord(Action.REBOOT, "w-1", "uid-w-1", pod.world.now(), UID, "p", 1, ActionState.SENT)
+    other.session.lock.write(LeaseState(acts=(act,)))
     assert pod.session.finish(pod.knowing(run_state), Result(Exit.REFUSED, "x")) == ""
-    assert Pod(pod.bench).session.fence.peek()[0].acts == (act,)
+    assert Pod(pod.bench).session.lock.peek()[0].acts == (act,)
 
 
 # the end of the run
@@ -380,10 +380,10 @@ def test_report_step_silently_ignores_a_missing_permission_to_release_the_lease(
 def test_report_step_stores_the_runs_outcome_in_the_lease(exit: Exit, kept: int | None) -> None:
     pod, _ = first_pod()
     assert ended(pod, exit, "x" * 5_000) == ""
-    found = Pod(pod.bench).session.fence.peek()[0].outcome
+    found = Pod(pod.bench).session.lock.peek()[0].outcome
     assert found is not None
     assert found.exit == kept
-    assert len(found.sentence.encode()) == (LONGEST_SENTENCE if kept else len(SILENT))
+    assert len(found.sentence.encode()) == (MAX_SENTENCE_BYTES if kept else len(SILENT))
     assert (found.run, found.workflow) == (UID, RUN)
 
 
@@ -399,9 +399,9 @@ def test_run_that_failed_only_because_replicas_changed_does_not_block_the_next_r
     pod.world.advance(10)
     pools = (pool(), pool(WORKERS, replicas=4, generation=2))
     machines = [down(name) if name in ill else old(name) for name in ("w-1", "w-2", "w-3")]
-    poll = advance(run_state, replace(pod.poll(*machines), pools=pools), pod.parameters)
+    poll = build_poll(run_state, replace(pod.poll(*machines), pools=pools), pod.parameters)
     pod.session.finish(poll, Result(Exit.REFUSED, "replicas changed"))
-    ended = pod.session.fence.lease_state.outcome
+    ended = pod.session.lock.lease_state.outcome
     assert ended is not None
     assert ended.generations == followed
 
@@ -409,7 +409,7 @@ def test_run_that_failed_only_because_replicas_changed_does_not_block_the_next_r
 def test_later_pod_of_a_run_does_not_recreate_the_lease_if_it_was_deleted() -> None:
     pod = Pod(first_pod()[0].bench)
     extra_faults.drop_lease(pod.world, LEASE_NAME)
-    pod.session.take_up()
+    pod.session.reacquire()
     assert f"Lease {LEASE_NAME} was deleted" in pod.lines[0]
     assert pod.world.find("Lease", LEASE_NAME) is None
 
@@ -417,8 +417,8 @@ def test_later_pod_of_a_run_does_not_recreate_the_lease_if_it_was_deleted() -> N
 def test_lease_keeps_an_earlier_runs_failure_if_the_new_run_covers_different_pools() -> None:
     pod, run_state = first_pod()
     bad = replace(outcome(pod, 3, "uid-2"), generations={"uid-of-another-pool": 1})
-    pod.session.fence.write(LeaseState(outcome=bad))
-    kept = pod.session.lease_state(pod.knowing(run_state)).outcome
+    pod.session.lock.write(LeaseState(outcome=bad))
+    kept = pod.session.build_lease_state(pod.knowing(run_state)).outcome
     assert kept is not None
     assert kept.earlier == bad
 
@@ -427,4 +427,4 @@ def test_replacement_duration_is_stored_in_lease() -> None:
     pod = Pod()
     new = (machine(f"w-{n}", created_at=pod.world.now() + timedelta(minutes=n)) for n in (1, 2, 3))
     pod.keep(pod.begin(), *new)
-    assert [each.turn for each in pod.session.fence.lease_state.paces.values()] == [timedelta(minutes=1)]
+    assert [each.turn for each in pod.session.lock.lease_state.paces.values()] == [timedelta(minutes=1)]

@@ -5,7 +5,7 @@ import pytest
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from tests.support.driver import Killed
-from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, kill, with_node
+from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, kill, node_registered_condition
 from tests.support.simulator import extra_faults
 
 pytestmark = pytest.mark.thorough
@@ -31,7 +31,7 @@ def test_machine_that_recovered_while_no_pod_was_polling_is_not_deleted_for_its_
         faults.power_loss(world, NAME)
         world.engine.after(27 * MINUTE, kill)
 
-    world.once(with_node(world, NAME), goes_dark)
+    world.once(node_registered_condition(world, NAME), goes_dark)
     killed(bench)
     extra_faults.recover(world, NAME)
     world.advance(minutes * MINUTE)

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.evidence import NoAnswer
+from guards.core.evidence import NoAnswerReason
 from guards.exits import Exit
 from guards.simulator import etcd_faults, faults
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
@@ -20,25 +20,25 @@ ON_A_WORKER: list[tuple[str, Lever]] = [
     ("R-hands-off", lambda w: annotate(w, WORKER, "cluster.x-k8s.io/skip-remediation")),
     ("R-hands-off", lambda w: annotate(w, WORKER, "cluster.x-k8s.io/remediate-machine")),
     ("R-hold", lambda w: annotate_cluster(w, "capi-rollout/hold", "disk swap")),
-    ("R-maintenance", lambda w: faults.silence(w, WORKER, NoAnswer.UNKNOWN_AUTHORITY)),
-    ("R-silence", lambda w: faults.silence(w, WORKER, NoAnswer.DENIED)),
-    ("R-silence", lambda w: faults.silence(w, WORKER, NoAnswer.BROKEN)),
-    ("R-silence", lambda w: faults.silence(w, f"{WORKERS}-2", NoAnswer.UNREACHABLE)),
-    ("R-silence", lambda w: faults.silence(w, f"{WORKERS}-3", NoAnswer.UNKNOWN_AUTHORITY)),
-    ("R-identity", lambda w: faults.rename(w, WORKER, "somebody-else")),
-    ("R-identity", lambda w: faults.rename(w, f"{WORKERS}-2", "somebody-else")),
-    ("R-stage", lambda w: faults.stage(w, WORKER, "installing")),
-    ("R-stage", lambda w: faults.stage(w, WORKER, "upgrading")),
-    ("R-stage", lambda w: faults.stage(w, WORKER, "resetting")),
-    ("R-stage", lambda w: faults.stage(w, WORKER, "maintenance")),
+    ("R-maintenance", lambda w: faults.fail_talos_api(w, WORKER, NoAnswerReason.UNKNOWN_AUTHORITY)),
+    ("R-silence", lambda w: faults.fail_talos_api(w, WORKER, NoAnswerReason.DENIED)),
+    ("R-silence", lambda w: faults.fail_talos_api(w, WORKER, NoAnswerReason.BROKEN)),
+    ("R-silence", lambda w: faults.fail_talos_api(w, f"{WORKERS}-2", NoAnswerReason.UNREACHABLE)),
+    ("R-silence", lambda w: faults.fail_talos_api(w, f"{WORKERS}-3", NoAnswerReason.UNKNOWN_AUTHORITY)),
+    ("R-identity", lambda w: faults.misreport_hostname(w, WORKER, "somebody-else")),
+    ("R-identity", lambda w: faults.misreport_hostname(w, f"{WORKERS}-2", "somebody-else")),
+    ("R-stage", lambda w: faults.set_talos_stage(w, WORKER, "installing")),
+    ("R-stage", lambda w: faults.set_talos_stage(w, WORKER, "upgrading")),
+    ("R-stage", lambda w: faults.set_talos_stage(w, WORKER, "resetting")),
+    ("R-stage", lambda w: faults.set_talos_stage(w, WORKER, "maintenance")),
 ]
 ON_A_CONTROL_PLANE: list[tuple[str, Lever]] = [
-    ("Q-learner", lambda w: etcd_faults.demote(w, f"{CONTROL_PLANE}-2")),
+    ("Q-learner", lambda w: etcd_faults.demote_to_learner(w, f"{CONTROL_PLANE}-2")),
     ("Q-alarm", lambda w: etcd_faults.raise_alarm(w, f"{CONTROL_PLANE}-2")),
     ("Q-silent", lambda w: etcd_faults.stop_etcd(w, f"{CONTROL_PLANE}-2")),
-    ("Q-lists", lambda w: etcd_faults.differ(w, f"{CONTROL_PLANE}-2", f"{CONTROL_PLANE}-3")),
-    ("Q-leader", lambda w: etcd_faults.leaderless(w, f"{CONTROL_PLANE}-2")),
-    ("R-silence", lambda w: faults.silence(w, f"{CONTROL_PLANE}-2", NoAnswer.UNREACHABLE)),
+    ("Q-lists", lambda w: etcd_faults.omit_from_member_list(w, f"{CONTROL_PLANE}-2", f"{CONTROL_PLANE}-3")),
+    ("Q-leader", lambda w: etcd_faults.report_no_leader(w, f"{CONTROL_PLANE}-2")),
+    ("R-silence", lambda w: faults.fail_talos_api(w, f"{CONTROL_PLANE}-2", NoAnswerReason.UNREACHABLE)),
 ]
 
 
@@ -111,7 +111,7 @@ def test_machine_down_before_run_is_not_remediated() -> None:
 
 @pytest.mark.thorough
 def test_unreachable_workload_api_blocks_remediation() -> None:
-    bench = refused("workers", WORKER, faults.cut_workload)
+    bench = refused("workers", WORKER, faults.cut_workload_api)
     assert "[G4]" in bench.text
 
 
@@ -123,7 +123,7 @@ def test_remediation_waits_a_minute_after_management_api_outage() -> None:
     bench = Bench().roll()
     world = bench.simulation
     hang_at_birth(bench, WORKER, heals=True)
-    world.at(30 * MINUTE, lambda: faults.cut_management(world, 9 * MINUTE))
+    world.at(30 * MINUTE, lambda: faults.cut_management_api(world, 9 * MINUTE))
     ending = bench.run()
     assert (ending.exit, bench.reboots) == (Exit.DONE, 1), bench.text
     assert "[R-sight]" in bench.text

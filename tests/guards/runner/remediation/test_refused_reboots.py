@@ -8,14 +8,21 @@ from itertools import pairwise
 
 import pytest
 
-from guards.core.lease_state import Action, LeaseState, RemediationRecord, State, pruned, spent
-from guards.kube.lease.annotations import annotations, lease_state_of
+from guards.core.lease_state import (
+    Action,
+    ActionState,
+    LeaseState,
+    RemediationRecord,
+    find_budgeted_actions,
+    prune_actions,
+)
+from guards.kube.lease.annotations import encode_lease_state, parse_lease_state
 from guards.simulator import faults
 from guards.simulator.records import RebootFault
 from guards.simulator.scenarios import WORKERS
 from tests.support.core.builders import NOON, after, down, machine, snapshot
 from tests.support.driver import Killed
-from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, kill, next_run, with_node
+from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, kill, next_run, node_registered_condition
 
 NAME = f"{WORKERS}-4"
 QUICK = {"stuckAfter": "5m", "workersTimeout": "60m"}
@@ -28,13 +35,15 @@ def refusing(until: int = 99, **parameters: str) -> tuple[Bench, list[float]]:
     bench = Bench(parameters={**QUICK, **parameters}).roll()
     world, requests = bench.simulation, list[float]()
     hang_at_birth(bench, NAME, heals=True)
-    world.once(with_node(world, NAME), lambda: faults.reboot_fault(world, NAME, RebootFault.REFUSED))
+    world.once(
+        node_registered_condition(world, NAME), lambda: faults.set_reboot_fault(world, NAME, RebootFault.REFUSED)
+    )
     inner = bench.talos.reboot
 
     def reboot(address: str, record: object) -> None:
         requests.append(world.engine.seconds / MINUTE)
         if len(requests) > until:
-            faults.reboot_fault(world, NAME, None)
+            faults.set_reboot_fault(world, NAME, None)
         inner(address, record)  # type: ignore[arg-type]
 
     bench.talos.reboot = reboot  # type: ignore[method-assign]
@@ -100,7 +109,7 @@ def test_lost_or_ignored_reboot_request_still_counts_towards_max_remediations(
     inner = bench.talos.reboot
 
     def reboot(address: str, record: object) -> None:
-        faults.reboot_fault(world, NAME, fault)
+        faults.set_reboot_fault(world, NAME, fault)
         inner(address, record)  # type: ignore[arg-type]
 
     bench.talos.reboot = reboot  # type: ignore[method-assign]
@@ -112,21 +121,23 @@ def test_lost_or_ignored_reboot_request_still_counts_towards_max_remediations(
     assert (len(requests), bench.reboots, bench.deletes) == (1, 0, 0), again.text
 
 
-def act(state: State, second: float = 0, uid: str = "uid-w-1") -> RemediationRecord:
+def act(state: ActionState, second: float = 0, uid: str = "uid-w-1") -> RemediationRecord:
     return RemediationRecord(Action.REBOOT, "w-1", uid, after(second), "run", "uid-workers", 1, state)
 
 
 LOOK = snapshot(down("w-1"), machine("w-2"), machine("w-3"))
 
 
-@pytest.mark.parametrize("state", State)
-def test_reboot_attempt_counts_against_the_remediation_budget_unless_talos_refused_it(state: State) -> None:
-    assert bool(spent(LeaseState(acts=(act(state),)), LOOK)) is (state is not State.REFUSED)
+@pytest.mark.parametrize("state", ActionState)
+def test_reboot_attempt_counts_against_the_remediation_budget_unless_talos_refused_it(state: ActionState) -> None:
+    assert bool(find_budgeted_actions(LeaseState(acts=(act(state),)), LOOK)) is (state is not ActionState.REFUSED)
 
 
 def test_every_reboot_that_talos_refused_for_the_same_machine_is_kept_in_the_lease() -> None:
-    lease_state = LeaseState(acts=(act(State.REFUSED), act(State.REFUSED, 600), act(State.REFUSED, 1200)))
-    kept = {key: value for key, value in annotations(lease_state).items() if value is not None}
-    again = lease_state_of({"kind": "Lease", "metadata": {"name": "l", "namespace": "default", "annotations": kept}})
+    lease_state = LeaseState(
+        acts=(act(ActionState.REFUSED), act(ActionState.REFUSED, 600), act(ActionState.REFUSED, 1200))
+    )
+    kept = {key: value for key, value in encode_lease_state(lease_state).items() if value is not None}
+    again = parse_lease_state({"kind": "Lease", "metadata": {"name": "l", "namespace": "default", "annotations": kept}})
     assert again.acts == lease_state.acts
-    assert pruned(again, replace(LOOK, taken_at=NOON), ()).acts == lease_state.acts
+    assert prune_actions(again, replace(LOOK, taken_at=NOON), ()).acts == lease_state.acts

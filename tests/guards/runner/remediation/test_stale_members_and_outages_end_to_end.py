@@ -12,14 +12,14 @@ from guards.simulator.etcd import EtcdMember
 from guards.simulator.scenarios import CONTROL_PLANE
 from guards.simulator.simulation import Simulation
 from tests.support.driver import Killed
-from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, in_etcd, kill
+from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, joined_etcd_condition, kill
 
 NEW = f"{CONTROL_PLANE}-4"
 
 
 def stale_member(world: Simulation, name: str, address: str) -> None:
     """Add a dead etcd voter that belongs to a deleted machine but has another machine's name."""
-    dead = copy.copy(faults.named(world, NEW))
+    dead = copy.copy(faults.get_machine(world, NEW))
     dead.uid, dead.booted_at, dead.node = "uid-of-a-machine-that-is-gone", None, None
     member = EtcdMember(id=7, machine=dead, name=name, address=address, learner=False)
     world.etcd.members.append(member)
@@ -32,7 +32,9 @@ def test_no_remediation_while_etcd_lists_member_without_machine(name: str, heals
     bench = Bench("control-plane", parameters={"stuckAfter": "10m", "controlPlaneTimeout": "20m"}).roll()
     world = bench.simulation
     hang_at_birth(bench, NEW, heals=heals)
-    world.once(in_etcd(world, NEW), lambda: world.engine.after(60, lambda: stale_member(world, name, "10.9.9.9")))
+    world.once(
+        joined_etcd_condition(world, NEW), lambda: world.engine.after(60, lambda: stale_member(world, name, "10.9.9.9"))
+    )
     ending = bench.run()
     assert (bench.reboots, bench.deletes) == (0, 0), bench.text
     assert ending.exit in (Exit.TIMED_OUT, Exit.REFUSED)
@@ -61,7 +63,7 @@ def test_gradual_recovery_from_workload_outage_does_not_fail_healthy_rollout(kil
             before[machine.name] = copy.deepcopy(world._render(machine))
             again[machine.name] = world.engine.seconds + 4.0 * number
             world.engine.after(4.0 * number + 0.1, lambda machine=machine: world.touch(machine))
-        faults.restore_workload(world)
+        faults.restore_workload_api(world)
 
     def listed(kind: Any, namespace: str, labels: str, read: Callable[[Any], Any]) -> list[Any]:
         def seen(item: Any) -> Any:
@@ -72,7 +74,7 @@ def test_gradual_recovery_from_workload_outage_does_not_fail_healthy_rollout(kil
         return inner(kind, namespace, labels, seen)
 
     world.list = listed  # type: ignore[method-assign]
-    world.at(12 * MINUTE, lambda: faults.cut_workload(world))
+    world.at(12 * MINUTE, lambda: faults.cut_workload_api(world))
     world.at(19 * MINUTE, back)
     if killed_at is not None:
         world.at(killed_at * MINUTE, kill)
@@ -91,8 +93,8 @@ def test_run_survives_an_api_outage_of_under_fifteen_minutes_in_a_self_managed_c
     """
     bench = rolling()
     world = bench.simulation
-    world.at(10 * MINUTE, lambda: faults.cut_workload(world))
-    world.at(12 * MINUTE, lambda: faults.cut_management(world, 11 * MINUTE))
-    world.at(22 * MINUTE, lambda: faults.restore_workload(world))
+    world.at(10 * MINUTE, lambda: faults.cut_workload_api(world))
+    world.at(12 * MINUTE, lambda: faults.cut_management_api(world, 11 * MINUTE))
+    world.at(22 * MINUTE, lambda: faults.restore_workload_api(world))
     ending = bench.run()
     assert ending.exit is Exit.DONE, ending.sentence

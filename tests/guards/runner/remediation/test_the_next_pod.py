@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from guards.core.checkpoint import lasting_part, resumed
+from guards.core.checkpoint import extract_persisted_state, restore_run_state
 from guards.core.model import Machine
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
 from guards.core.run_state import RunState
 from guards.exits import Exit
@@ -55,12 +55,12 @@ def exits(before: Machine, now: Machine, *seconds: int, forgetful: bool = False)
 
     Machine w-2 is really down.
     """
-    first = advance(RunState(started_at=NOON), snapshot(before, machine("w-2"), machine("w-3")), parameters())
-    run_state, found = resumed(lasting_part(first.run_state), NOON, after(seconds[0])), []
+    first = build_poll(RunState(started_at=NOON), snapshot(before, machine("w-2"), machine("w-3")), parameters())
+    run_state, found = restore_run_state(extract_persisted_state(first.run_state), NOON, after(seconds[0])), []
     if forgetful:
         run_state = replace(run_state, forgetful=True, good_at=None)
     for second in seconds:
-        poll = advance(run_state, snapshot(now, down("w-2"), machine("w-3"), at=after(second)), parameters())
+        poll = build_poll(run_state, snapshot(now, down("w-2"), machine("w-3"), at=after(second)), parameters())
         run_state = poll.run_state
         found.append(decide(poll, builders.WORKERS).exit)
     return found

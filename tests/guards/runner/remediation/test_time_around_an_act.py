@@ -14,7 +14,7 @@ from guards.steps import Environment, run_step
 from tests.guards.runner.remediation.interposed import Counter, Interposed
 from tests.guards.runner.remediation.test_crashes import bench_of
 from tests.guards.runner.remediation.test_withheld import run
-from tests.support.remediation.bench import with_node
+from tests.support.remediation.bench import node_registered_condition
 
 pytestmark = pytest.mark.thorough
 
@@ -32,7 +32,9 @@ def test_rebooting_a_stuck_machine_counts_as_progress_and_resets_the_step_timeou
     bench = bench_of("workers", heals=False)
     bench.parameters["workersTimeout"] = "4m"
     world = bench.simulation
-    world.once(with_node(world, STUCK), lambda: faults.reboot_fault(world, STUCK, RebootFault.IGNORED))
+    world.once(
+        node_registered_condition(world, STUCK), lambda: faults.set_reboot_fault(world, STUCK, RebootFault.IGNORED)
+    )
     acted: list[datetime] = []
     kept: list[str] = []
 
@@ -60,7 +62,7 @@ def test_stuck_machine_is_not_deleted_sooner_because_the_step_process_was_frozen
     """
     bench = bench_of("workers", heals=False)
     world = bench.simulation
-    world.once(with_node(world, STUCK), lambda: faults.power_loss(world, STUCK))
+    world.once(node_registered_condition(world, STUCK), lambda: faults.power_loss(world, STUCK))
     thawed: list[datetime] = []
 
     class Frozen(Interposed):

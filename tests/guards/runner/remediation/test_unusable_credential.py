@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.evidence import Round, Target
+from guards.core.evidence import TalosAnswers, TalosTarget
 from guards.exits import Exit
 from guards.simulator import SimulatedTalos
 from guards.simulator.scenarios import WORKERS
@@ -43,7 +43,7 @@ def test_no_talos_request_is_sent_with_unusable_credential(
     hang_at_birth(bench, NEW, heals=True)
     used, ask = [], bench.talos.ask
 
-    def recorded(targets: Iterable[Target]) -> Round:
+    def recorded(targets: Iterable[TalosTarget]) -> TalosAnswers:
         used.append(bench.simulation.engine.seconds)
         return ask(targets)
 

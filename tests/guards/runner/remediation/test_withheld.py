@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from guards.core.remediation.invariants import Violated
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.verdict import Result, Verdict
 from guards.exits import Exit
 from guards.kube.access import LEASE
@@ -23,7 +23,7 @@ from guards.runner.session import LeaseSession
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import Simulation
-from guards.simulator.stored import Stored
+from guards.simulator.stored import StoredObject
 from guards.steps import Environment, run_step
 from tests.guards.runner.remediation.interposed import Counter, Interposed
 from tests.guards.runner.remediation.test_crashes import bench_of
@@ -59,7 +59,7 @@ def run(bench: Bench, lever: Callable[[Simulation], object]) -> Result:
 
 def boots_earlier(world: Simulation) -> None:
     """Move the stuck machine's boot time back, so that it appears to have booted again."""
-    machine = faults.named(world, STUCK)
+    machine = faults.get_machine(world, STUCK)
     assert machine.booted_at is not None
     machine.booted_at -= timedelta(seconds=20)
 
@@ -114,7 +114,7 @@ def asks(verdict: Verdict, seconds: float, looks: int) -> list[int]:
     found = []
     for _ in range(looks):
         poll = snapshot(down("w-1"), at=world.now())
-        seen, after = remediator.after_poll(advance(run_state, poll, told), verdict)
+        seen, after = remediator.after_poll(build_poll(run_state, poll, told), verdict)
         run_state = seen.run_state
         assert after == verdict
         found.append(counter.calls.count("ask"))
@@ -158,7 +158,7 @@ def test_planned_reboot_is_cancelled_and_the_run_aborts_if_the_final_safety_chec
     def violated(*_: object) -> None:
         raise Violated("reboot would violate etcd-quorum")
 
-    monkeypatch.setattr("guards.runner.remediator.assert_before_act", violated)
+    monkeypatch.setattr("guards.runner.remediator.assert_action_is_safe", violated)
     bench = bench_of("workers", heals=True)
     with pytest.raises(Violated):
         bench.run()
@@ -170,9 +170,9 @@ def test_planned_reboot_is_cancelled_and_the_run_aborts_if_the_final_safety_chec
 def test_remediation_is_recorded_in_the_lease_with_machine_pool_boot_time_and_reason() -> None:
     bench = bench_of("workers", heals=True)
     booted: list[float] = []
-    run(bench, lambda w: booted.append(faults.named(w, STUCK).booted_at.timestamp()))  # type: ignore[union-attr]
+    run(bench, lambda w: booted.append(faults.get_machine(w, STUCK).booted_at.timestamp()))  # type: ignore[union-attr]
     (act,) = json.loads(stored(bench.simulation)["capi-rollout/budget"])
-    machine, pool = faults.named(bench.simulation, STUCK), bench.simulation.find("MachineDeployment", WORKERS)
+    machine, pool = faults.get_machine(bench.simulation, STUCK), bench.simulation.find("MachineDeployment", WORKERS)
     assert pool is not None
     assert (act["uid"], act["run"], act["pool"]) == (machine.uid, UID, pool.uid)
     assert (act["generation"], act["boot_time"]) == (pool.generation, int(booted[0]))
@@ -190,7 +190,7 @@ def test_remediation_is_logged_and_emits_events_on_machine_and_cluster() -> None
     assert line.endswith("[act]")
     changes = re.findall(rf"  reboot of {STUCK} at [-0-9]+ [:0-9]+ UTC \((.*)\) \[act\]", bench.text)
     assert changes == ["proven"], "once, when it changed"
-    events = [record.body for record in bench.simulation.all("Event") if isinstance(record, Stored)]
+    events = [record.body for record in bench.simulation.all("Event") if isinstance(record, StoredObject)]
     assert {event["regarding"]["kind"] for event in events} == {"Machine", "Cluster"}
     for event in events:
         assert event["note"].startswith(f"reboot of {STUCK}")

@@ -11,8 +11,8 @@ from guards.checks.expression import Expression
 from guards.shared.check_specs import ObjectCheck
 from guards.shared.hooks import Phase
 from guards.shared.remedies import Risk
-from guards.shared.sentences import advised
-from guards.shared.workload_access import KUBECONFIGS
+from guards.shared.sentences import format_with_remedies
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.cloudnativepg.profile import profile
 from guards.storage.copies import Copies, LastCopy, copies_of
 from tests.support.golden_cases import assert_golden
@@ -51,7 +51,7 @@ def test_an_instance_is_a_last_copy_unless_its_cluster_can_go_on_without_its_nod
     change(world := World().cluster(*nodes.split()))
     last = [each for each in copies(world).last if each.rule == "last-copy"]
     assert [f"{each.node}:{each.name.removeprefix('db/')}" for each in last] == expected.split()
-    assert all(text in advised(each.text, each.remedies) for each in last)
+    assert all(text in format_with_remedies(each.text, each.remedies) for each in last)
     assert all(each.remedies[0].command.startswith("kubectl -n db") for each in last)
 
 
@@ -199,14 +199,16 @@ def test_the_check_passes_only_for_a_healthy_or_hibernated_cluster(case: str) ->
     (check,) = profile(WIPED).checks
     assert isinstance(check.source, ObjectCheck)
     assert check.source.allow_empty
-    objection = Expression(check.source.expression).objection(world.objects["clusters", "pg"], world.now)
+    objection = Expression(check.source.expression).explain_failure(world.objects["clusters", "pg"], world.now)
     assert (objection is None) == passes
 
 
 def test_a_hold_names_the_instance_that_is_not_ready() -> None:
     world = World().cluster("w1", "w2")
     world.status(readyInstances=1, instancesStatus={"healthy": ["pg-1"], "failed": ["pg-2"]})
-    seen = Expression(profile(WIPED).checks[0].source.expression).objection(world.objects["clusters", "pg"], world.now)
+    seen = Expression(profile(WIPED).checks[0].source.expression).explain_failure(
+        world.objects["clusters", "pg"], world.now
+    )
     assert "instancesStatus.failed=[pg-2]" in seen
 
 
@@ -237,7 +239,7 @@ def test_a_hibernated_cluster_does_not_hide_the_missing_instance_of_another() ->
 
 def test_the_check_reads_the_entrys_namespace_in_the_workload_cluster_and_allows_a_repair() -> None:
     (check,) = profile(replace(WIPED, namespace="db")).checks
-    assert check.source.secret == KUBECONFIGS
+    assert check.source.secret == KUBECONFIGS_SECRET
     assert check.source.namespace == "db"
     assert (check.source.kind, check.source.resource) == ("Cluster", "clusters")
     assert check.skip_for_repair

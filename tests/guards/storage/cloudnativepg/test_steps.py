@@ -9,22 +9,22 @@ from uuid import NAMESPACE_OID, uuid5
 import pytest
 
 from guards.storage.cloudnativepg import steps
-from guards.storage.receipt import VERSION, Receipt, owner, read_receipt
-from guards.storage.steps import FRESH, Call, Record, Refused
+from guards.storage.receipt import VERSION, Receipt, read_receipt, receipt_owner
+from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Call, Refused, StorageRecord
 from tests.support.storage.cloudnativepg import CLAIMS, KEPT, VOLUMES, WIPED, World, on, ready
 
 INSTANCE = [f"{CLAIMS}/pg-2", f"{CLAIMS}/pg-2-wal", "pods/pg-2"]
 EVERYTHING = [*INSTANCE, f"{VOLUMES}/pv-pg-2", f"{VOLUMES}/pv-pg-2-wal"]
 
 
-def replaced(world: World | None = None, node: str = "w2") -> tuple[World, Record]:
+def replaced(world: World | None = None, node: str = "w2") -> tuple[World, StorageRecord]:
     world = world or World().cluster("w1", "w2", "w3")
     record = json.loads(json.dumps(steps.record(world.call(node))))
     world.wipe(node)
     return world, record
 
 
-def discard(call: Call, record: Record) -> None:
+def discard(call: Call, record: StorageRecord) -> None:
     for _ in range(5):
         if not (actions := steps.discard(call, record)):
             return
@@ -165,7 +165,7 @@ def test_the_wait_for_a_silent_primary_leaves_time_to_heal_another_cluster() -> 
     for action in steps.discard(world.call(), record):
         action.apply()
     assert world.deleted == INSTANCE
-    assert (world.now - began).total_seconds() <= FRESH - 10
+    assert (world.now - began).total_seconds() <= MAX_EVIDENCE_AGE_SECONDS - 10
 
 
 def test_a_new_instance_that_took_the_name_is_left_alone() -> None:
@@ -195,7 +195,7 @@ def test_an_object_that_changed_after_the_evidence_is_not_deleted() -> None:
     assert world.deleted == []
 
 
-def kept_by_its_pod(*, is_ready: bool = False) -> tuple[World, Record]:
+def kept_by_its_pod(*, is_ready: bool = False) -> tuple[World, StorageRecord]:
     """Delete the claims of pg-2 while its pod is scheduled."""
     world = World().cluster("w1", "w2", "w3")
     record = steps.record(world.call())
@@ -272,7 +272,7 @@ def test_a_released_volume_goes_unless_another_claim_has_taken_it(change: Callab
 
 
 @pytest.mark.parametrize("record", [{"claims": ["uid-1"]}, {"instances": [{"instance": "pg-2"}]}])
-def test_an_invalid_record_ends_the_step(record: Record) -> None:
+def test_an_invalid_record_ends_the_step(record: StorageRecord) -> None:
     with pytest.raises(Refused, match="not valid") as refusal:
         steps.discard(World().call(), record)
     assert refusal.value.final
@@ -320,7 +320,7 @@ def test_the_documented_number_of_databases_fits_into_a_stored_record(databases:
         world.cluster("w1", "w2", "w3", name=f"app{number}-postgres")
     values = {"namespace": "default", "cluster": "homelab", "machine": "homelab-workers-abcde-fghij", "node": "w2"}
     uid = world.objects["nodes", "w2"]["metadata"]["uid"]
-    receipt = Receipt(VERSION, *owner(WIPED, values), uid, uid[::-1], steps.record(world.call()))
+    receipt = Receipt(VERSION, *receipt_owner(WIPED, values), uid, uid[::-1], steps.record(world.call()))
     assert len(receipt.record["instances"]) == databases
     assert receipt.text().startswith("{") is is_json
     assert read_receipt(WIPED, values | {"prepared": receipt.text()}) == receipt

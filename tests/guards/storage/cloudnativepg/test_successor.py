@@ -1,19 +1,19 @@
 """When a Cluster has room again for the instances that a wipe took, and the advice until then."""
 
 from guards.storage.cloudnativepg import steps
-from guards.storage.steps import Record
+from guards.storage.steps import StorageRecord
 from tests.guards.storage.cloudnativepg.test_steps import discard, replaced
 from tests.support.golden_cases import assert_golden
 from tests.support.storage.cloudnativepg import CLAIMS, World
 
 
-def discarded(world: World | None = None) -> tuple[World, Record]:
+def discarded(world: World | None = None) -> tuple[World, StorageRecord]:
     world, record = replaced(world)
     discard(world.call(), record)
     return world, record
 
 
-def missing(world: World, record: Record) -> int:
+def missing(world: World, record: StorageRecord) -> int:
     return sum(max(0, each.wanted - each.found) for each in steps.capacity(world.call(), record))
 
 

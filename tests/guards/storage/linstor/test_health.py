@@ -4,7 +4,7 @@ import pytest
 
 from guards.checks.linstor.health import evaluate
 from guards.checks.linstor.reading import read_state
-from guards.checks.outcome import State
+from guards.checks.outcome import CheckState
 from tests.support.storage.linstor import ERROR, NAMESPACE, WARNING, Replica, diskless
 
 pytestmark = pytest.mark.thorough
@@ -12,7 +12,7 @@ pytestmark = pytest.mark.thorough
 
 @pytest.fixture
 def passes(client):
-    return lambda: evaluate(read_state(client, NAMESPACE)).state is State.PASSING
+    return lambda: evaluate(read_state(client, NAMESPACE)).state is CheckState.PASSING
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def test_volume_with_its_copies_passes(passes):
 
 def test_lost_node_fails_until_its_replica_is_rebuilt_although_no_replica_is_faulty(linstor, client, passes):
     linstor.leave("a")
-    assert "apps/db has 1 of 2" in evaluate(read_state(client, NAMESPACE)).seen
+    assert "apps/db has 1 of 2" in evaluate(read_state(client, NAMESPACE)).message
     assert not passes()
     linstor.balance()
     assert not passes()

@@ -6,7 +6,7 @@ import pytest
 
 from guards.checks.linstor.health import evaluate
 from guards.checks.linstor.reading import read_state
-from guards.checks.outcome import State
+from guards.checks.outcome import CheckState
 from guards.kube.errors import Forbidden, KubeError
 from guards.storage.copies import copies_of
 from tests.support.storage.linstor import ERROR, GIB, NAMESPACE, SECRET, Replica, diskless
@@ -81,7 +81,7 @@ def test_healthy_cluster_passes_and_is_told_what_stays_unchecked(linstor, client
     copies = copies_of(WIPED, client)
     assert (copies.covered, copies.last) == ({"apps/db"}, ())
     assert "linstor/api-tls" in dict(copies.warnings)
-    assert evaluate(read_state(client, NAMESPACE)).state is State.PASSING
+    assert evaluate(read_state(client, NAMESPACE)).state is CheckState.PASSING
 
 
 @pytest.mark.parametrize(
@@ -98,7 +98,7 @@ def test_count_is_read_as_the_csi_driver_reads_it(linstor, client, parameters, w
     linstor.require_tls()
     linstor.volumes["db"].parameters = parameters
     (volume,) = read_state(client, NAMESPACE).volumes
-    assert (volume.wanted, volume.count_unknown, volume.group) == (wanted, False, "sc-db")
+    assert (volume.desired_copies, volume.count_unknown, volume.group) == (wanted, False, "sc-db")
 
 
 @pytest.mark.parametrize(
@@ -126,7 +126,7 @@ def test_bound_volume_without_a_series_holds_every_node_with_disks(linstor, clie
     linstor.require_tls()
     linstor.volume("x", place_count=2)
     assert holds(client, "last-copy") == {f"{node} apps/x" for node in "abcd"}
-    assert evaluate(read_state(client, NAMESPACE)).state is State.FAILING
+    assert evaluate(read_state(client, NAMESPACE)).state is CheckState.FAILING
 
 
 def test_thin_copy_of_unknown_age_does_not_release_a_dead_node(linstor, client):

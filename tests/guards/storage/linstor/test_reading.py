@@ -6,17 +6,17 @@ from contextlib import closing
 import pytest
 
 from guards.checks.evaluator import Evaluator
-from guards.checks.outcome import State
+from guards.checks.outcome import CheckState
 from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.errors import Forbidden, KubeError
-from guards.shared.check_specs import decode, encode
+from guards.shared.check_specs import decode_checks, encode_checks
 from guards.storage.copies import copies_of
 from guards.storage.profile import profile_of
 from tests.support.checks.sources import TLS, kubeconfig
 from tests.support.storage.linstor import ERROR, SECRET
 from tests.support.storage.linstor_api import KEPT, PROXY, WIPED, LinstorApi
 from workflows import Site
-from workflows.connect.admin import why_admin
+from workflows.connect.admin import explain_admin_risk
 
 pytestmark = pytest.mark.thorough
 
@@ -38,7 +38,7 @@ def test_entry_may_only_read_and_proxies_to_one_service_after_consent(entry):
     assert not profile.changes_anything
     assert {verb for grant in profile.reads for verb in grant.verbs} == {"get", "list"}
     assert (proxy.verbs, proxy.namespace, proxy.names) == (("get",), "piraeus-datastore", ("linstor-controller:3370",))
-    assert why_admin(proxy)
+    assert explain_admin_risk(proxy)
 
 
 def test_result_holds_nothing_but_names_from_the_responses(linstor, api, client):
@@ -93,19 +93,19 @@ def test_name_that_a_shell_would_interpret_reaches_no_command(linstor, client):
 
 
 def test_exported_check_passes_fails_and_is_unknown_through_the_read_only_kubeconfig(linstor):
-    (check,) = decode(encode(profile_of(WIPED).checks))
+    (check,) = decode_checks(encode_checks(profile_of(WIPED).checks))
     with closing(LinstorApi(linstor, TLS)) as api:
         unused = Connection("management", "", lambda: Endpoint(""))
         evaluate = Evaluator(check, "default", "homelab", unused, lambda *_: kubeconfig(api.url))
-        assert evaluate().state is State.PASSING
+        assert evaluate().state is CheckState.PASSING
         linstor.leave("a")
-        assert evaluate().state is State.FAILING
+        assert evaluate().state is CheckState.FAILING
         api.replies["GET", f"{PROXY}/v1/nodes"] = 503, SECRET
-        assert evaluate().state is State.UNKNOWN
+        assert evaluate().state is CheckState.UNKNOWN
 
 
 def test_only_its_own_waiver_lets_the_check_pass_without_a_volume(linstor, client):
-    def state_with(*waivers: str) -> State:
+    def state_with(*waivers: str) -> CheckState:
         kinds = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
         config = {
             "image": {"name": "example.org/guards", "tag": "1"},
@@ -113,7 +113,7 @@ def test_only_its_own_waiver_lets_the_check_pass_without_a_volume(linstor, clien
             "storage": [{"kind": "linstor", "disks": "wiped"}],
             "clusters": [{"name": "homelab", "infrastructure": kinds, "preconditions": {"waive": list(waivers)}}],
         }
-        (check,) = decode(Site.model_validate(config).parameters_of("default", "homelab")["checks"])
+        (check,) = decode_checks(Site.model_validate(config).parameters_of("default", "homelab")["checks"])
         with closing(LinstorApi(linstor, TLS)) as api:
             unused = Connection("management", "", lambda: Endpoint(""))
             return Evaluator(check, "default", "homelab", unused, lambda *_: kubeconfig(api.url))().state
@@ -122,7 +122,7 @@ def test_only_its_own_waiver_lets_the_check_pass_without_a_volume(linstor, clien
     linstor.volume("x", place_count=2)
     waiver = "storage-setup/linstor/missing/apps/x"
     assert waiver in copies_of(WIPED, client).last[0].remedies[-1].text
-    assert state_with(waiver) is State.PASSING
-    assert state_with("last-copy", "storage-setup", f"{waiver}2") is State.FAILING
+    assert state_with(waiver) is CheckState.PASSING
+    assert state_with("last-copy", "storage-setup", f"{waiver}2") is CheckState.FAILING
     linstor.leave("a")
-    assert state_with("storage-setup/linstor/missing/*") is State.FAILING
+    assert state_with("storage-setup/linstor/missing/*") is CheckState.FAILING

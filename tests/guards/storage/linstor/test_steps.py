@@ -7,10 +7,10 @@ from contextlib import closing
 import pytest
 
 from guards.exits import Exit
-from guards.shared.hooks import ENTRY, GONE_AT, Phase
+from guards.shared.hooks import GONE_AT_INPUT, STORAGE_ENTRY_INPUT, Phase
 from guards.shared.remedies import Risk
 from guards.shared.storage import encode_storage
-from guards.shared.workload_access import KUBECONFIGS
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.linstor import steps
 from guards.storage.pod import Pod
 from guards.storage.profile import profile_of
@@ -23,7 +23,7 @@ from tests.support.storage.linstor_api import KEPT, WIPED, LinstorApi, run_step
 pytestmark = pytest.mark.thorough
 
 MACHINE = {"namespace": "default", "cluster": "homelab", "machine": "w-1", "node": "a"}
-GONE = {GONE_AT: "2020-01-01T00:00:00Z", "successor": "w-2"}
+GONE = {GONE_AT_INPUT: "2020-01-01T00:00:00Z", "successor": "w-2"}
 
 
 @pytest.fixture
@@ -141,13 +141,15 @@ def test_access_to_the_api_needs_consent_because_it_exposes_secrets():
 
 def test_pod_needs_only_the_read_only_kubeconfig_and_a_drill_announces_no_destruction(linstor, tmp_path, capsys):
     def result_of(verb: str, **values: str) -> str:
-        encoded = base64.b64encode(json.dumps(MACHINE | {ENTRY: encode_storage([WIPED])} | values).encode()).decode()
+        encoded = base64.b64encode(
+            json.dumps(MACHINE | {STORAGE_ENTRY_INPUT: encode_storage([WIPED])} | values).encode()
+        ).decode()
         assert Pod(tmp_path, tmp_path / "outputs", tmp_path / "log", pytest.fail).main(verb, encoded) is Exit.DONE
         return (tmp_path / "outputs/result").read_text()
 
     with closing(LinstorApi(linstor, TLS)) as api:
-        (tmp_path / KUBECONFIGS).mkdir()
-        (tmp_path / KUBECONFIGS / KEY).write_bytes(kubeconfig(api.url))
+        (tmp_path / KUBECONFIGS_SECRET).mkdir()
+        (tmp_path / KUBECONFIGS_SECRET / KEY).write_bytes(kubeconfig(api.url))
         assert json.loads(result_of("beforeMachine"))["record"] == {"pools": ["data"]}
         assert "destroy nothing" in result_of("trial afterMachine", nodes="a")
     assert SECRET not in capsys.readouterr().out

@@ -5,7 +5,7 @@ import pytest
 from guards.shared.storage import Disks
 from guards.storage.copies import Wipe, lost_by
 from guards.storage.longhorn import changes, steps
-from guards.storage.longhorn.objects import read_replica
+from guards.storage.longhorn.objects import parse_replica
 from guards.storage.longhorn.reading import SETTING
 from tests.guards.storage.longhorn.world import DEFAULT, EARLIER, FAST, NAMESPACE, World
 from tests.support.golden_cases import assert_golden
@@ -108,5 +108,5 @@ def test_causes_of_missing_capacity(part) -> None:
 def test_command_for_a_replica_deletes_no_node() -> None:
     world = World()
     world.volume("data", "w1", "w2")
-    world.type(changes.command(NAMESPACE, changes.delete_replica(read_replica(world.replicas["data-w1"]))))
+    world.type(changes.format_change(NAMESPACE, changes.delete_replica(parse_replica(world.replicas["data-w1"]))))
     assert set(world.replicas) == {"data-w2"}

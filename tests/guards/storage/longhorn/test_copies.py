@@ -4,7 +4,7 @@ import pytest
 
 from guards.kube.errors import Forbidden
 from guards.shared.remedies import Risk
-from guards.shared.sentences import advised
+from guards.shared.sentences import format_with_remedies
 from guards.shared.storage import Disks
 from guards.storage.copies import copies_of
 from guards.storage.longhorn.reading import SETTING
@@ -21,7 +21,7 @@ def held(world: World, rule: str = "last-copy") -> list[str]:
 
 def text(world: World) -> str:
     last = world.copies().last[0]
-    return advised(last.text, [each for each in last.remedies if each.command])
+    return format_with_remedies(last.text, [each for each in last.remedies if each.command])
 
 
 def test_covers_the_claims_that_exist() -> None:

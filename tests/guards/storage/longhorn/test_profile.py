@@ -8,7 +8,7 @@ from guards.checks.expression import Expression
 from guards.kube.ports import Object
 from guards.shared.check_specs import ObjectCheck
 from guards.shared.storage import Disks
-from guards.shared.workload_access import KUBECONFIGS
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.profile import profile_of
 from tests.guards.storage.longhorn.world import FAST, NAMESPACE, World, disk, ready
 
@@ -20,7 +20,7 @@ def source(name: str) -> ObjectCheck:
 
 
 def passes(name: str, item: Object) -> bool:
-    return Expression(source(name).expression).objection(item, datetime(2026, 1, 1, tzinfo=UTC)) is None
+    return Expression(source(name).expression).explain_failure(item, datetime(2026, 1, 1, tzinfo=UTC)) is None
 
 
 @pytest.mark.parametrize(
@@ -45,7 +45,7 @@ def test_checks_that_a_dead_machine_fails_let_it_be_repaired() -> None:
 @pytest.mark.parametrize(("name", "kind"), [("volumes", "Volume"), ("disks", "Node"), ("managers", "DaemonSet")])
 def test_checks_read_longhorns_namespace_in_the_workload_cluster(name: str, kind: str) -> None:
     check = source(name)
-    assert check.secret == KUBECONFIGS
+    assert check.secret == KUBECONFIGS_SECRET
     assert check.namespace == NAMESPACE
     assert check.kind == kind
     assert check.resource == f"{kind.lower()}s"
@@ -67,7 +67,7 @@ def test_disks_fail_from_the_replacement_until_the_step_is_done(successor: str) 
 def test_hold_names_the_disk_and_the_reason_of_its_condition() -> None:
     world = World()
     world.replace()
-    seen = Expression(source("disks").expression).objection(world.nodes["w1"], world.time)
+    seen = Expression(source("disks").expression).explain_failure(world.nodes["w1"], world.time)
     assert seen == "status.diskStatus.default.conditions[Ready]=False(DiskFilesystemChanged)"
 
 

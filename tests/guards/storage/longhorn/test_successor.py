@@ -7,11 +7,11 @@ import pytest
 from guards.shared.storage import Disks
 from guards.storage import volumes as core
 from guards.storage.longhorn import steps
-from guards.storage.steps import Record
+from guards.storage.steps import StorageRecord
 from tests.guards.storage.longhorn.world import DEFAULT, FAST, World
 
 
-def counted(world: World, record: Record) -> tuple[int, int]:
+def counted(world: World, record: StorageRecord) -> tuple[int, int]:
     (found,) = steps.capacity(world.call(), record)
     return found.found, found.wanted
 

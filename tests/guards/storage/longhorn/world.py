@@ -19,13 +19,13 @@ from guards.kube.api.client import Client
 from guards.kube.errors import Conflict, Forbidden, Invalid, NotFound
 from guards.kube.ports import Object
 from guards.shared.storage import Disks, Entry, StorageKind
-from guards.shared.workload_access import Grant
+from guards.shared.workload_access import AccessRule
 from guards.storage import volumes as core
 from guards.storage.copies import Copies, copies_of
 from guards.storage.longhorn import steps
 from guards.storage.longhorn.reading import NODE, REPLICA, SETTING, VOLUME
 from guards.storage.profile import profile_of
-from guards.storage.steps import Action, Call, Record, Refused
+from guards.storage.steps import Action, Call, Refused, StorageRecord
 from tests.support.storage.grants import is_granted
 
 NAMESPACE = "storage"
@@ -113,9 +113,9 @@ class World:
         self.reconcile()
         return media
 
-    def replace(self, successor: str = "w1", keep: Iterable[str] = (), default_disk: bool = True) -> Record:
+    def replace(self, successor: str = "w1", keep: Iterable[str] = (), default_disk: bool = True) -> StorageRecord:
         """Record `w1`, replace its machine, and return the record. The disks at the paths `keep` survive."""
-        record: Record = json.loads(json.dumps(steps.record(self.call())))
+        record: StorageRecord = json.loads(json.dumps(steps.record(self.call())))
         media, self.successor = self.remove("w1"), successor
         if successor:
             new = {path: uuid if path in keep else self._uuid() for path, uuid in media.items()}
@@ -135,10 +135,10 @@ class World:
         values = {"node": "w1", "successor_node": self.successor}
         return Call(self.entry, values, reader, lambda: changer, self.sleep, print)
 
-    def actions(self, record: Record) -> list[Action]:
+    def actions(self, record: StorageRecord) -> list[Action]:
         return steps.discard(self.call(), record)
 
-    def discard(self, record: Record) -> None:
+    def discard(self, record: StorageRecord) -> None:
         for _ in range(10):
             if not (actions := self.actions(record)):
                 return
@@ -147,7 +147,7 @@ class World:
             self.reconcile()
         pytest.fail(f"the step does not end: {self.writes}")
 
-    def refusal(self, record: Record) -> str:
+    def refusal(self, record: StorageRecord) -> str:
         """Return why the step after the machine does not finish."""
         wiped = self.entry.disks is Disks.WIPED
         with pytest.raises(Refused) as refusal:
@@ -262,7 +262,7 @@ class Account:
     """A client that has exactly these permissions."""
 
     world: World
-    grants: tuple[Grant, ...]
+    grants: tuple[AccessRule, ...]
 
     def now(self) -> datetime:
         return self.world.time

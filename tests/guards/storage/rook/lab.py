@@ -18,22 +18,22 @@ from ci.ceph.cluster import Ceph, running
 from ci.cluster.settings import BIN
 from guards.checks.expression import Expression
 from guards.checks.objects import evaluate
-from guards.checks.outcome import State
+from guards.checks.outcome import CheckState
 from guards.exits import Exit
-from guards.kube.access import Kind, pluralized
+from guards.kube.access import Kind, pluralize_kind
 from guards.kube.api.client import Client
-from guards.kube.api.clock import steady
+from guards.kube.api.clock import monotonic_seconds
 from guards.kube.api.connect import connect
 from guards.kube.errors import NotServed
 from guards.kube.ports import Object
-from guards.shared.hooks import ENTRY, GONE_AT, Phase
+from guards.shared.hooks import GONE_AT_INPUT, STORAGE_ENTRY_INPUT, Phase
 from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
-from guards.shared.workload_access import KUBECONFIGS, Grant, storage_secret
+from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
 from guards.storage.pod import Pod
 from guards.storage.profile import profile_of
-from guards.storage.retry import PAUSE
-from guards.storage.rook.objects import CEPH_CLUSTER, DEPLOYMENT, OSDS, OsdDeployment, osd_deployment
-from guards.storage.rook.toolbox import Toolbox, toolbox_of
+from guards.storage.retry import RETRY_PAUSE_SECONDS
+from guards.storage.rook.objects import CEPH_CLUSTER, DEPLOYMENT, OSD_SELECTOR, OsdDeployment, parse_osd_deployment
+from guards.storage.rook.toolbox import Toolbox, open_toolbox
 from guards.storage.steps import Call
 from guards.storage.volumes import NODE, POD
 from tests.guards.storage.rook import samples
@@ -44,7 +44,7 @@ from tests.system.cluster.management import wait_for
 from tests.system.cluster.private_api import private_api
 
 RBAC = "rbac.authorization.k8s.io"
-CHANGER = storage_secret(StorageKind.ROOK)
+CHANGER = storage_secret_name(StorageKind.ROOK)
 WRITER = """
 import hashlib, itertools, rados, select, sys
 content = lambda name: hashlib.sha256(name.encode()).digest() * 128
@@ -87,16 +87,16 @@ class Lab:
         pauses = []
 
         def sleep(seconds: float) -> None:
-            pauses.extend([seconds] * (seconds == PAUSE))
+            pauses.extend([seconds] * (seconds == RETRY_PAUSE_SECONDS))
             threading.Event().wait(min(seconds, 2))
 
         def monotonic() -> float:
-            return steady() + 3600 * max(0, len(pauses) - attempts + 2) * bool(pauses)
+            return monotonic_seconds() + 3600 * max(0, len(pauses) - attempts + 2) * bool(pauses)
 
         result, refusal = self.folder / "result", self.folder / "termination-log"
         result.write_text("")
         pod = Pod(self.folder / "secrets", self.folder, refusal, sleep, monotonic)
-        values |= {"namespace": "default", "cluster": "homelab", ENTRY: encode_storage([self.entry])}
+        values |= {"namespace": "default", "cluster": "homelab", STORAGE_ENTRY_INPUT: encode_storage([self.entry])}
         ok = pod.main(phase, base64.b64encode(json.dumps(values).encode()).decode()) is Exit.DONE
         return Ended(ok, (result if ok else refusal).read_text())
 
@@ -106,7 +106,7 @@ class Lab:
         return ended.text
 
     def after(self, node: str, successor: str, prepared: str, attempts: int = 20) -> Ended:
-        gone = {GONE_AT: (self.admin.now() - timedelta(seconds=5)).isoformat()}
+        gone = {GONE_AT_INPUT: (self.admin.now() - timedelta(seconds=5)).isoformat()}
         machines = {"machine": f"machine-{node}", "node": node, "successor": "new", "successor_node": successor}
         return self.step(Phase.AFTER_MACHINE, attempts, prepared=prepared, **machines, **gone)
 
@@ -125,17 +125,17 @@ class Lab:
         self.admin.update_status(
             CEPH_CLUSTER, NAMESPACE, self.admin.get(CEPH_CLUSTER, NAMESPACE, "ceph") | {"status": status}
         )
-        with self.client(KUBECONFIGS) as reader:
+        with self.client(KUBECONFIGS_SECRET) as reader:
             sources = [each.source for each in self.profile.checks]
             outcomes = [evaluate(each, Expression(each.expression), reader, NAMESPACE) for each in sources]
-        return all(each.state is State.PASSING for each in outcomes)
+        return all(each.state is CheckState.PASSING for each in outcomes)
 
     def client(self, secret: str) -> closing[Client]:
         return closing(Client(connect(str(self.folder / "secrets" / secret / "default.homelab"))))
 
     def toolbox(self) -> Toolbox:
         with self.client(CHANGER) as changer:
-            return toolbox_of(Call(self.entry, {}, self.admin, lambda: changer, print, print))
+            return open_toolbox(Call(self.entry, {}, self.admin, lambda: changer, print, print))
 
     # -- Ceph
 
@@ -164,7 +164,7 @@ class Lab:
     # -- the operator and the machines
 
     def deployments(self, node: str = "") -> list[OsdDeployment]:
-        found = self.admin.list(DEPLOYMENT, NAMESPACE, OSDS, osd_deployment)
+        found = self.admin.list(DEPLOYMENT, NAMESPACE, OSD_SELECTOR, parse_osd_deployment)
         return [each for each in found if not node or each.host == host(node)]
 
     def join(self, node: str, port: int = 0) -> None:
@@ -214,7 +214,9 @@ class Lab:
     def create(self, api_version: str, kind: str, metadata: Object, **fields: object) -> Object:
         group, _, version = api_version.rpartition("/")
         body = {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}
-        return self.admin.create(Kind(kind, group, pluralized(kind), (version,)), metadata.get("namespace", ""), body)
+        return self.admin.create(
+            Kind(kind, group, pluralize_kind(kind), (version,)), metadata.get("namespace", ""), body
+        )
 
     def install(self, kubelet_port: int) -> None:
         for kind in ("CephCluster", "CephBlockPool", "CephFilesystem", "CephObjectStore"):
@@ -227,8 +229,8 @@ class Lab:
         pod = self.create("v1", "Pod", head, spec={"nodeName": "tools", "containers": [{"name": "a", "image": "ceph"}]})
         ready = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
         self.admin.update_status(POD, NAMESPACE, pod | {"status": ready})
-        budgets = Grant("policy", ("poddisruptionbudgets",), ("list",), NAMESPACE)
-        self._account(KUBECONFIGS, (*self.profile.reads, budgets))
+        budgets = AccessRule("policy", ("poddisruptionbudgets",), ("list",), NAMESPACE)
+        self._account(KUBECONFIGS_SECRET, (*self.profile.reads, budgets))
         self._account(CHANGER, self.profile.changes)
         wait_for("Rook's CRDs", self._create_cluster, 30, 0.5)
 
@@ -239,7 +241,7 @@ class Lab:
             return None
         return self.create("ceph.rook.io/v1", "CephCluster", {"name": "ceph", "namespace": NAMESPACE})
 
-    def _account(self, name: str, grants: Iterable[Grant]) -> None:
+    def _account(self, name: str, grants: Iterable[AccessRule]) -> None:
         """Store the kubeconfig of a ServiceAccount that has exactly these rights."""
         self.create("v1", "ServiceAccount", {"name": name, "namespace": NAMESPACE})
         subjects = [{"kind": "ServiceAccount", "name": name, "namespace": NAMESPACE}]

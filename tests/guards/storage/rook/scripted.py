@@ -10,8 +10,8 @@ from guards.kube.access import Kind
 from guards.kube.errors import Forbidden, NotFound
 from guards.kube.ports import Object
 from guards.shared.storage import Disks, Entry, StorageKind
-from guards.shared.workload_access import Grant
-from guards.storage.rook.pod_exec import Finished
+from guards.shared.workload_access import AccessRule
+from guards.storage.rook.pod_exec import CommandResult
 from guards.storage.rook.profile import profile
 from guards.storage.steps import Action, Call
 from tests.guards.storage.rook.samples import NAMESPACE, osd_deployment
@@ -30,7 +30,7 @@ def pod(app: str, node: str, *labels: str) -> Object:
     return {"metadata": head, "spec": {"nodeName": node, "containers": [{"name": "main"}]}, "status": status}
 
 
-def _require(grants: Sequence[Grant], verb: str, group: str, resource: str, namespace: str) -> None:
+def _require(grants: Sequence[AccessRule], verb: str, group: str, resource: str, namespace: str) -> None:
     if not is_granted(grants, verb, group, resource, (namespace,)):
         raise Forbidden(f"{verb} {resource}")
 
@@ -85,10 +85,10 @@ class Scripted:
             each.apply()
         return self.changes
 
-    def execute(self, _endpoint: object, _container: object, command: Sequence[str], _seconds: float) -> Finished:
+    def execute(self, _endpoint: object, _container: object, command: Sequence[str], _seconds: float) -> CommandResult:
         _require(self.rights.changes, "create", "", "pods/exec", NAMESPACE)
         if command[0] == "date":
-            return Finished(0, f"{self.seconds}\n", "")
+            return CommandResult(0, f"{self.seconds}\n", "")
         words = " ".join(command[command.index("--format=json") + 1 :])
         self.deadlines[words] = int(command[command.index("ceph") - 1])
         if words not in self.answers:
@@ -96,7 +96,7 @@ class Scripted:
         answer = self.answers.get(words, "")
         has_down_osd = not all(row["up"] for row in self.osds)
         fails = words.startswith("tell ") and (has_down_osd or not answer.strip())
-        return Finished(int(fails), answer if isinstance(answer, str) else json.dumps(answer), "")
+        return CommandResult(int(fails), answer if isinstance(answer, str) else json.dumps(answer), "")
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
         _require(self.rights.reads, "get", kind.group, kind.plural, namespace)
@@ -108,7 +108,7 @@ class Scripted:
     def now(self) -> datetime:
         return datetime(2026, 6, 1, tzinfo=UTC)
 
-    def raw(self, path: str) -> bytes:
+    def get_raw(self, path: str) -> bytes:
         _require(self.rights.changes, "get", "", "pods/log", NAMESPACE)
         return self.answers[path.partition("?")[0]].encode()
 

@@ -10,7 +10,7 @@ from websocket import ABNF, WebSocketBadStatusException
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.errors import Unreachable
 from guards.storage.rook import pod_exec
-from guards.storage.rook.pod_exec import Container, Finished, execute
+from guards.storage.rook.pod_exec import CommandResult, Container, execute
 
 TOOLS = Container("ceph", "tools", "main")
 ENDPOINT = Endpoint("https://api.test")
@@ -38,13 +38,13 @@ def network(monkeypatch: pytest.MonkeyPatch) -> Network:
     monkeypatch.setattr("socket.create_connection", fake.connect)
     monkeypatch.setattr("websocket.create_connection", fake.handshake)
     monkeypatch.setattr(pod_exec, "tls_context", fake.tls)
-    monkeypatch.setattr(pod_exec, "steady", lambda: fake.seconds)
+    monkeypatch.setattr(pod_exec, "monotonic_seconds", lambda: fake.seconds)
     return fake
 
 
 def test_token_goes_only_to_the_verified_server_and_follows_no_redirect(network) -> None:
     endpoint = Endpoint("https://api.test/clusters/X/", lambda: "Bearer token")
-    assert execute(endpoint, TOOLS, ["ceph", "status"], 30) == Finished(0, "", "")
+    assert execute(endpoint, TOOLS, ["ceph", "status"], 30) == CommandResult(0, "", "")
     wrap = network.tls.return_value.wrap_socket
     network.connect.assert_called_once_with(("api.test", 443), 30)
     network.tls.assert_called_once_with(endpoint, ssl.CERT_REQUIRED)
@@ -71,7 +71,7 @@ def test_only_binary_frames_of_known_channels_are_output(network) -> None:
     failure = {"status": "Failure", "details": {"causes": [{"reason": "ExitCode", "message": "3"}]}}
     frames = [b"\1a", b"\7b", b"\1\xff", b"\2c", b"\3" + json.dumps(failure).encode()]
     network.frames = [(ABNF.OPCODE_PING, b"\1ping"), *((ABNF.OPCODE_BINARY, frame) for frame in frames)]
-    assert execute(ENDPOINT, TOOLS, ["date"], 30) == Finished(3, "a\ufffd", "c")
+    assert execute(ENDPOINT, TOOLS, ["date"], 30) == CommandResult(3, "a\ufffd", "c")
 
 
 def test_each_read_gets_only_the_time_that_is_left(network) -> None:

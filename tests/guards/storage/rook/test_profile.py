@@ -6,10 +6,10 @@ import pytest
 
 from guards.checks.expression import Expression
 from guards.kube.ports import Object
-from guards.shared.preconditions import is_waived, valid_waiver
+from guards.shared.preconditions import is_waived, validate_waiver
 from guards.shared.storage import Disks, Entry, StorageKind
-from guards.shared.workload_access import KUBECONFIGS
-from guards.storage.rook.profile import HEALTHY, RECOVERED, profile
+from guards.shared.workload_access import KUBECONFIGS_SECRET
+from guards.storage.rook.profile import HEALTHY_CEL, RECOVERED_CEL, profile
 from tests.guards.storage.rook.samples import reported
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
@@ -36,12 +36,12 @@ def cluster(health: str, *codes: str, age: int = 0) -> Object:
     ],
 )
 def test_health_must_be_good_and_recent_and_a_mute_hides_no_missing_copy(item: Object, passes: bool) -> None:
-    assert (Expression(HEALTHY).objection(item, NOW) is None) is passes
+    assert (Expression(HEALTHY_CEL).explain_failure(item, NOW) is None) is passes
 
 
 @pytest.mark.parametrize(("health", "code"), [("HEALTH_WARN", "BLUESTORE_SLOW_OP_ALERT"), ("HEALTH_OK", "OSD_DOWN")])
 def test_hold_names_cephs_health_code(health: str, code: str) -> None:
-    assert code in Expression(HEALTHY).objection(cluster(health, code), NOW)
+    assert code in Expression(HEALTHY_CEL).explain_failure(cluster(health, code), NOW)
 
 
 @pytest.mark.parametrize(
@@ -52,8 +52,8 @@ def test_rooks_blocking_budgets_hold_the_rollout_but_are_waived_as_preconditions
     name: str, pods: int, passes: bool
 ) -> None:
     budget = {"metadata": {"name": name}, "status": {"expectedPods": pods}}
-    assert (Expression(RECOVERED).objection(budget, NOW) is None) is passes
-    waivers = map(valid_waiver, profile(Entry(StorageKind.ROOK, Disks.KEPT, "ceph")).waivers)
+    assert (Expression(RECOVERED_CEL).explain_failure(budget, NOW) is None) is passes
+    waivers = map(validate_waiver, profile(Entry(StorageKind.ROOK, Disks.KEPT, "ceph")).waivers)
     assert is_waived(waivers, "disruption-budget", f"ceph/{name}") is (name != "rook-ceph-osd")
 
 
@@ -74,7 +74,7 @@ def test_only_the_changing_account_may_exec_and_only_with_wiped_disks_delete(dis
 def test_checks_read_rooks_namespace_in_the_workload_cluster(name, api_version, kind, may_be_absent) -> None:
     checks = profile(Entry(StorageKind.ROOK, Disks.WIPED, "ceph")).checks
     (source,) = (check.source for check in checks if check.name == name)
-    assert source.secret == KUBECONFIGS
+    assert source.secret == KUBECONFIGS_SECRET
     assert source.namespace == "ceph"
     assert (source.api_version, source.kind, source.resource) == (api_version, kind, f"{kind.lower()}s")
     assert source.allow_empty is may_be_absent

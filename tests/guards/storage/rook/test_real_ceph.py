@@ -11,7 +11,7 @@ from ci.ceph.cluster import ROOT
 from guards.kube.errors import Forbidden
 from guards.shared.hooks import Phase
 from guards.shared.storage import Disks
-from guards.shared.workload_access import KUBECONFIGS
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.rook.copies import copies
 from guards.storage.rook.pod_exec import Container, execute
 from guards.storage.steps import Refused
@@ -228,7 +228,7 @@ def test_last_copies_and_running_osds_are_refused_and_the_reader_changes_nothing
         assert "of pool data is " in lab.after("a", "d", prepared, attempts=3).text
         assert len(lab.osds()) == 3
 
-        with lab.client(KUBECONFIGS) as reader:
+        with lab.client(KUBECONFIGS_SECRET) as reader:
             assert copies(lab.entry, reader).last == ()
             assert not reader.allowed("delete", "apps", "deployments", NAMESPACE)
             with pytest.raises(Forbidden):

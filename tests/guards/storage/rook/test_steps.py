@@ -8,7 +8,7 @@ import pytest
 
 from guards.shared.storage import Disks
 from guards.storage.rook import steps, toolbox
-from guards.storage.steps import FRESH, Refused
+from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Refused
 from tests.guards.storage.rook.samples import osd_deployment
 from tests.guards.storage.rook.scripted import RECORD, Scripted, osd, pod
 from tests.support.golden_cases import assert_golden
@@ -155,9 +155,9 @@ def test_purge_is_dropped_if_the_osds_change_after_the_decision(ceph: Scripted, 
 
 def test_purge_cannot_take_effect_after_its_evidence_is_stale(ceph: Scripted) -> None:
     actions = steps.discard(ceph.call(), RECORD)
-    ceph.seconds = FRESH - 1
+    ceph.seconds = MAX_EVIDENCE_AGE_SECONDS - 1
     assert ceph.applied(actions) == [PURGE]
-    assert ceph.deadlines[PURGE] == FRESH
+    assert ceph.deadlines[PURGE] == MAX_EVIDENCE_AGE_SECONDS
 
 
 def test_osd_on_a_claim_is_left_to_a_person(ceph: Scripted) -> None:
@@ -186,9 +186,9 @@ def test_key_cannot_be_removed_after_its_evidence_is_stale(ceph: Scripted) -> No
     del ceph.osds[0]
     ceph.answers["auth ls"]["auth_dump"] += [{"entity": "osd.0"}]
     actions = steps.discard(ceph.call(), RECORD)
-    ceph.seconds = FRESH - 1
+    ceph.seconds = MAX_EVIDENCE_AGE_SECONDS - 1
     ceph.applied(actions)
-    assert ceph.deadlines["auth rm osd.0"] == FRESH
+    assert ceph.deadlines["auth rm osd.0"] == MAX_EVIDENCE_AGE_SECONDS
 
 
 def test_key_of_the_osd_with_the_highest_number_is_removed(ceph: Scripted) -> None:
@@ -282,13 +282,13 @@ def test_osds_of_the_replacements_other_machine_count_as_leaving(ceph: Scripted)
     ceph.osds.append(osd(3, up=False))
     with pytest.raises(Refused, match=r"osd\.3 of another machine is down"):
         steps.prepare(ceph.call(), RECORD)
-    retry = replace(ceph.call(), others=(RECORD | {"osds": ["uuid-3"]},))
+    retry = replace(ceph.call(), other_records=(RECORD | {"osds": ["uuid-3"]},))
     assert steps.prepare(retry, RECORD) == []
     assert ceph.applied(steps.discard(retry, RECORD)) == [PURGE]
 
 
 def test_osd_of_the_replacements_other_machine_is_no_survivor(ceph: Scripted) -> None:
-    retry = replace(ceph.call(), others=(RECORD | {"osds": ["uuid-1"]},))
+    retry = replace(ceph.call(), other_records=(RECORD | {"osds": ["uuid-1"]},))
     with pytest.raises(Refused, match="has 1 complete copies on other OSDs, and needs 2"):
         steps.prepare(retry, RECORD)
 
@@ -340,7 +340,7 @@ def test_only_the_log_of_the_latest_prepare_job_is_quoted(ceph: Scripted) -> Non
     latest = pod("rook-ceph-osd-prepare", "a")
     latest["metadata"] |= {"name": "latest", "creationTimestamp": "2026-06-01T00:00:00Z"}
     ceph.objects["Pod"].append(latest)
-    ceph.raw = lambda path: b"\xff | failed: a | b" if "/latest/" in path else b""
+    ceph.get_raw = lambda path: b"\xff | failed: a | b" if "/latest/" in path else b""
     assert steps.capacity(ceph.call(), RECORD)[0].evidence == "its prepare job said: failed: a | b"
 
 

@@ -6,8 +6,8 @@ import pytest
 
 from guards.shared.remedies import Purpose, Risk
 from guards.shared.storage import Disks
-from guards.storage.capacity import Capacity, shortage
-from guards.storage.pod import LONGEST_MESSAGE
+from guards.storage.capacity import Capacity, find_capacity_shortage
+from guards.storage.pod import MAX_MESSAGE_LENGTH
 from guards.storage.rook import steps, toolbox
 from guards.storage.steps import Refused
 from tests.guards.storage.rook.samples import osd_deployment
@@ -110,8 +110,8 @@ def test_longest_advice_fits_into_the_runs_message(ceph: Scripted) -> None:
     lists(purged(ceph), "a.lab")
     ceph.objects["Deployment"].append(osd_deployment(0, "uuid-0", LONG))
     values = {"machine": "production-workers-abcde-fghij", "successor_node": LONG}
-    cause, remedies = shortage(ceph.call().entry, values, [counted(ceph, LONG)], {})
-    assert len(str(Refused(cause, remedies=remedies))) <= LONGEST_MESSAGE
+    cause, remedies = find_capacity_shortage(ceph.call().entry, values, [counted(ceph, LONG)], {})
+    assert len(str(Refused(cause, remedies=remedies))) <= MAX_MESSAGE_LENGTH
 
 
 def test_kept_disk_under_a_new_name_is_moved_and_never_purged(ceph: Scripted) -> None:

@@ -13,33 +13,33 @@ from websocket import ABNF, WebSocketBadStatusException
 from ci.cluster.settings import HERE
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.errors import Unreachable
-from guards.storage.rook.pod_exec import Container, Finished, execute
-from guards.storage.rook.toolbox import BOUNDED, Toolbox
+from guards.storage.rook.pod_exec import CommandResult, Container, execute
+from guards.storage.rook.toolbox import DEADLINE_SCRIPT, Toolbox
 from guards.storage.steps import Refused
 from tests.guards.storage.rook.kubelet import Answer, frame, kubelet, process
 from tests.guards.storage.test_sequence import World
 
 
-def toolbox(answer: Callable[[Sequence[str]], Finished], monotonic: Callable[[], float] = lambda: 0) -> Toolbox:
+def toolbox(answer: Callable[[Sequence[str]], CommandResult], monotonic: Callable[[], float] = lambda: 0) -> Toolbox:
     return Toolbox(
-        "ceph", lambda words, _: Finished(0, "1000\n", "") if words[0] == "date" else answer(words), monotonic
+        "ceph", lambda words, _: CommandResult(0, "1000\n", "") if words[0] == "date" else answer(words), monotonic
     )
 
 
 @pytest.mark.parametrize(("elapsed", "deadline"), [(0, "1030"), (10.9, "1040"), (45, "1060"), (500, "1060")])
 def test_deadline_is_on_the_pods_clock_and_ends_with_the_evidence(elapsed: float, deadline: str) -> None:
-    box = toolbox(lambda words: Finished(0, words[4], ""), iter((7, 7 + elapsed)).__next__)
+    box = toolbox(lambda words: CommandResult(0, words[4], ""), iter((7, 7 + elapsed)).__next__)
     assert box.run("status") == deadline
 
 
-@pytest.mark.parametrize("clock", [Finished(1, "1000", ""), Finished(0, "%s", "")])
-def test_toolbox_without_a_readable_clock_is_refused(clock: Finished) -> None:
+@pytest.mark.parametrize("clock", [CommandResult(1, "1000", ""), CommandResult(0, "%s", "")])
+def test_toolbox_without_a_readable_clock_is_refused(clock: CommandResult) -> None:
     with pytest.raises(Refused, match="cannot run date"):
         Toolbox("ceph", lambda *_: clock)
 
 
 def test_step_waits_for_a_command_until_after_its_deadline() -> None:
-    run = Mock(return_value=Finished(0, "1000", ""))
+    run = Mock(return_value=CommandResult(0, "1000", ""))
     Toolbox("ceph", run, lambda: 0).run("status")
     command, seconds = run.call_args.args
     assert 1000 + seconds > int(command[4])
@@ -47,9 +47,13 @@ def test_step_waits_for_a_command_until_after_its_deadline() -> None:
 
 @pytest.mark.parametrize(
     ("ended", "cause"),
-    [(Finished(137, "{}", ""), "in time"), (Finished(16, "{}", "EBUSY"), "EBUSY"), (Finished(0, "", ""), "no JSON")],
+    [
+        (CommandResult(137, "{}", ""), "in time"),
+        (CommandResult(16, "{}", "EBUSY"), "EBUSY"),
+        (CommandResult(0, "", ""), "no JSON"),
+    ],
 )
-def test_failed_command_is_refused(ended: Finished, cause: str) -> None:
+def test_failed_command_is_refused(ended: CommandResult, cause: str) -> None:
     with pytest.raises(Refused, match=cause):
         toolbox(lambda _: ended).read("status")
 
@@ -62,7 +66,7 @@ def test_command_neither_starts_nor_goes_on_after_its_deadline(
     tmp_path: Path, left: int, script: str, code: int
 ) -> None:
     deadline = int(subprocess.check_output(["date", "+%s"])) + left
-    command = ["sh", "-c", BOUNDED, "sh", str(deadline), "sh", "-c", f"{script}; touch effect"]
+    command = ["sh", "-c", DEADLINE_SCRIPT, "sh", str(deadline), "sh", "-c", f"{script}; touch effect"]
     ended = subprocess.run(command, cwd=tmp_path, check=False).returncode
     assert ended in ({code, 124} if code else {0})
     assert (tmp_path / "effect").exists() is (code == 0)
@@ -78,7 +82,7 @@ def pki(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
-def run(pki: Path, answer: Answer, *command: str, seconds: float = 30, name: str = "node") -> Finished:
+def run(pki: Path, answer: Answer, *command: str, seconds: float = 30, name: str = "node") -> CommandResult:
     with kubelet(pki / "kubelet-server.crt", pki / "kubelet-server.key", answer) as port:
         endpoint = Endpoint(f"https://127.0.0.1:{port}", ca=str(pki / "ca.crt"), server_name=name)
         return execute(endpoint, Container("ceph", "tools", "main"), command, seconds)
@@ -103,7 +107,7 @@ def test_exec_returns_long_output_and_the_exit_code_without_the_environments_pro
         monkeypatch.setenv("https_proxy", f"http://127.0.0.1:{refusing.getsockname()[1]}")
         monkeypatch.setenv("no_proxy", "")
         ended = run(pki, process, "sh", "-c", 'printf %100000s; printf %s "$0" >&2; exit 3', "a&b ü")
-    assert ended == Finished(3, " " * 100_000, "a&b ü")
+    assert ended == CommandResult(3, " " * 100_000, "a&b ü")
 
 
 @pytest.mark.thorough
@@ -135,10 +139,10 @@ def test_denied_exec_advises_connect_once(status, monkeypatch):
 
 
 def test_command_runs_under_the_script_that_enforces_its_deadline() -> None:
-    run = Mock(side_effect=[Finished(0, "1000", ""), Finished(16, "", "EBUSY")])
+    run = Mock(side_effect=[CommandResult(0, "1000", ""), CommandResult(16, "", "EBUSY")])
     with pytest.raises(Refused, match=r"`ceph osd dump` in ceph .* -- ceph health detail`$"):
         Toolbox("ceph", run, lambda: 0).run("osd", "dump")
     assert [call.args for call in run.call_args_list] == [
         (("date", "+%s"), 30),
-        (("sh", "-c", BOUNDED, "sh", "1030", "ceph", "--format=json", "osd", "dump"), 35),
+        (("sh", "-c", DEADLINE_SCRIPT, "sh", "1030", "ceph", "--format=json", "osd", "dump"), 35),
     ]

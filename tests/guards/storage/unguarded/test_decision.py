@@ -7,11 +7,11 @@ import pytest
 
 from guards.shared.check_specs import Check, PrometheusCheck
 from guards.shared.storage import Disks, Entry, StorageKind
-from guards.shared.volumes import Data, Declaration
-from guards.shared.workload_access import EXTERNAL_CEPHS, LOCAL_VOLUMES, STORAGE_SYSTEMS
+from guards.shared.volumes import Data, VolumeDeclaration
+from guards.shared.workload_access import EXTERNAL_CEPH_ACCESS, LOCAL_VOLUME_ACCESS, STORAGE_SYSTEM_ACCESS
 from guards.storage.unguarded import advice
-from guards.storage.unguarded.decision import Policy, Unguarded, may_be_lost
-from guards.storage.unguarded.drivers import Place
+from guards.storage.unguarded.decision import UnguardedVolumes, VolumePolicy, may_be_lost
+from guards.storage.unguarded.drivers import DataLocation
 from guards.storage.unguarded.reading import read_unguarded
 from tests.support.core.builders import parameters
 from tests.support.golden_cases import assert_golden
@@ -20,20 +20,20 @@ from tests.support.storage.cloudnativepg import KEPT, World, on
 LONGHORN = "driver.longhorn.io"
 LOCAL = {"local": {}, "storageClassName": "fast"} | on("w1")
 CHECK = Check("copies", 60, PrometheusCheck("https://prometheus.test", "up"))
-POLICY = Policy(local_volumes=True, all_volumes=True, checks=(CHECK,))
-CHECKED = {"declarations": (Declaration(LONGHORN, check="copies"),)}
-DISPOSABLE = {"declarations": (Declaration(storage_class="fast", data=Data.DISPOSABLE),)}
+POLICY = VolumePolicy(local_volumes=True, all_volumes=True, checks=(CHECK,))
+CHECKED = {"declarations": (VolumeDeclaration(LONGHORN, check="copies"),)}
+DISPOSABLE = {"declarations": (VolumeDeclaration(storage_class="fast", data=Data.DISPOSABLE),)}
 
 
 def csi(driver: str, **attributes: str) -> dict:
     return {"csi": {"driver": driver, "volumeAttributes": attributes}}
 
 
-def read(specs: list[dict], policy: Policy, world: World | None = None) -> Unguarded:
+def read(specs: list[dict], policy: VolumePolicy, world: World | None = None) -> UnguardedVolumes:
     world = world or World()
     for number, spec in enumerate(specs):
         world.claim(f"v{number}", spec)
-    return read_unguarded(world.account((*LOCAL_VOLUMES, *EXTERNAL_CEPHS, *STORAGE_SYSTEMS)), policy)
+    return read_unguarded(world.account((*LOCAL_VOLUME_ACCESS, *EXTERNAL_CEPH_ACCESS, *STORAGE_SYSTEM_ACCESS)), policy)
 
 
 VOLUMES = {
@@ -59,9 +59,9 @@ def test_advice(case) -> None:
     result = read(specs, policy, world)
     lines = []
     for question in result.questions:
-        lines += [f"{question.name}: {advice.cause(question)}", advice.answers(question, policy)]
+        lines += [f"{question.name}: {advice.describe_question(question)}", advice.question_remedies(question, policy)]
     for bound in result.local:
-        lines += [advice.local_cause(bound, "w1"), advice.local_answers(bound, policy)]
+        lines += [advice.describe_local_volume(bound, "w1"), advice.local_volume_remedies(bound, policy)]
     assert_golden("unguarded-volumes", case, lines)
 
 
@@ -71,10 +71,13 @@ def test_advice(case) -> None:
         ({}, False),
         (DISPOSABLE, True),
         (
-            {"declarations": (Declaration(storage_class="fast", data=Data.EXTERNAL),), "waivers": ("local-volume",)},
+            {
+                "declarations": (VolumeDeclaration(storage_class="fast", data=Data.EXTERNAL),),
+                "waivers": ("local-volume",),
+            },
             False,
         ),
-        ({"declarations": (Declaration(storage_class="fast", check="copies"),)}, False),
+        ({"declarations": (VolumeDeclaration(storage_class="fast", check="copies"),)}, False),
         ({"waivers": ("local-volume/db/v0",)}, True),
         ({"waivers": ("local-volume/db/other",)}, False),
     ],
@@ -86,7 +89,7 @@ def test_volume_may_be_lost_only_if_the_config_says_so(changes, expected) -> Non
 
 @pytest.mark.parametrize(("preconditions", "expected"), [("workloads", ["db/v0"]), ("", [])])
 def test_disposable_local_volumes_are_listed_for_the_workloads(preconditions, expected) -> None:
-    policy = replace(Policy.of(parameters(enforce=True, preconditions=preconditions)), **DISPOSABLE)
+    policy = replace(VolumePolicy.from_parameters(parameters(enforce=True, preconditions=preconditions)), **DISPOSABLE)
     specs = [LOCAL, LOCAL | {"storageClassName": "other"}, csi("any") | {"storageClassName": "fast"}]
     assert [bound.volume.claim for bound in read(specs, policy).disposable] == expected
 
@@ -98,28 +101,28 @@ def test_volume_whose_node_is_gone_is_unplaced() -> None:
 def test_one_export_on_a_node_places_the_whole_question_on_the_machines() -> None:
     servers = ["files.nfs.svc", "w1"]
     (question,) = read([{"nfs": {"server": server}} for server in servers], POLICY).questions
-    assert question.backend.place is Place.MACHINES
+    assert question.backend.place is DataLocation.MACHINES
 
 
 @pytest.mark.parametrize("spec", [csi("rbd.csi.ceph.com"), {"nfs": {"server": "w1X"}}])
 def test_volume_that_only_resembles_one_on_the_machines_has_no_system(spec) -> None:
     (question,) = read([spec], POLICY).questions
-    assert (question.backend.system, question.backend.place) == ("", Place.UNKNOWN)
+    assert (question.backend.system, question.backend.place) == ("", DataLocation.UNKNOWN)
 
 
 def test_pinned_volume_does_not_rule_out_that_the_others_of_its_driver_are_external() -> None:
     linstor = csi("linstor.csi.linbit.com")
     question, _pinned = read([linstor, linstor | on("w1")], POLICY).questions
     assert question.backend.can_be_external()
-    assert "data: external" in str(advice.answers(question, POLICY))
+    assert "data: external" in str(advice.question_remedies(question, POLICY))
 
 
 def test_covered_volume_holds_nothing_and_costs_no_further_request() -> None:
     world = World()
     world.claim("covered", LOCAL)
-    reader = Mock(wraps=world.account(LOCAL_VOLUMES))
-    policy = Policy(local_volumes=True)
-    assert read_unguarded(reader, policy, {"db/covered"}) == Unguarded()
+    reader = Mock(wraps=world.account(LOCAL_VOLUME_ACCESS))
+    policy = VolumePolicy(local_volumes=True)
+    assert read_unguarded(reader, policy, {"db/covered"}) == UnguardedVolumes()
     assert {request.args[0].plural for request in reader.list.call_args_list} == {"nodes", "persistentvolumes"}
     world.claim("other", LOCAL)
     assert [bound.volume.claim for bound in read_unguarded(reader, policy, {"db/covered"}).local] == ["db/other"]
@@ -135,5 +138,5 @@ def test_entry_for_one_system_hides_no_other() -> None:
 def test_line_for_a_class_hides_no_answer_for_a_system() -> None:
     world = World()
     world.add("cephclusters", "ceph", "rook-ceph")
-    lines = (*DISPOSABLE["declarations"], Declaration("rook-ceph.rbd.csi.ceph.com", check="copies"))
+    lines = (*DISPOSABLE["declarations"], VolumeDeclaration("rook-ceph.rbd.csi.ceph.com", check="copies"))
     assert read([], replace(POLICY, declarations=lines), world).questions == ()

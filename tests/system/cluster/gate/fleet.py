@@ -13,7 +13,7 @@ from typing import Any
 
 import yaml
 
-from guards.shared.naming import GATE_LIVE, permit_name
+from guards.shared.naming import GATE_LIVE_PREFIX, permit_name
 from tests.system.cluster.gate.judge import KINDS, UNGATED, judging
 from tests.system.cluster.gate.lab import CLUSTER, CP, ENDED, WEB, Lab
 from tests.system.cluster.gate.provision import RESTRICTED, _apply_namespace, _install, without_installation
@@ -88,7 +88,7 @@ def _is_gated(management: Management, namespace: str) -> bool:
     """The API server loads a new policy with a delay, and a commit during that time would roll out unheld."""
     probe = "--subresource=status", "--type=merge", "--dry-run=server", "-p", json.dumps({"status": {"probe": True}})
     patch = "kubectl", "-n", namespace, "patch", "rolloutpermit", permit_name(CLUSTER), *probe
-    return GATE_LIVE in management.run(*patch, check=False).stderr
+    return GATE_LIVE_PREFIX in management.run(*patch, check=False).stderr
 
 
 @contextmanager

@@ -160,7 +160,7 @@ def _remove(management: Management, namespace: str) -> None:
     policy = f"capi-rollout-gate.{namespace}"
     gate = [f"validatingadmissionpolicybinding/{policy}.{CLUSTER}", f"validatingadmissionpolicy/{policy}"]
     protect, scale = f"capi-rollout-protect.{namespace}", f"capi-rollout-protect-scale.{namespace}"
-    kept = deletion.name(namespace), namespaces.name(namespace)
+    kept = deletion.policy_name(namespace), namespaces.policy_name(namespace)
     gate += [f"validatingadmissionpolicybinding/{name}" for name in (f"{protect}.{CLUSTER}", scale, *kept)]
     gate += [f"validatingadmissionpolicy/{name}" for name in (protect, scale, *kept)]
     management.kubectl("delete", *gate, f"namespace/{namespace}", "--ignore-not-found", "--wait=false")

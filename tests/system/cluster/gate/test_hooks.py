@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from ci.cluster import network
-from guards.runner.follower import result_of
-from guards.shared.hooks import VALUES
+from guards.runner.follower import read_run_result
+from guards.shared.hooks import HOOK_INPUTS
 from guards.shared.naming import WORKFLOW_TEMPLATE, permit_name
 from tests.system.cluster.gate.faults import permits_unused
 from tests.system.cluster.gate.hooked import AWKWARD, LOGGED, calls, direct, hooks
@@ -23,7 +23,7 @@ from tests.system.cluster.gate.verdict import pool_of
 from tests.system.cluster.management import Object, Run, played_well
 from tests.system.gitops.repository import install_wheel
 from workflows import SimulatedRun, simulate
-from workflows.manifests.pod_security import container_context
+from workflows.manifests.pod_security import restricted_container_context
 
 pytestmark = pytest.mark.cluster("capi")
 
@@ -64,7 +64,7 @@ def told(lab: Lab, run: Run, phase: str, times: int = 1) -> Object:
 def assert_as_simulated(lab: Lab, run: Run, simulated: SimulatedRun, earlier_departures: int = 0) -> None:
     def shape(values: Object) -> tuple:
         """Names and versions differ between the two, so of those only their presence is compared."""
-        return values["phase"], values["pool"], values["outcome"], [name for name in VALUES if values[name]]
+        return values["phase"], values["pool"], values["outcome"], [name for name in HOOK_INPUTS if values[name]]
 
     assert run.exit == simulated.exit_code
     assert tuple(departure.pool for departure in lab.seen.departures[earlier_departures:]) == simulated.pools
@@ -275,13 +275,13 @@ def test_after_rollout_hook_runs_once_if_it_is_stopped_or_follows_a_failed_step_
     lab.argo("stop", run)
     direct(lab)
     assert (run.ended().phase, [each["outcome"] for each in calls(lab, run)]) == ("Failed", ["succeeded"])
-    assert result_of(run.workflow()).exit == 0
+    assert read_run_result(run.workflow()).exit == 0
 
     spec = json.loads(lab.kubectl("get", "workflowtemplate", WORKFLOW_TEMPLATE, "-o", "json"))["spec"]
     (rollout,) = (each for each in spec["templates"] if each["name"] == spec["entrypoint"])
     rollout["steps"].insert(-1, [{"name": "own", "template": "own"}])
     fails = {"image": lab.management.image, "command": ["python", "-c", "raise SystemExit(7)"]}
-    spec["templates"].append({"name": "own", "container": fails | {"securityContext": container_context()}})
+    spec["templates"].append({"name": "own", "container": fails | {"securityContext": restricted_container_context()}})
     lab.management.patch("workflowtemplates", WORKFLOW_TEMPLATE, {"spec": spec}, lab.namespace)
     lab.commit(3, WEB)
     run = lab.submit("workers").ended()
@@ -304,7 +304,7 @@ def test_container_hook_is_retried_and_its_result_reaches_a_template_ref_hook(ne
         "container": {
             "image": management.image,
             "command": ["python", "-c", "print('got {{inputs.parameters.prepared}}')"],
-            "securityContext": container_context(),
+            "securityContext": restricted_container_context(),
         },
     }
     head = {"apiVersion": "argoproj.io/v1alpha1", "kind": "WorkflowTemplate", "spec": {"templates": [echo]}}
@@ -335,7 +335,7 @@ def test_log_is_shown_after_a_timeout_and_of_a_template_ref_and_is_in_the_messag
         return run
 
     lab = new_lab({CP: 1, WEB: 1})
-    fail = {"name": "fail", "container": container("exit(1)") | {"securityContext": container_context()}}
+    fail = {"name": "fail", "container": container("exit(1)") | {"securityContext": restricted_container_context()}}
     head = {"apiVersion": "argoproj.io/v1alpha1", "kind": "WorkflowTemplate", "spec": {"templates": [fail]}}
     management.apply(json.dumps(head | {"metadata": {"name": "ops", "namespace": lab.namespace}}))
     lab.commit(1, WEB)

@@ -13,7 +13,7 @@ from tests.system.cluster.gate.fleet import Fleet, fleet, slow_wipe
 from tests.system.cluster.gate.lab import CLUSTER, ENDED, WEB, Lab
 from tests.system.cluster.management import Object, Run
 from workflows import Site, mutex, rollout
-from workflows.manifests.pod_security import container_context, pod_context
+from workflows.manifests.pod_security import restricted_container_context, restricted_pod_context
 
 pytestmark = pytest.mark.cluster("capi")
 
@@ -212,8 +212,8 @@ def test_script_calls_the_guards_with_the_exported_account_which_cannot_write(
     in_a_pod = script(
         image=site.image.reference,
         service_account_name="capi-rollout-guards",
-        security_context=models.SecurityContext.model_validate(container_context()),
-        pod_security_context=models.PodSecurityContext.model_validate(pod_context()),
+        security_context=models.SecurityContext.model_validate(restricted_container_context()),
+        pod_security_context=models.PodSecurityContext.model_validate(restricted_pod_context()),
     )
     with own_workflow(site, "guarded") as workflow, Steps(name="all"):
         for function in (before_firmware_update, try_to_write):

@@ -14,7 +14,7 @@ from tests.system.cluster.disturbed import kill_step
 from tests.system.cluster.gate.faults import permits_unused
 from tests.system.cluster.gate.lab import CP, DB, WEB, Lab, NewLab, scope_of
 from tests.system.cluster.management import wait_for
-from workflows.manifests.admission.variables import EXPIRED
+from workflows.manifests.admission.variables import EXPIRED_MESSAGE
 
 pytestmark = pytest.mark.cluster("capi")
 CONTROLLERS = {CP: "cacppt", WEB: "core"}
@@ -40,7 +40,7 @@ def now() -> datetime:
 
 def was_rejected_as_expired(lab: Lab, pool: str) -> bool:
     lines = (LOGS / f"{CONTROLLERS[pool]}.log").read_text(errors="replace").splitlines()
-    return any(EXPIRED in line and lab.namespace in line for line in lines)
+    return any(EXPIRED_MESSAGE in line and lab.namespace in line for line in lines)
 
 
 def test_permit_of_a_killed_pod_removes_nothing_after_it_has_expired(new_lab: NewLab) -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from ci.cluster import images, pods
 from ci.cluster.settings import BIN, pins
-from guards.talos.talosctl import SWITCH
+from guards.talos.talosctl import TALOSCTL_ENV_VAR
 from tests.system.cluster.gate.lab import CP, ENDED, Lab, NewLab
 from tests.system.cluster.management import Run, wait_for
 
@@ -36,7 +36,7 @@ def test_typo_in_a_talos_patch_removes_no_machine_and_the_corrected_patch_rolls_
     new_lab: NewLab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     pods.import_images([images.talosctl_archive()])
-    monkeypatch.setenv(SWITCH, str(BIN / "talosctl"))
+    monkeypatch.setenv(TALOSCTL_ENV_VAR, str(BIN / "talosctl"))
     image = {"name": images.TALOSCTL, "tag": pins()["TALOSCTL_VERSION"]}
     lab = new_lab({CP: 3}, triggered=True, settings={"preconditions": {"talosctl": image}})
     lab.finish(wait_for("the run for the new lab", lab.runs, 90, 1)[0])

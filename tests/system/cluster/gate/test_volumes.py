@@ -5,7 +5,7 @@ import json
 import pytest
 
 from ci.cluster.settings import API_PORT, NODE_IP
-from guards.shared.workload_access import KUBECONFIGS, LOCAL_VOLUMES
+from guards.shared.workload_access import KUBECONFIGS_SECRET, LOCAL_VOLUME_ACCESS
 from tests.support.storage.cloudnativepg import on
 from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab, NewLab
 
@@ -13,7 +13,7 @@ pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 
 def connect(lab: Lab) -> None:
-    (grant,) = LOCAL_VOLUMES
+    (grant,) = LOCAL_VOLUME_ACCESS
     rights = f"--verb={','.join(grant.verbs)}", f"--resource={','.join(grant.resources)}"
     binding = f"--clusterrole={lab.namespace}-volumes", f"--serviceaccount={lab.namespace}:reader"
     lab.kubectl("create", "serviceaccount", "reader")
@@ -22,7 +22,10 @@ def connect(lab: Lab) -> None:
     own = json.loads(lab.kubectl("config", "view", "--flatten", "--minify", "-o", "json"))
     own["clusters"][0]["cluster"]["server"] = f"https://{NODE_IP}:{API_PORT}"
     own["users"][0]["user"] = {"token": lab.kubectl("create", "token", "reader").strip()}
-    head, data = {"name": KUBECONFIGS, "namespace": lab.namespace}, {f"{lab.namespace}.{CLUSTER}": json.dumps(own)}
+    head, data = (
+        {"name": KUBECONFIGS_SECRET, "namespace": lab.namespace},
+        {f"{lab.namespace}.{CLUSTER}": json.dumps(own)},
+    )
     lab.management.apply(json.dumps({"apiVersion": "v1", "kind": "Secret", "metadata": head, "stringData": data}))
 
 

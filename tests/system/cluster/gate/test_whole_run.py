@@ -8,12 +8,12 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from guards.core.rollout.rules.suspension import SHORTEST_SUSPENSION
+from guards.core.rollout.rules.suspension import MIN_SUSPENSION
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from tests.system.cluster.gate.hooked import calls, hooks
 from tests.system.cluster.gate.lab import CP, ENDED, WEB, Lab, NewLab
 from tests.system.cluster.management import LabFailed, Object, Run, played_well
-from workflows.manifests.rounds import BATCH
+from workflows.manifests.rounds import ROUNDS_PER_BATCH
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
@@ -53,7 +53,7 @@ def test_hooks_surround_each_machine_of_a_run_with_a_window_a_repair_and_an_appr
         lab.commit(1, WEB, CP)
         run = lab.submit()
         lab.printed(run, r"\[window\]|\[hook\]")
-        if time.time() > (opens - SHORTEST_SUSPENSION).timestamp():
+        if time.time() > (opens - MIN_SUSPENSION).timestamp():
             raise LabFailed("the run started too late to be suspended for the window")
         follow(lab, run, "the approval request", lambda: approvals(run) == ["Running"], **pools)
         assert "-waits-for-window" in lab.graph(run)
@@ -80,7 +80,7 @@ def test_hooks_surround_each_machine_of_a_run_with_a_window_a_repair_and_an_appr
 
 
 def test_machine_without_hooks_needs_one_pod_also_beyond_the_deepest_batch(new_lab: NewLab) -> None:
-    workers = 2 * BATCH + 1
+    workers = 2 * ROUNDS_PER_BATCH + 1
     lab = new_lab({CP: 1, WEB: workers}, settings={"soak": "1s"})
     template: Object = json.loads(lab.kubectl("get", "workflowtemplate", WORKFLOW_TEMPLATE, "-o", "json"))
     (batch,) = (each for each in template["spec"]["templates"] if each["name"] == "rounds")

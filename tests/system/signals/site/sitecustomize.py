@@ -13,8 +13,8 @@ from guards.kube.api.clock import ServerClock
 from guards.shared import naming
 
 naming.TALOS_FOLDER = naming.NOTIFY_FOLDER = os.environ["FOLDER_OF_THE_TEST"]
-watch.COALESCE = 0.01
-rate_limit.READS = rate_limit.LISTS = rate_limit.WATCHES = (1_000_000, 1)
+watch.COALESCE_SECONDS = 0.01
+rate_limit.READ_RATE = rate_limit.LIST_RATE = rate_limit.WATCH_RATE = (1_000_000, 1)
 
 _observe = ServerClock.observe
 
@@ -22,8 +22,8 @@ _observe = ServerClock.observe
 def _keep_up(self: ServerClock, date: str | None, sent: float) -> None:
     _observe(self, date, sent)
     with self._lock:
-        self._origin += max(self._ahead, timedelta(0))
-        self._ahead = min(self._ahead, timedelta(0))
+        self._origin += max(self._server_offset, timedelta(0))
+        self._server_offset = min(self._server_offset, timedelta(0))
 
 
 ServerClock.observe = _keep_up  # type: ignore[method-assign]

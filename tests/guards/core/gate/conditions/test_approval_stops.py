@@ -5,10 +5,10 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.conditions.canary import approval, leads, spec_id
-from guards.core.gate.machines.removals import removals
+from guards.core.gate.conditions.canary import approval_waits, is_canary_for, spec_id
+from guards.core.gate.machines.removals import predict_removals
 from guards.core.model import Strategy
-from guards.core.run_state import Pin, WorkflowState
+from guards.core.run_state import PinnedPool, WorkflowState
 from tests.support.core.builders import CP, LONG_AGO
 from tests.support.gate.polls import NEW, OLD, cases, make_poll, pool_of, with_machine
 
@@ -25,11 +25,11 @@ def after_first(key=""):
 def waits(**state):
     poll = make_poll(**{"w": OLD} | state)
     pool = pool_of(poll, "w")
-    return list(approval(poll, pool, removals(poll, pool)[0]))
+    return list(approval_waits(poll, pool, predict_removals(poll, pool)[0]))
 
 
 def pinned(*, idle):
-    pin = Pin("TalosControlPlane", "cp", CP, 1, 1, Strategy("RollingUpdate", 0, None), idle=idle)
+    pin = PinnedPool("TalosControlPlane", "cp", CP, 1, 1, Strategy("RollingUpdate", 0, None), idle=idle)
     return {"run_state": {"pinned": {"uid-cp": pin}}}
 
 
@@ -61,13 +61,13 @@ LEADS = {
 @pytest.mark.parametrize(("state", "expected"), **cases(LEADS))
 def test_pool_of_one_delays_the_next_pool_only_if_both_take_part_in_the_rollout(state, expected):
     poll = make_poll(**SINGLE | state)
-    assert leads(poll, *poll.pools) is expected
+    assert is_canary_for(poll, *poll.pools) is expected
 
 
 @pytest.mark.parametrize(("seconds", "expected"), [(30, False), (31, True)])
 def test_single_machine_counts_as_replaced_if_it_is_clearly_younger_than_the_outdated_ones(seconds, expected):
     poll = with_machine(make_poll(**SINGLE), "cp-1", created_at=LONG_AGO + timedelta(seconds=seconds))
-    assert leads(poll, *poll.pools) is expected
+    assert is_canary_for(poll, *poll.pools) is expected
 
 
 @pytest.mark.parametrize(("version", "named"), [("v1.35.1", "w (v1.35.1)"), ("", "w")])

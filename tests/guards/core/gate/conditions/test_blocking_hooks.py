@@ -5,12 +5,12 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.conditions.blame import with_blame
-from guards.core.gate.conditions.checks import ROUTINE
-from guards.core.gate.conditions.data_safety import hooks_before
-from guards.core.gate.conditions.hooks import cannot_clean_up, lacking
+from guards.core.gate.conditions.blame import with_suspected_hooks
+from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
+from guards.core.gate.conditions.data_safety import preparation_waits
+from guards.core.gate.conditions.hooks import find_missing_hooks, needs_new_hook_round
 from guards.core.replacements import Departure
-from guards.core.rounds import Preparation, blame
+from guards.core.rounds import Preparation, describe_suspected_hooks
 from guards.core.verdict import Wait
 from guards.shared.stages import Stage
 from tests.support.gate.builders import (
@@ -52,11 +52,11 @@ REPEATS = {
 
 @pytest.mark.parametrize(("state", "again"), **cases(REPEATS))
 def test_before_machine_hooks_run_again_once_their_result_is_stale_or_used(state, again):
-    assert lacking(prepared(**state), WORKERS_KEY, "w-1") == ({BEFORE: ("prepare",)} if again else {})
+    assert find_missing_hooks(prepared(**state), WORKERS_KEY, "w-1") == ({BEFORE: ("prepare",)} if again else {})
 
 
 def test_run_pages_and_offers_an_override_after_two_repeats():
-    (wait,) = hooks_before(prepared(**EXHAUSTED), WORKER_POOL, removal(W_1))
+    (wait,) = preparation_waits(prepared(**EXHAUSTED), WORKER_POOL, removal(W_1))
     assert wait.rule == "hook"
     assert wait.key == "w-1"
     assert wait.urgent is True
@@ -67,32 +67,39 @@ def test_run_pages_and_offers_an_override_after_two_repeats():
 
 def test_page_offers_no_override_while_another_successor_is_unproven():
     poll = soaking(run_state={"preparations": {"w-2": Preparation(7, HOOKS, ago(900), ago(0), **EXHAUSTED)}})
-    (wait,) = hooks_before(poll, WORKER_POOL, removal(W_2))
+    (wait,) = preparation_waits(poll, WORKER_POOL, removal(W_2))
     assert wait.urgent is True
     assert wait.remedies == ()
 
 
 @pytest.mark.parametrize("wait", [FAILING_CHECK, Wait("heartbeat", "a Node is silent", "0")])
 def test_hold_names_the_hooks_only_if_it_begins_within_three_minutes_of_them(wait):
-    assert with_blame(prepared(ended_at=ago(180)), wait, [W_1]) == replace(wait, seen=f"{blame(HOOKS)}; 0")
-    assert with_blame(prepared(ended_at=ago(181)), wait, [W_1]) == wait
+    assert with_suspected_hooks(prepared(ended_at=ago(180)), wait, [W_1]) == replace(
+        wait, seen=f"{describe_suspected_hooks(HOOKS)}; 0"
+    )
+    assert with_suspected_hooks(prepared(ended_at=ago(181)), wait, [W_1]) == wait
 
 
 def test_only_the_check_that_began_to_fail_with_the_hooks_keeps_naming_them():
     poll, other = prepared(ended_at=ago(600), blamed={"check ceph": HOOKS}), replace(FAILING_CHECK, key="etcd w-1")
-    assert HOOKS in with_blame(poll, FAILING_CHECK, [W_1]).seen
-    assert with_blame(poll, other, [W_1]) == other
+    assert HOOKS in with_suspected_hooks(poll, FAILING_CHECK, [W_1]).seen
+    assert with_suspected_hooks(poll, other, [W_1]) == other
 
 
 @pytest.mark.parametrize(
     "rule", ["hook", "soak", "downtime", "recovery", "approval", "suspended", "paused", "hold", "override"]
 )
 def test_hooks_are_not_blamed_for_a_wait_that_they_cannot_cause(rule):
-    assert with_blame(prepared(ended_at=ago(10)), Wait(rule, "a reason"), [W_1]).seen == ""
+    assert with_suspected_hooks(prepared(ended_at=ago(10)), Wait(rule, "a reason"), [W_1]).seen == ""
 
 
 def test_hooks_are_not_blamed_for_a_check_that_passes():
-    assert with_blame(prepared(ended_at=ago(10)), Wait("check", "check ceph passes", key=ROUTINE), [W_1]).seen == ""
+    assert (
+        with_suspected_hooks(
+            prepared(ended_at=ago(10)), Wait("check", "check ceph passes", key=ROUTINE_WAIT_KEY), [W_1]
+        ).seen
+        == ""
+    )
 
 
 PURGED = ran(AFTER, purge="")
@@ -111,5 +118,5 @@ def test_after_machine_hooks_need_a_new_round_if_another_update_has_followed_the
     record = succeeded("w-1", "w-1", in_place=True, pending=(Departure("w-1"),))
     poll = make_poll(machine, W_2, W_3, run_state=run_state, **hooks())
     (current,) = poll.run_state.rounds
-    assert cannot_clean_up(poll, record, current) is again
-    assert not cannot_clean_up(poll, replace(record, pending=()), current)
+    assert needs_new_hook_round(poll, record, current) is again
+    assert not needs_new_hook_round(poll, replace(record, pending=()), current)

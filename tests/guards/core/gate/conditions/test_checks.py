@@ -8,16 +8,16 @@ import pytest
 
 from guards.core import readings
 from guards.core.gate.conditions.checks import (
-    ROUTINE,
-    check_wait,
-    checks_of,
-    is_failing,
+    ROUTINE_WAIT_KEY,
+    checks_for_pools,
+    find_check_wait,
+    is_failing_check,
     longest_stable_for,
-    note_passes,
-    why_not_skipped,
+    reasons_not_to_skip,
+    record_check_passes,
 )
 from guards.core.model import Machine, Ready
-from guards.core.readings import Reading
+from guards.core.readings import CheckReading
 from guards.core.verdict import Wait
 from tests.support.core.builders import after
 from tests.support.gate.builders import (
@@ -51,7 +51,7 @@ NOT_SEEN = "this run did not see the check passing at the time when w-1 failed"
 def test_health_check_applies_to_all_pools_unless_it_names_an_existing_pool(pools: list[str], names: str) -> None:
     keys = {"all": "", "etcd": CP_KEY, "disks": WORKERS_KEY, "typo": "workers/misspelled"}
     poll = make_poll(checks={check(name, pool=key): None for name, key in keys.items()})
-    assert [each.name for each in checks_of(poll, pools)] == names.split()
+    assert [each.name for each in checks_for_pools(poll, pools)] == names.split()
 
 
 def test_pool_uses_the_longest_stable_for_period_among_its_own_health_checks() -> None:
@@ -61,13 +61,13 @@ def test_pool_uses_the_longest_stable_for_period_among_its_own_health_checks() -
 
 
 def stabilizing(left: float) -> Wait:
-    return Wait("check", "check ceph passes, and must do so for 1m", "1", after(left), key=ROUTINE)
+    return Wait("check", "check ceph passes, and must do so for 1m", "1", after(left), key=ROUTINE_WAIT_KEY)
 
 
 @pytest.mark.parametrize(
     ("reading", "disturbed", "wait", "fails"),
     [
-        (None, None, Wait("check", "check ceph has not been evaluated yet", key=ROUTINE), False),
+        (None, None, Wait("check", "check ceph has not been evaluated yet", key=ROUTINE_WAIT_KEY), False),
         (FAILING, None, Wait("check", "check ceph does not pass", "0", key="ceph w-1"), True),
         (passing(900, started=31), None, Wait("check", "check ceph has no current result", key="ceph w-1"), True),
         (passing(900, started=30), None, None, False),
@@ -80,15 +80,15 @@ def stabilizing(left: float) -> Wait:
     ],
 )
 def test_health_check_delays_the_rollout_until_it_has_passed_continuously_for_the_required_time(
-    reading: Reading | None, disturbed: datetime | None, wait: Wait | None, fails: bool
+    reading: CheckReading | None, disturbed: datetime | None, wait: Wait | None, fails: bool
 ) -> None:
-    found = check_wait(make_poll(checks={CEPH: reading}), CEPH, disturbed, "w-1")
+    found = find_check_wait(make_poll(checks={CEPH: reading}), CEPH, disturbed, "w-1")
     assert found == wait
-    assert bool(found and is_failing(found)) == fails
+    assert bool(found and is_failing_check(found)) == fails
 
 
 def test_waiting_for_a_soak_is_never_treated_as_a_failing_health_check() -> None:
-    assert not is_failing(Wait("soak", "", key="w-1"))
+    assert not is_failing_check(Wait("soak", "", key="w-1"))
 
 
 @pytest.mark.parametrize(
@@ -109,7 +109,7 @@ def test_broken_machine_may_skip_a_failing_health_check_only_if_the_check_passed
 ) -> None:
     broken = failed("w-1", 900, **node)
     poll = make_poll(broken, W_2, W_3, run_state={"passed": {"ceph": tuple(map(ago, passed))} if passed else {}})
-    assert list(why_not_skipped(poll, SKIPPABLE, broken)) == reasons
+    assert list(reasons_not_to_skip(poll, SKIPPABLE, broken)) == reasons
 
 
 @pytest.mark.parametrize(
@@ -126,7 +126,7 @@ def test_repair_of_a_broken_machine_may_skip_a_health_check_only_if_all_other_ma
 ) -> None:
     broken = failed("w-1", 900)
     poll = make_poll(broken, *others, run_state={"passed": {"ceph": (ago(2000), ago(900))}})
-    assert list(why_not_skipped(poll, check(skip_for_repair=skips), broken)) == reasons
+    assert list(reasons_not_to_skip(poll, check(skip_for_repair=skips), broken)) == reasons
 
 
 @pytest.mark.parametrize(
@@ -136,17 +136,17 @@ def test_repair_of_a_broken_machine_may_skip_a_health_check_only_if_all_other_ma
 def test_broken_successor_may_skip_a_check_only_if_it_still_passed_stable_for_after_the_wipe(gone, reasons) -> None:
     broken, record = failed("w-1", 900), succeeded("w-0", "w-1", gone_at=ago(gone))
     poll = make_poll(broken, W_2, W_3, records=[record], run_state={"passed": {"ceph": (ago(2000), ago(900))}})
-    assert list(why_not_skipped(poll, SKIPPABLE, broken)) == reasons
+    assert list(reasons_not_to_skip(poll, SKIPPABLE, broken)) == reasons
 
 
 def test_slow_evaluation_that_began_before_stable_for_had_ended_does_not_let_a_broken_successor_skip() -> None:
     due = ago(960) + timedelta(seconds=SKIPPABLE.stable_seconds) - AHEAD
-    slow = Reading(due - timedelta(seconds=9), "1")
-    earlier = replace(passing(2000), started_at=slow.started_at - readings.INTERVAL)
-    reading = readings.after(earlier, slow, True, due, AHEAD)
+    slow = CheckReading(due - timedelta(seconds=9), "1")
+    earlier = replace(passing(2000), started_at=slow.started_at - readings.CHECK_INTERVAL)
+    reading = readings.merge_check_reading(earlier, slow, True, due, AHEAD)
     broken, record = failed("w-1", 900), succeeded("w-0", "w-1", gone_at=ago(960))
     poll = make_poll(broken, W_2, W_3, records=[record], checks={SKIPPABLE: replace(FAILING, passed=reading.passed)})
-    reasons = why_not_skipped(replace(poll, run_state=note_passes(poll)), SKIPPABLE, broken)
+    reasons = reasons_not_to_skip(replace(poll, run_state=record_check_passes(poll)), SKIPPABLE, broken)
     assert list(reasons) == ["the check did not pass for stableFor after the wipe or update that led to w-1"]
 
 
@@ -154,11 +154,13 @@ def test_run_records_when_a_health_check_last_passed_only_if_the_check_has_skip_
     passed, earlier = replace(FAILING, passed=(ago(50) - AHEAD, ago(20) - AHEAD)), (ago(900), ago(800))
     checks = {SKIPPABLE: passed, check("strict"): passed, check("restarted", skip_for_repair=True): FAILING}
     poll = make_poll(checks=checks, run_state={"passed": {"ceph": earlier, "restarted": earlier}})
-    assert note_passes(poll) == replace(poll.run_state, passed={"ceph": (ago(50), ago(20)), "restarted": earlier})
+    assert record_check_passes(poll) == replace(
+        poll.run_state, passed={"ceph": (ago(50), ago(20)), "restarted": earlier}
+    )
 
 
 @pytest.mark.parametrize("reading", [None, FAILING, passing(900, started=31), passing(59)])
-def test_every_wait_for_a_health_check_says_which_check_is_awaited(reading: Reading | None) -> None:
-    wait = check_wait(make_poll(checks={CEPH: reading}), CEPH, None, "w-1")
+def test_every_wait_for_a_health_check_says_which_check_is_awaited(reading: CheckReading | None) -> None:
+    wait = find_check_wait(make_poll(checks={CEPH: reading}), CEPH, None, "w-1")
     assert wait is not None
     assert wait.about == "check ceph"

@@ -5,13 +5,20 @@ from typing import Any
 
 import pytest
 
-from guards.core.gate.conditions.data_safety import health_checks, holding, hooks_after, hooks_before, soak, with_data
+from guards.core.gate.conditions.data_safety import (
+    earlier_hook_waits,
+    find_blocking_replacements,
+    health_check_waits,
+    machines_with_data,
+    preparation_waits,
+    soak_waits,
+)
 from guards.core.gate.conditions.priority import skips_the_queue
-from guards.core.gate.conditions.upgrade_cycle import blocked_replicas, stranded_replicas
+from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas, count_stranded_replicas
 from guards.core.gate.machines.removals import Loss
 from guards.core.model import Machine, Ready
 from guards.core.replacements import Departure, Replacement
-from guards.core.rollout.tracking.pools import pin
+from guards.core.rollout.tracking.pools import create_pin
 from guards.core.verdict import Wait
 from tests.support.core.builders import NOON, after, deleting, machine, starting
 from tests.support.gate.builders import (
@@ -80,13 +87,15 @@ def test_control_plane_with_a_soak_time_waits_for_an_unfinished_worker_replaceme
     guarded: str, loss: Loss, budget: int, holds: bool
 ) -> None:
     poll = make_poll(W_2, W_3, records=[vacant()], soak={guarded: "1m"}, max_concurrent_unavailable=budget)
-    assert [each.name for each in holding(poll, CP_POOL, removal(CP_2, loss=loss))] == ["w-0"] * holds
+    assert [each.name for each in find_blocking_replacements(poll, CP_POOL, removal(CP_2, loss=loss))] == [
+        "w-0"
+    ] * holds
 
 
 def test_machines_with_a_node_or_a_host_may_hold_data() -> None:
     machines = [machine("w-1", has_host=False), starting("w-2")]
-    assert with_data(removal(*machines, hostless("w-3"))) == machines
-    assert with_data(removal(*machines, loss=Loss.NOTHING)) == []
+    assert machines_with_data(removal(*machines, hostless("w-3"))) == machines
+    assert machines_with_data(removal(*machines, loss=Loss.NOTHING)) == []
 
 
 @pytest.mark.parametrize(("going", "budget", "until"), [("w-2", 1, [after(500)]), ("w-1", 2, [])])
@@ -94,7 +103,7 @@ def test_soak_time_does_not_delay_the_next_removal_if_the_budget_allows_another_
     going: str, budget: int, until: list[Any]
 ) -> None:
     poll = soaking(max_concurrent_unavailable=budget)
-    assert [each.until for each in soak(poll, WORKER_POOL, removal(ready(going, 100)))] == until
+    assert [each.until for each in soak_waits(poll, WORKER_POOL, removal(ready(going, 100)))] == until
 
 
 @pytest.mark.parametrize(("node", "until"), [(Ready.TRUE, [after(500)]), (Ready.FALSE, [])])
@@ -103,12 +112,12 @@ def test_soak_time_starts_when_the_node_became_ready_if_the_new_machine_itself_i
 ) -> None:
     successor = failed("w-1", 100, node_ready=node)
     poll = make_poll(successor, W_2, W_3, records=[succeeded("w-0", "w-1")], soak={"": "10m"})
-    assert [each.until for each in soak(poll, WORKER_POOL, removal(successor, loss=Loss.DEGRADED))] == until
+    assert [each.until for each in soak_waits(poll, WORKER_POOL, removal(successor, loss=Loss.DEGRADED))] == until
 
 
 def test_reasons_to_wait_list_failing_checks_before_checks_that_passed_only_recently() -> None:
     poll = make_poll(checks={check("slow"): passing(10), CEPH: FAILING, check("fine"): passing(60)})
-    first, second = health_checks(poll, WORKER_POOL, removal(W_2))
+    first, second = health_check_waits(poll, WORKER_POOL, removal(W_2))
     assert first == Wait("check", "check ceph does not pass", "0", key="ceph MachineDeployment homelab-workers w-2")
     assert second.until == after(50)
 
@@ -122,7 +131,7 @@ def test_control_plane_health_check_also_blocks_workers_during_a_control_plane_r
     facts: dict[str, Any], count: int
 ) -> None:
     poll = make_poll(CP_2, CP_3, checks={check(pool=CP_KEY): FAILING}, **facts)
-    assert len(list(health_checks(poll, WORKER_POOL, removal(W_2)))) == count
+    assert len(list(health_check_waits(poll, WORKER_POOL, removal(W_2)))) == count
 
 
 @pytest.mark.parametrize(
@@ -142,7 +151,7 @@ def test_stable_for_period_of_a_health_check_restarts_when_a_machine_is_removed_
     machines: list[Machine], stored: list[Replacement], left: int | None
 ) -> None:
     poll = make_poll(*machines, records=stored, checks={CEPH: passing(900)})
-    assert [each.until for each in health_checks(poll, CP_POOL, removal(CP_2))] == ([after(left)] if left else [])
+    assert [each.until for each in health_check_waits(poll, CP_POOL, removal(CP_2))] == ([after(left)] if left else [])
 
 
 @pytest.mark.parametrize(
@@ -153,15 +162,18 @@ def test_stable_for_period_of_a_health_check_restarts_when_a_machine_is_removed_
 def test_scale_up_of_another_pool_does_not_restart_the_period_that_a_health_check_must_pass_for(
     age: int, run_age: int, idle: bool, restarts: bool
 ) -> None:
-    run_state = {"started_at": ago(run_age) - AHEAD, "pinned": {WORKER_POOL.uid: replace(pin(WORKER_POOL), idle=idle)}}
+    run_state = {
+        "started_at": ago(run_age) - AHEAD,
+        "pinned": {WORKER_POOL.uid: replace(create_pin(WORKER_POOL), idle=idle)},
+    }
     poll = make_poll(ready("w-1", 15, created_at=ago(age)), checks={CEPH: passing(900)}, run_state=run_state)
-    assert any(health_checks(poll, CP_POOL, removal(CP_2))) is restarts
+    assert any(health_check_waits(poll, CP_POOL, removal(CP_2))) is restarts
 
 
 def test_failing_check_blocks_repair_of_a_broken_machine_and_the_alert_gives_an_override_command() -> None:
     broken = failed("w-1", 900)
     poll = make_poll(broken, W_2, W_3, checks={CEPH: FAILING})
-    (wait,) = health_checks(poll, WORKER_POOL, removal(broken, loss=Loss.BROKEN))
+    (wait,) = health_check_waits(poll, WORKER_POOL, removal(broken, loss=Loss.BROKEN))
     assert wait.urgent is True
     assert wait.remedies[-1].command == OVERRIDE.format("w-1")
     assert wait.reason == (
@@ -190,12 +202,12 @@ def test_failing_check_blocks_replacing_a_broken_machine_while_another_machine_i
 ) -> None:
     broken = failed("w-1", 900)
     poll = make_poll(broken, W_2, W_3, **SKIPPABLE | facts)
-    assert [each.reason for each in health_checks(poll, WORKER_POOL, removal(broken, loss=loss))] == reasons
+    assert [each.reason for each in health_check_waits(poll, WORKER_POOL, removal(broken, loss=loss))] == reasons
 
 
 def test_run_suggests_a_way_out_if_a_failing_check_and_a_missing_worker_deadlock_the_upgrade() -> None:
     poll = make_poll(*BEHIND, W_2, W_3, pools=UPGRADING, checks={CEPH: FAILING})
-    cycle, failing = health_checks(poll, UPGRADING[0], removal(CP_2))
+    cycle, failing = health_check_waits(poll, UPGRADING[0], removal(CP_2))
     assert cycle.rule == "cycle"
     assert cycle.key == "cp-2"
     assert cycle.remedies[-1].command == OVERRIDE.format("cp-2")
@@ -213,7 +225,7 @@ def test_ordinary_failing_health_check_during_an_upgrade_is_not_reported_as_a_de
 ) -> None:
     poll = make_poll(*BEHIND, *workers, pools=UPGRADING, checks={CEPH: reading})
     (held,) = poll.snapshot.pools_of(going.scope)
-    assert [each.rule for each in health_checks(poll, held, removal(going))] == ["check"]
+    assert [each.rule for each in health_check_waits(poll, held, removal(going))] == ["check"]
 
 
 @pytest.mark.parametrize(
@@ -239,21 +251,24 @@ def test_missing_or_failed_workers_cannot_be_replaced_while_the_control_plane_is
     workers: list[Machine], blocked: int, stranded: int
 ) -> None:
     upgrading, settled = make_poll(*BEHIND, *workers, pools=UPGRADING), make_poll(*workers)
-    assert (blocked_replicas(upgrading, WORKER_POOL), stranded_replicas(upgrading, WORKER_POOL)) == (blocked, stranded)
-    assert stranded_replicas(settled, WORKER_POOL) == 0
+    assert (count_blocked_replicas(upgrading, WORKER_POOL), count_stranded_replicas(upgrading, WORKER_POOL)) == (
+        blocked,
+        stranded,
+    )
+    assert count_stranded_replicas(settled, WORKER_POOL) == 0
 
 
 def test_pending_after_machine_hooks_block_the_next_removal_even_with_budget_left() -> None:
     poll = make_poll(
         records=[succeeded("w-0", "w-1", pending=(Departure("w-0"),))], max_concurrent_unavailable=2, **hooks()
     )
-    found = hooks_after(poll, CP_POOL, removal(CP_2))
+    found = earlier_hook_waits(poll, CP_POOL, removal(CP_2))
     assert [each.reason for each in found] == ["waiting for the hooks afterMachine (purge)"]
 
 
 def test_before_machine_hooks_of_one_machine_do_not_count_for_another() -> None:
     poll = make_poll(run_state=in_round("w-2", ran(BEFORE, prepare="")), **hooks(**{BEFORE: ["prepare"]}))
-    assert [len(list(hooks_before(poll, WORKER_POOL, removal(each)))) for each in (W_2, W_3)] == [0, 1]
+    assert [len(list(preparation_waits(poll, WORKER_POOL, removal(each)))) for each in (W_2, W_3)] == [0, 1]
 
 
 @pytest.mark.parametrize(("node", "count"), [(Ready.TRUE, 1), (Ready.FALSE, 0)])
@@ -262,20 +277,20 @@ def test_new_machine_whose_node_is_not_ready_may_be_removed_before_its_after_mac
 ) -> None:
     successor, stored = failed("w-1", 10, node_ready=node), [succeeded("w-0", "w-1", pending=(Departure("w-0"),))]
     poll = make_poll(successor, W_2, W_3, records=stored, **hooks())
-    assert [len(list(hooks_after(poll, WORKER_POOL, removal(each)))) for each in (successor, W_2)] == [count, 1]
+    assert [len(list(earlier_hook_waits(poll, WORKER_POOL, removal(each)))) for each in (successor, W_2)] == [count, 1]
 
 
 def test_three_members_are_replaced_one_at_a_time_even_with_a_larger_budget() -> None:
     poll = make_poll(CP_2, CP_3, records=[vacant("cp-1")], soak={"": "1m"}, max_concurrent_unavailable=2)
-    assert [each.name for each in holding(poll, CP_POOL, removal(CP_2))] == ["cp-1"]
-    assert holding(poll, WORKER_POOL, removal(W_2)) == []
+    assert [each.name for each in find_blocking_replacements(poll, CP_POOL, removal(CP_2))] == ["cp-1"]
+    assert find_blocking_replacements(poll, WORKER_POOL, removal(W_2)) == []
 
 
 @pytest.mark.parametrize(("successor", "command"), [("w-1", "explain"), ("w-2", "gate open")])
 def test_broken_machine_is_offered_no_override_if_it_can_be_retried(successor: str, command: str) -> None:
     broken = failed("w-1", 900)
     poll = make_poll(broken, W_2, W_3, records=[succeeded("w-0", successor)], checks={CEPH: FAILING})
-    (wait,) = health_checks(poll, WORKER_POOL, removal(broken, loss=Loss.BROKEN))
+    (wait,) = health_check_waits(poll, WORKER_POOL, removal(broken, loss=Loss.BROKEN))
     assert f"capi-rollout {command}" in wait.remedies[-1].command
 
 
@@ -283,4 +298,4 @@ def test_broken_machine_is_offered_no_override_if_it_can_be_retried(successor: s
 def test_retry_defers_only_the_checks_that_fail(named: str, awaited: list[str]) -> None:
     successor, checks = ready("w-1", 900, outdated=OUTDATED), {CEPH: FAILING, check("slow"): passing(10)}
     poll = make_poll(successor, W_2, W_3, records=[succeeded("w-0", "w-1")], checks=checks, repairMachines=named)
-    assert [each.about for each in health_checks(poll, WORKER_POOL, removal(successor))] == awaited
+    assert [each.about for each in health_check_waits(poll, WORKER_POOL, removal(successor))] == awaited

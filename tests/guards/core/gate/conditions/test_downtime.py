@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.conditions.downtime import downtime, note_downtimes
+from guards.core.gate.conditions.downtime import downtime_waits, record_downtimes
 from guards.core.gate.machines.removals import Loss
 from guards.core.model import Ready
 from guards.core.run_state import Downtime
@@ -32,7 +32,7 @@ FAILURES = {
 @pytest.mark.parametrize(("machine", "expected"), **cases(FAILURES))
 def test_time_since_the_last_poll_counts_only_while_the_same_failure_is_seen(machine, expected):
     poll = make_poll(machine, W_2, W_3, run_state={"downtimes": seen(60), "looked_at": ago(10) - AHEAD})
-    assert note_downtimes(poll).downtimes == expected
+    assert record_downtimes(poll).downtimes == expected
 
 
 @pytest.mark.parametrize(
@@ -40,10 +40,10 @@ def test_time_since_the_last_poll_counts_only_while_the_same_failure_is_seen(mac
 )
 def test_repair_waits_until_every_broken_machine_has_been_seen_down_for_five_minutes(second, about, left):
     poll = make_poll(BROKEN, second, W_3, run_state={"downtimes": seen(60)})
-    (wait,) = downtime(poll, WORKER_POOL, removal(BROKEN, loss=Loss.BROKEN))
+    (wait,) = downtime_waits(poll, WORKER_POOL, removal(BROKEN, loss=Loss.BROKEN))
     assert (wait.rule, wait.about, wait.until) == ("downtime", about, after(left))
 
 
 def test_removal_of_a_healthy_machine_does_not_rely_on_another_one_being_broken():
     poll = make_poll(BROKEN, W_2, W_3, run_state={"downtimes": seen(60)})
-    assert list(downtime(poll, WORKER_POOL, removal(W_2))) == []
+    assert list(downtime_waits(poll, WORKER_POOL, removal(W_2))) == []

@@ -4,12 +4,18 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.gate.conditions.checks import ROUTINE
-from guards.core.gate.conditions.data_safety import most_open
-from guards.core.gate.conditions.departures import departure_of, with_pending_hooks
-from guards.core.gate.conditions.hooks import after_hooks, has_machine_hooks, is_due, lacking, wait_for
+from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
+from guards.core.gate.conditions.data_safety import max_open_replacements
+from guards.core.gate.conditions.departures import build_departure, with_pending_hooks
+from guards.core.gate.conditions.hooks import (
+    after_hook_waits,
+    are_after_hooks_due,
+    find_missing_hooks,
+    has_machine_hooks,
+    pending_hook_waits,
+)
 from guards.core.replacements import Departure
-from guards.core.rollout.tracking.rounds import has_running_hooks, is_in_hooks
+from guards.core.rollout.tracking.rounds import has_running_hooks, is_in_hook_stage
 from guards.core.rounds import HookRun, Preparation
 from guards.core.verdict import Wait
 from guards.shared.stages import Stage
@@ -48,14 +54,14 @@ def test_per_machine_hooks_limit_the_run_to_one_replacement_at_a_time(phase, ser
     poll = make_poll(**hooks(**{phase: ["one"]}), max_concurrent_unavailable=3)
     assert has_machine_hooks(poll, WORKERS_KEY) == serial
     assert has_machine_hooks(poll, CP_KEY) is False
-    assert most_open(poll) == (1 if serial else 3)
+    assert max_open_replacements(poll) == (1 if serial else 3)
 
 
 @pytest.mark.parametrize(
     ("changes", "expected"), [({}, True), ({"abandoned": "stopped"}, False), ({"stage": Stage.REPLACE}, False)]
 )
 def test_run_stops_waiting_for_before_machine_hooks_once_the_replacement_starts_or_is_abandoned(changes, expected):
-    assert is_in_hooks(make_poll(run_state=in_round("w-1", **changes))) is expected
+    assert is_in_hook_stage(make_poll(run_state=in_round("w-1", **changes))) is expected
 
 
 @pytest.mark.parametrize(
@@ -73,20 +79,22 @@ def test_run_stops_waiting_for_before_machine_hooks_once_the_replacement_starts_
 )
 def test_before_machine_hook_must_run_again_if_it_failed_or_ran_for_another_replacement(run_state, phases):
     names = {START: ("snapshot",), BEFORE: ("prepare",)}
-    assert lacking(make_poll(**hooks(), run_state=run_state), WORKERS_KEY, "w-1") == {
+    assert find_missing_hooks(make_poll(**hooks(), run_state=run_state), WORKERS_KEY, "w-1") == {
         phase: names[phase] for phase in phases
     }
 
 
 def test_all_unfinished_hooks_are_named_in_one_waiting_message():
     reason = "waiting for the hooks beforeRollout (a, b) and beforeMachine (c)"
-    assert [*wait_for({START: ("a", "b"), BEFORE: ("c",)}), *wait_for({})] == [Wait("hook", reason, key=ROUTINE)]
+    assert [*pending_hook_waits({START: ("a", "b"), BEFORE: ("c",)}), *pending_hook_waits({})] == [
+        Wait("hook", reason, key=ROUTINE_WAIT_KEY)
+    ]
 
 
 def test_machine_replacement_is_not_complete_until_its_after_machine_hook_has_finished():
     poll = make_poll(**hooks())
-    assert [each.reason for each in after_hooks(poll, PENDING)] == ["waiting for the hooks afterMachine (purge)"]
-    assert list(after_hooks(poll, replace(PENDING, pending=()))) == []
+    assert [each.reason for each in after_hook_waits(poll, PENDING)] == ["waiting for the hooks afterMachine (purge)"]
+    assert list(after_hook_waits(poll, replace(PENDING, pending=()))) == []
 
 
 @pytest.mark.parametrize(
@@ -106,7 +114,7 @@ def test_machine_replacement_is_not_complete_until_its_after_machine_hook_has_fi
     ],
 )
 def test_after_machine_hook_may_run_once_the_old_machine_is_gone_and_the_new_one_is_ready(successor, changes, due):
-    assert is_due(make_poll(successor, W_2, W_3), replace(PENDING, **changes)) is due
+    assert are_after_hooks_due(make_poll(successor, W_2, W_3), replace(PENDING, **changes)) is due
 
 
 @pytest.mark.parametrize(
@@ -120,7 +128,7 @@ def test_after_machine_hook_may_run_once_the_old_machine_is_gone_and_the_new_one
 )
 def test_output_of_successful_before_machine_hooks_is_saved_when_the_machine_is_removed(run, prepared):
     poll = control_plane(run_state=in_round("cp-1", run))
-    assert (departure_of(poll, "cp-1"), departure_of(poll, "cp-0")) == (
+    assert (build_departure(poll, "cp-1"), build_departure(poll, "cp-0")) == (
         replace(KNOWN, prepared=prepared),
         Departure("cp-0"),
     )
@@ -225,7 +233,7 @@ def test_hooks_count_as_running_until_both_before_rollout_and_before_machine_hoo
 
 def test_machine_that_is_gone_keeps_the_results_of_its_hooks():
     poll = make_poll(run_state=in_round("w-0", ran(BEFORE, prepare="receipt")), **hooks())
-    assert departure_of(poll, "w-0").prepared == {"prepare": "receipt"}
+    assert build_departure(poll, "w-0").prepared == {"prepare": "receipt"}
 
 
 @pytest.mark.parametrize(
@@ -248,4 +256,4 @@ def test_hooks_count_only_if_all_ran_for_the_latest_departure(hook, called_for, 
 def test_machine_that_leaves_after_its_round_keeps_the_results_of_its_hooks():
     ended = {"rounds": (), "preparations": {"w-1": Preparation(7, "prepare", ago(60), ago(60))}}
     poll = make_poll(run_state=in_round("w-1", ran(BEFORE, prepare="receipt")) | ended, **hooks())
-    assert departure_of(poll, "w-1").prepared == {"prepare": "receipt"}
+    assert build_departure(poll, "w-1").prepared == {"prepare": "receipt"}

@@ -5,11 +5,16 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.checkpoint import lasting_part, suspended
-from guards.core.gate.commands import CORE_CONTROLLER
-from guards.core.gate.conditions.heartbeats import heartbeats, heartbeats_to_succeed, lacks_heartbeat, note_connection
+from guards.core.checkpoint import extract_persisted_state, state_for_suspension
+from guards.core.gate.commands import GET_CORE_CONTROLLER
+from guards.core.gate.conditions.heartbeats import (
+    final_heartbeat_waits,
+    heartbeat_waits,
+    is_heartbeat_failure,
+    record_connection,
+)
 from guards.core.gate.machines.removals import Loss
-from guards.core.heartbeats import Beat, Heartbeats, NodeLease
+from guards.core.heartbeats import Heartbeats, LeaseRenewal, NodeLease
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
@@ -25,7 +30,7 @@ def connected(*machines: Machine, stale: str = "", missing: str = "", awaited: s
     """Return a poll at which every Node is fresh, except those of the named Machines."""
     poll = make_poll(*machines or (W_1, W_2, W_3), **RUN)
     beats = {
-        m.node: Beat(
+        m.node: LeaseRenewal(
             NodeLease(m.node, "", timedelta(seconds=40)),
             poll.now - timedelta(seconds=60 * (m.name in stale.split())),
             witnessed=m.name != awaited,
@@ -38,12 +43,12 @@ def connected(*machines: Machine, stale: str = "", missing: str = "", awaited: s
 
 
 def held(poll: Poll, *going: Machine, loss: Loss = Loss.HEALTHY) -> list[Wait]:
-    return list(heartbeats(poll, WORKER_POOL, removal(*going or (W_1,), loss=loss)))
+    return list(heartbeat_waits(poll, WORKER_POOL, removal(*going or (W_1,), loss=loss)))
 
 
 @pytest.mark.parametrize("poll", [connected(), make_poll()])
 def test_fresh_heartbeats_and_an_unconnected_cluster_hold_nothing(poll: Poll) -> None:
-    assert (held(poll), heartbeats_to_succeed(poll)) == ([], ())
+    assert (held(poll), final_heartbeat_waits(poll)) == ([], ())
 
 
 @pytest.mark.parametrize(
@@ -61,18 +66,18 @@ def test_fresh_heartbeats_and_an_unconnected_cluster_hold_nothing(poll: Poll) ->
 )
 def test_anything_but_a_fresh_heartbeat_withholds_permits_and_success(poll, cause, needs_a_person) -> None:
     (wait,) = held(poll)
-    assert (wait,) == heartbeats_to_succeed(poll)
+    assert (wait,) == final_heartbeat_waits(poll)
     assert cause in wait.text
-    assert lacks_heartbeat(wait) == needs_a_person
+    assert is_heartbeat_failure(wait) == needs_a_person
     assert wait.urgent is False
-    assert (" patch secret " in wait.finding.advised) == needs_a_person
+    assert (" patch secret " in wait.finding.text_with_remedies) == needs_a_person
 
 
 def test_a_silent_machine_may_go_alone_but_takes_no_other_with_it() -> None:
     poll = connected(stale="w-1")
     assert held(poll, W_1) == []
     assert held(poll, W_1, W_2, loss=Loss.SURPLUS)
-    assert heartbeats_to_succeed(poll)
+    assert final_heartbeat_waits(poll)
 
 
 @pytest.mark.parametrize(
@@ -108,18 +113,20 @@ def test_only_an_empty_machine_goes_without_heartbeats(poll: Poll, going: Machin
 
 def test_a_run_remembers_the_connection_through_a_suspension_and_a_new_pod() -> None:
     poll = make_poll(**RUN)
-    assert not note_connection(poll).connected
-    run_state = lasting_part(suspended(note_connection(connected()), Wait("soak", ""), poll.now))
-    poll = replace(poll, run_state=note_connection(replace(poll, run_state=run_state)))
+    assert not record_connection(poll).connected
+    run_state = extract_persisted_state(
+        state_for_suspension(record_connection(connected()), Wait("soak", ""), poll.now)
+    )
+    poll = replace(poll, run_state=record_connection(replace(poll, run_state=run_state)))
     (wait,) = held(poll)
-    assert lacks_heartbeat(wait)
+    assert is_heartbeat_failure(wait)
     assert "capi-rollout connect --cluster homelab" in wait.remedies[0].command
     assert "capi-rollout stop --cluster homelab" in wait.remedies[1].commands[0]
 
 
 def test_the_cli_reports_the_closing_wait_that_the_run_has_stored() -> None:
     stored = Wait("heartbeat", "closing"), Wait("heartbeat", "next", before="w-1"), Wait("soak", "")
-    assert heartbeats_to_succeed(make_poll(run_state={"observes": True, "waits": stored})) == stored[:1]
+    assert final_heartbeat_waits(make_poll(run_state={"observes": True, "waits": stored})) == stored[:1]
 
 
 def test_each_cause_has_a_notification_key_of_its_own() -> None:
@@ -145,4 +152,4 @@ def test_unreadable_leases_can_be_fixed_by_connecting_again_or_ignored_at_a_risk
 
 def test_a_silent_node_that_is_reported_ready_points_to_the_controller() -> None:
     (wait,) = held(connected(stale="w-3"))
-    assert CORE_CONTROLLER in [each.command for each in wait.remedies]
+    assert GET_CORE_CONTROLLER in [each.command for each in wait.remedies]

@@ -4,7 +4,7 @@ import pytest
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.maintenance import maintenance_holds
-from guards.core.gate.machines.removals import removals
+from guards.core.gate.machines.removals import predict_removals
 from guards.core.gate.plan import plan
 from tests.support.gate.polls import OLD, machine_of, make_poll, pool_of, with_machine
 
@@ -33,7 +33,7 @@ def test_first_hold(cluster, name, changes, rule):
 
 
 def holds_of(poll, pool="w"):
-    (removal,) = removals(poll, pool_of(poll, pool))
+    (removal,) = predict_removals(poll, pool_of(poll, pool))
     return list(maintenance_holds(poll, pool_of(poll, pool), removal))
 
 
@@ -67,7 +67,8 @@ def test_only_the_end_of_the_maintenance_is_offered(name, changes):
 
 
 @pytest.mark.parametrize(
-    ("workers", "command", "name"), [(OLD, commands.mark, "w-1"), ("old+marked old old+marked", commands.unmark, "w-3")]
+    ("workers", "command", "name"),
+    [(OLD, commands.mark_for_deletion, "w-1"), ("old+marked old old+marked", commands.unmark_for_deletion, "w-3")],
 )
 def test_marked_rival_can_be_outranked(workers, command, name):
     poll = with_machine(make_poll(w=workers), "w-3", **MARKED)

@@ -9,17 +9,24 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.conditions.windows import LENGTHEN, describe_need, earliest_start, next_usable, no_window, window
-from guards.core.gate.machines.removals import removals
+from guards.core.gate.conditions.windows import (
+    LENGTHEN_WINDOWS_REMEDY,
+    describe_required_time,
+    earliest_start,
+    next_permit_period,
+    window_holds,
+    window_waits,
+)
+from guards.core.gate.machines.removals import predict_removals
 from guards.core.rounds import Preparation
 from guards.core.run_state import ClockRecord
-from guards.shared.check_specs import encode
+from guards.shared.check_specs import encode_checks
 from guards.shared.remedies import Risk
 from tests.support.core.builders import NOON, after
 from tests.support.gate.builders import check
 from tests.support.gate.polls import OLD, cases, make_poll, pool_of
 
-CHECKS = encode([check(stable_for=60)])
+CHECKS = encode_checks([check(stable_for=60)])
 HOUR = 3600
 
 
@@ -31,7 +38,7 @@ def workers(windows, checks="", **run_state):
 
 def waits(windows, checks="", **run_state):
     poll, pool = workers(windows, checks, **run_state)
-    return list(window(poll, pool, removals(poll, pool)[0]))
+    return list(window_waits(poll, pool, predict_removals(poll, pool)[0]))
 
 
 @pytest.mark.parametrize(("windows", "until"), [("12:00 1h", []), ("11:00 71m", []), ("11:00 70m", [after(23 * HOUR)])])
@@ -49,19 +56,19 @@ def test_run_is_suspended_until_the_window_opens_and_pages_nobody():
 
 @pytest.mark.parametrize(("checks", "minutes"), [("", 10), (CHECKS, 13)], ids=["no-check", "check"])
 def test_checks_add_their_stable_for_and_two_minutes_to_the_shortest_window(checks, minutes):
-    assert next_usable(*workers(f"13:00 {minutes}m", checks)) is None
-    assert next_usable(*workers(f"13:00 {minutes + 1}m", checks)) is not None
+    assert next_permit_period(*workers(f"13:00 {minutes}m", checks)) is None
+    assert next_permit_period(*workers(f"13:00 {minutes + 1}m", checks)) is not None
 
 
 def test_time_for_checks_is_mentioned_only_if_there_are_checks():
-    assert "after 3m to resume and pass `stableFor`" in describe_need(*workers("13:00 1h", CHECKS))
-    assert "stableFor" not in describe_need(*workers("13:00 1h"))
+    assert "after 3m to resume and pass `stableFor`" in describe_required_time(*workers("13:00 1h", CHECKS))
+    assert "stableFor" not in describe_required_time(*workers("13:00 1h"))
 
 
 @pytest.mark.parametrize(("jumped", "last"), [(-1, 3000), (0, 2700), (HOUR - 1, 2700), (HOUR, 3000)])
 def test_setting_the_clock_back_moves_the_end_of_only_the_window_that_was_open(jumped, last):
     clock = ClockRecord(jumped_at=after(jumped), set_back=timedelta(seconds=300))
-    assert next_usable(*workers("12:00 1h", clock=clock)) == (NOON, after(last))
+    assert next_permit_period(*workers("12:00 1h", clock=clock)) == (NOON, after(last))
 
 
 @pytest.fixture
@@ -76,7 +83,7 @@ def host_in_tokyo():
 @pytest.mark.usefixtures("host_in_tokyo")
 @pytest.mark.parametrize("jumped_at", [None, NOON])
 def test_usable_period_is_in_utc_whatever_the_zones_of_the_window_and_the_host(jumped_at):
-    period = next_usable(*workers("13:00 1h Europe/Berlin", clock=ClockRecord(jumped_at=jumped_at)))
+    period = next_permit_period(*workers("13:00 1h Europe/Berlin", clock=ClockRecord(jumped_at=jumped_at)))
     assert [f"{each:%R}" for each in period] == ["12:00", "12:50"]
 
 
@@ -101,22 +108,22 @@ def test_operator_is_paged_if_before_hooks_may_use_up_the_next_window_too(run_st
     (wait,) = waits("11:00 1h", CHECKS, **run_state)
     assert wait.urgent == pages
     assert ("hooks have used up" in wait.reason) == pages
-    assert (LENGTHEN in wait.remedies) == pages
+    assert (LENGTHEN_WINDOWS_REMEDY in wait.remedies) == pages
 
 
 def test_remedies_for_too_short_windows_are_to_lengthen_them_or_to_discard_the_measurements():
-    (finding,) = no_window(*workers("13:00 5m"))
+    (finding,) = window_holds(*workers("13:00 5m"))
     lengthen, discard = finding.remedies
-    assert (lengthen, discard.loss) == (LENGTHEN, Risk.SAFEGUARDS)
+    assert (lengthen, discard.loss) == (LENGTHEN_WINDOWS_REMEDY, Risk.SAFEGUARDS)
     assert discard.command.startswith("kubectl -n default annotate lease ")
 
 
 def test_unknown_time_zone_is_reported_by_name():
     poll, pool = workers("13:00 1h")
     parameters = poll.parameters.model_copy(update={"windows": "13:00 1h Mars/Olympus"})
-    (finding,) = no_window(replace(poll, parameters=parameters), pool)
+    (finding,) = window_holds(replace(poll, parameters=parameters), pool)
     assert "(Mars/Olympus) is unknown" in finding.text
-    assert "tzdata" in finding.advised
+    assert "tzdata" in finding.text_with_remedies
 
 
 @pytest.mark.parametrize(
@@ -128,5 +135,5 @@ def test_forecast_of_the_earliest_start(windows, checks, start):
 
 
 def test_window_that_is_too_short_is_named_with_its_length():
-    (finding,) = no_window(*workers("13:00 7m"))
+    (finding,) = window_holds(*workers("13:00 7m"))
     assert finding.text.endswith(" 7m")

@@ -3,17 +3,17 @@
 import pytest
 
 from guards.core.gate.conditions.preconditions import (
-    fixes,
-    is_precondition,
-    outcomes,
+    fix_remedies,
+    is_precondition_wait,
     pools_to_replace,
     precondition_holds,
+    precondition_outcomes,
     precondition_waits,
-    unmet,
-    waiving,
+    unmet_preconditions,
+    waiver_remedy,
 )
-from guards.core.gate.machines.removals import removals
-from guards.core.outcomes import Outcome, Probed, Status
+from guards.core.gate.machines.removals import predict_removals
+from guards.core.outcomes import Outcome, ProbeResults, Status
 from guards.core.verdict import Wait
 from guards.shared.preconditions import Probe
 from guards.shared.remedies import Risk
@@ -27,12 +27,12 @@ def outcome(rule, status=Status.FAILED, pool="w", machine=""):
 
 def probed(*results, probe=Probe.REFERENCES, **state):
     poll = make_poll(**{"w": OLD} | state)
-    return with_results(poll, Probed(poll.now, {probe: results}))
+    return with_results(poll, ProbeResults(poll.now, {probe: results}))
 
 
 def before_next_worker(find, poll):
     pool = pool_of(poll, "w")
-    return list(find(poll, pool, removals(poll, pool)[0]))
+    return list(find(poll, pool, predict_removals(poll, pool)[0]))
 
 
 def test_pool_is_still_to_be_replaced_while_its_old_machine_set_has_an_unfilled_replica():
@@ -43,11 +43,14 @@ def test_pool_is_still_to_be_replaced_while_its_old_machine_set_has_an_unfilled_
 @pytest.mark.parametrize(("paused", "reported"), [((), True), (("MachineDeployment w",), False)])
 def test_volume_on_an_outdated_machine_is_reported_unless_its_pool_is_paused(paused, reported):
     volume = outcome("local-volume", machine="w-3")
-    assert outcomes(probed(volume, probe=Probe.LOCAL_VOLUMES, w_pool={"paused": paused})) == (volume,) * reported
+    assert (
+        precondition_outcomes(probed(volume, probe=Probe.LOCAL_VOLUMES, w_pool={"paused": paused}))
+        == (volume,) * reported
+    )
 
 
 def test_probe_without_a_result_is_reported_beside_the_failures_of_other_probes():
-    found = unmet(probed(outcome("missing-secret"), preconditions="references,hosts"))
+    found = unmet_preconditions(probed(outcome("missing-secret"), preconditions="references,hosts"))
     assert [(each.rule, each.status) for each in found] == [
         ("missing-secret", Status.FAILED),
         ("host-match", Status.UNKNOWN),
@@ -56,7 +59,7 @@ def test_probe_without_a_result_is_reported_beside_the_failures_of_other_probes(
 
 def test_failures_come_before_unknown_results():
     unknown, failed = outcome("missing-template", Status.UNKNOWN), outcome("missing-secret")
-    assert unmet(probed(unknown, failed)) == [failed, unknown]
+    assert unmet_preconditions(probed(unknown, failed)) == [failed, unknown]
 
 
 @pytest.mark.parametrize(
@@ -68,7 +71,7 @@ def test_failures_come_before_unknown_results():
     ],
 )
 def test_commit_is_advised_only_for_a_failure_that_needs_one(rule, status, in_git):
-    (fix,) = fixes(outcome(rule, status))
+    (fix,) = fix_remedies(outcome(rule, status))
     assert ("in git" in fix.text) is in_git
 
 
@@ -76,7 +79,7 @@ def test_commit_is_advised_only_for_a_failure_that_needs_one(rule, status, in_gi
     ("rule", "loss"), [("local-volume", Risk.DATA), ("last-copy", Risk.DATA), ("host-power", Risk.SAFEGUARDS)]
 )
 def test_waiver_risks_data_only_if_the_rule_protects_a_volume(rule, loss):
-    assert waiving(outcome(rule)).loss is loss
+    assert waiver_remedy(outcome(rule)).loss is loss
 
 
 @pytest.mark.parametrize(("pool", "text"), [("w", "the cause"), ("x", "MachineDeployment x: the cause")])
@@ -91,8 +94,8 @@ def test_wait_is_identified_by_its_waiver():
 
 
 def test_wait_for_a_precondition_is_told_from_other_waits():
-    assert is_precondition(Wait("missing-secret", "a reason"))
-    assert not is_precondition(Wait("soak", "a reason"))
+    assert is_precondition_wait(Wait("missing-secret", "a reason"))
+    assert not is_precondition_wait(Wait("soak", "a reason"))
 
 
 @pytest.mark.parametrize(("state", "held"), [("broken", True), ("hostless", False)])

@@ -9,14 +9,18 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.explain.findings import disabled_probes, not_checked
-from guards.core.gate.conditions.preconditions import are_current, reasons_not_to_start, unmet
+from guards.core.explain.findings import disabled_probes, unchecked_preconditions
+from guards.core.gate.conditions.preconditions import (
+    are_preconditions_current,
+    reasons_not_to_start,
+    unmet_preconditions,
+)
 from guards.core.gate.plan import plan
 from guards.core.lease_state import Action, LeaseState
-from guards.core.outcomes import Outcome, Probed, Status
+from guards.core.outcomes import Outcome, ProbeResults, Status
 from guards.core.poll import Poll
 from guards.core.rollout.preflight import preflight
-from guards.core.rollout.rules.outlook import dead_end
+from guards.core.rollout.rules.outlook import find_dead_end
 from guards.parameters import Scope
 from guards.shared.preconditions import Probe
 from tests.support.gate.objections import against
@@ -36,7 +40,7 @@ def failed(pool, rule="missing-template", name="thing", machine="", status=Statu
 def probed(*outcomes: Outcome, **state) -> Poll:
     """Return a poll in which `references`, the only enabled precondition, has these outcomes."""
     poll = make_poll(**{"preconditions": "references"} | state)
-    return with_results(poll, Probed(poll.now, {Probe.REFERENCES: outcomes}))
+    return with_results(poll, ProbeResults(poll.now, {Probe.REFERENCES: outcomes}))
 
 
 def versioned(cp: str, w: str = "", x: str = "", *, states=(), **rest) -> Poll:
@@ -122,7 +126,7 @@ def test_downgrade_or_skipped_minor_version_fails_the_run_with_a_message_on_how_
 ):
     poll = versioned(versions, "34")
     result = preflight(poll, LeaseState(), None, None)
-    assert (result.exit, dead_end(poll).rule) == (3, rule)
+    assert (result.exit, find_dead_end(poll).rule) == (3, rule)
     assert [each for each in (*words, POOLS["cp"], f"[{rule}]", "waive", f"{rule}/cp") if each not in result.text] == []
 
 
@@ -180,7 +184,7 @@ def test_no_permit_is_granted_if_workers_would_be_over_three_minor_versions_behi
     poll = versioned(cp, w)
     assert reasons(poll) == expected
     assert bool(permitted(poll)) == (not expected)
-    assert (dead_end(poll) is not None) == bool(expected)
+    assert (find_dead_end(poll) is not None) == bool(expected)
 
 
 def test_kubelet_version_skew_message_names_the_worker_pool_and_both_kubernetes_versions():
@@ -208,7 +212,7 @@ def test_old_version_of_an_empty_pool_does_not_count_as_kubelet_skew():
 
 def test_control_plane_gets_no_permit_if_the_workers_would_end_up_on_a_newer_kubernetes_version():
     poll = versioned("35.0 > 35.1", "35 > 36")
-    assert (permitted(poll), dead_end(poll).rule) == ([], "version-skew")
+    assert (permitted(poll), find_dead_end(poll).rule) == ([], "version-skew")
 
 
 def test_preflight_refusal_lists_every_violated_kubernetes_version_rule():
@@ -270,7 +274,9 @@ def test_failed_precondition_of_a_worker_pool_also_blocks_the_control_plane(rule
     poll = probed(failed("w", rule), cp=OLD, w=OLD)
     hold = hold_of(poll, "cp")
     assert (permitted(poll), hold.rule, reasons(poll)) == ([], rule, [rule])
-    assert [each for each in ("the cause of thing", POOLS["w"], f"{rule}/thing") if each not in hold.advised] == []
+    assert [
+        each for each in ("the cause of thing", POOLS["w"], f"{rule}/thing") if each not in hold.text_with_remedies
+    ] == []
 
 
 @pytest.mark.parametrize(("pool", "expected"), [("w", ["cp-1"]), ("cp", [])])
@@ -282,23 +288,23 @@ def test_failed_worker_precondition_does_not_block_replacing_a_broken_control_pl
 def test_run_waits_when_a_failed_precondition_can_be_fixed_without_a_new_commit(rule):
     poll = probed(failed("w", rule), w=OLD)
     (turn,) = plan(poll)
-    assert (dead_end(poll), preflight(poll, LeaseState(), None, None).exit) == (None, 0)
+    assert (find_dead_end(poll), preflight(poll, LeaseState(), None, None).exit) == (None, 0)
     assert [(each.rule, each.until, each.suspends) for each in turn.waits] == [(rule, None, False)]
 
 
 def test_run_fails_with_code_3_if_the_talos_config_precondition_fails():
     poll = probed(failed("w", "talos-config"), w=OLD)
-    assert (dead_end(poll).rule, preflight(poll, LeaseState(), None, None).exit) == ("talos-config", 3)
+    assert (find_dead_end(poll).rule, preflight(poll, LeaseState(), None, None).exit) == ("talos-config", 3)
 
 
 def test_run_ends_if_one_of_two_failed_preconditions_can_only_be_fixed_by_a_new_commit():
     poll = probed(failed("w"), failed("w", "talos-config"), w=OLD)
-    assert (dead_end(poll).rule, sorted(reasons(poll))) == ("talos-config", ["missing-template", "talos-config"])
+    assert (find_dead_end(poll).rule, sorted(reasons(poll))) == ("talos-config", ["missing-template", "talos-config"])
 
 
 def test_failed_precondition_does_not_end_the_run_while_a_replacement_is_in_progress():
     poll = probed(failed("w", "talos-config"), w="old old new+rebooting")
-    assert (permitted(poll), dead_end(poll)) == ([], None)
+    assert (permitted(poll), find_dead_end(poll)) == ([], None)
 
 
 def test_run_blames_a_missing_template_when_a_pool_has_no_new_machine_set():
@@ -388,7 +394,7 @@ VERSION_FAILURES = {
 @pytest.mark.parametrize(("rule", "pools"), VERSION_FAILURES.items(), ids=list(VERSION_FAILURES))
 def test_failed_version_precondition_can_be_waived_with_the_waiver_that_its_message_suggests(rule, pools):
     (only,) = reasons_not_to_start(versioned(*pools))
-    (printed,) = re.findall(rf"{rule}/\S+", only.advised)
+    (printed,) = re.findall(rf"{rule}/\S+", only.text_with_remedies)
     for waive in (rule, printed):
         poll = versioned(*pools, waive=waive)
         assert (reasons(poll), len(permitted(poll))) == ([], 1), waive
@@ -402,7 +408,7 @@ def test_failed_version_precondition_can_be_waived_with_the_waiver_that_its_mess
 def test_run_waits_on_unknown_precondition_result_and_reports_it_as_not_checked(rule):
     poll = probed(failed("w", rule, status=Status.UNKNOWN), w=OLD)
     hold = hold_of(poll, "w")
-    assert (permitted(poll), dead_end(poll), hold.rule) == ([], None, rule)
+    assert (permitted(poll), find_dead_end(poll), hold.rule) == ([], None, rule)
     assert "not checked" in hold.text
     assert "the cause of thing" in hold.text
 
@@ -410,13 +416,13 @@ def test_run_waits_on_unknown_precondition_result_and_reports_it_as_not_checked(
 def test_precondition_that_failed_is_not_also_reported_as_unchecked():
     poll = probed(failed("w"), w=OLD)
     assert "not checked" not in hold_of(poll, "w").text
-    assert list(not_checked(poll)) == []
+    assert list(unchecked_preconditions(poll)) == []
 
 
 @pytest.mark.parametrize("rule", ["missing-secret", "talos-config"])
 def test_skipped_precondition_is_reported_as_not_checked_and_blocks_no_permit(rule):
     poll = probed(failed("w", rule, status=Status.SKIPPED), w=OLD)
-    (only,) = not_checked(poll)
+    (only,) = unchecked_preconditions(poll)
     assert (permitted(poll), reasons(poll), only.rule) == (["w-old"], [], rule)
     assert "not checked" in only.text
     assert "the cause of thing" in only.text
@@ -425,20 +431,25 @@ def test_skipped_precondition_is_reported_as_not_checked_and_blocks_no_permit(ru
 @pytest.mark.parametrize("evaluated", [{}, {Probe.REFERENCES: ()}], ids=["none", "one of two"])
 def test_no_permit_is_granted_until_every_enabled_precondition_has_a_result(evaluated):
     poll = make_poll(w=OLD, preconditions="references,hosts")
-    poll = with_results(poll, Probed(poll.now if evaluated else None, evaluated))
-    assert not (permitted(poll) and are_current(poll))
+    poll = with_results(poll, ProbeResults(poll.now if evaluated else None, evaluated))
+    assert not (permitted(poll) and are_preconditions_current(poll))
 
 
 @pytest.mark.parametrize(("age", "current"), [(0, True), (120, False)])
 def test_precondition_results_from_an_earlier_poll_are_too_old_to_grant_a_permit(age, current):
     poll = make_poll(w=OLD, preconditions="references")
-    assert are_current(with_results(poll, Probed(poll.now - timedelta(seconds=age), {Probe.REFERENCES: ()}))) is current
+    assert (
+        are_preconditions_current(
+            with_results(poll, ProbeResults(poll.now - timedelta(seconds=age), {Probe.REFERENCES: ()}))
+        )
+        is current
+    )
 
 
 def test_permit_is_granted_without_waiting_for_preconditions_if_none_are_enabled():
     poll = make_poll(w=OLD)
     assert permitted(poll) == ["w-old"]
-    assert are_current(poll) is True
+    assert are_preconditions_current(poll) is True
 
 
 def test_disabled_preconditions_are_reported_as_not_checked():
@@ -468,10 +479,10 @@ def test_provider_that_is_down_does_not_hold_the_repair_of_a_broken_machine():
 
 def test_failure_that_needs_a_commit_ends_the_run_although_the_controllers_are_awaited():
     (turn,) = plan(probed(failed("w", "removed-flag"), w=OLD, w_pool={"unknown": ("its status is out of date",)}))
-    assert (turn.hold.rule, turn.final) == ("removed-flag", True)
+    assert (turn.hold.rule, turn.ends_run) == ("removed-flag", True)
 
 
 @pytest.mark.parametrize("observes", [False, True])
 def test_probe_without_a_result_is_unmet_only_for_a_run(observes):
     poll = make_poll(w=OLD, preconditions="references", run_state={"observes": observes})
-    assert bool(unmet(poll)) is not observes
+    assert bool(unmet_preconditions(poll)) is not observes

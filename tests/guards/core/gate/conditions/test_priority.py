@@ -2,8 +2,8 @@
 
 import pytest
 
-from guards.core.gate.conditions.priority import queue, skips_the_queue
-from guards.core.gate.machines.removals import removals
+from guards.core.gate.conditions.priority import removal_queue, skips_the_queue
+from guards.core.gate.machines.removals import predict_removals
 from tests.support.gate.polls import OLD, cases, make_poll, pool_of, record, sets
 
 BROKEN = "old+broken old old"
@@ -17,11 +17,11 @@ QUEUES = {
 
 @pytest.mark.parametrize(("state", "expected"), **cases(QUEUES))
 def test_order_of_the_pools(state, expected):
-    assert [pool.name for pool, _ in queue(make_poll(**state))] == expected
+    assert [pool.name for pool, _ in removal_queue(make_poll(**state))] == expected
 
 
 @pytest.mark.parametrize(("named", "skips"), [("", True), ("w-1", False)])
 def test_broken_successor_skips_windows_and_approvals_unless_it_is_retried_by_name(named, skips):
     poll = make_poll(w=BROKEN, records=[record("w", "w-1")], repairMachines=named)
-    (removal,) = removals(poll, pool_of(poll, "w"))
+    (removal,) = predict_removals(poll, pool_of(poll, "w"))
     assert skips_the_queue(poll, removal) is skips

@@ -8,15 +8,15 @@ import pytest
 
 from guards.core.gate.conditions.records import (
     awaits_control_plane,
-    closing_waits_of,
-    is_guarded,
+    completion_waits,
+    current_records,
+    has_data_safeguards,
     open_replacements,
     other_replacements,
-    records,
     unproven_successors,
 )
-from guards.core.gate.conditions.soak import soak_of
-from guards.core.gate.machines.tracking import tracked
+from guards.core.gate.conditions.soak import replacement_soak_waits
+from guards.core.gate.machines.tracking import tracked_records
 from guards.core.model import Machine, Ready
 from guards.core.replacements import Cause, Departure, Replacement
 from guards.core.rollout.tracking.attention import has_overrun
@@ -96,20 +96,22 @@ def test_replacement_finishes_only_after_its_soak_time_and_health_checks(
 def test_unfinished_machine_replacements_are_recorded_oldest_first() -> None:
     stored = [vacant("w-7"), vacant("w-8"), vacant("w-9", opened_at=ago(9999))]
     poll = make_poll(records=stored, checks={CEPH: FAILING})
-    assert [each.name for each in records(poll).replacements] == ["w-9", "w-7", "w-8"]
-    assert replace(records(poll), replacements=()) == replace(tracked(poll), replacements=())
+    assert [each.name for each in current_records(poll).replacements] == ["w-9", "w-7", "w-8"]
+    assert replace(current_records(poll), replacements=()) == replace(tracked_records(poll), replacements=())
 
 
 def test_soak_time_and_health_checks_of_a_replacement_do_not_begin_until_the_new_machine_is_available() -> None:
     poll, record = soaking(checks={CEPH: FAILING}), succeeded("w-0", "w-1", available_at=ago(100))
     seen = "w-1 became available at 11:58:20 UTC"
-    assert list(closing_waits_of(poll, record)) == [
+    assert list(completion_waits(poll, record)) == [
         Wait("soak", "MachineDeployment homelab-workers soaks for 10m", seen, after(500)),
         Wait("check", "check ceph does not pass", "0", key="ceph w-0"),
     ]
-    assert [each.reason for each in soak_of(poll, replace(record, pool="workers/x"))] == ["workers/x soaks for 10m"]
+    assert [each.reason for each in replacement_soak_waits(poll, replace(record, pool="workers/x"))] == [
+        "workers/x soaks for 10m"
+    ]
     unavailable = replace(record, available_at=None)
-    assert [*closing_waits_of(poll, unavailable), *soak_of(poll, unavailable)] == []
+    assert [*completion_waits(poll, unavailable), *replacement_soak_waits(poll, unavailable)] == []
 
 
 @pytest.mark.parametrize(
@@ -137,7 +139,7 @@ def test_replacement_is_not_overdue_if_its_new_machine_was_never_ready_or_its_po
 
 @pytest.mark.parametrize("facts", [{"soak": {CP_KEY: "1s"}}, {"checks": {check(pool=CP_KEY): None}}])
 def test_soak_time_or_health_check_configured_for_one_pool_applies_only_to_that_pool(facts: dict[str, Any]) -> None:
-    assert [is_guarded(make_poll(**facts), key) for key in (CP_KEY, WORKERS_KEY)] == [True, False]
+    assert [has_data_safeguards(make_poll(**facts), key) for key in (CP_KEY, WORKERS_KEY)] == [True, False]
 
 
 @pytest.mark.parametrize(
@@ -191,22 +193,22 @@ def test_replacement_stays_unfinished_while_its_after_machine_hooks_are_pending(
     poll = make_poll(successor, W_2, W_3, records=stored, soak={"": "10h"}, **hooks())
     (record,) = open_replacements(poll)
     assert record.waiting_for == waiting_for
-    assert [each.rule for each in closing_waits_of(poll, record)] == ["hook"] * ("hooks" in waiting_for)
+    assert [each.rule for each in completion_waits(poll, record)] == ["hook"] * ("hooks" in waiting_for)
 
 
 def test_replacement_keeps_waiting_for_its_hooks_even_if_its_new_machine_has_disappeared() -> None:
     record = succeeded("w-0", "w-9", pending=(Departure("w-0"),), available_at=ago(10))
-    assert [each.rule for each in closing_waits_of(make_poll(**hooks()), record)] == ["hook"]
+    assert [each.rule for each in completion_waits(make_poll(**hooks()), record)] == ["hook"]
 
 
 def test_machine_hooks_configured_for_one_pool_apply_only_to_that_pool() -> None:
-    assert [is_guarded(make_poll(**hooks()), key) for key in (WORKERS_KEY, CP_KEY)] == [True, False]
+    assert [has_data_safeguards(make_poll(**hooks()), key) for key in (WORKERS_KEY, CP_KEY)] == [True, False]
 
 
 @pytest.mark.parametrize(("departed", "named"), [("w-9", "w-9"), ("", "w-0")])
 def test_soak_time_of_a_scale_down_names_the_machine_that_left(departed: str, named: str) -> None:
     record = vacant(departed=departed, scale_down=True, available_at=ago(100))
-    assert [each.seen for each in soak_of(soaking(), record)] == [f"{named} left at 11:58:20 UTC"]
+    assert [each.seen for each in replacement_soak_waits(soaking(), record)] == [f"{named} left at 11:58:20 UTC"]
 
 
 @pytest.mark.parametrize(("going", "unproven"), [(["w-2"], ["w-1"]), (["w-1", "w-2"], ["w-1"]), (["w-1"], [])])
@@ -225,11 +227,11 @@ def test_scale_down_without_a_permit_soaks_only_in_a_strictly_held_pool(held_poo
     poll = polls.make_poll(canary=polls.SOAK)
     poll = polls.with_gate(poll, replace(poll.snapshot.gate, held_pools=held_pools))
     removed = replace(polls.record("w", scale_down=True, available_at=poll.now), cause=Cause.UNPERMITTED)
-    assert any(soak_of(poll, removed)) is soaks
+    assert any(replacement_soak_waits(poll, removed)) is soaks
 
 
 def test_repair_run_guards_every_pool():
-    assert is_guarded(polls.make_poll(repair=True), "workers/w")
+    assert has_data_safeguards(polls.make_poll(repair=True), "workers/w")
 
 
 def test_record_with_a_successor_does_not_drop_an_older_one():

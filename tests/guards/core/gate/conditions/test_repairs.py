@@ -6,14 +6,14 @@ Each case lists all findings, by their rule and by what they must name.
 import pytest
 
 from guards.core.gate.conditions.repairs import (
-    blocking_request,
-    needs_a_name,
-    next_to_go,
-    recovery,
+    choose_machines_to_repair,
+    find_scale_down_blockers,
+    last_copy_holds,
+    recovery_waits,
     repair_holds,
-    why_named,
+    why_name_is_required,
 )
-from guards.core.gate.machines.removals import removals
+from guards.core.gate.machines.removals import predict_removals
 from guards.core.heartbeats import Heartbeats
 from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
 from tests.support.core.builders import after
@@ -45,7 +45,7 @@ def repairing(**state):
 
 def findings(hold, poll, name: str = "w") -> list:
     pool = pool_of(poll, name)
-    return list(hold(poll, pool, removals(poll, pool)[0]))
+    return list(hold(poll, pool, predict_removals(poll, pool)[0]))
 
 
 def assert_findings(found, expected) -> None:
@@ -152,9 +152,9 @@ def test_empty_worker_needs_a_name_only_if_it_is_doubted_or_recorded():
     kept = encode_storage([Entry(StorageKind.ROOK, Disks.KEPT)])
     for state in ({"w": f"{EMPTY} old", "storage": kept}, {"w": EMPTY, **recorded("w-1")}):
         poll = repairing(**state)
-        assert "w-1" in why_named(poll, machine_of(poll, "w-1"))
+        assert "w-1" in why_name_is_required(poll, machine_of(poll, "w-1"))
     poll = repairing(w=EMPTY, x=TWO_BROKEN)
-    assert why_named(poll, machine_of(poll, "w-1")) == ""
+    assert why_name_is_required(poll, machine_of(poll, "w-1")) == ""
 
 
 ORDINARY = {
@@ -173,18 +173,18 @@ ORDINARY = {
 
 @pytest.mark.parametrize(("state", "expected"), **cases(ORDINARY))
 def test_ordinary_run_removes_no_last_copy_that_is_down(state, expected):
-    found = findings(needs_a_name, make_poll(**state))
+    found = findings(last_copy_holds, make_poll(**state))
     assert_findings(found, expected)
-    assert all("explain" in each.advised for each in found)
+    assert all("explain" in each.text_with_remedies for each in found)
 
 
 def test_last_copy_is_broken_by_its_node_even_if_its_ready_condition_has_changed_since():
     poll = with_machine(make_poll(w=BROKEN, **recorded("w-1")), "w-1", ready_since=after(-60))
-    assert_findings(findings(needs_a_name, poll), [("repair", "w-1")])
+    assert_findings(findings(last_copy_holds, poll), [("repair", "w-1")])
 
 
 def test_last_copy_that_has_come_back_waits_for_five_minutes():
-    (wait,) = findings(recovery, make_poll(w="old+just-ready old old", **recorded("w-1")))
+    (wait,) = findings(recovery_waits, make_poll(w="old+just-ready old old", **recorded("w-1")))
     assert wait.rule == "recovery"
     assert "w-1" in wait.reason
     assert wait.until == after(298)
@@ -192,32 +192,34 @@ def test_last_copy_that_has_come_back_waits_for_five_minutes():
 
 @pytest.mark.parametrize("workers", [OLD, BROKEN, "old+marked old+just-ready old"])
 def test_removal_does_not_wait_for_a_last_copy_that_has_recovered_is_down_or_stays(workers):
-    assert findings(recovery, make_poll(w=workers, **recorded("w-1", "w-2"))) == []
+    assert findings(recovery_waits, make_poll(w=workers, **recorded("w-1", "w-2"))) == []
 
 
 def test_last_copy_that_this_run_saw_created_waits_only_until_it_is_back():
     poll = make_poll(w="old+just-ready+marked old old", **recorded("w-1"))
-    (wait,) = findings(recovery, with_machine(poll, "w-1", created_at=after(-600)))
+    (wait,) = findings(recovery_waits, with_machine(poll, "w-1", created_at=after(-600)))
     assert wait.until is None
 
 
 def test_no_machine_blocks_the_request_to_remove_a_member():
-    assert findings(blocking_request, repairing(cp=TWO_BROKEN), "cp") == []
+    assert findings(find_scale_down_blockers, repairing(cp=TWO_BROKEN), "cp") == []
 
 
 def test_broken_successor_does_not_stall_the_controller_of_a_pool_with_a_surplus():
-    assert findings(blocking_request, repairing(w=f"{STALLED} old new+broken+unavailable new")) == []
+    assert findings(find_scale_down_blockers, repairing(w=f"{STALLED} old new+broken+unavailable new")) == []
 
 
 def test_stall_is_attributed_to_the_broken_successor_rather_than_to_another_old_machine_set():
     pool = {"replicas": 4, "sets": (machine_set("w-old", 2), machine_set("w-old-2", 1), machine_set("w-new", 1))}
     poll = repairing(w=f"{STALLED} old+broken+unavailable new+broken+unavailable", w_pool=pool)
     poll = with_machine(poll, "w-3", machine_set="uid-w-old-2")
-    assert [each.name for each in findings(blocking_request, poll)] == ["w-4"]
+    assert [each.name for each in findings(find_scale_down_blockers, poll)] == ["w-4"]
 
 
 def test_marked_machine_is_passed_over_for_the_next_one():
     poll = polls.make_poll(w="old+hostless old+hostless old", repair=True)
     poll = polls.with_machine(poll, "w-1", skips_remediation=True)
     pool = polls.pool_of(poll, "w")
-    assert [machine.name for machine in next_to_go(poll, pool, removals(poll, pool)[0])] == ["w-2"]
+    assert [machine.name for machine in choose_machines_to_repair(poll, pool, predict_removals(poll, pool)[0])] == [
+        "w-2"
+    ]

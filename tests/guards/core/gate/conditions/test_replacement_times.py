@@ -4,7 +4,11 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.conditions.replacement_times import estimate, median_seconds, note_replacement_times
+from guards.core.gate.conditions.replacement_times import (
+    estimate_replacement_time,
+    median_seconds,
+    record_replacement_times,
+)
 from tests.support.core.builders import NOON, after
 from tests.support.gate.polls import cases, make_poll, override, pool_of, with_machine
 
@@ -17,14 +21,14 @@ def durations(*seconds):
 
 def test_estimate_is_the_slowest_measured_replacement():
     poll = make_poll(run_state={"replacement_times": {POOL: durations(100, 300, 200)}})
-    found = estimate(poll, pool_of(poll, "w"))
+    found = estimate_replacement_time(poll, pool_of(poll, "w"))
     assert found.time == timedelta(seconds=300)
     assert found.measured is True
 
 
 def test_estimate_without_a_measurement_is_twice_the_time_from_creation_to_ready():
     poll = with_machine(make_poll(w="new"), "w-1", created_at=after(-500), ready_since=after(-300))
-    found = estimate(poll, pool_of(poll, "w"))
+    found = estimate_replacement_time(poll, pool_of(poll, "w"))
     assert found.time == timedelta(seconds=400)
     assert found.measured is False
 
@@ -36,7 +40,7 @@ def test_median_counts_only_durations_between_zero_and_three_hours(seconds, expe
 
 @pytest.mark.parametrize(("state", "since"), [("deleting", after(-5)), ("leaving", NOON), ("updating", NOON)])
 def test_timing_starts_when_a_machine_departs(state, since):
-    assert note_replacement_times(make_poll(cp=f"{state} old old")).replacing_since == {"uid-cp": since}
+    assert record_replacement_times(make_poll(cp=f"{state} old old")).replacing_since == {"uid-cp": since}
 
 
 UNTIMED = {
@@ -48,14 +52,14 @@ UNTIMED = {
 
 @pytest.mark.parametrize("state", **cases(UNTIMED))
 def test_replacement_is_not_timed_if_it_is_ungated_or_waits_for_another_pool(state):
-    assert note_replacement_times(make_poll(w="deleting old old", **state)).replacing_since == {}
+    assert record_replacement_times(make_poll(w="deleting old old", **state)).replacing_since == {}
 
 
 def finished(departed=-600, created=-500, ready=-200, earlier=(), **state):
     """Return the run state once the workers are complete again. The times are seconds from now."""
     run_state = {"replacing_since": {"uid-w": after(departed)}, "replacement_times": {POOL: durations(*earlier)}}
     poll = make_poll(run_state=run_state, **state)
-    return note_replacement_times(with_machine(poll, "w-1", created_at=after(created), ready_since=after(ready)))
+    return record_replacement_times(with_machine(poll, "w-1", created_at=after(created), ready_since=after(ready)))
 
 
 MEASURED = {
@@ -80,4 +84,4 @@ def test_only_the_last_three_replacements_are_kept():
 
 def test_pools_are_timed_side_by_side():
     poll = make_poll(w="deleting old old", x="deleting old old")
-    assert set(note_replacement_times(poll).replacing_since) == {"uid-w", "uid-x"}
+    assert set(record_replacement_times(poll).replacing_since) == {"uid-w", "uid-x"}

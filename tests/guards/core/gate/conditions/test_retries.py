@@ -2,13 +2,13 @@
 
 import pytest
 
-from guards.core.gate.conditions.data_safety import health_checks
+from guards.core.gate.conditions.data_safety import health_check_waits
 from guards.core.gate.conditions.retries import retry_holds
-from guards.core.gate.machines.removals import removals
+from guards.core.gate.machines.removals import predict_removals
 from guards.core.gate.machines.retried import is_named_retry, is_retried
-from guards.core.readings import Reading
+from guards.core.readings import CheckReading
 from guards.core.rounds import Round
-from guards.shared.check_specs import encode
+from guards.shared.check_specs import encode_checks
 from guards.shared.stages import Stage
 from tests.support.gate.builders import check
 from tests.support.gate.polls import OLD, cases, make_poll, permit, pool_of, record, with_snapshot
@@ -18,7 +18,7 @@ RETRY = {"w": "old+marked old old", "records": [record("w", "w-1")], "repairMach
 
 def next_removal(poll, name: str) -> tuple:
     pool = pool_of(poll, name)
-    return pool, removals(poll, pool)[0]
+    return pool, predict_removals(poll, pool)[0]
 
 
 def rounds(stage: Stage, **changes) -> dict:
@@ -93,7 +93,7 @@ def test_retry_of_a_member_does_not_wait_for_its_own_permit():
 
 @pytest.mark.parametrize(("state", "is_held"), [("old+marked", True), ("old+marked+broken", False)])
 def test_retry_defers_no_check_that_has_passed_with_an_available_successor(state, is_held):
-    checked = {"records": [record("w", "w-1", checked=True)], "checks": encode([check()])}
+    checked = {"records": [record("w", "w-1", checked=True)], "checks": encode_checks([check()])}
     poll = make_poll(**RETRY | checked | {"w": f"{state} old old"})
-    poll = with_snapshot(poll, readings={check(): Reading(poll.now, "0")})
-    assert any(health_checks(poll, *next_removal(poll, "w"))) is is_held
+    poll = with_snapshot(poll, readings={check(): CheckReading(poll.now, "0")})
+    assert any(health_check_waits(poll, *next_removal(poll, "w"))) is is_held

@@ -5,11 +5,11 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.conditions.windows import until_revocation
+from guards.core.gate.conditions.windows import time_until_revocation
 from guards.core.gate.machines.health import is_broken
 from guards.core.gate.plan import plan
 from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
+from guards.core.rollout.advance import build_poll
 from guards.core.rollout.messages.clock import clock_findings
 from guards.core.run_state import Downtime
 from tests.support.core.builders import after
@@ -20,7 +20,7 @@ def stepped(poll: Poll, *steps: float) -> Poll:
     """Return the poll after further ones, before each of which the API server's clock was stepped."""
     for step in (0, *steps):
         snapshot = replace(poll.snapshot, server_ahead=poll.snapshot.server_ahead + timedelta(seconds=step))
-        poll = advance(poll.run_state, snapshot, poll.parameters)
+        poll = build_poll(poll.run_state, snapshot, poll.parameters)
     return poll
 
 
@@ -64,7 +64,7 @@ def test_watch_is_no_longer_than_repair_after(seen: int, expected: list[str]) ->
 def test_window_ends_early_or_on_time_after_a_step_but_never_late(steps: tuple[int, ...], lost: int) -> None:
     before = make_poll(w="old old old", windows="10:00 4h")
     poll = stepped(before, *steps)
-    left, planned = until_revocation(poll, poll.pools[1]), until_revocation(before, before.pools[1])
+    left, planned = time_until_revocation(poll, poll.pools[1]), time_until_revocation(before, before.pools[1])
     assert left == planned - timedelta(seconds=lost)
 
 

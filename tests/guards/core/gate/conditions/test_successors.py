@@ -2,8 +2,13 @@
 
 import pytest
 
-from guards.core.gate.conditions.successors import filled_first, no_successor, not_created, unfinished_control_plane
-from guards.core.gate.machines.removals import Loss, Removal, removals
+from guards.core.gate.conditions.successors import (
+    find_creation_blockers,
+    successor_holds,
+    unfilled_replica_holds,
+    unfinished_control_plane_holds,
+)
+from guards.core.gate.machines.removals import Loss, Removal, predict_removals
 from tests.support.core.builders import after
 from tests.support.gate.polls import OLD, cases, machine_set, make_poll, permit, pool_of, record, sets
 
@@ -17,7 +22,7 @@ def assert_findings(findings, expected):
     findings = list(findings)
     assert [each.rule for each in findings] == [rule for rule, _ in expected]
     for finding, (_, text) in zip(findings, expected, strict=True):
-        assert text in finding.advised
+        assert text in finding.text_with_remedies
 
 
 NO_SUCCESSOR = {
@@ -52,13 +57,13 @@ NO_SUCCESSOR = {
 def test_worker_gets_no_removal_permit_if_cluster_api_could_not_create_its_replacement(state, expected):
     poll = make_poll(**{"w": OLD} | state)
     pool = pool_of(poll, "w")
-    assert_findings(no_successor(poll, pool, removals(poll, pool)[0]), expected)
+    assert_findings(successor_holds(poll, pool, predict_removals(poll, pool)[0]), expected)
 
 
 def test_control_plane_removal_is_not_blocked_by_the_check_that_a_replacement_can_be_created():
     poll = make_poll(cp=OLD)
     pool = pool_of(poll, "cp")
-    assert list(no_successor(poll, pool, removals(poll, pool)[0])) == []
+    assert list(successor_holds(poll, pool, predict_removals(poll, pool)[0])) == []
 
 
 def reported(replicas, up_to_date=None):
@@ -79,18 +84,20 @@ UNFINISHED = {
 
 @pytest.mark.parametrize(("state", "expected"), **cases(UNFINISHED))
 def test_unfinished_rollout_of_an_unknown_control_plane_kind_is_detected_from_versions_and_counts(state, expected):
-    assert_findings(unfinished_control_plane(make_poll(**UNSUPPORTED | state)), expected)
+    assert_findings(unfinished_control_plane_holds(make_poll(**UNSUPPORTED | state)), expected)
 
 
 def test_remedy_for_a_version_skew_is_a_commit():
     poll = make_poll(**AHEAD)
-    assert_findings(not_created(poll, pool_of(poll, "w")), [("version-skew", "version of MachineDeployment w in git")])
+    assert_findings(
+        find_creation_blockers(poll, pool_of(poll, "w")), [("version-skew", "version of MachineDeployment w in git")]
+    )
 
 
 def test_remedy_for_a_missing_machine_set_nudges_the_controller_before_checking_it():
     poll = make_poll(w=OLD, w_pool={"sets": (machine_set("w-old", 3),)})
     pool = pool_of(poll, "w")
-    (finding,) = no_successor(poll, pool, removals(poll, pool)[0])
+    (finding,) = successor_holds(poll, pool, predict_removals(poll, pool)[0])
     nudge, _ = finding.remedies[0].commands
     assert nudge.startswith("kubectl -n default annotate machinedeployments.cluster.x-k8s.io w ")
 
@@ -114,10 +121,12 @@ REFILLS = {
 def test_permit_for_an_unfilled_replica_waits_while_a_refill_could_turn_it_on_a_machine_with_data(state, held):
     poll = make_poll(**{"w": "old+broken old", "w_pool": sets(3, 0)} | state)
     unfilled = Removal(permit("w-old", 2), (), Loss.NOTHING)
-    assert_findings(filled_first(poll, pool_of(poll, "w"), unfilled), [("order", "could then take w-1")] * held)
+    assert_findings(
+        unfilled_replica_holds(poll, pool_of(poll, "w"), unfilled), [("order", "could then take w-1")] * held
+    )
 
 
 def test_control_plane_permit_waits_for_no_refill():
     poll = make_poll(cp="old+broken old old+deleting")
     pool = pool_of(poll, "cp")
-    assert list(filled_first(poll, pool, removals(poll, pool)[0])) == []
+    assert list(unfilled_replica_holds(poll, pool, predict_removals(poll, pool)[0])) == []

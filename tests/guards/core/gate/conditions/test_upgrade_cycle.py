@@ -2,8 +2,8 @@
 
 import pytest
 
-from guards.core.gate.conditions.upgrade_cycle import out_of_the_cycle
-from guards.core.gate.machines.removals import removals
+from guards.core.gate.conditions.upgrade_cycle import upgrade_cycle_remedies
+from guards.core.gate.machines.removals import predict_removals
 from tests.support.gate.polls import SOAK, cases, make_poll, pool_of, record
 
 BROKEN, CAN_JOIN = "old+broken old old", {"version": "v1.34.0"}
@@ -12,8 +12,8 @@ UNPROVEN = {"records": [record("cp", "cp-3")], "canary": SOAK}
 
 def offered(**state) -> str:
     poll = make_poll(cp="old+v1.34 old+v1.34 new+just-ready", w=BROKEN, **state)
-    (removal,) = removals(poll, pool_of(poll, "cp"))
-    return "\n".join(each.command for each in out_of_the_cycle(poll, removal))
+    (removal,) = predict_removals(poll, pool_of(poll, "cp"))
+    return "\n".join(each.command for each in upgrade_cycle_remedies(poll, removal))
 
 
 def test_each_way_out_is_offered_once_however_many_pools_are_short():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.gate.conditions.upgrade_path import unsupported_step, version_outcomes
+from guards.core.gate.conditions.upgrade_path import check_version_change, version_outcomes
 from tests.support.gate.polls import NEW, cases, make_poll, pool_of
 
 UPGRADING = "old+v1.34 new new"
@@ -22,14 +22,14 @@ SKIPS = {
 
 @pytest.mark.parametrize(("running", "wanted", "advised"), **cases(SKIPS))
 def test_fix_for_a_skip_is_the_minor_version_after_the_oldest_running_one(running, wanted, advised):
-    rule, _, fix = unsupported_step(running, wanted)
+    rule, _, fix = check_version_change(running, wanted)
     assert rule == "minor-skip"
     assert f"to {advised} in git" in fix
 
 
 @pytest.mark.parametrize(("running", "wanted"), [([], "v1.35.0"), (["v1"], "v1.35.0"), (["v1.35.0"], "v1")])
 def test_step_is_not_refused_if_either_minor_version_is_unknown(running, wanted):
-    assert unsupported_step(running, wanted) is None
+    assert check_version_change(running, wanted) is None
 
 
 KUBELETS = {

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.gate.conditions.volumes import MOST_NAMED, at_stake, volume_waits
-from guards.core.gate.machines.removals import removals
-from guards.core.outcomes import Outcome, Probed, Status
+from guards.core.gate.conditions.volumes import MAX_LISTED_VOLUMES, data_loss_outcomes, volume_waits
+from guards.core.gate.machines.removals import predict_removals
+from guards.core.outcomes import Outcome, ProbeResults, Status
 from guards.shared.preconditions import Probe
 from guards.shared.remedies import Purpose, Risk, Step
 from tests.support.gate.polls import OBSERVED, OLD, cases, machine_of, make_poll, pool_of
@@ -19,18 +19,18 @@ def volume(machine="w-1", status=Status.FAILED, name="data"):
 
 def with_volumes(*volumes, **state):
     poll = make_poll(**{"w": OLD} | state)
-    return with_results(poll, Probed(poll.now, {Probe.LOCAL_VOLUMES: volumes}))
+    return with_results(poll, ProbeResults(poll.now, {Probe.LOCAL_VOLUMES: volumes}))
 
 
 def waits(poll):
     pool = pool_of(poll, "w")
-    return list(volume_waits(poll, pool, removals(poll, pool)[0]))
+    return list(volume_waits(poll, pool, predict_removals(poll, pool)[0]))
 
 
 @pytest.mark.parametrize(("state", "expected"), [("broken", True), ("unbooted", False), ("hostless", False)])
 def test_repair_run_sees_no_volume_at_stake_on_an_empty_machine(state, expected):
     poll = with_volumes(volume(), w=f"old+{state} old old", repair="true", **OBSERVED)
-    assert bool(at_stake(poll, pool_of(poll, "w"), [machine_of(poll, "w-1")])) is expected
+    assert bool(data_loss_outcomes(poll, pool_of(poll, "w"), [machine_of(poll, "w-1")])) is expected
 
 
 REASONS = {
@@ -52,8 +52,8 @@ def test_waiver_is_offered_last_and_as_a_risk_to_data():
 
 @pytest.mark.parametrize("excess", [1, 2])
 def test_volumes_beyond_the_limit_share_one_wait_with_a_constant_key(excess):
-    volumes = (volume(name=f"data-{number}") for number in range(MOST_NAMED + excess))
-    (rest,) = waits(with_volumes(*volumes))[MOST_NAMED:]
+    volumes = (volume(name=f"data-{number}") for number in range(MAX_LISTED_VOLUMES + excess))
+    (rest,) = waits(with_volumes(*volumes))[MAX_LISTED_VOLUMES:]
     assert (rest.rule, rest.key) == ("local-volume", "more")
     assert rest.reason.startswith(f"{excess} more")
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.gate.conditions.hooks import is_due
+from guards.core.gate.conditions.hooks import are_after_hooks_due
 from guards.core.gate.conditions.records import open_replacements
 from guards.core.model import Ready
 from guards.core.replacements import Departure
@@ -38,7 +38,7 @@ def updated(seconds: float, node: float = 900, **changes):
     ],
 )
 def test_after_machine_hook_waits_until_the_node_has_settled_after_an_in_place_update(successor, due):
-    assert is_due(make_poll(successor, W_2, W_3), UPDATED) is due
+    assert are_after_hooks_due(make_poll(successor, W_2, W_3), UPDATED) is due
 
 
 @pytest.mark.parametrize(
@@ -95,11 +95,11 @@ def test_after_machine_hook_starts_after_the_reboot_that_follows_an_in_place_upd
     lab.commit("cp")
     lab.advance(3)
     one = lab.machine("cp-1")
-    lab.each_event.append(lambda: None if one.serving else down.append(lab.seconds))
+    lab.event_callbacks.append(lambda: None if one.serving else down.append(lab.seconds))
     if interruption == "new pod":
-        lab.once(lambda: one.updating, lambda: lab.after(16, lab.kill_pod))
+        lab.once(lambda: one.updating_reason, lambda: lab.after(16, lab.kill_pod))
     elif interruption != "none":
-        lab.run(until=lambda: one.updating if interruption == "new run" else lab.grants, **IN_PLACE)
+        lab.run(until=lambda: one.updating_reason if interruption == "new run" else lab.grants, **IN_PLACE)
         lab.advance(16 if interruption == "new run" else 600)
         lab.stop_run()
     lab.run(600, until=lambda: lab.called(AFTER), acknowledge="true", **IN_PLACE)

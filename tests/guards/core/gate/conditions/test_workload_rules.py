@@ -5,16 +5,16 @@ from dataclasses import replace
 import pytest
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.baselines import kept_baseline, known_baseline, with_baseline
-from guards.core.gate.conditions.checks import ROUTINE
-from guards.core.gate.conditions.comparisons import REVERTING, comparison_of, comparison_waits
+from guards.core.gate.conditions.baselines import find_baseline, find_stored_baseline, with_baseline
+from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
+from guards.core.gate.conditions.comparisons import REVERT_COMMIT_REMEDY, build_comparison, comparison_waits
 from guards.core.gate.conditions.records import (
-    closing_waits_of,
-    only_a_run_closes,
+    completion_waits,
+    needs_run_to_complete,
     open_replacements,
     other_replacements,
 )
-from guards.core.gate.conditions.workloads import baseline_waits, is_unreadable, needs_a_baseline, workload_waits
+from guards.core.gate.conditions.workloads import baseline_waits, is_baseline_unreadable, needs_baseline, workload_waits
 from guards.core.gate.machines.removals import Loss
 from guards.core.gate.plan import Turn
 from guards.core.gate.queries import workload_queries
@@ -31,7 +31,7 @@ from guards.core.workloads import (
     Workload,
     WorkloadReadings,
 )
-from guards.shared.remedies import Risk, safe
+from guards.shared.remedies import Risk, safe_remedy
 from tests.support.core.builders import NOON, after
 from tests.support.gate.builders import opened, removal
 from tests.support.gate.polls import (
@@ -52,7 +52,7 @@ BASELINE = Baseline(node="node-w-0", read_at=NOON, workloads=(Workload(kind="Dep
 LATER = replace(BASELINE, read_at=after(1))
 RECORD = record("w", "w-3", baseline=BASELINE, available_at=after(-900))
 UNUSED = opened("w-1", pool="workers/w", baseline=BASELINE)
-WEB = Regression("a/web", "web is down", "node-w-1", (safe("inspect web"), safe("free its claim")))
+WEB = Regression("a/web", "web is down", "node-w-1", (safe_remedy("inspect web"), safe_remedy("free its claim")))
 
 
 def reading(age: float = 0, lasted: float = 30, **changes) -> ComparisonReading:
@@ -91,12 +91,12 @@ STREAKS = {
 
 @pytest.mark.parametrize(("before", "latest", "continues"), **cases(STREAKS))
 def test_reading_continues_the_one_before(before, latest, continues):
-    assert latest.following(before) == (replace(latest, since=before.since) if continues else latest)
+    assert latest.merge_with_previous(before) == (replace(latest, since=before.since) if continues else latest)
 
 
 ANSWERS = {
-    "none yet": (None, ROUTINE, False),
-    "not stable": (reading(lasted=29), ROUTINE, False),
+    "none yet": (None, ROUTINE_WAIT_KEY, False),
+    "not stable": (reading(lasted=29), ROUTINE_WAIT_KEY, False),
     "outdated": (reading(51), "w-0", False),
     "failing": (reading(lasted=1799, regressions=(WEB,)), "w-0", False),
     "stuck": (reading(lasted=1800, error="401"), "w-0", True),
@@ -128,7 +128,7 @@ def test_replacement_is_marked_once_only_its_workloads_are_missing(facts, checke
     poll = compared(FAILING, **facts)
     (replacement,) = open_replacements(poll)
     assert (replacement.checked, replacement.available_at) == (checked, RECORD.available_at)
-    assert only_a_run_closes(poll, replacement)
+    assert needs_run_to_complete(poll, replacement)
 
 
 def test_replacement_counts_again_once_its_successor_has_a_permit():
@@ -141,17 +141,17 @@ def test_replacement_counts_again_once_its_successor_has_a_permit():
     "changes", [{"scale_down": True}, {"pending": (Departure("w-0"),)}, {"successor": ""}, {"available_at": None}]
 )
 def test_comparison_needs_an_available_successor_and_its_hooks(changes):
-    assert comparison_of(compared(), replace(RECORD, **changes)) is None
+    assert build_comparison(compared(), replace(RECORD, **changes)) is None
 
 
 def test_regressions_get_one_inspection_every_fix_and_the_ways_to_accept_them():
-    other = Regression("a/db", "db is down", remedies=(safe("inspect db"), safe("free another claim")))
+    other = Regression("a/db", "db is down", remedies=(safe_remedy("inspect db"), safe_remedy("free another claim")))
     poll = compared(reading(regressions=(WEB, other)))
     (wait,) = comparison_waits(poll, RECORD)
     *fixes, accept, waive = wait.remedies
     assert wait.reason.endswith("web is down; db is down")
-    assert fixes == [*WEB.remedies, other.remedies[1], REVERTING]
-    assert accept.command == f"{commands.close(poll, RECORD)} --workloads"
+    assert fixes == [*WEB.remedies, other.remedies[1], REVERT_COMMIT_REMEDY]
+    assert accept.command == f"{commands.close_replacement(poll, RECORD)} --workloads"
     assert "workload/a/web" in waive.first[0].text
     assert waive.commands == (commands.cli(poll, "stop"), commands.submit(poll))
     assert accept.loss is waive.loss is Risk.SAFEGUARDS
@@ -184,7 +184,7 @@ def test_reverted_machine_with_the_broken_pod_may_go(workers, name, is_held):
 
 
 EARLIER = {
-    "not compared yet": ({}, {}, ["w-0", ROUTINE]),
+    "not compared yet": ({}, {}, ["w-0", ROUTINE_WAIT_KEY]),
     "without a successor": ({"cp": "new new"}, {"successor": ""}, ["w-0"]),
     "unavailable": ({"cp": "new new rebooting"}, {}, ["w-0"]),
     "in its hooks": (hooks("control-plane"), {"pending": (Departure("cp-0"),)}, ["w-0"]),
@@ -207,14 +207,14 @@ def test_stuck_workload_that_may_need_a_stranded_worker_is_a_cycle(lasted, rules
 
 @pytest.mark.parametrize(("name", "age", "expected"), [("w-1", 50, LATER), ("w-1", 51, None), ("w-2", 0, None)])
 def test_only_a_fresh_read_of_its_own_node_is_a_baseline(name, age, expected):
-    assert known_baseline(with_read(compared(), age), name) == expected
+    assert find_baseline(with_read(compared(), age), name) == expected
 
 
 def test_baseline_from_before_the_permit_or_the_hooks_outranks_a_later_read():
     permitted = compared(records=[UNUSED], permits=[permit("w-old", 1)])
     prepared = compared(run_state={"preparations": {"w-1": Preparation(1, "drain", NOON, NOON, baseline=BASELINE)}})
-    assert known_baseline(with_read(permitted), "w-1") == known_baseline(with_read(prepared), "w-1") == BASELINE
-    assert kept_baseline(compared(), "w-0") is None
+    assert find_baseline(with_read(permitted), "w-1") == find_baseline(with_read(prepared), "w-1") == BASELINE
+    assert find_stored_baseline(compared(), "w-0") is None
 
 
 RECORDS = {
@@ -236,7 +236,7 @@ def test_record_gets_only_the_baseline_of_its_first_machine(changes, is_stored, 
 @pytest.mark.parametrize(("name", "expected"), [("w-1", True), ("w-2", False), ("w-3", False)])
 def test_only_a_healthy_machine_that_is_no_successor_needs_a_baseline(name, expected):
     poll = compared(w="old old+broken new")
-    assert needs_a_baseline(poll, removal(), machine_of(poll, name)) is expected
+    assert needs_baseline(poll, removal(), machine_of(poll, name)) is expected
 
 
 def test_each_machine_waits_for_its_baseline():
@@ -244,7 +244,7 @@ def test_each_machine_waits_for_its_baseline():
     both = removal(machine_of(poll, "w-1"), machine_of(poll, "w-2"))
     failed, pending = baseline_waits(poll, both)
     assert (failed.key, failed.seen, failed.remedies[0].command) == ("w-1", "401", commands.cli(poll, "connect"))
-    assert (is_unreadable(failed), is_unreadable(pending)) == (True, False)
+    assert (is_baseline_unreadable(failed), is_baseline_unreadable(pending)) == (True, False)
     assert list(baseline_waits(with_read(poll), both)) == [pending]
 
 
@@ -276,7 +276,7 @@ def test_baselines_of_two_rivals_are_read_and_a_kept_one_is_not():
 
 
 def test_baseline_of_a_permit_that_has_lapsed_is_not_kept():
-    assert kept_baseline(compared(records=[UNUSED, RECORD]), "w-1") is None
+    assert find_stored_baseline(compared(records=[UNUSED, RECORD]), "w-1") is None
 
 
 @pytest.mark.parametrize(("stuck_after", "urgent"), [("11m", True), ("12m", False)])
@@ -290,7 +290,7 @@ def test_successor_that_went_down_after_its_checks_holds_the_next_machine(stuck_
 def test_reverted_machine_still_waits_for_a_replacement_that_it_cannot_cure():
     later = replace(record("cp", "cp-3", baseline=LATER, available_at=after(-900)), opened_at=after(-1000))
     poll = with_machine(compared(FAILING, records=[RECORD, later]), "w-1", created_at=after(-7200))
-    assert [wait.key for wait in waits_before(poll, "w-1")] == [ROUTINE]
+    assert [wait.key for wait in waits_before(poll, "w-1")] == [ROUTINE_WAIT_KEY]
 
 
 def test_replacement_that_waits_only_for_workloads_holds_nothing_for_its_data():
@@ -299,7 +299,7 @@ def test_replacement_that_waits_only_for_workloads_holds_nothing_for_its_data():
 
 
 def test_workloads_are_not_awaited_before_the_successor_is_available():
-    assert list(closing_waits_of(compared(), replace(RECORD, available_at=None))) == []
+    assert list(completion_waits(compared(), replace(RECORD, available_at=None))) == []
 
 
 def test_record_keeps_its_baseline_when_its_machine_leaves():

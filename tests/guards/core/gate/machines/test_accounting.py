@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from guards.core.gate.machines import accounting, attribution
-from guards.core.gate.machines.accounting import is_held
+from guards.core.gate.machines.accounting import is_pool_held
 from guards.core.permits import Gate
 from guards.shared.strict import HeldPools
 from tests.support.core.builders import after
@@ -52,7 +52,7 @@ USABLE = {
 
 @pytest.mark.parametrize(("entry", "state", "pool"), **cases(USABLE))
 def test_permit_becomes_unusable_once_its_machine_or_machine_set_is_changed_or_recreated(entry, state, pool):
-    found = accounting.usable_by(entry, make_poll(**state).snapshot)
+    found = accounting.find_pool_able_to_use(entry, make_poll(**state).snapshot)
     assert (found and found.name) == pool
 
 
@@ -60,8 +60,8 @@ def test_revoked_permit_still_counts_against_the_budget_for_40_seconds():
     recent, expired, spent = permit("cp-2", revoked=79), permit("cp-3", revoked=80), permit("cp-9")
     by_hand = override("MachineSet", "w-old", generation=1, floor=2)
     poll = make_poll(w=OLD, permits=[CP1, recent, expired, spent], overrides=[by_hand])
-    assert accounting.outstanding(poll.snapshot) == (CP1,)
-    assert accounting.counted(poll) == (CP1, recent, by_hand.as_permit)
+    assert accounting.outstanding_permits(poll.snapshot) == (CP1,)
+    assert accounting.usable_permits(poll) == (CP1, recent, by_hand.as_permit)
 
 
 OPEN = {
@@ -77,7 +77,7 @@ OPEN = {
 @pytest.mark.parametrize(("state", "pools"), **cases(OPEN))
 def test_pool_needs_no_permits_if_it_is_exempt_or_an_operator_has_overridden_the_gate_for_it(state, pools):
     snapshot = make_poll(**state).snapshot
-    assert [pool.name for pool in snapshot.pools if accounting.is_open(snapshot, pool)] == pools
+    assert [pool.name for pool in snapshot.pools if accounting.is_gate_open(snapshot, pool)] == pools
 
 
 OVERRIDDEN = {
@@ -93,7 +93,10 @@ OVERRIDDEN = {
 
 @pytest.mark.parametrize(("entry", "by_hand", "expected"), **cases(OVERRIDDEN))
 def test_manual_override_matches_a_permit_only_if_both_allow_the_same_machine_removal(entry, by_hand, expected):
-    assert accounting.overridden(make_poll(cp="old old old+leaving", w=OLD, overrides=[by_hand]), entry) is expected
+    assert (
+        accounting.is_covered_by_override(make_poll(cp="old old old+leaving", w=OLD, overrides=[by_hand]), entry)
+        is expected
+    )
 
 
 UNAVAILABLE = {
@@ -121,12 +124,12 @@ UNAVAILABLE = {
 @pytest.mark.parametrize(("pool", "state", "count"), **cases(UNAVAILABLE))
 def test_machines_that_have_a_removal_permit_are_counted_as_already_unavailable(pool, state, count):
     poll = make_poll(**state)
-    assert accounting.unavailable(poll, pool_of(poll, pool)) == count
+    assert accounting.count_worst_case_down(poll, pool_of(poll, pool)) == count
 
 
 def test_count_of_unavailable_machines_includes_both_the_granted_permits_and_a_proposed_one():
     poll = make_poll(permits=[CP1])
-    assert accounting.unavailable(poll, pool_of(poll, "cp"), [permit("cp-2")]) == 2
+    assert accounting.count_worst_case_down(poll, pool_of(poll, "cp"), [permit("cp-2")]) == 2
 
 
 GOING = {
@@ -145,13 +148,13 @@ GOING = {
 @pytest.mark.parametrize(("state", "names"), **cases(GOING))
 def test_upcoming_machine_removals_are_predicted_from_permits_and_machine_set_replicas(state, names):
     poll = make_poll(**state)
-    assert [m.name for pool in poll.pools for m in accounting.expected_to_go(poll, pool)] == names
+    assert [m.name for pool in poll.pools for m in accounting.machines_about_to_go(poll, pool)] == names
 
 
 def test_override_for_the_current_machine_set_counts_if_a_scale_down_needs_a_permit():
     poll = make_poll(w_pool={"replicas": 2}, overrides=[override("MachineSet", "w-new", generation=1, floor=2)])
     poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=HeldPools(("w",))))
-    assert [m.name for m in accounting.expected_to_go(poll, pool_of(poll, "w"))] == ["w-1"]
+    assert [m.name for m in accounting.machines_about_to_go(poll, pool_of(poll, "w"))] == ["w-1"]
 
 
 ACCOUNTS = {
@@ -179,7 +182,7 @@ ACCOUNTS = {
 @pytest.mark.parametrize(("entry", "name", "state", "expected"), **cases(ACCOUNTS))
 def test_machine_removal_counts_as_permitted_only_if_the_permit_covers_that_machine(entry, name, state, expected):
     poll = make_poll(**state)
-    assert attribution.accounts_for(entry, machine_of(poll, name), poll.snapshot) is expected
+    assert attribution.explains_removal(entry, machine_of(poll, name), poll.snapshot) is expected
 
 
 HAS_PERMIT = {
@@ -215,7 +218,7 @@ UNPERMITTED = {
 
 @pytest.mark.parametrize(("state", "names"), **cases(UNPERMITTED))
 def test_machine_removals_without_permit_are_detected(state, names):
-    assert [m.name for m in attribution.unpermitted(make_poll(**state).snapshot)] == names
+    assert [m.name for m in attribution.find_unpermitted_removals(make_poll(**state).snapshot)] == names
 
 
 @pytest.mark.parametrize(
@@ -224,10 +227,10 @@ def test_machine_removals_without_permit_are_detected(state, names):
 )
 def test_in_place_update_of_a_control_plane_machine_is_reported_if_it_has_no_permit(state, names):
     poll = make_poll(cp="updating old old", w="updating old old", **state)
-    assert [m.name for m in attribution.unpermitted_updates(poll.snapshot)] == names
+    assert [m.name for m in attribution.find_unpermitted_updates(poll.snapshot)] == names
 
 
 @pytest.mark.parametrize("gap", [{"missing": "no policy"}, {"w_pool": {"ungated": "no label"}}])
 def test_pool_is_not_held_if_any_part_of_the_gate_is_missing(gap):
     poll = polls.make_poll(**gap)
-    assert not is_held(poll.snapshot, polls.pool_of(poll, "w"))
+    assert not is_pool_held(poll.snapshot, polls.pool_of(poll, "w"))

@@ -6,16 +6,16 @@ from datetime import timedelta
 import pytest
 
 from guards.core.gate.machines.damage import (
-    candidates,
-    damage,
-    doubt,
-    down_with_data,
-    in_flight,
-    last_copies,
-    note_damage,
+    damaged_uids,
+    down_machines_with_data,
+    last_copy_names,
+    machines_in_transition,
+    record_damage,
     recorded_last_copies,
+    repair_candidates,
+    why_possibly_not_empty,
 )
-from guards.core.gate.machines.removals import Loss, Removal, removals
+from guards.core.gate.machines.removals import Loss, Removal, predict_removals
 from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
 from tests.support.core.builders import after
 from tests.support.gate import polls
@@ -76,7 +76,7 @@ LAST_COPIES = {
 
 @pytest.mark.parametrize(("state", "expected"), **cases(LAST_COPIES))
 def test_machine_may_hold_a_last_copy_if_it_was_down_beside_another(state, expected):
-    assert last_copies(make_poll(**state)) == expected
+    assert last_copy_names(make_poll(**state)) == expected
 
 
 CAME_BACK = {
@@ -96,16 +96,16 @@ def came_back(name: str, **facts):
 
 @pytest.mark.parametrize(("facts", "expected"), **cases(CAME_BACK))
 def test_machine_that_came_back_during_a_replacement_may_hold_a_last_copy(facts, expected):
-    assert last_copies(came_back("w-1", **facts)) == expected
+    assert last_copy_names(came_back("w-1", **facts)) == expected
 
 
 def test_successor_that_became_ready_before_the_run_holds_no_last_copy():
-    assert last_copies(came_back("cp-1")) == set()
+    assert last_copy_names(came_back("cp-1")) == set()
 
 
 def test_start_of_the_run_is_compared_on_the_clock_of_the_api_server():
     poll = came_back("w-1", node_ready_since=after(-50))
-    assert last_copies(with_snapshot(poll, server_ahead=timedelta(seconds=20))) == {"w-1"}
+    assert last_copy_names(with_snapshot(poll, server_ahead=timedelta(seconds=20))) == {"w-1"}
 
 
 def test_recorded_last_copies_are_the_listed_machines():
@@ -123,7 +123,7 @@ REMEMBERED = {
 
 @pytest.mark.parametrize(("state", "expected"), **cases(REMEMBERED))
 def test_run_remembers_as_last_copies(state, expected):
-    assert note_damage(make_poll(**state)).last_copies == expected
+    assert record_damage(make_poll(**state)).last_copies == expected
 
 
 DAMAGE = {
@@ -139,12 +139,12 @@ DAMAGE = {
 
 @pytest.mark.parametrize(("state", "expected"), **cases(DAMAGE))
 def test_run_remembers_as_damage(state, expected):
-    assert note_damage(make_poll(**state)).damage == expected
+    assert record_damage(make_poll(**state)).damage == expected
 
 
 def test_damage_is_what_a_repair_run_found_or_would_find():
-    assert damage(make_poll(w=TWO_BROKEN)) == {"uid-w-1", "uid-w-2"}
-    assert damage(make_poll(w=TWO_BROKEN, **found_down("w-1"))) == {"uid-w-1"}
+    assert damaged_uids(make_poll(w=TWO_BROKEN)) == {"uid-w-1", "uid-w-2"}
+    assert damaged_uids(make_poll(w=TWO_BROKEN, **found_down("w-1"))) == {"uid-w-1"}
 
 
 @pytest.mark.parametrize(
@@ -157,7 +157,7 @@ def test_damage_is_what_a_repair_run_found_or_would_find():
 )
 def test_empty_worker_counts_as_holding_data_if_it_is_scaled_away_with_kept_disks(workers, disks, expected):
     poll = make_poll(w=workers, x="new new new new", **REPAIR, **storage(disks))
-    assert names(down_with_data(poll)) == expected
+    assert names(down_machines_with_data(poll)) == expected
 
 
 NODES = {
@@ -174,7 +174,7 @@ NODES = {
 @pytest.mark.parametrize(("beats", "facts", "named"), **cases(NODES))
 def test_empty_worker_without_a_node_is_doubted_if_a_node_may_run_on_its_host(beats, facts, named):
     poll = with_machine(make_poll(w="old+unbooted old old", **REPAIR), "w-1", **{"node": ""} | facts)
-    found = doubt(with_snapshot(poll, heartbeats=beats), machine_of(poll, "w-1"))
+    found = why_possibly_not_empty(with_snapshot(poll, heartbeats=beats), machine_of(poll, "w-1"))
     assert named in found if named else found == ""
 
 
@@ -192,11 +192,11 @@ SILENT = {
 @pytest.mark.parametrize(("seen", "ahead", "run_state", "doubted"), **cases(SILENT))
 def test_whether_a_stray_node_casts_doubt_if_it_has_been_silent(seen, ahead, run_state, doubted):
     """`seen` is its last heartbeat, in seconds after the Machine's creation."""
-    poll = with_machine(make_poll(w="old+unbooted old old", **found_down()), "w-1", node="").remembering(**run_state)
+    poll = with_machine(make_poll(w="old+unbooted old old", **found_down()), "w-1", node="").with_run_state(**run_state)
     found = heartbeats("stray")
     beat = replace(found.beats["stray"], seen_at=machine_of(poll, "w-1").created_at + timedelta(seconds=seen))
     poll = with_snapshot(poll, heartbeats=replace(found, beats={"stray": beat}), server_ahead=timedelta(seconds=ahead))
-    assert bool(doubt(poll, machine_of(poll, "w-1"))) == doubted
+    assert bool(why_possibly_not_empty(poll, machine_of(poll, "w-1"))) == doubted
 
 
 CANDIDATES = {
@@ -214,7 +214,7 @@ CANDIDATES = {
 def test_candidates_of_a_repair_are(name, state, expected):
     poll = make_poll(**state)
     pool = pool_of(poll, name)
-    assert names(candidates(poll, pool, removals(poll, pool)[0])) == expected
+    assert names(repair_candidates(poll, pool, predict_removals(poll, pool)[0])) == expected
 
 
 IN_FLIGHT = {
@@ -231,15 +231,15 @@ IN_FLIGHT = {
 
 @pytest.mark.parametrize(("state", "expected"), **cases(IN_FLIGHT))
 def test_repair_run_waits_for(state, expected):
-    assert names(in_flight(make_poll(**state))) == expected
+    assert names(machines_in_transition(make_poll(**state))) == expected
 
 
 def test_machine_of_another_set_hides_no_candidate():
     poll = polls.make_poll(w="new+hostless old+hostless old", repair=True)
     removal = Removal(polls.permit("w-old", 1), (), Loss.NOTHING)
-    assert [machine.name for machine in candidates(poll, polls.pool_of(poll, "w"), removal)] == ["w-2"]
+    assert [machine.name for machine in repair_candidates(poll, polls.pool_of(poll, "w"), removal)] == ["w-2"]
 
 
 def test_empty_machine_hides_none_that_is_leaving():
     poll = polls.make_poll(w="old+hostless old+deleting old", repair=True)
-    assert [machine.name for machine in in_flight(poll)] == ["w-2"]
+    assert [machine.name for machine in machines_in_transition(poll)] == ["w-2"]

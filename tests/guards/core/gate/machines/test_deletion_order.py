@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from guards.core.gate.machines import order
-from guards.core.gate.machines.order import in_order, may_precede_a_new_machine, may_swap
+from guards.core.gate.machines.order import may_precede_a_new_machine, may_swap_order, outdated_in_deletion_order
 from tests.support.core.builders import NOON, after
 from tests.support.gate.polls import OLD, cases, machine_of, machine_set, make_poll, pool_of, sets, with_machine
 
@@ -23,7 +23,7 @@ def aged(order, states, days):
 
 
 def order_of(poll):
-    return " ".join(m.name for m in in_order(poll.snapshot, pool_of(poll, "w")))
+    return " ".join(m.name for m in outdated_in_deletion_order(poll.snapshot, pool_of(poll, "w")))
 
 
 BY_AGE = {
@@ -83,7 +83,9 @@ SWAPS = {
 @pytest.mark.parametrize(("order", "states", "days", "expected"), **cases(SWAPS))
 def test_two_workers_may_swap_places_only_while_rounding_decides_their_order_by_age(order, states, days, expected):
     poll = aged(order, states, days)
-    assert may_swap(poll.snapshot, pool_of(poll, "w"), machine_of(poll, "w-1"), machine_of(poll, "w-2")) is expected
+    assert (
+        may_swap_order(poll.snapshot, pool_of(poll, "w"), machine_of(poll, "w-1"), machine_of(poll, "w-2")) is expected
+    )
 
 
 def test_tie_is_uncertain_even_without_the_tolerance_for_floats(monkeypatch) -> None:
@@ -91,7 +93,7 @@ def test_tie_is_uncertain_even_without_the_tolerance_for_floats(monkeypatch) -> 
     snapshot = make_poll(w="old+broken old+broken").snapshot
     pool = snapshot.pools[1]
     one, other = snapshot.machines_in(pool)
-    assert order.certainly_first(snapshot, pool, [one, other], {one.uid}) == 0
+    assert order.count_deleted_first(snapshot, pool, [one, other], {one.uid}) == 0
     assert order.may_precede_a_new_machine(snapshot, pool, one)
 
 
@@ -102,4 +104,4 @@ def test_only_rounding_lets_two_workers_of_different_ages_swap(rounding, expecte
     pool, year = snapshot.pools[1], 365 * 86_400
     one, other = snapshot.machines_in(pool)
     one, other = replace(one, created_at=after(-year)), replace(other, created_at=after(-year - 1))
-    assert order.may_swap(snapshot, pool, one, other) is expected
+    assert order.may_swap_order(snapshot, pool, one, other) is expected

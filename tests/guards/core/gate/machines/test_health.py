@@ -92,8 +92,8 @@ def test_ready_machine_becomes_available_once_min_ready_seconds_and_any_post_upd
 
 
 def test_machine_counts_as_last_changed_when_it_was_created_or_finished_an_in_place_update() -> None:
-    assert health.changed_at(machine("w-1", updating="running", update_changed_at=ago(5))) == LONG_AGO
-    assert health.changed_at(machine("w-1", update_changed_at=ago(5))) == ago(5)
+    assert health.spec_applied_at(machine("w-1", updating="running", update_changed_at=ago(5))) == LONG_AGO
+    assert health.spec_applied_at(machine("w-1", update_changed_at=ago(5))) == ago(5)
 
 
 @pytest.mark.parametrize(
@@ -112,6 +112,6 @@ def test_machine_counts_as_last_changed_when_it_was_created_or_finished_an_in_pl
 def test_next_health_change_is_the_earliest_time_at_which_a_machine_becomes_stable_down_or_broken(
     machines: list[Machine], seconds: float | None
 ) -> None:
-    assert health.next_change(make_poll(*machines)) == (
+    assert health.time_until_health_change(make_poll(*machines)) == (
         timedelta.max if seconds is None else timedelta(seconds=seconds)
     )

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.machines.recovery import has_recovered, left_to_recover, may_be_forgotten
+from guards.core.gate.machines.recovery import has_recovered, is_recovery_confirmed, remaining_recovery_time
 from guards.core.model import Ready
 from tests.support.core.builders import after
 from tests.support.gate.polls import cases, heartbeats, machine_of, make_poll, with_snapshot
@@ -26,14 +26,14 @@ LEFT = {
 @pytest.mark.parametrize(("cluster", "machine", "seconds"), **cases(LEFT))
 def test_time_that_is_left(cluster, machine, seconds):
     poll = make_poll(cluster=cluster, run_state={"started_at": after(-10)})
-    assert left_to_recover(poll, replace(machine_of(poll, "w-1"), **machine)) == timedelta(seconds=seconds)
+    assert remaining_recovery_time(poll, replace(machine_of(poll, "w-1"), **machine)) == timedelta(seconds=seconds)
 
 
 @pytest.mark.parametrize(("created", "seconds"), [(-99, 0), (-100, 250)])
 def test_machine_that_this_run_saw_created_needs_no_time(created, seconds):
     poll = make_poll(run_state={"started_at": after(-100)})
     machine = replace(machine_of(poll, "w-1"), created_at=after(created), ready_since=after(-50))
-    assert left_to_recover(poll, machine) == timedelta(seconds=seconds)
+    assert remaining_recovery_time(poll, machine) == timedelta(seconds=seconds)
 
 
 @pytest.mark.parametrize(("state", "expected"), [("new", True), ("just-ready", False), ("broken", False)])
@@ -57,4 +57,4 @@ FORGOTTEN = {
 @pytest.mark.parametrize(("state", "beats", "connected", "expected"), **cases(FORGOTTEN))
 def test_recovered_machine_is_forgotten_on_a_connected_cluster_only_with_a_heartbeat(state, beats, connected, expected):
     poll = with_snapshot(make_poll(w=state, run_state={"connected": connected}), heartbeats=beats)
-    assert may_be_forgotten(poll, machine_of(poll, "w-1")) is expected
+    assert is_recovery_confirmed(poll, machine_of(poll, "w-1")) is expected

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.gate.machines.removals import Loss, Removal, could_go, loss_of, removals
+from guards.core.gate.machines.removals import Loss, Removal, classify_loss, predict_removals, removal_candidates
 from guards.shared.strict import HeldPools
 from tests.support.gate.polls import (
     OLD,
@@ -41,13 +41,17 @@ def test_each_removal_is_classified_by_the_state_of_its_machine_such_as_healthy_
     pool, states, state, loss
 ):
     poll = make_poll(**{pool: states}, **state)
-    assert loss_of(poll, machine_of(poll, f"{pool}-1")) is loss
+    assert classify_loss(poll, machine_of(poll, f"{pool}-1")) is loss
 
 
 def test_only_removing_a_healthy_machine_uses_up_the_unavailability_budget():
     all_kinds = [Removal(permit("w-old", 2), (), loss) for loss in Loss]
-    assert [each.loss for each in all_kinds if not each.free] == [Loss.HEALTHY]
-    assert [each.loss for each in all_kinds if each.only_unavailable] == [Loss.NOTHING, Loss.BROKEN, Loss.DEGRADED]
+    assert [each.loss for each in all_kinds if not each.keeps_availability] == [Loss.HEALTHY]
+    assert [each.loss for each in all_kinds if each.takes_only_unavailable] == [
+        Loss.NOTHING,
+        Loss.BROKEN,
+        Loss.DEGRADED,
+    ]
 
 
 def test_removal_is_described_by_its_machine_name_or_by_its_machine_set_if_it_has_no_machine():
@@ -57,7 +61,9 @@ def test_removal_is_described_by_its_machine_name_or_by_its_machine_set_if_it_ha
 
 def found(name, **state):
     poll = make_poll(**state)
-    return [(r.permit, " ".join(m.name for m in r.machines), r.loss) for r in removals(poll, pool_of(poll, name))]
+    return [
+        (r.permit, " ".join(m.name for m in r.machines), r.loss) for r in predict_removals(poll, pool_of(poll, name))
+    ]
 
 
 CONTROL_PLANE = {
@@ -154,14 +160,14 @@ HELD = {
 def test_held_scale_down_is_predicted_as_the_controllers_first_write(states, replicas, changes, expected):
     poll = make_poll(w=states, w_pool={"replicas": replicas} | changes)
     poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=HeldPools(("w",))))
-    seen = removals(poll, pool_of(poll, "w"))
+    seen = predict_removals(poll, pool_of(poll, "w"))
     assert [(r.permit.name, r.permit.floor, " ".join(m.name for m in r.machines), r.loss) for r in seen] == expected
 
 
 def test_held_scale_down_that_has_been_written_is_not_predicted_again():
     poll = make_poll(w="old old old+broken old+broken", w_pool={"replicas": 2} | sets(3, 0))
     poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=HeldPools(("w",))))
-    (removal,) = removals(poll, pool_of(poll, "w"))
+    (removal,) = predict_removals(poll, pool_of(poll, "w"))
     assert removal.permit.floor < 3
 
 
@@ -169,7 +175,7 @@ def test_keys_of_a_removal_and_its_pool_are_those_that_earlier_releases_stored_i
     poll = make_poll(w="old old old")
     pool = pool_of(poll, "w")
     assert pool.reference == "MachineDeployment w"
-    assert [each.key for each in removals(poll, pool)] == ["w-1"]
+    assert [each.key for each in predict_removals(poll, pool)] == ["w-1"]
 
 
 DOWN = "broken+unavailable"
@@ -185,7 +191,7 @@ def test_repair_run_expects_the_write_that_the_controller_asks_for_although_an_o
 def test_repair_run_expects_the_old_machine_that_is_down_while_the_controller_asks_for_nothing():
     pool = {"sets": (machine_set("w-old", 1), machine_set("w-new", 1, outdated=True), machine_set("w-next", 1))}
     poll = with_machine(make_poll(w=f"old {DOWN} {DOWN}", w_pool=pool, repair=True), "w-3", machine_set="uid-w-next")
-    assert [each.key for each in removals(poll, pool_of(poll, "w"))] == ["w-2"]
+    assert [each.key for each in predict_removals(poll, pool_of(poll, "w"))] == ["w-2"]
 
 
 COULD_GO = {
@@ -198,5 +204,5 @@ COULD_GO = {
 def test_marked_worker_that_is_down_could_go_if_the_write_removes_any_machine(states, names):
     poll = make_poll(w=states, w_pool=sets(3, 0))
     pool = pool_of(poll, "w")
-    (removal,) = removals(poll, pool)
-    assert [m.name for m in could_go(poll, pool, removal)] == names
+    (removal,) = predict_removals(poll, pool)
+    assert [m.name for m in removal_candidates(poll, pool, removal)] == names

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.gate.machines.requests import requested
+from guards.core.gate.machines.requests import predict_scale_downs
 from guards.core.model import Ready
 from tests.support.core import builders
 from tests.support.gate.polls import cases, machine_set
@@ -18,7 +18,7 @@ def requests(replicas: int, **sets: str) -> dict[str, int]:
     ]
     own = tuple(machine_set(name, len(states)) for name, states in sets.items())
     pool = builders.pool(builders.WORKERS, replicas=replicas, sets=own)
-    found = requested(builders.snapshot(*machines, pools=(pool,)), pool)
+    found = predict_scale_downs(builders.snapshot(*machines, pools=(pool,)), pool)
     return {uid.removeprefix("uid-"): count for uid, count in found.items()}
 
 

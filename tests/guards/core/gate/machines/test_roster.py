@@ -5,8 +5,15 @@ from typing import Any
 
 import pytest
 
-from guards.core.gate.machines.inference import inferred
-from guards.core.gate.machines.roster import Group, departures, entry_of, groups, is_back, name_in
+from guards.core.gate.machines.inference import infer_replacements
+from guards.core.gate.machines.roster import (
+    PoolMachines,
+    find_departed_names,
+    group_machines_by_pool,
+    is_in_service,
+    parse_entry_name,
+    roster_entry,
+)
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.replacements import Cause, Replacement
@@ -55,7 +62,7 @@ UNCONFIRMED = {"run_state": {"unconfirmed": frozenset({WORKER_POOL.uid})}}
     ],
 )
 def test_stored_list_of_a_pools_machines_marks_those_that_are_deleting_or_updating(one: Machine, entry: str) -> None:
-    assert (entry_of(one), name_in(entry)) == (entry, one.name)
+    assert (roster_entry(one), parse_entry_name(entry)) == (entry, one.name)
 
 
 @pytest.mark.parametrize(
@@ -72,22 +79,22 @@ def test_stored_list_of_a_pools_machines_marks_those_that_are_deleting_or_updati
 def test_comparing_the_machine_lists_of_two_polls_finds_only_newly_removed_or_updated_machines(
     before: str, now: str, names: list[str]
 ) -> None:
-    assert departures(frozenset(before.split()), frozenset(now.split())) == names
+    assert find_departed_names(frozenset(before.split()), frozenset(now.split())) == names
 
 
 def test_stored_list_of_a_pools_machines_omits_a_machine_that_has_no_host() -> None:
-    group = Group(WORKERS_KEY, machines=(hostless("w-0"), deleting("w-1"), W_2))
-    assert (group.roster, group.staying) == ({"w-1@departing", "w-2"}, [hostless("w-0"), W_2])
+    group = PoolMachines(WORKERS_KEY, machines=(hostless("w-0"), deleting("w-1"), W_2))
+    assert (group.roster, group.staying_machines) == ({"w-1@departing", "w-2"}, [hostless("w-0"), W_2])
 
 
 def test_deleted_pool_is_still_tracked_while_the_rollout_permit_has_records_of_its_machines() -> None:
     workers = replace(WORKER_POOL, deleting=True)
     stored = {"roster": {"workers/b": "x", "workers/exempt": "y"}, "records": [vacant(pool="workers/a")]}
-    assert list(groups(make_poll(pools=(CP_POOL, workers), exempt="workers/exempt", **stored))) == [
-        Group(CP_KEY, CP_POOL, HEALTHY_CP, 3),
-        Group(WORKERS_KEY, workers, HEALTHY_WORKERS, 0),
-        Group("workers/a"),
-        Group("workers/b"),
+    assert list(group_machines_by_pool(make_poll(pools=(CP_POOL, workers), exempt="workers/exempt", **stored))) == [
+        PoolMachines(CP_KEY, CP_POOL, HEALTHY_CP, 3),
+        PoolMachines(WORKERS_KEY, workers, HEALTHY_WORKERS, 0),
+        PoolMachines("workers/a"),
+        PoolMachines("workers/b"),
     ]
 
 
@@ -96,7 +103,7 @@ def test_size_of_an_unsupported_control_plane_is_taken_from_the_cluster_status_i
     reported: int | None, replicas: int
 ) -> None:
     poll = make_poll(pools=(), cluster={"control_plane_replicas": reported}, run_state={"control_plane_size": 4})
-    assert list(groups(poll)) == [Group(CP_KEY, None, HEALTHY_CP, replicas)]
+    assert list(group_machines_by_pool(poll)) == [PoolMachines(CP_KEY, None, HEALTHY_CP, replicas)]
 
 
 @pytest.mark.parametrize(
@@ -112,11 +119,11 @@ def test_size_of_an_unsupported_control_plane_is_taken_from_the_cluster_status_i
 def test_new_machine_counts_as_available_once_it_has_been_ready_for_five_seconds(
     successor: Machine, expected: bool
 ) -> None:
-    assert is_back(successor, make_poll()) is expected
+    assert is_in_service(successor, make_poll()) is expected
 
 
 def inferred_in(poll: Poll, key: str = WORKERS_KEY) -> list[Replacement]:
-    return list(inferred(poll, next(group for group in groups(poll) if group.key == key)))
+    return list(infer_replacements(poll, next(group for group in group_machines_by_pool(poll) if group.key == key)))
 
 
 def record(name: str, **changes: Any) -> Replacement:
@@ -215,7 +222,7 @@ def test_machine_created_over_30_s_after_another_pools_outdated_machine_counts_a
 def test_only_a_repair_run_leaves_a_worker_that_never_booted_off_the_roster(repair: bool, names: set[str]) -> None:
     unbooted = failed("w-1", 660, never_available=True, node_never_ready=True, created_at=ago(700))
     poll = make_poll(unbooted, W_2, W_3, cluster={"remote_connection_since": LONG_AGO}, repair=repair)
-    assert {group.key: group.roster for group in groups(poll)}[WORKERS_KEY] == names
+    assert {group.key: group.roster for group in group_machines_by_pool(poll)}[WORKERS_KEY] == names
 
 
 def test_last_pool_that_is_up_to_date_hides_no_outdated_one_before_it() -> None:

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from guards.core.gate.machines.tracking import never_ready, tracked, with_watched_successors
+from guards.core.gate.machines.tracking import never_ready_successors, tracked_records, with_watched_successors
 from guards.core.model import Machine, MachineSet, Ready
 from guards.core.permits import MACHINE_SET, Permit
 from guards.core.poll import Poll
@@ -40,7 +40,7 @@ NEW = vacant(successor="w-1")
 
 
 def only(poll: Poll) -> Replacement:
-    (record,) = tracked(poll).replacements
+    (record,) = tracked_records(poll).replacements
     return record
 
 
@@ -49,13 +49,13 @@ def unpermitted(name: str, **changes: Any) -> Replacement:
 
 
 def test_watch_mode_keeps_no_replacement_records() -> None:
-    assert tracked(make_poll(W_2, W_3, records=[vacant()], enforce=False)) == Records()
+    assert tracked_records(make_poll(W_2, W_3, records=[vacant()], enforce=False)) == Records()
 
 
 def test_poll_stores_the_machine_names_of_existing_pools_only() -> None:
     poll = make_poll(pools=(WORKER_POOL, pool(WORKERS, name="idle", replicas=0)), roster={"workers/deleted": ""})
     roster = {key: frozenset(text.split()) for key, text in {**BEFORE, "workers/idle": ""}.items()}
-    assert tracked(poll) == Records((), roster, "uid-homelab")
+    assert tracked_records(poll) == Records((), roster, "uid-homelab")
 
 
 @pytest.mark.parametrize(
@@ -121,7 +121,7 @@ def test_machine_that_no_longer_shows_its_in_place_update_is_tracked_as_an_ordin
 def test_replacement_record_of_an_unused_permit_exists_only_as_long_as_the_permit(
     stored: dict[str, Any], expected: list[Replacement]
 ) -> None:
-    assert list(tracked(make_poll(**stored)).replacements) == expected
+    assert list(tracked_records(make_poll(**stored)).replacements) == expected
 
 
 @pytest.mark.parametrize(("has_host", "names"), [(True, ["w-1"]), (False, [])])
@@ -131,11 +131,11 @@ def test_removing_a_worker_that_has_no_bare_metal_host_is_not_tracked_as_a_repla
     workers = pool(WORKERS, sets=(MachineSet("old", "old", 1, 1, outdated=True),))
     first = starting("w-1", machine_set="old", has_host=has_host)
     poll = make_poll(first, W_2, W_3, pools=(CP_POOL, workers), permits=[Permit(MACHINE_SET, "old", "old", 1, 0)])
-    assert [each.name for each in tracked(poll).replacements] == names
+    assert [each.name for each in tracked_records(poll).replacements] == names
 
 
 def test_scale_up_creates_no_replacement_record() -> None:
-    assert tracked(make_poll(roster=TWO_LEFT)).replacements == ()
+    assert tracked_records(make_poll(roster=TWO_LEFT)).replacements == ()
 
 
 @pytest.mark.parametrize(("stored", "name"), [([], "homelab-workers-replica-1"), ([vacant()], "w-0")])
@@ -157,7 +157,7 @@ def test_after_a_restore_from_backup_even_a_starting_machine_is_assumed_to_hold_
 )
 def test_recreated_cluster_starts_without_replacement_records(uid: str, entry: str, names: list[str]) -> None:
     poll = make_poll(roster={CP_KEY: "", WORKERS_KEY: entry}, stored_uid=uid)
-    assert [each.name for each in tracked(poll).replacements] == names
+    assert [each.name for each in tracked_records(poll).replacements] == names
 
 
 @pytest.mark.parametrize(
@@ -202,7 +202,7 @@ def test_scale_down_during_a_rollout_cancels_the_oldest_replacements_that_have_n
 ) -> None:
     stored = [vacant(name, departed_at=ago(at)) for name, at in {"w-6": 30, "w-7": 30, "w-8": 20, "w-9": 40}.items()]
     pools = (CP_POOL, pool(WORKERS, replicas=replicas))
-    found = tracked(
+    found = tracked_records(
         make_poll(starting("w-4"), W_2, pools=pools, records=stored, roster={WORKERS_KEY: "w-2"})
     ).replacements
     assert {each.name: each.successor for each in found if each.successor} == {"w-8": "w-4"}
@@ -275,21 +275,21 @@ def test_new_machine_counts_as_never_ready_only_if_its_status_proves_that(
     successor: Machine, changed_at: Any, facts: dict[str, Any], is_new: bool
 ) -> None:
     poll = make_poll(successor, W_2, W_3, records=[replace(NEW, node_changed_at=changed_at)], **facts)
-    assert never_ready(poll) == ({"w-1"} if is_new else set())
+    assert never_ready_successors(poll) == ({"w-1"} if is_new else set())
     assert only(poll).was_ready is not is_new
     assert only(poll).node_changed_at == (successor.node_ready_since if is_new and successor.node else None)
 
 
 def test_run_assumes_that_a_new_machine_may_have_been_ready_during_a_failed_poll() -> None:
     poll = make_poll(JOINED, W_2, W_3, records=[NEW], **watched(5))
-    assert never_ready(replace(poll, snapshot=replace(poll.snapshot, after_failure=True))) == set()
+    assert never_ready_successors(replace(poll, snapshot=replace(poll.snapshot, after_failure=True))) == set()
 
 
 @pytest.mark.parametrize("stored", [vacant(), succeeded("w-0", "w-1")], ids=["no successor", "has been Ready"])
 def test_list_of_never_ready_replacement_machines_omits_other_starting_machines(
     stored: Replacement,
 ) -> None:
-    assert never_ready(make_poll(starting("w-1"), W_2, records=[stored])) == set()
+    assert never_ready_successors(make_poll(starting("w-1"), W_2, records=[stored])) == set()
 
 
 def test_tracked_state_of_a_replacement_does_not_change_while_the_new_node_is_unreachable() -> None:

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.gate.machines.versions import could_join_now, heeds_control_plane, never_created
+from guards.core.gate.machines.versions import could_join_now, find_blocking_skew, needs_stable_control_plane
 from tests.support.core.builders import CP, WORKERS, pool
 from tests.support.gate.polls import make_poll
 
@@ -25,10 +25,10 @@ def test_workers_newer_than_the_control_plane_or_over_three_minors_older_are_rep
     wanted: str, served: str, expected: str | None
 ) -> None:
     workers, control_plane = pool(WORKERS, version=wanted), pool(CP, version=served)
-    found = never_created(workers, control_plane)
+    found = find_blocking_skew(workers, control_plane)
     assert found is None if expected is None else expected in str(found)
     for check in ("All", "KubernetesVersionSkew"):
-        assert never_created(pool(WORKERS, version=wanted, skipped_checks=(check,)), control_plane) is None
+        assert find_blocking_skew(pool(WORKERS, version=wanted, skipped_checks=(check,)), control_plane) is None
 
 
 @pytest.mark.parametrize(
@@ -42,15 +42,15 @@ def test_kubeadm_needs_the_same_minor_and_a_cluster_class_the_same_version_unles
     fact: str, accepted: str, refused: str, check: str
 ) -> None:
     workers, control_plane = pool(WORKERS, version=refused, **{fact: True}), pool(CP, version="v1.36.1")
-    assert f"version is {refused}" in str(never_created(workers, control_plane))
-    assert never_created(replace(workers, version=accepted), control_plane) is None
-    assert never_created(replace(workers, skipped_checks=(check,)), control_plane) is None
+    assert f"version is {refused}" in str(find_blocking_skew(workers, control_plane))
+    assert find_blocking_skew(replace(workers, version=accepted), control_plane) is None
+    assert find_blocking_skew(replace(workers, skipped_checks=(check,)), control_plane) is None
 
 
 def test_only_workers_that_do_not_skip_the_check_wait_for_a_stable_control_plane() -> None:
-    assert heeds_control_plane(pool(WORKERS))
-    assert not heeds_control_plane(pool(WORKERS, skipped_checks=("ControlPlaneIsStable",)))
-    assert not heeds_control_plane(pool(CP))
+    assert needs_stable_control_plane(pool(WORKERS))
+    assert not needs_stable_control_plane(pool(WORKERS, skipped_checks=("ControlPlaneIsStable",)))
+    assert not needs_stable_control_plane(pool(CP))
 
 
 @pytest.mark.parametrize(
