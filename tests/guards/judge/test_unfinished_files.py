@@ -16,10 +16,10 @@ class Rejecting:
 
     version = "v1.12.6"
 
-    def rejection_of(self, *_: Any) -> Rejection:
+    def find_rejection(self, *_: Any) -> Rejection:
         return Rejection(0, "not registered")
 
-    def knows(self, _document: str) -> bool:
+    def knows_all_keys(self, _document: str) -> bool:
         return True
 
 

@@ -36,13 +36,16 @@ NAMED = {"kind": "Machine", "metadata": {"namespace": "default", "name": "w-1"}}
 @pytest.mark.parametrize(
     ("reader", "value"),
     [
-        (fields.get_str, 1), (fields.get_str, ["a"]), (fields.get_bool, "true"), (fields.get_bool, 1), (fields.get_int, "3"),
+        (fields.get_str, 1), (fields.get_str, ["a"]), (fields.get_bool, "true"), (fields.get_bool, 1),
+        (fields.get_int, "3"),
         (fields.get_int, True), (fields.get_int, 3.0), (fields.get_replicas, -1), (fields.get_replicas, 10_001),
-        (fields.get_replicas, "3"), (fields.get_int_or_str, True), (fields.get_int_or_str, 1.5), (fields.get_list, {"a": 1}),
+        (fields.get_replicas, "3"), (fields.get_int_or_str, True), (fields.get_int_or_str, 1.5),
+        (fields.get_list, {"a": 1}),
         (fields.get_list, ["a"]), (fields.get_time, "yesterday"), (fields.get_time, "2026-01-01T00:00:00"),
         (fields.get_time, 1767225600), (fields.require_str, ""), (fields.get_time, "2026-02-45T00:00:00Z"),
         (fields.get_time, "0001-01-01T00:00:00+14:00"), (fields.get_duration, -1), (fields.get_duration, 2**31),
-        (fields.get_str_list, "a"), (fields.get_str_list, [1]), (fields.get_str_dict, {"a": 1}), (fields.get_str_dict, {"a": None}),
+        (fields.get_str_list, "a"), (fields.get_str_list, [1]), (fields.get_str_dict, {"a": 1}),
+        (fields.get_str_dict, {"a": None}),
     ],
 )  # fmt: skip
 def test_reading_a_field_with_a_wrong_type_or_value_raises_malformed_error(reader, value) -> None:  # type: ignore[no-untyped-def]

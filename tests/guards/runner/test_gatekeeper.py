@@ -51,7 +51,7 @@ class Step(ApiServer):
             session.reacquire()
         self.keeper = Gatekeeper(self, self, self, session)
 
-    def line(self, now, text, event=None):
+    def log_line(self, now, text, event=None):
         assert (now, text) == (event.at, event.finding)
         self.events.append(event)
 

@@ -35,7 +35,7 @@ def permit_worker(world, **changes):
 
 def test_machine_deployments_observed_generation_lags_while_the_admission_policy_blocks_its_rollout(world):
     assert removed(world) == []
-    assert world.pool("w").observed < world.pool("w").generation
+    assert world.pool("w").observed_generation < world.pool("w").generation
     world.admission.bound = False
     assert len(removed(world)) == 6
 
@@ -113,7 +113,7 @@ def test_controller_retries_an_admitted_but_failed_machine_delete_without_a_new_
 
 def test_simulated_api_server_rejects_invalid_writes_to_the_rollout_permit(world):
     first = world.get(ROLLOUT_PERMIT, "default", "capi-rollout-homelab")
-    world.admission.frozen = world.admission.cached
+    world.admission.frozen = world.admission.cached_revision
     probe = world.update_status(ROLLOUT_PERMIT, "default", first | {"status": {"run": "a"}}) | {
         "status": {"probe": True}
     }

@@ -466,7 +466,7 @@ def test_disks_of_a_retried_successor_stay_while_its_node_still_runs():
 def test_system_knows_the_first_machines_lost_copies_before_a_retried_successor_is_wiped():
     world, lost = World().before(), []
     world.disks = ["c"]
-    world.prepare = lambda call, record: lost.extend(call.others) or []
+    world.prepare = lambda call, record: lost.extend(call.other_records) or []
     world.run(Phase.BEFORE_MACHINE, machine="w-4", **{OTHER_RECORDS_INPUT: json.dumps([world.prepared])})
     assert lost == [{"disks": ["a", "b"]}]
 
@@ -478,7 +478,7 @@ def test_each_machine_of_a_retry_is_discarded_under_its_own_name_with_the_others
     world.discard = lambda call, record: calls.append(call) or []
     world.after(successor="w-5", **{OTHER_RECORDS_INPUT: others})
     assert [(call.values["machine"], call.values["node"]) for call in calls] == [("w-1", "host"), ("w-4", "bad")]
-    assert [call.others for call in calls] == [({"disks": ["c"]},), ({"disks": ["a", "b"]},)]
+    assert [call.other_records for call in calls] == [({"disks": ["c"]},), ({"disks": ["a", "b"]},)]
 
 
 def test_capacity_of_a_retried_successor_is_not_awaited():

@@ -36,7 +36,7 @@ BUGS = (
     Bug("typed-empty-a-value", TEMPLATES, "for key, entry in fields.items() if not _is_empty(entry)}", "for key, entry in fields.items()}", EQUAL + "talos_configs_are_compared_like_the_talos_provider_compares_them"),
     Bug("empty-list-untold", TEMPLATES, "if value == [] or (", "if (",
         "tests/guards/kube/capi/test_templates.py::test_empty_list_in_a_talos_config_does_not_count_as_a_change_from_a_missing_list"),
-    Bug("empty-list-known", ASSEMBLE, "(*rows.unknown_reasons, *assessment.unknown_reasons)", "rows.unknown_reasons",
+    Bug("empty-list-known", ASSEMBLE, "(*rows.unknown_reasons, *assessment.unknown)", "rows.unknown_reasons",
         "tests/guards/kube/capi/test_assemble.py::test_empty_talos_patch_list_makes_it_unknown_whether_the_control_plane_is_up_to_date"),
     Bug("secret-not-compared", TEMPLATES, "if actual.data_secret != desired.data_secret:", "if False:",
         "tests/guards/kube/capi/test_templates.py::test_changing_one_field_that_triggers_a_rollout_is_reported_as_exactly_one_difference"),

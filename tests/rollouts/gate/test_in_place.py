@@ -152,4 +152,4 @@ def test_second_in_place_update_of_a_machine_gets_no_permit_if_the_run_has_lost_
     gatekeeper.Gatekeeper(Mock(), Mock(now=lambda: NOON, server_ahead=timedelta), journal, session).write_permits(
         poll, Verdict(None, "")
     )
-    assert (write.call_count, journal.line.call_count) == (alone, alone)
+    assert (write.call_count, journal.log_line.call_count) == (alone, alone)

@@ -16,7 +16,7 @@ def unbind(cluster):
 
 
 def freeze(cluster):
-    cluster.admission.frozen = cluster.admission.cached
+    cluster.admission.frozen = cluster.admission.cached_revision
     permit_edits.patch(cluster, message="unseen by admission")
 
 

@@ -188,7 +188,7 @@ def test_waiting_run_makes_at_most_15_api_requests_a_minute_and_4_more_to_renew_
     if waiting_for == "node":
         cluster.plan("a-3", boot=NEVER)
     if waiting_for == "admission-cache":
-        cluster.after(1, lambda: setattr(cluster.admission, "frozen", cluster.admission.cached))
+        cluster.after(1, lambda: setattr(cluster.admission, "frozen", cluster.admission.cached_revision))
     if waiting_for == "bystander":
         cluster.after(5, faults.not_ready, cluster, "c-1")
     counts = []

@@ -27,7 +27,7 @@ def degrade(request, monkeypatch):
 
     def close_readiness_gate(lab, name):
         gated.add(name)
-        lab.look_again()
+        lab.refresh_all()
 
     def apply(lab: Lab, name: str) -> None:
         {

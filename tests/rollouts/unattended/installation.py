@@ -34,7 +34,7 @@ SETTINGS = {
 class Installation(Argo):
     """It starts with three control-plane machines and two workers, and with the Sensor's first run finished."""
 
-    read_limiter = Client.reads
+    read_limiter = Client.read_limiter
 
     def __init__(self, starts: str | None = "continue", *, provider="talos", has_trigger=True, seed=0, **settings):
         """`starts` is the backstop's parameter, or None without a backstop."""

@@ -87,14 +87,16 @@ def planned(one):
 def answer(one):
     """Return `plan`'s answer in one word. Only an error about the edited object's form counts as a rejection."""
     found = planned(one)
-    objections = {each.level for each in found.objections if each.rule in REJECTIONS}
+    objections = {each.level for each in found.notices if each.rule in REJECTIONS}
     if Level.ERROR in objections:
         return "rejected"
-    if objections or any(found.unread.values()):
+    if objections or any(found.unevaluated.values()):
         return "cannot tell"
     if found.rollouts:
         return "replaces"
-    return "stuck" if found.not_checked or "missing-template" in {each.rule for each in found.objections} else "none"
+    return (
+        "stuck" if found.unchecked_templates or "missing-template" in {each.rule for each in found.notices} else "none"
+    )
 
 
 def is_right(verdict, said):

@@ -5,7 +5,7 @@ from guards.simulator.records import ObjectRecord
 from guards.simulator.world import World
 
 ADDRESSES, NODE = "addresses", "nodeRef"
-"""The names of the `status` fields that the simulator can leave out of an object, besides ALL_CONDITIONS as ALL_CONDITIONS."""
+"""The names of the `status` fields that the simulator can leave out of an object, besides ALL_CONDITIONS."""
 
 
 def lose(world: World, record: ObjectRecord, *what: str) -> None:

@@ -66,7 +66,13 @@ def alter_sentences(patch: pytest.MonkeyPatch) -> None:
 
     for kind, names in PROSE.items():
         patch.setattr(kind, "__init__", altering(kind.__init__, names))
-    for name in ("advised", "cited", "message", "failure", "brake"):
+    for name in (
+        "format_with_remedies",
+        "format_with_rule",
+        "format_findings",
+        "format_failure",
+        "format_pause_commands",
+    ):
         original = getattr(sentences, name)
         patch.setattr(sentences, name, lambda *arguments, original=original: illegible(original(*arguments)))
 

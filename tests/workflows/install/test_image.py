@@ -85,6 +85,6 @@ def test_a_kustomization_that_renames_the_earlier_default_keeps_working(tmp_path
 def test_install_refuses_a_config_file_that_contradicts_its_flags_or_its_release(
     tmp_path: Path, keys: dict[str, object], flags: dict[str, object], named: str
 ) -> None:
-    usual = {"image": None, "cluster": None, "namespace": None, "applies": True, "shortens_sync_period": True}
+    usual = {"image": None, "cluster": None, "namespace": None, "applies_manifests": True, "shortens_sync_period": True}
     with pytest.raises(CommandError, match=named):
         config.load_existing(None, [], config.InstallFlags(written(tmp_path, **keys), **usual | flags))

@@ -37,7 +37,7 @@ def plan(folder, before, after):
 
 
 def said(found, level=Level.WARNING):
-    return [(each.rule, each.what.split("  ", 1)[-1]) for each in found.objections if each.level is level]
+    return [(each.rule, each.what.split("  ", 1)[-1]) for each in found.notices if each.level is level]
 
 
 def rules(found, level=Level.WARNING):
@@ -56,8 +56,8 @@ def test_migration_replaces_the_control_plane_only_if_the_arguments_are_not_in_a
     after = edit(lab(), "KubeadmControlPlane", ARGUMENTS, [{"name": each, "value": "1"} for each in names])
     found = plan(tmp_path, before, after)
     assert replaced(found) == expected
-    assert all("sort them by name" in why for changes in found.rollouts.values() for why in changes[0].why)
-    assert not any(found.unread.values())
+    assert all("sort them by name" in why for changes in found.rollouts.values() for why in changes[0].reasons)
+    assert not any(found.unevaluated.values())
     assert said(found, Level.ERROR) == []
 
 
@@ -74,7 +74,7 @@ def test_machine_template_in_another_api_version_is_an_error_only_if_a_field_of_
     before = edit(lab(), "DevMachineTemplate", WORKER, {"size": 1})
     after = edit(before, "DevMachineTemplate", WORKER, spec)
     after = edit(after, "DevMachineTemplate", ("apiVersion",), "infrastructure.cluster.x-k8s.io/v1")
-    (found,) = plan(tmp_path, before, after).objections
+    (found,) = plan(tmp_path, before, after).notices
     assert found.rule == "immutable"
     assert found.level == level
     assert ("new name" in found.what) == (level is Level.ERROR)
@@ -120,7 +120,7 @@ def test_field_that_a_later_release_or_a_client_side_apply_may_admit_is_a_warnin
     after["KubeadmControlPlane"]["spec"]["kubeadmConfigSpec"] |= fields
     found = plan(tmp_path, lab(), after)
     assert rules(found) == ["malformed"]
-    assert any(found.unread.values())
+    assert any(found.unevaluated.values())
     assert said(found, Level.ERROR) == []
 
 
@@ -140,7 +140,7 @@ def test_variable_and_earlier_mistake_are_not_held_against_a_commit(tmp_path):
     ],
 )
 def test_end_of_a_pause_may_start_a_pending_rollout(kind, path, value, tmp_path):
-    assert any(plan(tmp_path, edit(lab(), kind, path, value), lab()).unread.values())
+    assert any(plan(tmp_path, edit(lab(), kind, path, value), lab()).unevaluated.values())
 
 
 def test_changed_argument_is_named_and_its_value_is_not(tmp_path):
@@ -148,7 +148,7 @@ def test_changed_argument_is_named_and_its_value_is_not(tmp_path):
         edit(lab("v1beta1"), "KubeadmControlPlane", ARGUMENTS, {"b": each, "a": "1"}) for each in ("1", "hidden")
     )
     ((change,),) = plan(tmp_path, before, after).rollouts.values()
-    assert change.why == ("kubeadmConfigSpec.clusterConfiguration.apiServer.extraArgs.b",)
+    assert change.reasons == ("kubeadmConfigSpec.clusterConfiguration.apiServer.extraArgs.b",)
 
 
 def test_migrated_template_with_unsorted_arguments_needs_sorting_and_no_new_name(tmp_path):
@@ -163,7 +163,7 @@ def test_migrated_template_with_unsorted_arguments_needs_sorting_and_no_new_name
 
 def test_remediation_mark_in_a_template_may_replace_every_machine(tmp_path):
     path = ("spec", "template", "metadata", "annotations", "cluster.x-k8s.io/remediate-machine")
-    assert any(plan(tmp_path, lab(), edit(lab(), "MachineDeployment", path, "")).unread.values())
+    assert any(plan(tmp_path, lab(), edit(lab(), "MachineDeployment", path, "")).unevaluated.values())
 
 
 def test_upgrade_of_a_paused_pool_says_that_it_waits(tmp_path):
@@ -177,7 +177,7 @@ def test_another_order_of_the_arguments_in_a_template_is_no_reason_to_advise_a_n
     before, after = (
         edit(lab(), "KubeadmConfigTemplate", path, [{"name": n, "value": ""} for n in each]) for each in ("ab", "ba")
     )
-    assert plan(tmp_path, before, after).objections == ()
+    assert plan(tmp_path, before, after).notices == ()
 
 
 @pytest.mark.parametrize(("old", "new", "rolls"), [("{a: 1}", "{a: 1.0}", False), ("{a: 1, b: null}", "{a: 1}", True)])
@@ -193,7 +193,7 @@ def test_removing_rollout_after_replaces_nothing(tmp_path):
     found = plan(
         tmp_path, edit(lab(), "MachineDeployment", ("spec", "rollout", "after"), "2026-01-01T00:00:00Z"), lab()
     )
-    assert (replaced(found), found.objections) == (set(), ())
+    assert (replaced(found), found.notices) == (set(), ())
 
 
 def test_empty_list_in_a_talos_control_plane_is_an_error(tmp_path):

@@ -66,7 +66,7 @@ def test_report_gives_no_count_of_replaced_machines_for_an_old_workflow_that_sto
 def test_report_counts_a_replaced_machine_that_an_older_version_of_this_tool_failed_to_count(
     newer_template: bool,
 ) -> None:
-    """With a newer WorkflowTemplate and an older image, the `events_from_log` output is present but has its empty default."""
+    """With a newer WorkflowTemplate and an older image, the `events` output is present but has its empty default."""
     workflow = recorded("86dd1b7", "late-start")["workflow"]
     nodes = workflow["status"]["nodes"].values()
     for node in nodes if newer_template else ():

@@ -64,7 +64,8 @@ def filled(hint: Any, number: int = 1) -> Any:
         return hint(**{f.name: filled(get_type_hints(hint)[f.name], number) for f in fields(hint)})
     plain = {
         datetime: after(-number), timedelta: timedelta(seconds=number), str: f"text {number}", bool: True, int: number,
-        Scope: WORKERS, LifecycleStage: LifecycleStage(1 + number % 2), Phase: list(Phase)[number % 4], Stage: list(Stage)[number % 8],
+        Scope: WORKERS, LifecycleStage: LifecycleStage(1 + number % 2), Phase: list(Phase)[number % 4],
+        Stage: list(Stage)[number % 8],
         Risk: Risk.QUORUM, Purpose: Purpose.RUN, HostStage: list(HostStage)[number % 6],
     }  # fmt: skip
     return plain[hint]
