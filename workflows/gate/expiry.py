@@ -33,7 +33,7 @@ _CLOSE_BY_HAND = "open the gate without --for, and close it yourself"
 def require_enforced_expiry(
     cluster: ManagementCluster, clock: Clock, snapshot: Snapshot, override_plan: OverridePlan
 ) -> None:
-    """Raise Problem unless dry runs prove that the override would end at its expiry. Raises KubeError."""
+    """Raise CommandError unless dry runs prove that the override would end at its expiry. Raises KubeError."""
     for _ in range(MAX_PROBE_ATTEMPTS):
         gate = read_gate(cluster, snapshot.cluster.namespace, snapshot.cluster.name)
         try:

@@ -30,7 +30,10 @@ class SkipRequest:
     replacement: str
     """The name of the open replacement, which is normally that of its old Machine."""
     hooks_of: str = ""
-    """The machine whose `afterMachine` hooks are skipped. Without this or `only_workloads`, the replacement is closed."""
+    """The machine whose `afterMachine` hooks are skipped.
+
+    If neither this nor `only_workloads` is set, the whole replacement is closed.
+    """
     since: str = ""
     """The `Replacement.since` that the operator has seen. If empty, any is accepted."""
     only_workloads: bool = False

@@ -51,16 +51,16 @@ class GapReader:
             self._evidence = self._read_evidence(snapshot)
             self._read_at = snapshot.taken_at
 
-        refusals = {}
+        ungated_reasons = {}
         if self._evidence.configured_providers:
-            refusals = {(pool.kind, pool.name): pool.ungated for pool in snapshot.pools}
+            ungated_reasons = {(pool.kind, pool.name): pool.ungated for pool in snapshot.pools}
 
         gaps = []
         for pool in self._all_pools(snapshot):
             if gap := find_gap(pool, self._evidence):
                 gaps.append(gap)
-            elif refusal := refusals.get((pool.kind, pool.name)):  # the snapshot is newer than the evidence
-                gaps.append(Gap(pool, refusal, "see docs/providers.md"))
+            elif reason := ungated_reasons.get((pool.kind, pool.name)):  # the snapshot is newer than the evidence
+                gaps.append(Gap(pool, reason, "see docs/providers.md"))
 
         if any(gap.is_fault for gap in gaps):
             self._read_at = None  # so that the next poll sees a correction
@@ -90,9 +90,8 @@ class GapReader:
         with self._tolerate_read_errors("the admission policy"):
             policy = self.cluster.get(POLICY, "", policy_name(namespace))
             evidence = replace(evidence, policy=read_policy(policy, name))
-            if (
-                not self.has_installed_parameters
-            ):  # local parameters may differ from those that the policy was exported with
+            if not self.has_installed_parameters:
+                # Local parameters may differ from those that the policy was exported with, so ignore them.
                 evidence = GateEvidence(policy=evidence.policy)
                 provider = next((pool.provider for pool in snapshot.pools if pool.provider), provider)
 
@@ -127,7 +126,7 @@ class GapReader:
 
     @contextmanager
     def _tolerate_read_errors(self, source: str) -> Iterator[None]:
-        """Suppress the API errors of the block. Add `source` to `unreadable_sources`, unless the object just does not exist."""
+        """Suppress the block's API errors, and record `source` as unreadable unless it simply does not exist."""
         try:
             yield
         except (NotFound, NotServed):

@@ -28,9 +28,7 @@ from guards.shared.text import printable
 from workflows.live.gate import Admission, admission_state, is_gated
 from workflows.live.insight import Insight, Level, cluster_command, notice_from_finding, subject_and_cause
 from workflows.live.last_failure import RunFailure, can_submit, last_failure
-from workflows.live.left_open import (
-    open_replacement_notice,
-)
+from workflows.live.left_open import open_replacement_notice
 from workflows.live.next_run import cli_command, predict_refusals, submit_command, unacknowledged_failures
 from workflows.live.replacements import known_open_replacements
 from workflows.live.situation import Situation
@@ -107,7 +105,7 @@ def failed_run_notices(situation: Situation) -> Iterator[Insight]:
     if failure.rules and (failure.needs_commit or not unacknowledged_failures(situation)):
         rule = failure.rules[0]
 
-    if was_stopped and len(failure.result.causes) == 1:  # `stopped_rollout` reports the details of a stop
+    if was_stopped and len(failure.result.causes) == 1:  # `stop_notices` reports the details of a stop
         yield Insight(level=Level.INFO, rule=rule, what=f"Run {failure.run} was stopped")
         return
     yield Insight(
@@ -154,11 +152,9 @@ def _unavailable_clause(poll: Poll) -> str:
 def _failure_impact(situation: Situation, failure: RunFailure) -> str:
     if failure.needs_commit:
         return "Correct or revert the change in git. Until then, preflight refuses every run."
-    return (
-        "The next run needs --acknowledge."
-        if unacknowledged_failures(situation)
-        else "The specs have not changed since."
-    )
+    if unacknowledged_failures(situation):
+        return "The next run needs --acknowledge."
+    return "The specs have not changed since."
 
 
 def _diagnosis_command(situation: Situation, failure: RunFailure) -> str:
@@ -218,7 +214,7 @@ def _rules_with_other_notices(situation: Situation) -> set[str]:
     if is_gated(poll.snapshot):
         rules.update(turn.hold.rule for turn in plan(poll) if turn.hold and turn.ends_run)
     if situation.gate_faults:
-        rules.add("provider")  # `gate_health` has the cause and its remedy
+        rules.add("provider")  # `gate_health_notices` has the cause and its remedy
     return rules
 
 

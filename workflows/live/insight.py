@@ -83,7 +83,7 @@ class Insight(BaseModel):
     choices: tuple[str, ...] = Field(default=(), exclude=True)
     """Alternatives that a terminal lists below `cause`, in place of the advice in `what`."""
     key: str = Field(default="", exclude=True)
-    """What tells it from the rule's other notices while its text changes. Empty if its headline does."""
+    """A stable ID among the notices of one rule, for a notice whose text can change. Empty if the headline suffices."""
     routine: bool = Field(default=False, exclude=True)
     """Whether it is a wait that a run resolves by itself, such as for a hook or for a check's first result."""
 

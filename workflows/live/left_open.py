@@ -60,11 +60,11 @@ def open_replacement_notice(situation: Situation, record: Replacement, submit_re
 
 def _awaited_host(situation: Situation, record: Replacement) -> FreedHost | None:
     """Return the host that this replacement has freed, if no run has seen its wipe and a Machine waits for a host."""
-    if not (
-        situation.lease_state.progress and can_read_servers(situation.poll) and is_any_host_awaited(situation.poll)
-    ):
+    progress = situation.lease_state.progress
+    if not (progress and can_read_servers(situation.poll) and is_any_host_awaited(situation.poll)):
         return None
-    hosts = situation.lease_state.progress.freed_hosts.values()
+
+    hosts = progress.freed_hosts.values()
     return next((host for host in hosts if host.machine in (record.departed, record.name)), None)
 
 
@@ -88,12 +88,12 @@ def _awaiting_run_notice(situation: Situation, record: Replacement, submit_remed
     commands: list[str] = []
     for remedy in submit_remedies:
         commands += remedy.commands
-    manual_closing = () if any(lost_quorum_notices(situation)) else skip_or_close_remedies(situation.poll, record)
-    if manual_closing and record.awaits_only_workloads:
+    skip_remedies = () if any(lost_quorum_notices(situation)) else skip_or_close_remedies(situation.poll, record)
+    if skip_remedies and record.awaits_only_workloads:
         commands += skip_workloads_remedy(situation.poll, record).commands
-    elif manual_closing:
+    elif skip_remedies:
         impact += f" Closing it by hand discards {record.discarded_by_closing}."
-        commands += manual_closing[-1].commands
+        commands += skip_remedies[-1].commands
 
     # `unfinished_revert_notices` offers the other retries.
     retries = [retry for retry in _retry_remedies(situation, record) if not retry.finishes_a_revert]
@@ -105,7 +105,7 @@ def _awaiting_run_notice(situation: Situation, record: Replacement, submit_remed
         commands=tuple(commands),
         headline="A replacement is still open, and no run is active",
         details=tuple(details),
-        remedies=(*fixes, *submit_remedies, *retries, *manual_closing),
+        remedies=(*fixes, *submit_remedies, *retries, *skip_remedies),
     )
 
 
@@ -128,9 +128,8 @@ def unfinished_revert_notices(situation: Situation) -> Iterator[Insight]:
         for retry in _retry_remedies(situation, record):
             if retry.finishes_a_revert:
                 text = f"The revert is not finished until {record.successor} is replaced"
-                yield notice_from_finding(
-                    Level.WARNING, Finding("retry", text, remedies=(retry,), key=record.name), details=()
-                )
+                finding = Finding("retry", text, remedies=(retry,), key=record.name)
+                yield notice_from_finding(Level.WARNING, finding, details=())
 
 
 def _retry_remedies(situation: Situation, record: Replacement) -> tuple[Remedy, ...]:
@@ -142,10 +141,8 @@ def _retry_remedies(situation: Situation, record: Replacement) -> tuple[Remedy, 
     # A wait for workloads does not keep a run from replacing the successor itself. So if the retry needs no step
     # before its run, an ordinary run does the same.
     ordinary_run_suffices = record.awaits_only_workloads and all(len(retry.steps) == 1 for retry in retries)
-    if ordinary_run_suffices or not can_submit(situation):
-        return tuple(drop_revert_priority(retry) for retry in retries)
-
-    if not _has_unrelated_failure(situation) and not _successor_seemed_healthy(situation, record):
+    can_recommend_retry = not ordinary_run_suffices and can_submit(situation)
+    if can_recommend_retry and not (_has_unrelated_failure(situation) or _successor_seemed_healthy(situation, record)):
         return retries
     return tuple(drop_revert_priority(retry) for retry in retries)
 

@@ -1,7 +1,7 @@
 """Poll everything that the CLI reports on: the cluster, its Lease and its latest run.
 
-A command creates one `SituationReader`. Each call of its `poll` returns a `Situation`, from which the output is derived. The
-reader evaluates the same rules as a run, but stores nothing in the cluster.
+A command creates one `SituationReader`. Each call of its `poll` returns a `Situation`, from which the output is
+derived. The reader evaluates the same rules as a run, but stores nothing in the cluster.
 """
 
 from collections.abc import Sequence
@@ -90,11 +90,18 @@ class SituationReader:
             holder = None  # a run that is terminated leaves its Lease behind
 
         last_ended_at = lease_state.outcome.at if lease_state.outcome else None
-        snapshot, proof = self._probe_gate(snapshot, holder, last_ended_at)
+        snapshot, policy_test = self._probe_gate(snapshot, holder, last_ended_at)
         gaps = self._gap_reader.find_gaps(snapshot) if is_gate_active(snapshot) else ()
         snapshot = self.with_heartbeats(mark_ungated_pools(snapshot, gaps))
+        poll = self._advance(snapshot, lease_state, holder, run)
+
+        if run and run.is_active:
+            request_record = self._request_record
+        else:
+            request_record = self.request_record_with_ending(lease_state, holder)
+
         return Situation(
-            poll=self._advance(snapshot, lease_state, holder, run),
+            poll=poll,
             lease_state=lease_state,
             lease_holder=holder,
             run=run,
@@ -102,12 +109,10 @@ class SituationReader:
             read_errors=tuple(self._read_errors.values()),
             queued_runs=queued,
             mode=self.mode,
-            policy_test=proof,
+            policy_test=policy_test,
             gaps=gaps,
             unreadable_evidence=self._gap_reader.unreadable_sources,
-            request_record=self._request_record
-            if run and run.is_active
-            else self.request_record_with_ending(lease_state, holder),
+            request_record=request_record,
         )
 
     def _advance(
@@ -135,7 +140,10 @@ class SituationReader:
         return poll
 
     def request_record_with_ending(self, lease_state: LeaseState, holder: LeaseHolder | None) -> RequestRecord:
-        """Return the record that `lease` has read, with the ending of a run that was terminated or deleted."""
+        """Return the record that `read_lease` has read, completed if its run was terminated or deleted.
+
+        Such a run had no chance to write to the Lease how it ended.
+        """
         if holder and not holder.identity.startswith(f"{self.namespace}/"):
             return self._request_record  # its Workflow is not gone, but in another namespace
         parameters = self.parameters.model_copy(update={"workflow_namespace": self.namespace})

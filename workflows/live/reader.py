@@ -1,4 +1,4 @@
-"""Create the object (a Reader) with which CLI commands poll one cluster's live state."""
+"""Create the `SituationReader` with which CLI commands poll one cluster's live state."""
 
 import sys
 from typing import TYPE_CHECKING
@@ -18,7 +18,7 @@ RUN_ONLY_PARAMETERS = tuple(
 
 
 def create_reader(client: "Client", target: "Target", name: str = "") -> "SituationReader":
-    """Return a Reader for the target cluster. `name` selects one run; if it is empty, the latest is used."""
+    """Return a reader for the target cluster. `name` selects one run; if it is empty, the latest is used."""
     # These imports are deferred, so that `--help` and the offline commands start quickly.
     from guards.kube.capi.observe import Observer
     from guards.output.journal import Journal

@@ -1,4 +1,4 @@
-"""Which of the safeguards that `install` turns on are off, and which volumes nothing accounts for.
+"""Report the safeguards that are turned off, and the volumes that rollout.yaml does not account for.
 
 A safeguard is an optional protection in rollout.yaml, such as `protect` or a precondition. A volume is accounted for if
 rollout.yaml says how to treat it, for example with a `storage` entry. For the other volumes, a run asks a question: a

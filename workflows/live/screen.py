@@ -78,7 +78,8 @@ def _run_line(run: RunStatus, now: datetime) -> str:
         ago = format_rough_duration(now - (run.ended_at or now))
         return f"run {run.name} ended {ago} ago with exit code {run.exit}: {run.gist}"
     last_poll = f"; holds the lock, polled {format_rough_duration(now - run.looked_at)} ago" if run.looked_at else ""
-    return f"run {run.name}: {describe_activity(run)}, started by {describe_initiator(run)} {format_rough_duration(now - run.created_at)} ago{last_poll}"
+    age = format_rough_duration(now - run.created_at)
+    return f"run {run.name}: {describe_activity(run)}, started by {describe_initiator(run)} {age} ago{last_poll}"
 
 
 def describe_activity(run: RunStatus) -> str:

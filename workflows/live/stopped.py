@@ -59,9 +59,9 @@ def _stop_notice(situation: Situation, stopped_at: datetime, pending_steps: list
         headline += " in the middle of a machine"
 
     failure = last_failure(situation)
-    remedies = (
-        remedies_after_stop(situation) if failure is None or failure.result.is_stop else ()
-    )  # a failure has its own
+    # If the run has failed, the notice about that failure gives the remedies.
+    has_failed = failure is not None and not failure.result.is_stop
+    remedies = () if has_failed else remedies_after_stop(situation)
     choices = ", or to ".join(remedy.text for remedy in remedies)
     return Insight(
         level=Level.WARNING if is_held else Level.INFO,
@@ -120,11 +120,9 @@ def remedies_after_stop(situation: Situation) -> tuple[Remedy, ...]:
     if not can_submit(situation):
         return ()
 
-    text = (
-        f"acknowledge the failure and {CONTINUE_ROLLOUT_TEXT}"
-        if unacknowledged_failures(situation)
-        else CONTINUE_ROLLOUT_TEXT
-    )
+    text = CONTINUE_ROLLOUT_TEXT
+    if unacknowledged_failures(situation):
+        text = f"acknowledge the failure and {text}"
     whole_rollout = new_run_remedy(continue_command(situation), text=text)
 
     # The operator may have stopped the run for a repair, and an ordinary run would only wait for that again.
@@ -132,11 +130,8 @@ def remedies_after_stop(situation: Situation) -> tuple[Remedy, ...]:
     repairs = [repair for repair in repair_runs if not repair.is_last_resort]
 
     if can_finish_machine(situation):
-        return (
-            *repairs,
-            safe_remedy(FINISH_MACHINE_TEXT, cli_command("stop", situation, "--after-machine")),
-            whole_rollout,
-        )
+        finish_machine = safe_remedy(FINISH_MACHINE_TEXT, cli_command("stop", situation, "--after-machine"))
+        return *repairs, finish_machine, whole_rollout
     return *repairs, whole_rollout
 
 

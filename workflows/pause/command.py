@@ -75,9 +75,8 @@ def brake(which: ClusterOptions, yes: YesOption = False) -> None:
     if failures:
         advice = f"Machines may still be replaced. Next: {cluster_command('brake', snapshot)}"
         raise CommandError(Exit.REFUSED, "\n".join(["the rollout is only partly paused.", *failures, advice]))
-    typer.echo(
-        f"Paused. No replacement is created until you run:\n  {with_invoked_name(cluster_command('release', snapshot))}"
-    )
+    release_command = with_invoked_name(cluster_command("release", snapshot))
+    typer.echo(f"Paused. No replacement is created until you run:\n  {release_command}")
 
 
 @handle_command_errors
@@ -114,9 +113,8 @@ def release(which: ClusterOptions, yes: YesOption = False, pool: PoolsOption = N
 
     for braked_pool in braked_pools:
         if braked_pool not in pools_to_release:  # --pool has left it out
-            typer.echo(
-                f"{braked_pool} stays paused until you run:\n  {with_invoked_name(release_pool_command(snapshot, braked_pool))}"
-            )
+            command = with_invoked_name(release_pool_command(snapshot, braked_pool))
+            typer.echo(f"{braked_pool} stays paused until you run:\n  {command}")
 
 
 def _pauses_by_pool(client: "ManagementCluster", snapshot: "Snapshot") -> "dict[Pool, list[Pause]]":

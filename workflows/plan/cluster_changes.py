@@ -54,9 +54,8 @@ def _git_notices(analysis: "RangeAnalysis", snapshot: Snapshot) -> tuple[Insight
     """Return the notices from git, with those about `protect` checked against the live RolloutPermit."""
     from workflows.plan import protection  # it imports the readers of git trees, which a plain `plan` does not need
 
-    return protection.predict_from_cluster(
-        snapshot, select_for_cluster(analysis.removals, snapshot.cluster), analysis.notices
-    )
+    removals = select_for_cluster(analysis.removals, snapshot.cluster)
+    return protection.predict_from_cluster(snapshot, removals, analysis.notices)
 
 
 def _unread_changes(analysis: "RangeAnalysis", snapshot: Snapshot) -> Iterator[str]:

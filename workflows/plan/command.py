@@ -22,10 +22,7 @@ from workflows.terminal.console import (
 )
 from workflows.terminal.helm import HelmOption, find_helm
 from workflows.terminal.no_effect import passed_flags, unused_flag_warnings
-from workflows.terminal.options import (
-    ClusterOptions,
-    parameter_flags,
-)
+from workflows.terminal.options import ClusterOptions, parameter_flags
 
 if TYPE_CHECKING:
     from workflows.live.insight import Insight
@@ -116,9 +113,8 @@ def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "
         text = f"--git {commits}: more than {error}, nothing was compared. Next: capi-rollout verify ."
         raise CommandError(Exit.USAGE, text) from error
     except NoCommit as error:
-        raise CommandError(
-            Exit.USAGE, f"--git {commits}: {error}. Next: {error.fetch or 'git log --oneline'}"
-        ) from error
+        next_command = error.fetch or "git log --oneline"
+        raise CommandError(Exit.USAGE, f"--git {commits}: {error}. Next: {next_command}") from error
     except NoPools as error:
         raise CommandError(Exit.USAGE, f"{error}. Next: cd to the root of your GitOps repository") from error
     except (BadSettings, Malformed) as error:
@@ -143,9 +139,8 @@ def _preview_cluster(
     all_pools = replace(target, parameters=target.parameters.model_copy(update={"scope": Scope.ALL}))
     with selection.connect() as client:
         try:
-            preview = preview_run(
-                create_reader(client, all_pools), target.parameters, analysis, target.deadline, target.arguments
-            )
+            reader = create_reader(client, all_pools)
+            preview = preview_run(reader, target.parameters, analysis, deadline=target.deadline, given=target.arguments)
         except UnreadableLease as error:
             raise CommandError(error.exit, str(error)) from error
         preview = replace(preview, credential_expiry=read_certificate_expiry(client.connection.endpoint.certificate))

@@ -29,7 +29,7 @@ class PoolChange:
     reasons: tuple[str, ...]
     """A description of each changed field. Only the path is given if the value may be secret."""
     only_topology_version: bool = False
-    """Only the Cluster's `from_topology.version` changes, which Cluster API applies to one pool after another."""
+    """Only the Cluster's `spec.topology.version` changes, which Cluster API applies to one pool after another."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -59,9 +59,8 @@ def collect_findings(
 def _tree_candidates(accounting: Accounting, rollouts: ChangesByCluster) -> Iterator[Candidate]:
     """Yield the problems of the repository as a whole, such as broken builds and pools without a gate."""
     after = accounting.machine_changes.after
-    yield from classify_build_problems(
-        accounting, after, accounting.machine_changes.before, _rolling_appliers(after, rollouts)
-    )
+    before = accounting.machine_changes.before
+    yield from classify_build_problems(accounting, after, before, _rolling_appliers(after, rollouts))
 
     changed_objects = {str(difference.item) for difference in accounting.differences}
     for finding in appliers.check_unlisted_manifests(after):

@@ -97,7 +97,8 @@ def _warn_of_ignored_inputs(
     for source_id, pools in pools_by_input.items():
         source, path = edits[source_id]
         remedy = "give it a new name" if source.group == BOOTSTRAP_GROUP else "refer to a template with a new name"
-        text = f"{short_field_name(path)} has changed, but the machines of {join_truncated(sorted(pools))} stay as they are"
+        pool_names = join_truncated(sorted(pools))
+        text = f"{short_field_name(path)} has changed, but the machines of {pool_names} stay as they are"
         yield make_warning(RULE, source, source.place(*path), f"{text}; to replace them, {remedy}")
 
 

@@ -38,12 +38,13 @@ def lost_member_notices(after: Tree, removals: Mapping[ClusterKey, Sequence[Pool
         if not deleted:
             continue
 
+        names = join_truncated(deleted)
         remaining = members[cluster_key]
         risks_quorum = len(deleted) > 1 or remaining < MIN_ETCD_MEMBERS
         yield Insight(
             level=Level.ERROR if risks_quorum else Level.WARNING,
             rule="control-plane-size",
-            what=f"Control-plane Machine {join_truncated(deleted)}: deleted without a permit, and {remaining} would remain",
+            what=f"Control-plane Machine {names}: deleted without a permit, and {remaining} would remain",
             impact="Delete one per commit, keep 3 or more, and remove its etcd member yourself.",
         )
 

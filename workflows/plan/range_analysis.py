@@ -10,9 +10,7 @@ from workflows.live.insight import Insight
 from workflows.plan.accounting.model import FileAccount
 from workflows.plan.changes import ClusterKey
 from workflows.plan.commit import PoolReduction
-from workflows.plan.objections import (
-    ChangesByCluster,
-)
+from workflows.plan.objections import ChangesByCluster
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +30,7 @@ class RangeAnalysis:
     unevaluated: dict[ClusterKey, list[str]] = field(default_factory=dict)
     """For each cluster, the changes that may replace machines but that `plan` could not evaluate.
 
-    Changes that belong to no particular cluster are stored under the special key ANYWHERE.
+    Changes that belong to no particular cluster are stored under the special key `ANY_CLUSTER`.
     """
     exempt_pools: dict[ClusterKey, tuple[str, ...]] = field(default_factory=dict)
     """The pools that are exempt from the gate, as `control-plane` or `workers/NAME`, by cluster."""
@@ -54,5 +52,5 @@ class RangeAnalysis:
     application_charts: tuple[str, ...] = ()
     """The changed charts that were not rendered, and are assumed to concern no machine."""
 
-    def is_exempt(self, place: ClusterKey, pool: Pool | PoolReduction) -> bool:
-        return pool_key(pool.scope, pool.name) in self.exempt_pools.get(place, ())
+    def is_exempt(self, cluster_key: ClusterKey, pool: Pool | PoolReduction) -> bool:
+        return pool_key(pool.scope, pool.name) in self.exempt_pools.get(cluster_key, ())

@@ -1,4 +1,4 @@
-"""Separate the build and parse problems that a range causes or needs from old ones and those of other applications.
+"""Decide which of a repository's build and parse problems matter to the plan of a git range.
 
 A broken kustomization of some application must not fail the plan of a cluster upgrade, but a broken kustomization of
 the cluster must. An applier (an Application, a Flux object or a folder) is relevant if it applies Cluster API objects,
@@ -38,9 +38,9 @@ class RelevantAppliers:
     """The labels of the appliers that can affect a Cluster API object, before or after the commits."""
 
     direct_labels: set[str]
-    """Those that have such an object, or a part of the gate."""
+    """The appliers that apply a Cluster API object or a part of the gate."""
     all_labels: set[str]
-    """The same, and those that apply them, their inputs or their hosts."""
+    """Those appliers, the appliers of hosts and of machines' Secrets, and the suppliers of all of them."""
 
 
 def find_relevant_appliers(after: Tree, before: Tree, unlisted_files: Collection[str]) -> RelevantAppliers:
@@ -212,9 +212,8 @@ def _relevant_parse_problems(after: Tree, before: Tree, changed: Collection[str]
         if path not in changed:
             continue
         # A kustomization or an applier may bring or patch any object.
-        may_affect_any_object = os.path.basename(path) in FILE_NAMES or APPLIER_KIND_PATTERN.search(
-            after.sources.text(path) or ""
-        )
+        text = after.sources.text(path) or ""
+        may_affect_any_object = os.path.basename(path) in FILE_NAMES or APPLIER_KIND_PATTERN.search(text)
         if may_affect_any_object or _may_be_relevant(after, path) or _has_relevant_objects(before, path):
             yield from problems
 

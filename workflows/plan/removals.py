@@ -1,6 +1,9 @@
 """Detect the machines that a commit deletes without replacing them.
 
 A commit can scale a pool down, drop it from the applied manifests, or tear its cluster down.
+
+Whether a dropped pool loses its machines depends on its pruner: the Argo CD Application or Flux object that applied
+it. With pruning on, the pool may be deleted. Otherwise it stays in the cluster, although git no longer has it.
 """
 
 from collections.abc import Iterator, Mapping
@@ -122,9 +125,9 @@ def _dropped_pools(
     The pools of a Cluster that is no longer deployed come last. Deleting a Cluster deletes all its pools, even those
     that are exempt from pruning.
     """
-    for applier, item, pruner in sorted(
-        pruned.find_dropped_pools(after, before), key=lambda entry: entry[1].is_a(CLUSTER)
-    ):
+    dropped = pruned.find_dropped_pools(after, before)
+    clusters_last = sorted(dropped, key=lambda entry: entry[1].is_a(CLUSTER))
+    for applier, item, pruner in clusters_last:
         cluster_key = cluster_key_of(before, (applier, item))
         is_cluster = item.is_a(CLUSTER)
         if pruned.is_deleted_automatically(applier, item, pruner):
@@ -147,11 +150,8 @@ def _why_deleted(applier: Applier, item: Object, pruner: Object | None) -> str:
 def _why_kept(applier: Applier, item: Object, pruner: Object | None) -> str:
     reason = f"{item} is no longer applied, and {pruner or 'its applier'} does not prune it"
     is_argo_cd = pruner is not None and pruner.kind == "Application"
-    if (
-        is_argo_cd
-        and not item.is_a(CLUSTER)
-        and predict_pruning(item, applier.manifest, pruner) is not PruneOutcome.KEPT
-    ):
+    is_kept_by_owner = is_argo_cd and not item.is_a(CLUSTER)
+    if is_kept_by_owner and predict_pruning(item, applier.manifest, pruner) is not PruneOutcome.KEPT:
         reason += ", because Argo CD prunes nothing that has an owner, and its Cluster owns it"
     return f"{reason}: its machines stay until it is deleted"
 

@@ -8,8 +8,7 @@ from guards.core.verdict import Decision
 from guards.core.wording import format_count, join_truncated
 from guards.parameters import Scope
 from guards.shared.text import printable
-from workflows.live.screen import StyledLine, insight_lines
-from workflows.live.screen import format_rough_duration as format_duration
+from workflows.live.screen import StyledLine, format_rough_duration, insight_lines
 from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
 from workflows.plan.repeats import collapse_repeated_notices, truncate_reasons
 
@@ -85,9 +84,9 @@ def headline_without_plans(document: Plan | Commits) -> str:
 
 def _unrendered_charts_suffix(plan: Plan | Commits) -> str:
     charts = plan.application_charts
-    return (
-        f"; {format_count(len(charts), 'application chart')} not rendered ({join_truncated(charts)})" if charts else ""
-    )
+    if not charts:
+        return ""
+    return f"; {format_count(len(charts), 'application chart')} not rendered ({join_truncated(charts)})"
 
 
 def _describe_lost_hosts(document: Plan | Commits) -> str:
@@ -113,7 +112,7 @@ def format_versions(plan: Plan) -> str:
 def format_estimate(plan: Plan) -> str:
     if not plan.left:
         return ""
-    estimate = format_duration(timedelta(seconds=plan.left.seconds))
+    estimate = format_rough_duration(timedelta(seconds=plan.left.seconds))
     return f"about {estimate}, based on {plan.left.source.label}"
 
 

@@ -1,4 +1,9 @@
-"""Detect the bootstrap and infrastructure templates that a pool references, but the repository does not apply."""
+"""Detect the bootstrap and infrastructure templates that a pool references, but the repository does not apply.
+
+With a typo in a template's name, Cluster API can delete an old machine and then fail to create its successor. A
+template may also be applied from another repository, though. So its absence is an error only if this repository
+normally holds the pool's templates, and otherwise a warning.
+"""
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -154,6 +159,5 @@ def _missing_template_error(tree: Tree, reference: Reference) -> VerifyFinding:
     if alternatives:
         text += f"; it applies {join_truncated(sorted(alternatives), 4)}"
     text += "; correct the name, or add the template and list its file in the kustomization, if there is one"
-    return make_error(
-        RULE, reference.referrer, reference.place, f"{text}; or {waiver_instructions(RULE, reference.name)}"
-    )
+    text += f"; or {waiver_instructions(RULE, reference.name)}"
+    return make_error(RULE, reference.referrer, reference.place, text)

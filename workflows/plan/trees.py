@@ -25,7 +25,7 @@ def open_range(
     """Yield the repository's manifests after and before the git range `commits`, and the files that differ.
 
     `A..B` compares B (by default HEAD) with the merge base of A and B. `A` alone compares the working tree with A.
-    `unrelated` adds to the setting of that name. Raises NoCommit, BadSettings or TooMany.
+    `unrelated` adds to the setting of that name. Raises NoCommit, BadSettings or YamlLimitExceeded.
     """
     repository = Repository(folder)
     try:
@@ -119,10 +119,8 @@ def find_uncommitted_manifests(folder: str, commits: str, after: Tree) -> list[s
 
     manifests = {repository.relative_path(path) for path in (*after.paths, *after.chart_templates, *after.used_files)}
     on_disk = Sources(Worktree(repository.top))
-    dirty_files = paths_below(
-        repository.relative_path(folder),
-        sorted(repository.list_changed_files("HEAD") | repository.list_untracked_files()),
-    )
+    uncommitted = repository.list_changed_files("HEAD") | repository.list_untracked_files()
+    dirty_files = paths_below(repository.relative_path(folder), sorted(uncommitted))
     manifests |= {
         name for name in dirty_files if is_source_file(name) and on_disk.is_manifest(f"{repository.top}/{name}")
     }

@@ -28,6 +28,7 @@ from workflows.plan.preview import RunPreview
 CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
 DRAIN_HOOK_DOCS = "docs/hooks.md#drain-a-talos-control-plane-node"
 NO_DRAIN_MESSAGE = "Talos control-plane Nodes are usually not drained"
+_NO_DRAIN_IMPACT = "No PodDisruptionBudget applies and no database switches over"
 _IGNORED_OWNERS = ("DaemonSet", "Node", "Job", "Workflow")
 """Owners whose pods gain nothing from a drain: it skips DaemonSet and static pods, and interrupts jobs anyway."""
 
@@ -79,7 +80,7 @@ def undrained_insights(management: Client, preview: RunPreview) -> Iterator[Insi
         yield Insight(
             level=Level.INFO if workloads.error else Level.WARNING,
             what=workloads.warning,
-            impact=f"No PodDisruptionBudget applies and no database switches over, except with a hook: {DRAIN_HOOK_DOCS}",
+            impact=f"{_NO_DRAIN_IMPACT}, except with a hook: {DRAIN_HOOK_DOCS}",
         )
 
 

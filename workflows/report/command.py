@@ -9,10 +9,7 @@ from guards.exits import Exit
 from workflows.live.reader import RUN_ONLY_PARAMETERS, create_reader
 from workflows.terminal.console import CommandError, OutputFormat, handle_command_errors, print_output
 from workflows.terminal.layout import terminal_width
-from workflows.terminal.options import (
-    ClusterOptions,
-    parameter_flags,
-)
+from workflows.terminal.options import ClusterOptions, parameter_flags
 from workflows.terminal.program import with_invoked_name
 
 EXAMPLES = """\b

@@ -72,11 +72,8 @@ def render_timeline(report: Report, slots: Sequence[Slot], waits: Sequence[Delay
         parts.append(f'<div class="group">{escape(scope)}</div>')
         for slot in slots_in_scope:
             bars = [_span_bar(axis, span) for span in slot.spans]
-            parts.append(
-                _render_lane(
-                    axis, _lane_label(slot), bars, duration=slot.downtime, problem=_describe_problem(report, slot)
-                )
-            )
+            problem = _describe_problem(report, slot)
+            parts.append(_render_lane(axis, _lane_label(slot), bars, duration=slot.downtime, problem=problem))
 
     if waits:
         parts.append('<div class="group">waits</div>')

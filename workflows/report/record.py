@@ -71,9 +71,8 @@ class Slot(Document):
     @property
     def downtime(self) -> timedelta:
         """The total time that the replica was unavailable, without the periods in which its state was unknown."""
-        return sum(
-            (span.duration for span in self.unavailable_spans if span.state is not MachineState.UNSEEN), timedelta(0)
-        )
+        durations = (span.duration for span in self.unavailable_spans if span.state is not MachineState.UNSEEN)
+        return sum(durations, timedelta(0))
 
     @property
     def is_replaced(self) -> bool:

@@ -16,7 +16,7 @@ MAX_WIDTH = 100
 BASE_LINE_BUDGET = 24
 """The number of lines that a report may take, besides one for each machine."""
 _MIN_MACHINE_LINES = 6
-"""A report of fewer machines may still use this many of their lines."""
+"""The line budget always allows for this many machines, even if the report has fewer."""
 
 
 def render_text(report: Report, width: int = sys.maxsize, *, everything: bool = False) -> Iterator[str]:

@@ -1,6 +1,6 @@
 """`stop --after-machine`: have a run finish the current machine, and take no other.
 
-The request is an annotation on the run's Workflow. If no run has begun, as after a plain `stop_run`, a new run is started
+The request is an annotation on the run's Workflow. If no run has begun, as after a plain `stop`, a new run is started
 with the annotation already set. The image of an earlier release would ignore the annotation and replace every machine,
 so the command refuses unless the Lease shows that the image supports it.
 """
@@ -27,12 +27,11 @@ from workflows.terminal.problem import CommandError
 def may_have_machine_to_finish(situation: Situation) -> bool:
     """Return whether a replacement may be in progress. If none is, a plain stop has the same effect.
 
-    Raises Problem if the gate is not in effect, or if the runs or the Lease could not be read.
+    Raises CommandError if the gate is not in effect, or if the runs or the Lease could not be read.
     """
     if not is_gated(situation.poll.snapshot):
-        raise _refusal_error(
-            situation, "the gate is not in effect, so only `brake` can keep Cluster API from the next machine"
-        )
+        reason = "the gate is not in effect, so only `brake` can keep Cluster API from the next machine"
+        raise _refusal_error(situation, reason)
     if situation.read_errors:
         raise _refusal_error(situation, f"could not read {situation.read_errors[0]}")
     run = _find_finishing_run(situation)
@@ -43,13 +42,12 @@ def may_have_machine_to_finish(situation: Situation) -> bool:
 def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list[str]:
     """Ask the active run to stop after its machine, or start a run that only finishes it. Return the lines to print.
 
-    Raises Problem before anything is changed.
+    Raises CommandError before anything is changed.
     """
     run = _find_finishing_run(situation)
     if not _can_stop_after_machine(situation, run):
-        raise _refusal_error(
-            situation, "the last run has recorded no request, so its image may be too old, and take every machine"
-        )
+        reason = "the last run has recorded no request, so its image may be too old, and take every machine"
+        raise _refusal_error(situation, reason)
     if run is None and (failures := unacknowledged_failures(situation)):
         raise _refusal_error(situation, f"a new run would be refused, because {failures[0].text}")
 
@@ -80,9 +78,8 @@ def _find_finishing_run(situation: Situation) -> Run | None:
     already has the annotation.
     """
     for run in filter(None, (situation.active_run, *situation.queued_runs)):
-        has_begun = (
-            is_request_of_run(situation.request_record, run.uid) or situation.lease_state.progress_run == run.uid
-        )
+        has_recorded_request = is_request_of_run(situation.request_record, run.uid)
+        has_begun = has_recorded_request or situation.lease_state.progress_run == run.uid
         if (has_begun or run.stops_after_machine) and not run.shutdown:
             return run
     return None
@@ -97,12 +94,10 @@ def _can_stop_after_machine(situation: Situation, run: Run | None) -> bool:
 
 def _refusal_error(situation: Situation, reason: str) -> CommandError:
     cluster = situation.poll.snapshot.cluster.name
-    command = cli_command(
-        "stop" if situation.active_run and not situation.active_run.shutdown else "explain", situation
-    )
-    return CommandError(
-        Exit.REFUSED, f"{cluster} cannot stop after a machine: {reason}. Nothing was changed. Next: {command}"
-    )
+    can_stop_now = situation.active_run and not situation.active_run.shutdown
+    command = cli_command("stop" if can_stop_now else "explain", situation)
+    message = f"{cluster} cannot stop after a machine: {reason}. Nothing was changed. Next: {command}"
+    return CommandError(Exit.REFUSED, message)
 
 
 def _with_stop_request(workflow: Object) -> Object:

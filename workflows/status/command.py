@@ -21,10 +21,7 @@ from workflows.terminal.console import (
     print_output,
 )
 from workflows.terminal.layout import terminal_width, wrap_text
-from workflows.terminal.options import (
-    ClusterOptions,
-    parameter_flags,
-)
+from workflows.terminal.options import ClusterOptions, parameter_flags
 from workflows.terminal.program import with_invoked_name
 
 STATUS_EXAMPLES = """\b
@@ -137,9 +134,8 @@ def watch(
     target = which.resolve_target()
     with which.connect() as client, detach_on_interrupt():
         auto_brake = make_auto_brake(client, _report_pause) if arm_brake else None
-        result, lines = watch_run(
-            client, create_reader(client, target), create_console(), on_poll=auto_brake, form=output
-        )
+        reader = create_reader(client, target)
+        result, lines = watch_run(client, reader, create_console(), on_poll=auto_brake, form=output)
     exit_with_run_result(result, lines)
 
 
@@ -193,9 +189,8 @@ def runs(
         if not statuses:
             cluster_reader = create_reader(client, target)
             lease_state, holder = cluster_reader.read_lease()
-            last_outcome = describe_stored_outcome(
-                lease_state, record=cluster_reader.request_record_with_ending(lease_state, holder)
-            )
+            record = cluster_reader.request_record_with_ending(lease_state, holder)
+            last_outcome = describe_stored_outcome(lease_state, record=record)
 
     no_runs_lines = ["no runs found; Argo deletes them after a week", *wrap_text(last_outcome, terminal_width())]
     table = "\n".join(format_runs_table(statuses, now, terminal_width()) if statuses else no_runs_lines)

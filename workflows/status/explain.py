@@ -1,8 +1,8 @@
 """The text of `explain`: the worst problem in one sentence, what to do, what not to do, and the details.
 
-`build_advice` merges the notices of `status` into one document, and `render_advice` lays that out as text. Remedies are grouped by
-what they can lose, from nothing to etcd's quorum. Only a remedy that finishes a revert, by replacing a machine that
-still has the reverted spec, comes before the harmless ones.
+`build_advice` merges the notices of `status` into one document, and `render_advice` lays that out as text. Remedies are
+grouped by what they can lose, from nothing to etcd's quorum. Only a remedy that finishes a revert, by replacing a
+machine that still has the reverted spec, comes before the harmless ones.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -145,9 +145,8 @@ def render_advice(document: Advice) -> Explanation:
         lines += format_section(title, remedy_lines([remedy for remedy in other_remedies if remedy.loss is risk]))
         if risk is Risk.NOTHING:
             lines += format_section("What not to do:", (f"  - {line}" for line in document.avoid))
-    lines += format_section(
-        "Details:", (f"  - {printable(line.rstrip('.'), MAX_DETAIL_LENGTH)}" for line in document.details)
-    )
+    detail_lines = [f"  - {printable(line.rstrip('.'), MAX_DETAIL_LENGTH)}" for line in document.details]
+    lines += format_section("Details:", detail_lines)
 
     commands: list[str] = []
     for remedy in document.remedies:
@@ -214,7 +213,7 @@ def _instruction_lines(bullet: str, text: str, commands: Sequence[str]) -> Itera
 
 
 def _break_at_commas(text: str) -> Iterator[str]:
-    """Yield the text in lines of at most LINE characters, as far as it has commas to break after."""
+    """Yield the text in lines of at most `MAX_DETAIL_LENGTH` characters, as far as it has commas to break after."""
     while len(text) > MAX_DETAIL_LENGTH and ", " in text[:MAX_DETAIL_LENGTH]:
         end = text.rindex(", ", 0, MAX_DETAIL_LENGTH) + 1
         yield text[:end]

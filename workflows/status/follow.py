@@ -40,11 +40,9 @@ def follow_run(
         try:
             situation = reader.poll()
         except NotFound as error:
-            return (
-                deleted_run_result(reader.namespace, reader.run_name)
-                if _is_workflow_deleted(reader)
-                else unknown_outcome(str(error))
-            )
+            if _is_workflow_deleted(reader):
+                return deleted_run_result(reader.namespace, reader.run_name)
+            return unknown_outcome(str(error))
 
         show(build_status(situation))
         if on_poll:

@@ -42,7 +42,7 @@ class _DelayedEntry:
     entry: LogEntry
     grace: timedelta
     is_timed: bool = True
-    """Whether its grace period is running. That of a mere note is not, while a machine is being replaced anyway."""
+    """Whether its grace period is running. For an informational notice, it runs only between replacements."""
 
 
 @dataclass

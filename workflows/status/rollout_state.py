@@ -126,9 +126,9 @@ def machine_lines(situation: Situation) -> Iterator[str]:
     """Yield the state of the machines in transition. Machines with the same message share their lines."""
     groups: dict[tuple[str, str], list[str]] = {}
     for machine in _machines_in_transition(situation.poll):
-        groups.setdefault((describe_machine_state(situation, machine), describe_machine_wait(machine)), []).append(
-            machine.name
-        )
+        state = describe_machine_state(situation, machine)
+        reason = describe_machine_wait(machine)
+        groups.setdefault((state, reason), []).append(machine.name)
 
     unlisted = []
     for position, ((state, reason), names) in enumerate(groups.items()):
@@ -154,19 +154,22 @@ def progress_lines(situation: Situation) -> Iterator[str]:
     for pool in poll.pools:
         yield from _pool_lines(poll, pool)
     yield from describe_on_delete_pools(poll.snapshot)
-    if (
-        situation.active_run
-        and situation.lease_holder
-        and situation.lease_state.progress_step in _unfinished_scopes(poll)
-    ):
-        yield from _deadline_lines(poll, Scope(situation.lease_state.progress_step))
-    if situation.active_run and (remaining_time := build_time_left(situation)):
-        yield f"About {format_rough_duration(timedelta(seconds=remaining_time.seconds))} left, based on {remaining_time.source.label}"
+    if not situation.active_run:
+        return
+
+    current_step = situation.lease_state.progress_step
+    if situation.lease_holder and current_step in _unfinished_scopes(poll):
+        yield from _deadline_lines(poll, Scope(current_step))
+
+    if estimate := build_time_left(situation):
+        duration = format_rough_duration(timedelta(seconds=estimate.seconds))
+        yield f"About {duration} left, based on {estimate.source.label}"
 
 
 def _pool_lines(poll: Poll, pool: Pool) -> Iterator[str]:
     if outdated_machines := outdated_machines_in(poll.snapshot, pool):
-        yield f"{pool}: {len(outdated_machines)} outdated ({join_truncated(machine.name for machine in outdated_machines)})"
+        names = join_truncated(machine.name for machine in outdated_machines)
+        yield f"{pool}: {len(outdated_machines)} outdated ({names})"
     count = len(poll.snapshot.machines_in(pool))
     if count != pool.replicas:
         yield f"{pool}: {count} of {pool.replicas} machines exist"

@@ -1,4 +1,4 @@
-"""What `stop_run` does: record the stop, end the runs, and say what is left.
+"""The `stop` command: record the stop, end the runs, and say what is left.
 
 Ending the active run is not enough to stop a rollout. A queued run would take over, and a repeated event or the
 backstop (the periodic resync) would start another. So the stop is first recorded in the Lease, then the automatic runs
@@ -55,9 +55,8 @@ def stop_now(cluster: ManagementCluster, situation: Situation) -> list[str]:
 
 
 def no_active_run_error(situation: Situation) -> CommandError:
-    return CommandError(
-        Exit.REFUSED, f"{situation.poll.snapshot.cluster.name} has no active run. Next: capi-rollout runs"
-    )
+    cluster_name = situation.poll.snapshot.cluster.name
+    return CommandError(Exit.REFUSED, f"{cluster_name} has no active run. Next: capi-rollout runs")
 
 
 def record_stop(cluster: ManagementCluster, situation: Situation) -> Iterator[str]:

@@ -71,6 +71,5 @@ def watch_run(  # noqa: PLR0913 - the options of two commands
     is_from_the_run = last_situation.run is not None and result is last_situation.run.result
     if result.exit is Exit.DONE or not is_from_the_run:
         return result, []
-    return result, format_ending(
-        result, hook_log(client, last_situation.namespace, last_situation.run), explain_command
-    )
+    log = hook_log(client, last_situation.namespace, last_situation.run)
+    return result, format_ending(result, log, explain_command)

@@ -41,7 +41,10 @@ AccountingEntry = FileAccount | Difference | Doubt | VerifyFinding
 
 
 class Accounting:
-    """Collects the differences and doubts of a git range. Call `trace_changes` first, and `file_accounts` for the result."""
+    """Collects the differences and doubts of a git range.
+
+    Call `trace_changes` first, and then `file_accounts` for the result.
+    """
 
     def __init__(self, commits: GitRange, machines: MachineChanges) -> None:
         self.commits = commits
@@ -235,9 +238,8 @@ class Accounting:
         # A file that also changes an applied Cluster API object is not unrelated.
         machine_files: set[str] = set()
         for difference in self.differences:
-            is_machine = (
-                role_of(difference.item) is Role.MACHINE and str(difference.item) not in self.application_charts
-            )
+            item = difference.item
+            is_machine = role_of(item) is Role.MACHINE and str(item) not in self.application_charts
             if is_machine and difference.applier.is_deployed:
                 machine_files |= difference.files
 
@@ -246,9 +248,8 @@ class Accounting:
                 yield FileAccount(path, FileStatus.UNRELATED, "all that it may change is listed as unrelated")
         for chart, paths in self.application_charts.items():
             for path in paths - machine_files:
-                yield FileAccount(
-                    path, FileStatus.UNRELATED, f"{chart} is not rendered, and is assumed to be an application"
-                )
+                reason = f"{chart} is not rendered, and is assumed to be an application"
+                yield FileAccount(path, FileStatus.UNRELATED, reason)
 
     def _accounts_from_doubts(self) -> Iterator[FileAccount]:
         for doubt in reversed(self.doubts):  # so that a file keeps its first doubt

@@ -23,6 +23,7 @@ from workflows.verify.tree import Tree
 
 
 def _spec_fields(names: str) -> tuple[str, ...]:
+    """Expand space-separated names to dotted paths: "path prune" becomes `spec.path` and `spec.prune`."""
     return tuple(f"spec.{name}" for name in names.split())
 
 
@@ -249,8 +250,8 @@ def find_manifest_doubts(
         return
 
     concerns_machines = any(applies_machines(applier) for _, applier in rendered_appliers)
-    sides = rendered_appliers or _hypothetical_appliers(commits, difference)
-    yield replace(doubt_about(difference, text), is_always_reported=concerns_machines, appliers=sides)
+    appliers = rendered_appliers or _hypothetical_appliers(commits, difference)
+    yield replace(doubt_about(difference, text), is_always_reported=concerns_machines, appliers=appliers)
 
 
 def _is_application_set_rendered(difference: Difference, rendered_appliers: list[TreeApplier]) -> bool:
@@ -267,11 +268,11 @@ def _is_application_set_rendered(difference: Difference, rendered_appliers: list
 
 def _hypothetical_appliers(commits: GitRange, difference: Difference) -> list[TreeApplier]:
     """Return the appliers that a manifest would be if somebody applied it by hand."""
-    sides = []
+    appliers = []
     for item in difference.versions:
         namespace = item.root.text("spec", "targetNamespace") or item.namespace
         applier = Applier(
             label=str(item), engine=Engine.UNKNOWN, builds=[], manifest=item, namespace=namespace, is_deployed=False
         )
-        sides.append((commits.after, applier))
-    return sides
+        appliers.append((commits.after, applier))
+    return appliers

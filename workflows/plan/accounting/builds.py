@@ -198,9 +198,8 @@ def _has_generator_entry_changed(commits: GitRange, folder: str, entry: Node) ->
     """Return whether one of the two commits lacks this exact `secretGenerator` entry."""
     for tree in commits.trees:
         content = tree.sources.kustomization(folder)
-        if content is None or entry.to_python() not in [
-            other.to_python() for other in content.items("secretGenerator")
-        ]:
+        entries = content.items("secretGenerator") if content is not None else ()
+        if entry.to_python() not in [other.to_python() for other in entries]:
             return True
     return False
 
@@ -220,10 +219,10 @@ def _ambiguous_objects(
         blind_spot = BlindSpot(
             name=path, location=SourceLocation(path, ambiguity.line), text=text, files=frozenset([path])
         )
+        # A plain manifest affects only its own objects, whereas a patch can affect all of them.
+        affects_all_objects = path not in change.changed_manifests
         for item in applier.objects:
-            if path not in change.changed_manifests or path in commits.filter_changed(
-                [item.path]
-            ):  # a patch reaches any object
+            if affects_all_objects or path in commits.filter_changed([item.path]):
                 yield item, blind_spot
 
 

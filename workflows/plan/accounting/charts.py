@@ -1,4 +1,4 @@
-"""Tell the chart of an application from one that may make or steer machines, without rendering either.
+"""Decide, without rendering it, whether a Helm chart is an ordinary application or may affect machines.
 
 Most chart updates in a GitOps repository concern applications such as Grafana. If `plan` answered "cannot tell" to all
 of them, nobody would heed that answer. So an unrendered chart is assumed to be an application if the repository shows
@@ -73,9 +73,8 @@ class ChartClassifier:
 
     def _are_only_charts_unrendered(self, applier: Applier) -> bool:
         """Return whether the applier has a chart, and everything but its charts and their values was rendered."""
-        if (
-            applier.manifest and not applier.is_deployed and not applier.builds
-        ):  # nothing applies it, so it was not read
+        if applier.manifest and not applier.is_deployed and not applier.builds:
+            # Nothing applies this release, so its sources were not read and only its manifest can tell.
             return applier.manifest.root.text("spec", "chart", "spec", "sourceRef", "kind") == "HelmRepository"
 
         unrendered_parts = [
@@ -139,9 +138,8 @@ class ChartClassifier:
         if applier.manifest:
             yield applier.manifest.name
             yield from (str(value) for path, value in walk_leaves(applier.manifest.root) if path[-1] == "chart")
-            for source in find_referenced_objects(
-                self._tree, applier.manifest
-            ):  # these two kinds name the chart for the release
+            for source in find_referenced_objects(self._tree, applier.manifest):
+                # With these two kinds, the chart is named by the source and not by the release.
                 if source.kind in ("OCIRepository", "HelmChart"):
                     yield source.root.text("spec", "chart") or os.path.basename(source.root.text("spec", "url"))
 

@@ -83,10 +83,9 @@ def _is_config(document: Node) -> bool:
     its clusters has `infrastructure.machines`.
     """
     has_default_name = os.path.basename(document.place.path) == CONFIG_FILE
-    clusters = [
-        entry for entry in document.items("clusters") if has_default_name or entry.at("infrastructure", "machines")
-    ]
-    return bool(clusters and not document.at("kind"))
+    if document.at("kind"):  # a Kubernetes manifest
+        return False
+    return any(has_default_name or entry.at("infrastructure", "machines") for entry in document.items("clusters"))
 
 
 def _referenced_files(config: Node) -> Iterator[str]:

@@ -46,7 +46,7 @@ class ConsumerTracer:
         self._index = MentionIndex(tree)
 
     def trace_dependents(self, difference: Difference, applied: AppliedObject) -> Effects:
-        """Yield a doubt for each unrendered consumer, and a difference for each object that may now differ unseen.
+        """Yield a doubt for each unrendered consumer, and a difference for each object that may change as a result.
 
         `applied` is the version of the changed object in this commit.
         """
@@ -147,13 +147,13 @@ class ConsumerTracer:
         """Yield the effects of a changed ConfigMap or Secret on Argo CD, on appliers and on other objects."""
         _, item = applied
         keys = changed_data_keys(difference)
-        configures_argo_cd = item.label(_ARGO_CD_LABEL) or (
-            item.name == ARGO_CD_CONFIG_MAP and not _are_health_checks(keys)
-        )
-        if configures_argo_cd:
+        changes_argo_cd_settings = item.name == ARGO_CD_CONFIG_MAP and not _are_health_checks(keys)
+        if item.label(_ARGO_CD_LABEL) or changes_argo_cd_settings:
             doubt = doubt_about(difference, f"{difference.verb}, and may change what Argo CD applies")
-            sides = [(self._tree, applier) for applier in self._tree.appliers if applier.engine is Engine.ARGO_CD]
-            yield replace(doubt, appliers=sides)
+            applications = [
+                (self._tree, applier) for applier in self._tree.appliers if applier.engine is Engine.ARGO_CD
+            ]
+            yield replace(doubt, appliers=applications)
 
         if keys == set():  # no value differs, whereas None means that any may
             return
@@ -186,9 +186,8 @@ class ConsumerTracer:
             yield self._applier_doubt(difference, applier, f"and {reason}")
             return
 
-        is_in_other_cluster = (
-            bool(owner.root_folder and applier.root_folder) and owner.root_folder != applier.root_folder
-        )
+        are_roots_known = bool(owner.root_folder and applier.root_folder)
+        is_in_other_cluster = are_roots_known and owner.root_folder != applier.root_folder
         for entry, source in value_references(applier):
             if entry.text("name") not in known_names(item):
                 continue
@@ -244,5 +243,5 @@ def _possible_difference(difference: Difference, consumer: AppliedObject) -> Dif
     """Return a difference that says that `consumer` may change although its manifest does not."""
     name = str(difference.item).replace(HASH_SUFFIX, "")
     text = f"{difference.verb}, and plan does not evaluate what that does to its users"
-    blind = difference.blind_spot or BlindSpot(name, difference.item.place(), text, difference.files)
-    return Difference(after=consumer, before=consumer, files=difference.files, blind_spot=blind)
+    blind_spot = difference.blind_spot or BlindSpot(name, difference.item.place(), text, difference.files)
+    return Difference(after=consumer, before=consumer, files=difference.files, blind_spot=blind_spot)

@@ -36,9 +36,8 @@ def _possible_rollouts(pair: ObjectChange) -> Iterator[Doubt]:
     consequences = pair.consequences if item.is_pool else find_resume_effects(item, old)
     for consequence in consequences:
         if consequence.effect is Effect.MAY_REPLACE:
-            yield Doubt(
-                name=str(item), location=item.place(*consequence.path), text=consequence.text, files=frozenset()
-            )
+            location = item.place(*consequence.path)
+            yield Doubt(name=str(item), location=location, text=consequence.text, files=frozenset())
 
 
 def _possible_rejections(item: Object, old: Object) -> Iterator[Doubt]:

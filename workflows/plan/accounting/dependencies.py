@@ -26,7 +26,7 @@ def find_variable_users(applier: Applier, keys: set[str] | None, *, is_substitut
     """Return the objects in which the variables may change something that the build does not show."""
     if not is_substituted:
         return [item for item, fields in find_variable_uses(applier) if uses_variables(str(fields), keys)]
-    # Only what the substitution has left is unseen, such as a variable in a key.
+    # The build already shows the new values. That leaves the variables that it did not substitute, such as in a key.
     return [item for item in applier.objects if keys and uses_variables(repr(item.root.to_python()), keys)]
 
 
@@ -81,9 +81,8 @@ def affects_consumer(difference: Difference, applied: AppliedObject, consumer: A
         return True
     if difference.before is None:  # the object is new, so no existing machine has used it
         return False
-    if difference.after and item.name in list_secret_names(
-        user
-    ):  # only new machines get the content of a bootstrap Secret
+    # An edited bootstrap Secret reaches only the machines that are created later.
+    if difference.after and item.name in list_secret_names(user):
         return False
     return item.name not in _names_of_other_kinds(user)
 

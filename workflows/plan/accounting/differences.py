@@ -35,8 +35,8 @@ class _CauseIndex:
         for change in applier_changes:
             for _, applier in change.versions:
                 self._changes[applier] = change
-            for applied, blind in find_blind_spots(commits, change):
-                self._blind_objects.setdefault(_identity(applied), blind)
+            for applied, blind_spot in find_blind_spots(commits, change):
+                self._blind_objects.setdefault(_identity(applied), blind_spot)
 
     def files(self, *versions: AppliedObject) -> Paths:
         """Return the changed files that may affect the object: its own, and its applier's patches and settings."""
@@ -45,13 +45,13 @@ class _CauseIndex:
             files |= self._changes[applier].shared_inputs
         return files
 
-    def blind(self, *versions: AppliedObject) -> BlindSpot | None:
+    def blind_spot(self, *versions: AppliedObject) -> BlindSpot | None:
         """Return why the object may differ in more than its manifests show, or None."""
         for applied in versions:
             applier, _ = applied
-            blind = self._blind_objects.get(_identity(applied)) or self._blind_appliers.get(self._changes[applier])
-            if blind:
-                return blind
+            blind_spot = self._blind_objects.get(_identity(applied)) or self._blind_appliers.get(self._changes[applier])
+            if blind_spot:
+                return blind_spot
         return None
 
 
@@ -72,10 +72,12 @@ def find_differences(
 
     for applied in commits.after.applied_objects:
         if _identity(applied) not in paired_ids:
-            yield Difference(after=applied, before=None, files=causes.files(applied), blind_spot=causes.blind(applied))
+            blind_spot = causes.blind_spot(applied)
+            yield Difference(after=applied, before=None, files=causes.files(applied), blind_spot=blind_spot)
     for applied in commits.before.applied_objects:
         if _identity(applied) not in paired_ids:
-            yield Difference(after=None, before=applied, files=causes.files(applied), blind_spot=causes.blind(applied))
+            blind_spot = causes.blind_spot(applied)
+            yield Difference(after=None, before=applied, files=causes.files(applied), blind_spot=blind_spot)
     for change in applier_changes:
         if change.changed_files:
             yield from _encrypted_differences(commits, change)
@@ -86,13 +88,12 @@ def _compare_pair(
 ) -> Iterator[Difference]:
     """Yield a difference if an object that exists in both commits has changed, or may have."""
     (applier, item), (old_applier, old) = pair
-    blind = causes.blind(*pair)
-    if not blind and tracking_key(applier) != tracking_key(old_applier):
-        blind = _handover_risk(pair, later_appliers, causes.files(*pair))
-    if blind:
-        yield Difference(
-            after=pair.after, before=pair.before, files=causes.files(*pair) | blind.files, blind_spot=blind
-        )
+    blind_spot = causes.blind_spot(*pair)
+    if not blind_spot and tracking_key(applier) != tracking_key(old_applier):
+        blind_spot = _handover_risk(pair, later_appliers, causes.files(*pair))
+    if blind_spot:
+        files = causes.files(*pair) | blind_spot.files
+        yield Difference(after=pair.after, before=pair.before, files=files, blind_spot=blind_spot)
     elif not has_same_content(item.root, old.root):
         yield Difference(after=pair.after, before=pair.before, files=causes.files(*pair))
 
@@ -113,10 +114,8 @@ def _handover_risk(
     old_owner_now = later_appliers.get(tracking_key(old_applier))
 
     if old_applier.manifest:
-        if (
-            predict_pruning(old, old_applier.manifest, old_owner_now.manifest if old_owner_now else None)
-            is PruneOutcome.KEPT
-        ):
+        later_manifest = old_owner_now.manifest if old_owner_now else None
+        if predict_pruning(old, old_applier.manifest, later_manifest) is PruneOutcome.KEPT:
             return None
         if old_owner_now:
             text = "no longer applies some objects, and may delete them"

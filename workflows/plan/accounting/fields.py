@@ -94,9 +94,8 @@ def _is_directive(key: str, values: tuple[Any, Any]) -> bool:
         return not all(option.startswith(_HARMLESS_SYNC_OPTIONS) for option in changed_options)
 
     domain = key.partition("/")[0]
-    return is_in_domains(domain, _DIRECTIVE_DOMAINS) and not any(
-        fnmatchcase(key, pattern) for pattern in _UNDERSTOOD_MARKS
-    )
+    is_understood = any(fnmatchcase(key, pattern) for pattern in _UNDERSTOOD_MARKS)
+    return is_in_domains(domain, _DIRECTIVE_DOMAINS) and not is_understood
 
 
 def _parse_sync_options(annotation: object) -> set[str]:

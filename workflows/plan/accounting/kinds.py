@@ -116,6 +116,6 @@ def mentions_machines(item: Object) -> bool:
     """Return whether an object that is otherwise harmless may act on machines, as a provider or a Job can."""
     if item.group in _PASSIVE_GROUPS:
         return False
-    return bool(
-        PROVIDER_NAMESPACES.fullmatch(item.namespace) or MACHINE_KEYWORDS.search(json.dumps(item.root.to_python()))
-    )
+    if PROVIDER_NAMESPACES.fullmatch(item.namespace):
+        return True
+    return bool(MACHINE_KEYWORDS.search(json.dumps(item.root.to_python())))

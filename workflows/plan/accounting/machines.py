@@ -99,9 +99,8 @@ class MachineChanges:
             old_applier, old = namesake
             if (old.group, old.kind) != (item.group, item.kind):
                 continue
-            if is_same_cluster(applier, old_applier) and may_be_same_namespace(
-                namespace_of(namesake), namespace_of(added)
-            ):
+            may_share_namespace = may_be_same_namespace(namespace_of(namesake), namespace_of(added))
+            if is_same_cluster(applier, old_applier) and may_share_namespace:
                 return True
         return False
 
@@ -173,7 +172,9 @@ class MachineChanges:
 
         if item.is_machine_template and self._templates_in_use.get(id(item)) and find_forbidden_edits(item, old):
             return False  # a provider without a webhook admits the edit, and the ClusterClass then rolls it out
-        if _is_template(item):  # a ClusterClass elsewhere would roll out an edit that is not rejected
+        if _is_template(item):
+            # A template that nothing here uses may belong to a ClusterClass in another repository, which would roll
+            # out the edit. That is ruled out only if the edit is rejected, or leaves the template's content the same.
             return (
                 id(item) in self._templates_in_use
                 or bool(find_forbidden_edits(item, old))
@@ -233,7 +234,7 @@ def _is_template(item: Object) -> bool:
 
 
 def _is_for_future_machines(item: Object, path: FieldPath) -> bool:
-    """Return whether a label or annotation is meant for future machines, or is judged by `of_controllers`."""
+    """Return whether a label or annotation is meant for future machines, or is judged by `find_controller_doubts`."""
     if path[0] != "spec":
         return False
     requests_remediation = item.is_pool and str(path[-1]).endswith("/remediate-machine")

@@ -2,10 +2,11 @@
 
 An applier is an Argo CD Application, a Flux object or a plain folder that applies manifests. `plan` renders every
 applier at both ends of the `GitRange`, and each object that is not the same is a `Difference`. Rendering is not always
-complete: a variable may come from a Secret, for example. An object can then "differ unseen", and a `BlindSpot` says why.
+complete: a variable may come from a Secret, for example. An object can then change in the cluster although its rendered
+manifest stays the same, and a `BlindSpot` says why.
 
 A change that may reach a machine in a way that `plan` cannot predict becomes a `Doubt`. In the end, each changed file
-gets an `FileAccount`, which says that it is understood, unrelated to machines, or unread because of a doubt.
+gets a `FileAccount`, which says that it is understood, unrelated to machines, or unread because of a doubt.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -147,10 +148,16 @@ def namespace_of(applied: AppliedObject) -> str:
 
 
 def doubt_about(difference: Difference, text: str, at: SourceLocation | None = None) -> Doubt:
-    """Return the doubt about an object. If it differs unseen, the doubt names the cause instead."""
+    """Return the doubt about an object. If the difference has a blind spot, the doubt describes that instead."""
     item = difference.item
-    if blind := difference.blind_spot:
-        return Doubt(name=blind.name, location=blind.location, text=blind.text, files=blind.files, affected_object=item)
+    if blind_spot := difference.blind_spot:
+        return Doubt(
+            name=blind_spot.name,
+            location=blind_spot.location,
+            text=blind_spot.text,
+            files=blind_spot.files,
+            affected_object=item,
+        )
     return Doubt(name=str(item), location=at or item.place(), text=text, files=difference.files)
 
 

@@ -1,6 +1,6 @@
 """Find the changed files that each applier reads, and pair the appliers of the two commits.
 
-An applier is an Argo CD Application, a Flux object or a folder that applies manifests. A `ApplierChange` joins its two
+An applier is an Argo CD Application, a Flux object or a folder that applies manifests. An `ApplierChange` joins its two
 versions. A file can affect it directly, as a manifest or a patch of its build. A file can also affect it from upstream,
 as when a parent Kustomization patches the applier's own manifest or the ConfigMap with its variables.
 """
@@ -53,9 +53,9 @@ class ApplierChange:
         """Return whether the applier is new or gone, or its own manifest has changed."""
         if self.after is None or self.before is None:
             return self.applier.manifest is not None
-        return bool(self.after.manifest and self.before.manifest) and not _are_same(
-            self.after.manifest, self.before.manifest
-        )
+        if not (self.after.manifest and self.before.manifest):
+            return False
+        return not _are_same(self.after.manifest, self.before.manifest)
 
     @cached_property
     def shared_inputs(self) -> Paths:
@@ -74,18 +74,17 @@ def find_applier_changes(commits: GitRange) -> list[ApplierChange]:
     inputs = _ChangedFileIndex(commits)
     changes = []
     for after, before in _pair_appliers(commits.after.appliers, commits.before.appliers):
-        sides = [(tree, applier) for tree, applier in ((commits.after, after), (commits.before, before)) if applier]
+        versions = [(tree, applier) for tree, applier in ((commits.after, after), (commits.before, before)) if applier]
         files: Paths = frozenset()
-        for tree, applier in sides:
+        for tree, applier in versions:
             files |= inputs.read_by(tree, applier)
 
-        resources: Paths = frozenset()
+        manifests: Paths = frozenset()
         if files:  # most appliers read no changed file, and a tree may have thousands
-            for _, applier in sides:
-                resources |= files & commits.filter_changed(_manifest_files(applier))
-        changes.append(
-            ApplierChange(after=after, before=before, changed_files=files, changed_manifests=resources, versions=sides)
-        )
+            for _, applier in versions:
+                manifests |= files & commits.filter_changed(_manifest_files(applier))
+        change = ApplierChange(after, before, changed_files=files, changed_manifests=manifests, versions=versions)
+        changes.append(change)
 
     _add_upstream_files(commits, changes)
     return changes
@@ -199,9 +198,9 @@ class _ChangedFileIndex:
             for entry in source.items("helm", "valueFiles"):
                 if entry.text().startswith("$"):  # `$values/PATH` starts at the root of another source
                     pattern = os.path.normpath(entry.text().partition("/")[2])
-                    yield from (
-                        path for path, name in self._commits.changed_files.items() if fnmatchcase(name, pattern)
-                    )
+                    for path, name in self._commits.changed_files.items():
+                        if fnmatchcase(name, pattern):
+                            yield path
 
 
 def has_only_objects(tree: Tree, path: str) -> bool:
@@ -239,9 +238,9 @@ def _add_upstream_files(commits: GitRange, changes: list[ApplierChange]) -> None
             files = commits.filter_changed(place.path for place in places)
             for place in places:
                 for parent in parents.get(place, ()):
-                    files |= (
-                        parent.changed_files - parent.changed_manifests
-                    ) | parent.upstream_files  # `shared_inputs` would be cached too early
+                    # Do not use `parent.shared_inputs`: it would cache a value that is still growing.
+                    files |= parent.changed_files - parent.changed_manifests
+                    files |= parent.upstream_files
             has_grown |= files != change.upstream_files
             change.upstream_files = files
 

@@ -1,4 +1,4 @@
-"""Which edits of a Cluster and of its ClusterClass are understood.
+"""Decide which edits `plan` understands in a ClusterClass, and in a Cluster that is based on one.
 
 Cluster API generates the pools of such a Cluster from `spec.topology` and the class, so they have no manifests to
 compare. `plan` predicts the effect of a new version, size or worker template. It does not evaluate the class's patches
@@ -164,12 +164,13 @@ def _topology_inputs(revision: TopologyCluster, spec: Node) -> dict[str, Any]:
     inputs = {"topology.variables": plain_at(spec, "variables")}
     inputs["topology.controlPlane"] = [plain_at(spec, "controlPlane", key) for key in ("variables", "rollout")]
 
-    # `rolled` predicts an upgrade only if it can reconstruct the control plane from the class.
+    # `find_replaced_pools` predicts an upgrade only if it can reconstruct the control plane from the class.
     if not any(topology.derive_control_plane(revision.tree, revision.applier, revision.cluster)):
         inputs["topology.version"] = spec.text("version")
     for field in ("machineDeployments", "machinePools"):
         keys = ["variables", "version"]
-        if field == "machinePools" or cluster_class is None:  # else `rolled` compares the templates of the classes
+        # A MachineDeployment's change of class is predicted elsewhere, provided that the ClusterClass is in the tree.
+        if field == "machinePools" or cluster_class is None:
             keys.append("class")
         for pool in spec.items("workers", field):
             upgrade_delays = pool.entries("metadata", "annotations").keys() & _UPGRADE_DELAY_ANNOTATIONS

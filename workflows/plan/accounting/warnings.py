@@ -37,6 +37,5 @@ def _build_warning(same_cause: list[Doubt], base_revision: str) -> VerifyFinding
     # The doubt may point at a file that has not changed, whose diff would be empty.
     if first.files and file not in first.files:
         file = min(first.files)
-    return make_warning(
-        "unread", first.name, first.location, text, next=git_diff_command(base_revision, SourceLocation(file, 1))
-    )
+    diff_command = git_diff_command(base_revision, SourceLocation(file, 1))
+    return make_warning("unread", first.name, first.location, text, next=diff_command)
