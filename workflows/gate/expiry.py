@@ -74,6 +74,7 @@ def _protection_ignores_expiring_overrides(cluster: ManagementCluster, gate: Gat
 
 
 def _is_protected(gate: Gate) -> bool:
+    """Return whether the cluster has `protect` turned on, which puts this label on its RolloutPermit."""
     return bool(get_label(dict(gate.stored), BUDGET_LABEL))
 
 

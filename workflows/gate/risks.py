@@ -1,4 +1,8 @@
-"""The warnings of `gate open`: the rules that an override skips, and its risks for the budget and for quorum."""
+"""The warnings of `gate open`: the rules that an override skips, and its risks for the budget and for quorum.
+
+An override lets a machine go even if a run would hold it, for example while another machine is down. So that the
+operator knows what they are bypassing, this module evaluates the same rules as a run, and words each as a warning.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

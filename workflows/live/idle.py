@@ -101,6 +101,7 @@ def failed_run_notices(situation: Situation) -> Iterator[Insight]:
     is_harmless = was_stopped or failure.exit is Exit.INTERRUPTED
     causes = tuple(printable(cause, 500) for cause in failure.causes[:3])
 
+    # Cite the rule that refused the run, unless the obstacle is now the missing acknowledgement of the failure.
     rule = "last-run"
     if failure.rules and (failure.needs_commit or not unacknowledged_failures(situation)):
         rule = failure.rules[0]
@@ -179,6 +180,7 @@ def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy
     if failure.needs_commit:
         check = Remedy("check that a run can start", command, Risk.NOTHING, purpose=Purpose.RERUN)
         return (*(stored_remedies or [safe_remedy("correct or revert the change in git, and sync it")]), check)
+    # Repairing machines does not help after a failed hook, or after an error such as a missing permission.
     if "hook" in failure.rules or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
         return stored_remedies or (inspection_remedy("find the cause and fix it", command),)
 

@@ -34,19 +34,17 @@ def with_known_waits(poll: Poll, lease_state: LeaseState, run: Run | None) -> Po
         stored_waits = [wait for wait in lease_state.progress.waits if wait.rule != "suspended"]
         permitted_uids = {permit.uid for permit in outstanding_permits(poll.snapshot)}
 
+    # Evaluate the rules as an observer that knows the approvals which the active run has been given.
     workflow = replace(poll.run_state.workflow, approved=active_run.approval_ids if active_run else frozenset())
     poll = replace(poll, run_state=replace(poll.run_state, workflow=workflow, observes=True, waits=()))
 
     suspension = active_run.suspension if active_run else None
     asks_for_approval = suspension is not None and suspension.needs_approval
-    known = []
-    for wait in (*_unstored_waits(poll, active_run, stored_waits, permitted_uids), *stored_waits):
+    waits = [*_unstored_waits(poll, active_run, stored_waits, permitted_uids), *stored_waits]
+    if not asks_for_approval:
         # `approve` fails until a run has asked for approval, so it is not offered before then.
-        if wait.rule == "approval" and not asks_for_approval:
-            known.append(replace(wait, remedies=()))
-        else:
-            known.append(wait)
-    return replace(poll, run_state=replace(poll.run_state, waits=tuple(known)))
+        waits = [replace(wait, remedies=()) if wait.rule == "approval" else wait for wait in waits]
+    return replace(poll, run_state=replace(poll.run_state, waits=tuple(waits)))
 
 
 def _unstored_waits(

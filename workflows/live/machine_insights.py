@@ -69,15 +69,7 @@ def last_copy_notices(situation: Situation) -> Iterator[Insight]:
 
 def late_machine_notices(situation: Situation) -> Iterator[Insight]:
     """Yield a warning for each machine that is much slower than usual or has stalled."""
-    already_reported = {finding.machine for finding in find_blocked_deletions(situation)}
-    if situation.poll.parameters.enforce:  # the rule `maintenance` reports them
-        already_reported.update(machine.name for machine in machines_in_maintenance(situation.poll.machines))
-
-    # After a stop, a new machine may wait for a host that nobody has rebooted. The notice about the stop says so.
-    if any(stop_notices(situation)) and not situation.active_run and not unacknowledged_failures(situation):
-        for machine in situation.poll.machines:
-            if awaits_a_freed_host(situation, machine):
-                already_reported.add(machine.name)
+    already_reported = _machines_with_other_notices(situation)
 
     for pool in situation.poll.pools:
         for machine in situation.poll.snapshot.machines_in(pool):
@@ -85,6 +77,20 @@ def late_machine_notices(situation: Situation) -> Iterator[Insight]:
             lateness = classify_delay(machine, situation.poll, typical_duration)
             if lateness is not Delay.NONE and machine.name not in already_reported:
                 yield _delay_notice(situation, machine, lateness, typical_duration)
+
+
+def _machines_with_other_notices(situation: Situation) -> set[str]:
+    """Return the names of the machines whose delay a more specific notice explains."""
+    poll = situation.poll
+    names = {finding.machine for finding in find_blocked_deletions(situation)}
+    if poll.parameters.enforce:  # the rule `maintenance` reports them
+        names.update(machine.name for machine in machines_in_maintenance(poll.machines))
+
+    # After a stop, a new machine may wait for a host that nobody has rebooted. The notice about the stop says so.
+    is_stopped = any(stop_notices(situation)) and not situation.active_run
+    if is_stopped and not unacknowledged_failures(situation):
+        names.update(machine.name for machine in poll.machines if awaits_a_freed_host(situation, machine))
+    return names
 
 
 def _delay_notice(

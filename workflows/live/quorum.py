@@ -37,11 +37,7 @@ def lost_quorum_notices(situation: Situation) -> Iterator[Insight]:
     down = [machine for machine in members if _is_member_down(machine, poll)]
     alive = len(members) - len(down)
     failure_tolerance = alive - quorum_size(len(members))  # how many more members can fail
-    if any(pool.etcd_healthy for pool in poll.snapshot.pools) and not is_unreachable(poll.snapshot):
-        # A kubelet that reports NotReady is running, and the provider says that its etcd member is too.
-        for machine in down:
-            if machine.node_ready is Ready.FALSE and not _reports_etcd_problem(machine):
-                failure_tolerance += 1
+    failure_tolerance += _count_still_voting(down, poll)
 
     if failure_tolerance < 0:
         suspects = down
@@ -52,8 +48,24 @@ def lost_quorum_notices(situation: Situation) -> Iterator[Insight]:
     else:
         return
 
+    yield _lost_quorum_error(poll, suspects, reason)
+
+
+def _count_still_voting(down: list[Machine], poll: Poll) -> int:
+    """Count the machines that are down for Kubernetes, but whose etcd member is known to be running.
+
+    A kubelet that reports NotReady is itself running. If the provider also finds etcd healthy, so is the member.
+    """
+    if not any(pool.etcd_healthy for pool in poll.snapshot.pools) or is_unreachable(poll.snapshot):
+        return 0
+    return sum(machine.node_ready is Ready.FALSE and not _reports_etcd_problem(machine) for machine in down)
+
+
+def _lost_quorum_error(poll: Poll, suspects: list[Machine], reason: str) -> Insight:
+    """Return the error, with the advice to inspect the `suspects` and to delete nothing."""
     describe_command = describe_machines(poll, *suspects)
-    yield Insight(
+    instruction = f"check the power, console and network of {join_machine_names(suspects)}"
+    return Insight(
         level=Level.ERROR,
         rule="quorum",
         what=f"etcd has probably lost quorum: {reason}",
@@ -62,9 +74,7 @@ def lost_quorum_notices(situation: Situation) -> Iterator[Insight]:
         headline="etcd has probably lost quorum: bring a control-plane node back, and delete nothing",
         details=(reason,),
         remedies=(
-            inspection_remedy(
-                f"check the power, console and network of {join_machine_names(suspects)}", describe_command
-            ),
+            inspection_remedy(instruction, describe_command),
             safe_remedy("power on or restart a node that is down, and keep its disk"),
         ),
         avoid=(

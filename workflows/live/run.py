@@ -34,7 +34,11 @@ If the pod of such a step cannot start, the exit handler's pod probably cannot s
 """
 HOOK_NODE_PATTERN = re.compile(rf"\]\.({'|'.join(PHASES_BY_TEMPLATE)})\[\d+\]\.([a-z0-9-]+)")
 """Regex that extracts a hook's phase and name from the full name of a node in an Argo Workflow's status."""
-CREATOR_LABELS = tuple(f"workflows.argoproj.io/creator{by}" for by in ("-preferred-username", "-email", ""))
+CREATOR_LABELS = (
+    "workflows.argoproj.io/creator-preferred-username",
+    "workflows.argoproj.io/creator-email",
+    "workflows.argoproj.io/creator",
+)
 """Labels in which the Argo Server records the submitting user, most readable first."""
 _TIMESTAMP_KEYS = ("startedAt", "finishedAt")
 

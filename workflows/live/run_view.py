@@ -84,13 +84,13 @@ def with_pinned_templates(
 def with_timers(run_state: RunState, lease_state: LeaseState, run: Run | None) -> RunState:
     """Return the run state with the times since which the active run has been waiting, from the Lease."""
     stored = lease_state.progress
-    if run and run.is_active and stored and is_run_under_way(lease_state, run.uid):
-        if stored.waited != run_state.waited:
-            run_state = replace(run_state, waited=stored.waited, progress={**run_state.progress, **stored.progress})
-        return replace(
-            run_state, waiting_since=stored.waiting_since, held_since=stored.held_since, damage=stored.damage
-        )
-    return replace(run_state, waiting_since=None, held_since=None)
+    if not (run and run.is_active and stored and is_run_under_way(lease_state, run.uid)):
+        return replace(run_state, waiting_since=None, held_since=None)
+
+    # Waiting does not count against a timeout. If the run has waited since the last poll, its progress times win.
+    if stored.waited != run_state.waited:
+        run_state = replace(run_state, waited=stored.waited, progress={**run_state.progress, **stored.progress})
+    return replace(run_state, waiting_since=stored.waiting_since, held_since=stored.held_since, damage=stored.damage)
 
 
 def merge_run_parameters(local: Parameters, run: Run | None) -> Parameters:

@@ -1,4 +1,8 @@
-"""The notices for a run whose Workflow is still running, although the pod of its step has ended."""
+"""The notices for a run whose Workflow is still running, although the pod of its step has ended.
+
+Argo shows such a run as Running, but nothing monitors the cluster. Either the step has failed for good and the run is
+about to end, or the pod was lost, for example with its Node, and Argo is waiting to retry the step.
+"""
 
 from collections.abc import Iterator
 

@@ -39,8 +39,8 @@ BRAKED_ANNOTATION = f"{KEY_PREFIX}braked"
 Those releases set Cluster API's paused annotation to just "true".
 """
 CONFIRM_ATTEMPTS = 20
+"""How often to check whether the MachineDeployment controller has confirmed a pause."""
 CONFIRM_INTERVAL_SECONDS = 0.5
-"""Number of checks, and seconds between them, while waiting for the MachineDeployment controller to confirm a pause."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,7 +188,8 @@ def lift_pause(cluster: ManagementCluster, namespace: str, pause: Pause) -> bool
     """Remove this pause if `brake` set it. Return False if it has been removed or replaced since it was read."""
 
     def remove_pause(item: Object) -> Object | None:
-        return _with_pause(item, None) if pause.brake_author and read_brake_author(item) == pause.brake_author else None
+        is_same_brake = pause.brake_author and read_brake_author(item) == pause.brake_author
+        return _with_pause(item, None) if is_same_brake else None
 
     with suppress(NotFound):
         return update_with_retry(cluster, pause.kind, namespace, pause.name, remove_pause)

@@ -1,4 +1,8 @@
-"""Detection of the pools whose machines are replaced between two git trees, and of the fields that cause it."""
+"""Detection of the pools whose machines are replaced between two git trees, and of the fields that cause it.
+
+A tree is the set of manifests that GitOps applies at one commit. Each object of the later tree is paired with its
+earlier version. If a MachineDeployment has a new Kubernetes version, for example, its pair becomes a `PoolChange`.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

@@ -1,4 +1,8 @@
-"""Report a range that installs or removes the gate of a cluster."""
+"""Report a range that installs or removes the gate of a cluster.
+
+In git, a cluster has a gate if an active ValidatingAdmissionPolicyBinding refers to its RolloutPermit. A commit that
+removes the binding touches no pool, but it releases any rollout that the gate is holding at that moment.
+"""
 
 from collections import Counter
 from collections.abc import Iterator

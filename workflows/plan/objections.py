@@ -1,4 +1,8 @@
-"""Turn the findings, removals and upgrades of a git range into the errors and warnings of its plan."""
+"""Turn the findings, removals and upgrades of a git range into the errors and warnings of its plan.
+
+A plan says whether this particular rollout can go ahead, so a finding of `verify` may get a lower level here. For
+example, sync waves in the wrong order are only a warning if a gate holds the machines anyway.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -99,10 +103,11 @@ def removal_insights(
             del admitted_removals[cluster_key]
     yield from deleted_pool_notices(admitted_removals)
 
-    not_exempt = {
-        cluster_key: removals[cluster_key] for cluster_key in removals if Scope.CONTROL_PLANE not in exempt[cluster_key]
-    }
-    yield from _control_plane_size_errors(after, not_exempt)
+    gated_removals = {}
+    for cluster_key, cluster_removals in removals.items():
+        if Scope.CONTROL_PLANE not in exempt[cluster_key]:
+            gated_removals[cluster_key] = cluster_removals
+    yield from _control_plane_size_errors(after, gated_removals)
 
 
 def _control_plane_size_errors(after: Tree, removals: dict[ClusterKey, list[PoolReduction]]) -> Iterator[Insight]:

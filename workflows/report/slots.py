@@ -62,7 +62,8 @@ class _Replica:
                 self.changes.pop()
 
         change = _Change(at, state, machine, waits_for)
-        if not self.changes or self.changes[-1]._replace(at=at) != change:
+        repeats_last_change = bool(self.changes) and self.changes[-1]._replace(at=at) == change
+        if not repeats_last_change:
             self.changes.append(change)
 
     def is_vacant_for(self, event: MachineChanged) -> bool:
@@ -73,6 +74,7 @@ class _Replica:
             return False
         if self.state is MachineState.ABSENT:
             return True
+        # The old machine is still being deleted. Only a machine that was created after that began can replace it.
         deleting_since = next(change.at for change in self.changes if change.state is MachineState.DELETING)
         return deleting_since < (event.created or event.at)
 
@@ -95,6 +97,7 @@ class _Replicas:
         self._by_machine: dict[str, _Replica] = {}
 
     def apply(self, event: Event) -> None:
+        """Update the replicas that this event concerns. Other kinds of event are ignored."""
         if isinstance(event, MachineChanged):
             self._apply_change(event)
         elif isinstance(event, MachineWaiting):
@@ -190,13 +193,13 @@ def _lost_ready_events(events: Sequence[Event], ended_at: datetime, present: Ite
         is_new = machine.name in seen_starting or machine.created_at >= lost_at
         if is_new and lost_at < ready_at <= ended_at:
             yield MachineChanged(
-                ready_at,
-                machine.name,
-                MachineState.READY,
-                str(machine.scope),
-                machine.pool,
-                machine.created_at,
-                ready_at,
+                at=ready_at,
+                machine=machine.name,
+                state=MachineState.READY,
+                scope=str(machine.scope),
+                pool=machine.pool,
+                created=machine.created_at,
+                ready=ready_at,
             )
 
 

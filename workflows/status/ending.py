@@ -1,4 +1,8 @@
-"""The text with which `watch` and `submit --watch` end after a failure, in the layout of `explain`."""
+"""Format the summary that `watch` and `submit --watch` print when the run has failed.
+
+It has the layout of `explain`: a line with the exit code and the cause, then "What to do:", then "Details:". It is
+built from the run's result and not from a new poll, so it leaves out most of the risky remedies.
+"""
 
 from dataclasses import replace
 

@@ -165,6 +165,7 @@ def revert_lines(retries: Iterable[Remedy]) -> list[str]:
 def _headline(worst: Insight) -> str:
     """Return as much of the first clause of the notice's headline as fits."""
     text = printable(split_clauses(worst.headline or worst.what)[0], 1_000)
+    # Drop one trailing phrase at a time, and never leave a parenthesis open.
     while len(text) > MAX_HEADLINE_LENGTH:
         end = max(text.rfind(": "), text.rfind(" ("), text.rfind(", "))
         if end <= 0:
@@ -176,11 +177,13 @@ def _headline(worst: Insight) -> str:
 
 
 def _deduplicate_remedies(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
-    """Return the remedies by loss, without those that repeat an earlier one in other words or with other flags."""
+    """Sort the remedies by risk, and drop each that repeats an earlier one in other words or with other flags."""
     distinct: dict[object, Remedy] = {}
     for remedy in sort_by_risk(remedies):
-        has_a_run = any(earlier.only_starts_a_run and not earlier.finishes_a_revert for earlier in distinct.values())
-        if remedy.purpose is Purpose.RERUN and has_a_run:
+        is_run_advised = any(
+            earlier.only_starts_a_run and not earlier.finishes_a_revert for earlier in distinct.values()
+        )
+        if remedy.purpose is Purpose.RERUN and is_run_advised:
             continue
         if remedy.ends_with_a_run:  # the run and the CLI may give one `submit` different flags
             distinct.setdefault((remedy.first, remedy.text), remedy)

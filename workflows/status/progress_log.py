@@ -86,6 +86,7 @@ class ProgressLog:
     def _arrivals(self, status: Status, previous: dict[str, Phase] | None) -> Iterator[LogEntry]:
         """Yield the machines that have become up to date. `previous` is None at the first poll."""
         for machine in status.machines:
+            # At the first poll there is nothing to compare with, so a machine counts as new if it is starting.
             is_new = machine.phase in _STARTUP_PHASES if previous is None else machine.name not in previous
             if is_new or machine.phase in (Phase.OUTDATED, Phase.UPDATING):
                 self._awaited_machines.add(machine.name)

@@ -1,4 +1,8 @@
-"""The lines of `explain` that come from the machines and the run, not from a notice."""
+"""Describe the current state of a rollout for `explain`.
+
+Most of its output comes from notices about problems. This module supplies the rest: the headline when nothing
+is wrong, such as "The rollout is in progress: lab-cp-2 is booting", and the details about machines and deadlines.
+"""
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
@@ -94,6 +98,7 @@ def inspection_remedies(situation: Situation, problems: Sequence[Insight]) -> It
     poll = situation.poll
     machines = _machines_in_transition(poll)
     if problems:
+        # After a failed run, any machine in transition may be the cause. Otherwise only one that is not Ready matters.
         if not any(problem.rule == "last-run" for problem in problems):
             machines = [machine for machine in machines if machine_phase(machine) is Phase.NOT_READY]
         machines = [machine for machine in machines if not may_come_up(poll, machine)]

@@ -24,10 +24,32 @@ from workflows.yamls.ambiguous import find_ambiguous_change
 from workflows.yamls.located import Node, SourceLocation
 
 _SUPPORTED_KEYS = {
-    *("apiVersion", "kind", "metadata", "resources", "bases", "components", "namespace", "namePrefix", "nameSuffix"),
-    *("labels", "commonLabels", "commonAnnotations", "patches", "patchesStrategicMerge", "patchesJson6902"),
-    *("configMapGenerator", "secretGenerator", "generatorOptions", "replicas", "sortOptions", "buildMetadata"),
-    *("validators", "generators", "helmCharts", "helmGlobals", "helmChartInflationGenerator"),
+    "apiVersion",
+    "kind",
+    "metadata",
+    "resources",
+    "bases",
+    "components",
+    "namespace",
+    "namePrefix",
+    "nameSuffix",
+    "labels",
+    "commonLabels",
+    "commonAnnotations",
+    "patches",
+    "patchesStrategicMerge",
+    "patchesJson6902",
+    "configMapGenerator",
+    "secretGenerator",
+    "generatorOptions",
+    "replicas",
+    "sortOptions",
+    "buildMetadata",
+    "validators",
+    "generators",
+    "helmCharts",
+    "helmGlobals",
+    "helmChartInflationGenerator",
 }
 """The kustomization keys that leave each built object as kustomize would. The last ones only add objects."""
 _VALUE_COPYING_KEYS = ("replacements", *UNSUPPORTED_KEYS)
@@ -107,22 +129,33 @@ def _rewritten_objects(
             )
             yield from ((item, blind_spot) for item in build.objects if may_rewrite(tree.sources, build, item))
 
-        keys = _unsupported_keys(tree, build)
-        if not keys:
-            continue
+        yield from _objects_under_unsupported_keys(commits, change, tree, applier, build)
 
-        # An unsupported key counts only if the build's settings have changed: a kustomization, a file that the key
-        # names, or the applier itself. Editing a manifest or a patch is not enough.
-        changed_settings = commits.filter_changed(_files_under_keys(tree, build, keys))
-        changed_settings |= {path for path in change.changed_files if os.path.basename(path) in FILE_NAMES}
-        if changed_settings or change.is_edited:
-            text = f"`{min(keys)}` in its kustomization is not evaluated"
-            blind_spot = BlindSpot(
-                name=applier.label, location=change.location, text=text, files=changed_settings | change.upstream_files
-            )
-            for item in build.objects:
-                if keys - _IMAGE_KEYS or _has_containers(item):  # `images` rewrites only containers
-                    yield item, blind_spot
+
+def _objects_under_unsupported_keys(
+    commits: GitRange, change: ApplierChange, tree: Tree, applier: Applier, build: Build
+) -> Iterator[tuple[Object, BlindSpot]]:
+    """Yield the objects that an unsupported kustomization key, such as `images`, may now rewrite differently.
+
+    That takes a change of the build's settings: a kustomization, a file that the key names, or the applier itself.
+    Editing a manifest or a patch is not enough.
+    """
+    keys = _unsupported_keys(tree, build)
+    if not keys:
+        return
+
+    changed_settings = commits.filter_changed(_files_under_keys(tree, build, keys))
+    changed_settings |= {path for path in change.changed_files if os.path.basename(path) in FILE_NAMES}
+    if not (changed_settings or change.is_edited):
+        return
+
+    text = f"`{min(keys)}` in its kustomization is not evaluated"
+    files = changed_settings | change.upstream_files
+    blind_spot = BlindSpot(name=applier.label, location=change.location, text=text, files=files)
+    rewrites_only_images = keys <= _IMAGE_KEYS
+    for item in build.objects:
+        if not rewrites_only_images or _has_containers(item):
+            yield item, blind_spot
 
 
 def _unsupported_keys(tree: Tree, build: Build) -> set[str]:
@@ -246,7 +279,8 @@ def _objects_with_unknown_variables(change: ApplierChange) -> Iterator[tuple[App
         if knows_all_values:  # only values are substituted here, but Flux substitutes keys too
             may_differ = any("${" in str(path) for path, _ in walk_leaves(item.root))
         else:
-            may_differ = uses != old_uses.get(after.object_key(item), uses) or (bool(uses) and is_post_build_changed)
+            has_use_changed = uses != old_uses.get(after.object_key(item), uses)
+            may_differ = has_use_changed or (bool(uses) and is_post_build_changed)
         if may_differ:
             text = "its variables, or their use, have changed, and not all their values are known"
             files = change.shared_inputs | (change.changed_files & {item.path})

@@ -17,10 +17,22 @@ from workflows.yamls.located import Node
 _DIRECTIVE_DOMAINS = (*MACHINE_DOMAINS, "fluxcd.io", "argoproj.io", "helm.sh")
 """The domains of the labels and annotations on which a controller of machines, or an applier, may act."""
 _UNDERSTOOD_MARKS = (
-    *(f"cluster.x-k8s.io/{name}" for name in ("cluster-name", "deployment-name", "paused")),
-    *("node.cluster.x-k8s.io/*", "*.node.cluster.x-k8s.io/*", "clusterctl.cluster.x-k8s.io/*"),
-    *(f"argocd.argoproj.io/{name}" for name in ("sync-wave", "compare-options", "manifest-generate-paths")),
-    *("notifications.argoproj.io/*", "kustomize.toolkit.fluxcd.io/prune", "helm.sh/resource-policy", "helm.sh/chart"),
+    # Cluster API
+    "cluster.x-k8s.io/cluster-name",
+    "cluster.x-k8s.io/deployment-name",
+    "cluster.x-k8s.io/paused",
+    "node.cluster.x-k8s.io/*",
+    "*.node.cluster.x-k8s.io/*",
+    "clusterctl.cluster.x-k8s.io/*",
+    # Argo CD
+    "argocd.argoproj.io/sync-wave",
+    "argocd.argoproj.io/compare-options",
+    "argocd.argoproj.io/manifest-generate-paths",
+    "notifications.argoproj.io/*",
+    # Flux and Helm
+    "kustomize.toolkit.fluxcd.io/prune",
+    "helm.sh/resource-policy",
+    "helm.sh/chart",
 )
 """The labels and annotations in those domains whose effect is harmless, or is predicted elsewhere."""
 _SYNC_OPTIONS = "argocd.argoproj.io/sync-options"

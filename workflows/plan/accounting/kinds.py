@@ -45,12 +45,25 @@ PROVIDER_NAMESPACES = re.compile(
 """The default namespaces of Cluster API and its bare-metal providers, which are mostly installed outside the tree."""
 
 _DATA_KINDS = {
-    *(("", "ConfigMap"), ("", "Secret"), ("bitnami.com", "SealedSecret")),
-    *(("external-secrets.io", kind) for kind in ("ExternalSecret", "SecretStore", "ClusterSecretStore")),
+    ("", "ConfigMap"),
+    ("", "Secret"),
+    ("bitnami.com", "SealedSecret"),
+    ("external-secrets.io", "ExternalSecret"),
+    ("external-secrets.io", "SecretStore"),
+    ("external-secrets.io", "ClusterSecretStore"),
 }
 _CORE_APPLICATION_KINDS = {
-    *("Endpoints", "LimitRange", "Namespace", "PersistentVolume", "PersistentVolumeClaim", "Pod", "PodTemplate"),
-    *("ReplicationController", "ResourceQuota", "Service", "ServiceAccount"),
+    "Endpoints",
+    "LimitRange",
+    "Namespace",
+    "PersistentVolume",
+    "PersistentVolumeClaim",
+    "Pod",
+    "PodTemplate",
+    "ReplicationController",
+    "ResourceQuota",
+    "Service",
+    "ServiceAccount",
 }
 
 _PASSIVE_GROUPS = ("rbac.authorization.k8s.io", "monitoring.coreos.com", "grafana.integreatly.org")
@@ -58,12 +71,37 @@ _PASSIVE_GROUPS = ("rbac.authorization.k8s.io", "monitoring.coreos.com", "grafan
 _KUBERNETES_GROUPS = ("apiextensions", "apiregistration", "discovery", "networking", "node", "scheduling", "storage")
 _APPLICATION_GROUPS = {
     *_PASSIVE_GROUPS,
-    *("apps", "autoscaling", "batch", "policy", *(f"{name}.k8s.io" for name in _KUBERNETES_GROUPS)),
-    *("gateway.networking.k8s.io", "snapshot.storage.k8s.io", "autoscaling.k8s.io", "externaldns.k8s.io"),
-    *("cert-manager.io", "trust.cert-manager.io", "keda.sh", "volsync.backube", "postgresql.cnpg.io"),
-    *("cilium.io", "metallb.io", "k8s.cni.cncf.io", "traefik.io", "traefik.containo.us", "gateway.envoyproxy.io"),
-    *("networking.istio.io", "security.istio.io", "ceph.rook.io", "longhorn.io", "piraeus.io"),
-    *("objectbucket.io", "gateway.kgateway.dev", "notification.toolkit.fluxcd.io", "image.toolkit.fluxcd.io"),
+    # Kubernetes and its own add-ons
+    "apps",
+    "autoscaling",
+    "batch",
+    "policy",
+    *(f"{name}.k8s.io" for name in _KUBERNETES_GROUPS),
+    "gateway.networking.k8s.io",
+    "snapshot.storage.k8s.io",
+    "autoscaling.k8s.io",
+    "externaldns.k8s.io",
+    # Common operators
+    "cert-manager.io",
+    "trust.cert-manager.io",
+    "keda.sh",
+    "volsync.backube",
+    "postgresql.cnpg.io",
+    "cilium.io",
+    "metallb.io",
+    "k8s.cni.cncf.io",
+    "traefik.io",
+    "traefik.containo.us",
+    "gateway.envoyproxy.io",
+    "networking.istio.io",
+    "security.istio.io",
+    "ceph.rook.io",
+    "longhorn.io",
+    "piraeus.io",
+    "objectbucket.io",
+    "gateway.kgateway.dev",
+    "notification.toolkit.fluxcd.io",
+    "image.toolkit.fluxcd.io",
 }
 _ADMISSION_GROUP = "admissionregistration.k8s.io"
 

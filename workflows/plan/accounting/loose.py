@@ -21,12 +21,33 @@ from workflows.yamls.located import SourceLocation
 
 _DOCUMENTATION_FILES = (
     *(f"*.{suffix}" for suffix in ("md", "mdx", "rst", "adoc", "pdf", "png", "jpg", "jpeg", "gif", "svg", "webp")),
-    *("*.drawio", "*.excalidraw", "readme", "license", "notice", "changelog", "mkdocs.y*ml"),
+    "*.drawio",
+    "*.excalidraw",
+    "readme",
+    "license",
+    "notice",
+    "changelog",
+    "mkdocs.y*ml",
 )
 _TOOL_CONFIG_FILES = (
-    *(settings.SETTINGS_FILE, "rollout.schema.json", "codeowners", "owners", ".gitignore", ".gitkeep", ".editorconfig"),
-    *("*renovate*.json*", ".renovaterc*", "dependabot.y*ml", ".pre-commit-config.y*ml", ".sops.yaml", "labeler.y*ml"),
-    *(".yamllint*", ".markdownlint*", ".prettier*", ".shellcheckrc", ".gitleaks*"),
+    settings.SETTINGS_FILE,
+    "rollout.schema.json",
+    "codeowners",
+    "owners",
+    ".gitignore",
+    ".gitkeep",
+    ".editorconfig",
+    "*renovate*.json*",
+    ".renovaterc*",
+    "dependabot.y*ml",
+    ".pre-commit-config.y*ml",
+    ".sops.yaml",
+    "labeler.y*ml",
+    ".yamllint*",
+    ".markdownlint*",
+    ".prettier*",
+    ".shellcheckrc",
+    ".gitleaks*",
 )
 _TOOL_CONFIG_FOLDERS = (".vscode", ".idea", ".devcontainer", ".renovate", "issue_template")
 

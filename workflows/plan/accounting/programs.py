@@ -55,10 +55,7 @@ def find_deploy_programs(commits: GitRange) -> dict[str, str]:
 
     In the example above, both the CI workflow and `deploy.sh` map to `deploy.sh`.
     """
-    names = {**commits.earlier_files(), **commits.changed_files}
-    names = {
-        path: name for path, name in names.items() if "/workflows/" in name or not _NON_EXECUTABLE_FILES.search(name)
-    }
+    names = _candidate_files(commits)
     inputs = _machine_inputs(commits.before, names)
     scripts_by_word = group_pairs((_invocation_word(name), path) for path, name in names.items())
 
@@ -81,6 +78,16 @@ def find_deploy_programs(commits: GitRange) -> dict[str, str]:
     _mark_reachable(deployers, callers)  # a program passes values to those that it runs
     _mark_reachable(deployers, callees)  # and takes values from those that it includes
     return deployers
+
+
+def _candidate_files(commits: GitRange) -> dict[str, str]:
+    """Map each file's path in the trees to its name in the repository, leaving out documents and bot settings."""
+    candidates = {}
+    for path, name in {**commits.earlier_files(), **commits.changed_files}.items():
+        is_ci_workflow = "/workflows/" in name  # even if it is named `labeler.yml`
+        if is_ci_workflow or not _NON_EXECUTABLE_FILES.search(name):
+            candidates[path] = name
+    return candidates
 
 
 def _mentioned_scripts(text: str, scripts_by_word: dict[str, list[str]]) -> Iterator[str]:

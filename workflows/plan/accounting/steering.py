@@ -1,4 +1,4 @@
-"""Find the objects that a controller rewrites, where the tree shows the link.
+"""Find the objects that a controller may rewrite after a commit has reconfigured that controller.
 
 A commit can change machines without touching their manifests, by reconfiguring a controller that does. Three such
 controllers are recognized: the cluster autoscaler, a runtime extension of Cluster API, and Flux's image automation. The
@@ -43,7 +43,8 @@ def find_image_targets(tree: Tree, item: Object) -> Iterator[AppliedObject]:
         for path in sorted(applier.files):
             marked_policies = set(_IMAGE_POLICY_MARKER.findall(tree.sources.text(path) or ""))
             # An ImageUpdateAutomation commits the values of all policies, so any marker counts for it.
-            if marked_policies & policies or (marked_policies and item.kind == "ImageUpdateAutomation"):
+            is_automation = item.kind == "ImageUpdateAutomation"
+            if marked_policies & policies or (marked_policies and is_automation):
                 # A file without objects of its own, such as a patch, can change any object of the build.
                 targets = [target for target in applier.objects if target.path == path] or applier.objects
                 yield from ((applier, target) for target in targets)

@@ -33,9 +33,17 @@ _UPGRADE_DELAY_ANNOTATIONS = (
 Removing one starts that upgrade.
 """
 _IN_PLACE_FIELDS = (
-    *("metadata", "deletion", "nodeDrainTimeout", "nodeVolumeDetachTimeout", "nodeDeletionTimeout"),
-    *("minReadySeconds", "readinessGates", "strategy.rollingUpdate", "rollout.strategy.rollingUpdate"),
-    *("machineHealthCheck.nodeStartupTimeout", "healthCheck.checks.nodeStartupTimeoutSeconds"),
+    "metadata",
+    "deletion",
+    "nodeDrainTimeout",
+    "nodeVolumeDetachTimeout",
+    "nodeDeletionTimeout",
+    "minReadySeconds",
+    "readinessGates",
+    "strategy.rollingUpdate",
+    "rollout.strategy.rollingUpdate",
+    "machineHealthCheck.nodeStartupTimeout",
+    "healthCheck.checks.nodeStartupTimeoutSeconds",
 )
 """The pool fields that Cluster API applies without replacing a machine."""
 _POOL_FIELDS = (*_IN_PLACE_FIELDS, "replicas", "variables", "version", "class", "failureDomain", "rollout.after")
