@@ -71,7 +71,7 @@ class Follower:
     def wait_for_result(self, timeout: timedelta | None) -> Result:
         """Wait for the run to end, and return its result.
 
-        Return an `UnfinishedResult` result if `timeout` passes or the API stays unreachable for too long.
+        Return an `UnfinishedResult` if `timeout` passes or the API stays unreachable for too long.
         """
         started_at = self.clock.now()
         while True:
@@ -84,9 +84,8 @@ class Follower:
 
             seconds_left = (started_at + timeout - self.clock.now()).total_seconds()
             if seconds_left <= 0:
-                return UnfinishedResult(
-                    Exit.CLI_TIMEOUT, f"not finished within {format_duration(timeout)}; the run continues"
-                )
+                message = f"not finished within {format_duration(timeout)}; the run continues"
+                return UnfinishedResult(Exit.CLI_TIMEOUT, message)
             self.clock.wait(min(POLL_SECONDS, seconds_left))
 
     def _poll(self) -> Result | None:
@@ -94,8 +93,7 @@ class Follower:
         try:
             workflow = self.cluster.get(WORKFLOW, self.namespace, self.name)
         except NotFound:
-            # A Workflow that vanishes while it is followed was deleted. If it was never seen, it may have expired long
-            # ago.
+            # A Workflow that vanishes between polls was deleted. One that was never seen may have expired long ago.
             if self.workflow:
                 return deleted_run_result(self.namespace, self.name)
             return unknown_outcome(f"Workflow {self.namespace}/{self.name} is gone")
@@ -132,9 +130,8 @@ class Follower:
         self._unreachable_since = self._unreachable_since or now
         if now - self._unreachable_since < MANAGEMENT_OUTAGE_LIMIT:
             return None
-        return UnfinishedResult(
-            Exit.UNREACHABLE, f"unreachable for {format_duration(MANAGEMENT_OUTAGE_LIMIT)}: {error}; the run continues"
-        )
+        message = f"unreachable for {format_duration(MANAGEMENT_OUTAGE_LIMIT)}: {error}; the run continues"
+        return UnfinishedResult(Exit.UNREACHABLE, message)
 
 
 def read_run_result(workflow: Object) -> Result | None:
@@ -164,9 +161,8 @@ def _reported_result(workflow: Object) -> Result | None:
     report = attempts[-1]
     # The report succeeded, but Argo marks its node as Error if the artifact store is down.
     if get_str(report, "phase") == "Error" and get_str(report, "outputs", "exitCode") == "0":
-        return Result(
-            Exit.DONE, f"{_success_message(workflow)}; Argo could not store the report: {get_str(report, 'message')}"
-        )
+        warning = f"Argo could not store the report: {get_str(report, 'message')}"
+        return Result(Exit.DONE, f"{_success_message(workflow)}; {warning}")
     if get_str(report, "phase") != "Succeeded":
         message = get_str(report, "message")
         return parse_failure_message(message, report) or unknown_outcome(f"its report step ended with {message!r}")

@@ -6,7 +6,8 @@ That reboot destroys the host's data, so it must never reach a host that is in u
 
 The order of a reboot is what makes it safe. The connection to the old installation is opened first, then the Server is
 read, and the request goes over that same connection. A connection cannot outlive a boot, so the request cannot reach an
-installation that has started since. The data is judged before the request is recorded, and again before it is sent.
+installation that has started since. The risk of data loss is checked before the request is recorded, and again before
+it is sent.
 """
 
 from collections.abc import Callable
@@ -168,7 +169,7 @@ class HostKeeper:
             # Everything is read again, because connecting and the Lease's write may have taken long.
             storage_read_at = self.clock.now()
             host = self._with_storage_risks(poll, host)
-            # Reading a large storage system is slow and has its own time limit, so it does not count towards `MAX_SNAPSHOT_AGE`.
+            # Exclude the storage read from `MAX_SNAPSHOT_AGE`. It can be slow, and has a time limit of its own.
             began_at += self.clock.now() - storage_read_at
             if obstacle := _why_data_needs_it(replace(poll, snapshot=self.read_snapshot()), host):
                 return self._note_obstacle(poll, host, obstacle)  # this also takes back the record

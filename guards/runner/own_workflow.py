@@ -71,7 +71,6 @@ class OwnWorkflow:
         nodes = nodes_by_id(workflow)
         display = read_rounds_state(workflow, nodes)
         if any(hook.failure for hook in display.hooks):
-            display = read_rounds_state(
-                workflow, nodes_by_id(explain_unstarted_pods(self.cluster, workflow, is_failed_hook))
-            )
+            workflow_with_causes = explain_unstarted_pods(self.cluster, workflow, is_failed_hook)
+            display = read_rounds_state(workflow, nodes_by_id(workflow_with_causes))
         return replace(display, unscheduled=describe_unscheduled_hook(workflow, nodes, poll.snapshot.server_time))

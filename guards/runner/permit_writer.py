@@ -62,7 +62,7 @@ class PermitWriter:
         `sets` names the up-to-date MachineSet of each MachineDeployment that has or is about to get a permit.
         `awaiting_grant` says that a later write will add a permit, so `sets` must not expire before then.
 
-        Raises Withheld, UnsafePermit, Lost if another run has the Lease, and KubeError.
+        Raises Withheld, UnsafePermit, LeaseLost if another run has the Lease, and KubeError.
         """
         old_gate = gate_of(poll.snapshot)
         new_gate = self._next_status(poll, permits, sets, awaiting_grant=awaiting_grant)
@@ -99,7 +99,7 @@ class PermitWriter:
             # data. Leave the records unchanged until the Lease lists that machine.
             return replace(new_gate, current_sets_expire_at=sets_expire_at)
 
-        # A new permit and the record of its replacement are stored together, so `records` must see the new permits.
+        # A new permit is stored together with its replacement's record, so `current_records` must see the new permits.
         # `!=` would miss a permit that is granted again, because it equals its revoked predecessor.
         if permits is not old_gate.permits:
             poll = replace(poll, snapshot=replace(poll.snapshot, gate=new_gate))

@@ -146,14 +146,11 @@ class Poller:
         now = self.clock.now()
         self._unreachable_since = self._unreachable_since or now
         self._outage_exit_codes.add(error.exit)
-        self.journal.log_new_lines(
-            now, f"poll failed: {error}; retrying for up to {format_duration(MANAGEMENT_OUTAGE_LIMIT)}"
-        )
+        limit = format_duration(MANAGEMENT_OUTAGE_LIMIT)
+        self.journal.log_new_lines(now, f"poll failed: {error}; retrying for up to {limit}")
         if now - self._unreachable_since >= MANAGEMENT_OUTAGE_LIMIT:
-            end = error.exit if self._outage_exit_codes == {error.exit} else Exit.UNREACHABLE
-            raise OutageTooLong(
-                f"no successful poll for {format_duration(MANAGEMENT_OUTAGE_LIMIT)}: {error}", end
-            ) from error
+            exit_code = error.exit if self._outage_exit_codes == {error.exit} else Exit.UNREACHABLE
+            raise OutageTooLong(f"no successful poll for {limit}: {error}", exit_code) from error
 
 
 def _node_transitions(snapshot: Snapshot) -> dict[str, datetime | None]:

@@ -3,8 +3,8 @@
 First recheck the evidence, confirm that this run holds the Lease, and record the intended action. Then send the request
 once, and verify its effect.
 
-An `RemediationOrder` is the decision for one machine, and its `step` is the stage of the escalation: a reboot or a delete. An
-*act* is the record of such an action in the Lease. A `TalosAnswers` has the machines' answers to one set of Talos API queries.
+A `RemediationOrder` is the decision for one machine, and its `step` says whether to reboot or to delete it. An `act` is
+the `RemediationRecord` of that action in the Lease.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -167,9 +167,8 @@ class Remediator:
         except (ActionWithheld, KubeError, LeaseLost, TalosError) as error:
             return poll, Finding("R-withheld", f"Machine {order.machine.name} is stuck, remediation deferred: {error}")
 
-        run_state = record_action_as_progress(
-            poll.run_state, order.machine.scope, self.clock.now(), f"our {act.action} of {act.machine}"
-        )
+        description = f"our {act.action} of {act.machine}"
+        run_state = record_action_as_progress(poll.run_state, order.machine.scope, self.clock.now(), description)
         lease_state = self.session.build_lease_state(replace(fresh_poll, run_state=run_state))
         self.session.store(with_action_state(lease_state, act, state))
 
@@ -205,7 +204,7 @@ class Remediator:
         began_at = self.clock.now()
         snapshot = self.relist()
         if snapshot.taken_at - began_at > SLOW_EVALUATION:
-            # Slow preconditions were followed by new lists. The answers must be as recent, or they would expire.
+            # Reading the cluster was slow. Query Talos again, or its answers would be too old to act on.
             self._answers = self.talos.ask(list_talos_targets(poll, self.step))
         return snapshot, self._answers
 
@@ -214,7 +213,7 @@ class Remediator:
     ) -> tuple[RemediationOrder, Snapshot]:
         """Confirm on fresh evidence that a planned reboot or delete is still the right action.
 
-        Raise Withheld if the decision has changed, or if the machine has rebooted meanwhile.
+        Raise ActionWithheld if the decision has changed, or if the machine has rebooted meanwhile.
         """
         poll = build_poll(run_state, snapshot, self.parameters)
         poll = replace(poll, run_state=record_silent_machines(poll.run_state, answers, (order.machine,), poll.now))
@@ -228,16 +227,15 @@ class Remediator:
         return current, poll.snapshot
 
     def _require_authority(self, order: RemediationOrder, pool: Pool) -> None:
-        """Raise Withheld if the planned reboot or delete is no longer allowed.
+        """Raise ActionWithheld if the planned reboot or delete is no longer allowed.
 
         This run must still hold the Lease, and its Workflow must still be running (`lease-held`, `running-workflow`).
         The action is also cancelled by any of these changes since the last poll: a paused Cluster or pool, a
         `capi-rollout/hold` annotation, or a change to the Machine.
         """
         if self.session.why_not_held or not self.session.lock.confirm_unchanged():
-            raise ActionWithheld(
-                self.session.why_not_held or "the Lease has just been written by another process of this run"
-            )
+            problem = self.session.why_not_held or "the Lease has just been written by another process of this run"
+            raise ActionWithheld(problem)
         workflow = self.cluster.get(WORKFLOW, self.parameters.workflow_namespace, self.parameters.workflow_name)
         if reason := why_not_rolling(workflow, self.parameters, str(self.step)):
             raise ActionWithheld(reason)
@@ -247,8 +245,8 @@ class Remediator:
     def _record_intent(self, order: RemediationOrder, poll: Poll, pool: Pool) -> RemediationRecord:
         """Record a planned reboot or delete in the Lease, and return the record.
 
-        A reboot or delete must never be sent before it is recorded. If the record cannot be stored, raise Withheld, so
-        that the request is not sent.
+        A reboot or delete must never be sent before it is recorded. If the record cannot be stored, raise
+        ActionWithheld, so that the request is not sent.
         """
         act = RemediationRecord(
             action=order.step.action,

@@ -1,7 +1,7 @@
 """Schedule the renewal of permits, so that they expire only if the run stops confirming them.
 
-A permit expires after `PERMIT_LIFETIME`, so that a run which dies does not leave the gate open. A live run extends the permit
-shortly before then, after it has listed the MachineSets and MachineDeployments again.
+A permit expires after `PERMIT_LIFETIME`, so that a run which dies does not leave the gate open. A live run extends the
+permit shortly before then, after it has listed the MachineSets and MachineDeployments again.
 
 The RolloutPermit's `currentSets` *ties* a MachineDeployment to its up-to-date MachineSet: the admission policy keeps it
 from switching to another one, so that a permit cannot be used for a newer spec that nobody has checked. The tie is
@@ -35,7 +35,7 @@ class Renewal:
 
     clock: Clock
     is_expiry_enforced: bool = False
-    """Whether the last successful probe proved that the admission policy has a clock. If not, no expiry is written."""
+    """Whether the admission policy was last seen to enforce expiries. If not, permits are written without one."""
     _earliest_expiry: datetime | None = None
     _relisted: bool = False
 
@@ -86,15 +86,15 @@ class Renewal:
         """Return whether the pools were tied to `sets` before this poll, and stay so until a grant is stored."""
         gate = gate_of(poll.snapshot)
         expires_at = gate.current_sets_expire_at
-        lasts_long_enough = (
-            not sets or expires_at is None or expires_at - poll.snapshot.server_time > MAX_SNAPSHOT_AGE + WRITE_GRACE
-        )
+        needed_until = poll.snapshot.server_time + MAX_SNAPSHOT_AGE + WRITE_GRACE
+        lasts_long_enough = not sets or expires_at is None or expires_at > needed_until
         return sets == gate.current_sets and lasts_long_enough
 
     def tied_until(self, poll: Poll, permits: Iterable[Permit], *, awaiting_grant: bool) -> datetime | None:
         """Return the expiry of `currentSets`.
 
-        The tie outlasts each permit by `WRITE_GRACE`, because a renewal that was admitted in time can take effect that late.
+        The tie outlasts each permit by `WRITE_GRACE`, because a renewal that was admitted in time can take effect that
+        late.
 
         `awaiting_grant` says that the permit for which the tie is made has not been written yet.
         """

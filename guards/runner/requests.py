@@ -45,9 +45,9 @@ def admit_run(cluster: ManagementCluster, poll: Poll, last_run: LastRun | None) 
         nonlocal result
         record = with_missed_ending(cluster, parameters, record, last_run)
         result = decline_unrequested_run(poll, record, submission, last_run)
-        return (
-            record_declined_run(poll, record, submission) if result else record_admitted_run(poll, record, submission)
-        )
+        if result:
+            return record_declined_run(poll, record, submission)
+        return record_admitted_run(poll, record, submission)
 
     update_request_record(cluster, parameters, decide)
     return result

@@ -77,9 +77,8 @@ def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parame
         if parameters.stage:
             result = _follow_round(observations, clock, journal, parameters)
         else:
-            result = _wait_for_next_round(
-                observations, latest_round_number(_read_nodes(cluster, parameters)), journal, parameters
-            )
+            last_number = latest_round_number(_read_nodes(cluster, parameters))
+            result = _wait_for_next_round(observations, last_number, journal, parameters)
     except KubeError as error:
         result = Result(error.exit, str(error))
     return journal.finish(clock.now(), result)
@@ -186,7 +185,8 @@ def _poll_lease(
                 renewed_at = now
 
             may_have_ended = is_first or run_state is None or run_state.rounds_ended
-            phase = _step_phase(cluster, parameters) if may_have_ended or now - renewed_at >= MAX_LEASE_SILENCE else ""
+            is_lease_silent = now - renewed_at >= MAX_LEASE_SILENCE
+            phase = _step_phase(cluster, parameters) if may_have_ended or is_lease_silent else ""
             if phase:  # the step may have written its last rounds since the Lease was read
                 run_state = _read_run_state(_read_lease(cluster, parameters), parameters)
         except (Unreachable, Malformed) as error:

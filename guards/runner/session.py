@@ -1,6 +1,6 @@
 """Persist a step's state in the Cluster's Lease, so that a restarted pod continues where the previous one stopped.
 
-The Lease is also the lock that lets only one run act on a Cluster, and `LeaseSession.fence` is that lock. A step calls
+The Lease is also the lock that lets only one run act on a Cluster, and `LeaseSession.lock` is that lock. A step calls
 `inherit`, then `reacquire` if the run is already under way, and `begin`. It calls `renew_and_store` at every poll, and
 ends with `finish` or `suspend`.
 """
@@ -76,16 +76,14 @@ class LeaseSession:
         self._counted_at: datetime | None = None
         self._last_logged_reason = ""
         self._inherited_last_copies: frozenset[str] = frozenset()
-        """The last copies that the Lease listed when it was acquired, until `with_inherited_copies` adds them to the run state."""
+        """The machines that the Lease listed as holding a last copy, until they are added to the run state."""
 
     @property
     def why_not_held(self) -> str | None:
         """Return why this run may not act now, or None if it holds the Lease."""
-        return (
-            None
-            if self.lock.is_held
-            else (self.lock.lost_reason or self._last_logged_reason or "the Lease is not held")
-        )
+        if self.lock.is_held:
+            return None
+        return self.lock.lost_reason or self._last_logged_reason or "the Lease is not held"
 
     def summary_of_acts(self) -> str:
         """Return a note for the status message that lists this run's reboots and deletes. Empty if there were none."""
@@ -156,9 +154,9 @@ class LeaseSession:
             self.store(self.build_lease_state(poll))
 
     def _has_unsaved_changes(self, poll: Poll) -> bool:
-        return self._stored_state is None or not is_same_state(
-            extract_persisted_state(poll.run_state), self._stored_state
-        )
+        if self._stored_state is None:
+            return True
+        return not is_same_state(extract_persisted_state(poll.run_state), self._stored_state)
 
     def finish(self, poll: Poll, result: Result) -> str:
         """Store the step's result, with retries.

@@ -87,14 +87,13 @@ def _start_and_follow(
 
     journal.write_outputs({RUN_OUTPUT: name})
     stop_command = cli_hint("stop", parameters.cluster_name, parameters.cluster_namespace, f"-n {namespace}")
-    journal.log_line(
-        clock.now(), f"stopping {parameters.workflow_name} does not stop that run. To stop it: {stop_command}"
-    )
+    hint = f"stopping {parameters.workflow_name} does not stop that run. To stop it: {stop_command}"
+    journal.log_line(clock.now(), hint)
 
     def log(message: str) -> None:
         journal.log_line(clock.now(), message)
 
-    follower = Follower(cluster, clock, namespace, name, get_str(run, "metadata", "uid"), log)
+    follower = Follower(cluster, clock, namespace, name, uid=get_str(run, "metadata", "uid"), on_wait=log)
     result = follower.wait_for_result(timeout=None)
     if result.exit is Exit.DONE and _was_superseded(follower.workflow):
         # A run that gives way to a newer one ends successfully, but the user's next step expects a finished rollout.

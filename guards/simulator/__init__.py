@@ -3,9 +3,9 @@
 `Simulation` implements the interfaces in `guards.kube.ports`, and `SimulatedTalos` the one in `guards.talos.ports`.
 The simulator serves API objects as JSON and shares no field paths with the parsers, so that it exposes a wrong path.
 
-It has three layers. `State` holds the objects as *records*, `World` adds the controllers that change them, and
+It has three layers. `ClusterState` holds the objects as *records*, `World` adds the controllers that change them, and
 `Simulation` adds the API. The `wire` modules render records as JSON. A controller calls `touch` to publish a change of
-a record, and `poke` to schedule the reconcile of a pool.
+a record, and `schedule_reconcile` to wake a pool's controller.
 """
 
 from guards.simulator.simulation import Simulation

@@ -56,11 +56,11 @@ class Admission:
         self.exempt: set[str] = set()
         """The names of the pools that the simulated admission policy does not gate."""
         self.held = HeldPools()
-        """The pools whose scale-down needs a permit too. See `strict.enable`."""
+        """The pools whose scale-down needs a permit too."""
         self.lag = 0.0
         """Seconds until admission sees a write to the RolloutPermit."""
         self.frozen: PermitRevision | None = None
-        """The version at which the API server's cache is stuck, or None. To freeze the cache, set it to `cached_revision`."""
+        """The revision at which the API server's cache is stuck, or None. Assign `cached_revision` to freeze it."""
         self.revisions: list[PermitRevision] = []
         """Every write to the RolloutPermit, oldest first."""
         self.deliver: Callable[[ObjectRecord], bool] = lambda record: True
@@ -186,9 +186,8 @@ class Admission:
         """Return whether this owner, or one above it, is exempt or has an override."""
         overrides = self._active_overrides(delete=delete)
         while owner is not None:
-            if f"{owner.kind}/{owner.name}" in overrides or (
-                isinstance(owner, PoolRecord) and owner.name in self.exempt
-            ):
+            is_exempt = isinstance(owner, PoolRecord) and owner.name in self.exempt
+            if is_exempt or f"{owner.kind}/{owner.name}" in overrides:
                 return True
             owner = owner.owner
         return False
@@ -214,7 +213,8 @@ class Admission:
 
     def _answer_to_probe(self, status: Object) -> str:
         """Return the denial from which a run learns that the gate is live, and what it can do."""
-        answer = f"capi-rollout gate is live at resourceVersion {self.cached_revision.version}. It ties each permit to a spec."
+        version = self.cached_revision.version
+        answer = f"capi-rollout gate is live at resourceVersion {version}. It ties each permit to a spec."
         if self.has_clock and "currentSetsExpireAt" in status:
             answer += f" Its clock reads {self._wall():%Y-%m-%dT%H:%M:%SZ}."
         if self.gates_delete:

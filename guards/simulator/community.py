@@ -186,10 +186,8 @@ def _runs_etcd(world: ClusterState, machine: MachineRecord) -> bool:
 
 def _give_up_if_overdue(world: ClusterState, leaving: MachineRecord) -> bool:
     """Return whether the provider gives up, and lets the Machine go although its etcd member remains."""
-    expired = (
-        world.wall_clock() - datetime.fromisoformat(leaving.annotations[CLEANUP_STARTED_ANNOTATION])
-        > ETCD_CLEANUP_TIMEOUT
-    )
+    started_at = datetime.fromisoformat(leaving.annotations[CLEANUP_STARTED_ANNOTATION])
+    expired = world.wall_clock() - started_at > ETCD_CLEANUP_TIMEOUT
     if expired:
         _emit_warning(world, leaving, "EtcdCleanupOrphaned", "gave up removing the etcd member after 2m0s")
     return expired
@@ -215,9 +213,7 @@ def _emit_warning(world: ClusterState, machine: MachineRecord, reason: str, note
         return
 
     series = event.body.get("series")
-    if (
-        series is None
-        or world.wall_clock() - datetime.fromisoformat(series["lastObservedTime"]) >= EVENT_REFRESH_INTERVAL
-    ):
+    written_at = datetime.fromisoformat(series["lastObservedTime"]) if series else None
+    if written_at is None or world.wall_clock() - written_at >= EVENT_REFRESH_INTERVAL:
         event.body["series"] = {"count": series["count"] + 1 if series else 2, "lastObservedTime": now}
         world.touch(event)

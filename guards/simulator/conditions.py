@@ -108,26 +108,22 @@ def _deleting_condition(machine: MachineRecord) -> ConditionValue:
         node = machine.node.name if machine.node else ""
         return ConditionValue("True", "DrainingNode", f"Drain not completed yet (Node {node})")
     if machine.deleting == WAITING_FOR_HOOK:
-        return ConditionValue(
-            "True",
-            WAITING_FOR_HOOK,
-            f"Waiting for pre-terminate hooks to succeed (hooks: {','.join(pre_terminate_hooks(machine))})",
-        )
+        hooks = ",".join(pre_terminate_hooks(machine))
+        return ConditionValue("True", WAITING_FOR_HOOK, f"Waiting for pre-terminate hooks to succeed (hooks: {hooks})")
     if machine.deleting == WAITING_FOR_WIPE:
         return ConditionValue("True", WAITING_FOR_WIPE, f"Waiting for {machine.infrastructure.kind} to be deleted")
     return ConditionValue("True", machine.deleting)
 
 
 def _updating_condition(machine: MachineRecord) -> ConditionValue:
+    if not machine.updating_reason:
+        return ConditionValue("False", "NotUpdating")
+
     if machine.updating_reason == "InPlaceUpdateFailed":
-        return ConditionValue(
-            "True", machine.updating_reason, "UpdateMachine hook failed: please check controller logs for errors"
-        )
-    if machine.updating_reason:
-        return ConditionValue(
-            "True", machine.updating_reason, "In-place update in progress: applying the configuration"
-        )
-    return ConditionValue("False", "NotUpdating")
+        message = "UpdateMachine hook failed: please check controller logs for errors"
+    else:
+        message = "In-place update in progress: applying the configuration"
+    return ConditionValue("True", machine.updating_reason, message)
 
 
 def _bootstrap_condition(machine: MachineRecord) -> ConditionValue:
@@ -135,9 +131,8 @@ def _bootstrap_condition(machine: MachineRecord) -> ConditionValue:
         return ConditionValue("False", "Deleted", f"{machine.config.kind} has been deleted")
     if machine.bootstrap_ready:
         return ConditionValue("True", "Ready")
-    return ConditionValue(
-        "False", "NotReady", f"{machine.config.kind} status.initialization.dataSecretCreated is false"
-    )
+    message = f"{machine.config.kind} status.initialization.dataSecretCreated is false"
+    return ConditionValue("False", "NotReady", message)
 
 
 def _infrastructure_condition(machine: MachineRecord) -> ConditionValue:
@@ -179,9 +174,8 @@ def _node_missing(machine: MachineRecord) -> ConditionValue:
     if machine.node is not None and machine.deleted:
         return ConditionValue("False", "NodeDeleted", f"Node {machine.node.name} has been deleted")
     if machine.node is not None:
-        return ConditionValue(
-            "False", "NodeDeleted", f"Node {machine.node.name} has been deleted while the Machine still exists"
-        )
+        message = f"Node {machine.node.name} has been deleted while the Machine still exists"
+        return ConditionValue("False", "NodeDeleted", message)
     if machine.deleted:
         return ConditionValue("Unknown", "NodeDoesNotExist", "Node does not exist")
     return ConditionValue("Unknown", "InspectionFailed", describe_awaited_node(machine))

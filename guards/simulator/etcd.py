@@ -151,14 +151,13 @@ class Etcd:
             self.leader = 0
             if self.loss is None and voters:
                 up = _uids([member for member in voters if member.up])
-                self.loss = QuorumLoss(
-                    at=self._now(), voters=_uids(voters), up=up, taken_down=frozenset(self._taken_down)
-                )
+                taken_down = frozenset(self._taken_down)
+                self.loss = QuorumLoss(at=self._now(), voters=_uids(voters), up=up, taken_down=taken_down)
         elif not any(member.up and member.id == self.leader for member in voters):
             self.leader = next(member.id for member in voters if member.up)
 
     def record_takedown(self, machine: MachineRecord) -> None:
-        """Record that an API client reboots or deletes a healthy voter, so that `was_quorum_lost_by` can blame the client."""
+        """Record that an API client reboots or deletes a healthy voter, for `was_quorum_lost_by`."""
         member = self.member_of(machine)
         if member is not None and member.up and not member.learner:
             self._taken_down.add(machine.uid)

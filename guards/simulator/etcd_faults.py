@@ -36,9 +36,8 @@ def demote_to_learner(world: World, name: str) -> None:
 
 def add_stale_member(world: World, name: str, address: str = "10.90.250.1") -> None:
     """Add a leftover etcd voter from a deleted machine that had the same hostname as the machine `name`."""
-    deleted_machine = replace(
-        get_machine(world, name), uid=world.uid("gone", name), address=address, server="", booted_at=None
-    )
+    machine = get_machine(world, name)
+    deleted_machine = replace(machine, uid=world.uid("gone", name), address=address, server="", booted_at=None)
     world.etcd.add_founder(deleted_machine)
     world.schedule_reconcile(world.control_plane)
 

@@ -33,15 +33,13 @@ def inspect_machines(world: ClusterState, pool: PoolRecord, machines: list[Machi
     """
     for machine in machines:
         if machine.conditions:  # the Machine controller writes the first status
-            _write_machine_conditions(
-                world, machine, {"UpToDate": up_to_date_condition(machine)} | _health_conditions(world, machine)
-            )
+            values = {"UpToDate": up_to_date_condition(machine)} | _health_conditions(world, machine)
+            _write_machine_conditions(world, machine, values)
 
     if world.workload_reachable:
+        member_errors = _members_without_machine(world, machines)
         summaries = {
-            ETCD_HEALTHY: _summarize(
-                machines, (ETCD_MEMBER_HEALTHY,), errors=_members_without_machine(world, machines)
-            ),
+            ETCD_HEALTHY: _summarize(machines, (ETCD_MEMBER_HEALTHY,), errors=member_errors),
             COMPONENTS_HEALTHY: _summarize(machines, STATIC_POD_CONDITIONS, errors=[]),
         }
     else:

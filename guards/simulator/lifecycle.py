@@ -216,11 +216,8 @@ def update_machine_status(world: ClusterState, machine: MachineRecord) -> None:
     values = machine_conditions(machine, world.wall_clock(), _observed_node_conditions(world, machine))
     conditions = apply_transitions(machine.conditions, values, world.wall_clock())
     node_name = machine.node.name if machine.node and world.workload_reachable else machine.node_seen
-    if (conditions, node_name, machine.generation) == (
-        machine.conditions,
-        machine.node_seen,
-        machine.observed_generation,
-    ):
+    is_unchanged = conditions == machine.conditions and node_name == machine.node_seen
+    if is_unchanged and machine.generation == machine.observed_generation:
         return
 
     if node_name and not machine.node_seen:

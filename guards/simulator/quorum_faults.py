@@ -21,9 +21,8 @@ def _omit_own_member(context: FaultContext) -> Callable[[], None]:
 
 
 def _omit_another_member(context: FaultContext) -> Callable[[], None]:
-    return partial(
-        etcd_faults.omit_from_member_list, context.world, context.neighbour, unlisted=f"{context.pool.name}-2"
-    )
+    second_machine = f"{context.pool.name}-2"
+    return partial(etcd_faults.omit_from_member_list, context.world, context.neighbour, unlisted=second_machine)
 
 
 def _hang_as_second_voter(context: FaultContext) -> None:

@@ -132,9 +132,8 @@ class SimulatedTalos:
         if machine.apid.silence is not None:
             return _no_answer(address, machine.apid.silence)
         if machine.booted_at is None:  # being wiped or installed, so it is not part of this cluster
-            return _no_answer(
-                address, NoAnswerReason.UNREACHABLE if machine.deleted else NoAnswerReason.UNKNOWN_AUTHORITY
-            )
+            reason = NoAnswerReason.UNREACHABLE if machine.deleted else NoAnswerReason.UNKNOWN_AUTHORITY
+            return _no_answer(address, reason)
         return machine
 
     def _machine_at(self, address: str) -> MachineRecord | None:

@@ -99,9 +99,8 @@ def _v1beta1_conditions(record: MachineRecord) -> list[Object]:
     infrastructure = record.conditions["InfrastructureReady"]
     node = record.conditions["NodeHealthy"]
     is_ready = record.bootstrap_ready and record.infrastructure_ready
-    ready = v1beta1_condition(
-        "Ready", "True" if is_ready else "False", max(bootstrap.since, infrastructure.since), "Waiting"
-    )
+    ready_since = max(bootstrap.since, infrastructure.since)
+    ready = v1beta1_condition("Ready", "True" if is_ready else "False", ready_since, reason="Waiting")
     return [
         v1beta1_condition("BootstrapReady", bootstrap.status, bootstrap.since, "WaitingForDataSecret"),
         v1beta1_condition(

@@ -74,9 +74,8 @@ def _control_plane_status(record: PoolRecord) -> Object:
         v1beta1_condition("MachinesCreated", "True", since),
     ]
     if "rolling" in recorded:
-        old_conditions.append(
-            v1beta1_condition("MachinesSpecUpToDate", str(not recorded["rolling"]), since, "RollingUpdateInProgress")
-        )
+        up_to_date = "False" if recorded["rolling"] else "True"
+        old_conditions.append(v1beta1_condition("MachinesSpecUpToDate", up_to_date, since, "RollingUpdateInProgress"))
     return {
         "replicas": recorded["replicas"],
         "readyReplicas": recorded["ready"],
@@ -97,7 +96,7 @@ def render_deployment(record: PoolRecord, capi: str, namespace: str) -> Object:
     if record.strategy == "RollingUpdate":
         strategy["rollingUpdate"] = {key: value for key, value in limits.items() if value is not None}
 
-    spec = _shared_spec(record.name, record.replicas, record, capi, namespace)
+    spec = _shared_spec(record, capi, namespace)
     machine_spec = spec["template"]["spec"]
     if capi == "v1beta2":
         spec["rollout"] = {"strategy": strategy}
@@ -118,20 +117,18 @@ def render_deployment(record: PoolRecord, capi: str, namespace: str) -> Object:
 
 
 def render_machine_set(record: MachineSetRecord, capi: str, namespace: str) -> Object:
-    spec = _shared_spec(record.deployment.name, record.replicas, record, capi, namespace)
+    spec = _shared_spec(record, capi, namespace)
     return build_object(record, capi, namespace, spec, _replica_status(record, capi))
 
 
-def _shared_spec(
-    deployment_name: str, replicas: int, record: PoolRecord | MachineSetRecord, capi: str, namespace: str
-) -> Object:
+def _shared_spec(record: PoolRecord | MachineSetRecord, capi: str, namespace: str) -> Object:
     """Return the part of the spec that a MachineDeployment shares with its MachineSets."""
     cluster_name = record.labels["cluster.x-k8s.io/cluster-name"]
-    labels = {"cluster.x-k8s.io/cluster-name": cluster_name, "cluster.x-k8s.io/deployment-name": deployment_name}
     pool = record if isinstance(record, PoolRecord) else record.deployment
+    labels = {"cluster.x-k8s.io/cluster-name": cluster_name, "cluster.x-k8s.io/deployment-name": pool.name}
     spec: Object = {
         "clusterName": cluster_name,
-        "replicas": replicas,
+        "replicas": record.replicas,
         "selector": {"matchLabels": labels},
         "template": {
             "metadata": {"labels": labels},

@@ -128,20 +128,17 @@ def _with_unfinished_work(environment: Environment, parameters: Parameters, stop
         return with_undone_steps(stop, [f"its open replacements could not be read: {error}"], [explain])
 
     run_state = (_read_lease_state(environment, parameters) or LeaseState()).progress
-    undone = describe_undone_steps(parameters, replacements, list(run_state.freed_hosts.values()) if run_state else [])
+    freed_hosts = list(run_state.freed_hosts.values()) if run_state else []
+    undone = describe_undone_steps(parameters, replacements, freed_hosts)
     undone += [f"{record.name} had a permit, and may have left" for record in replacements if not record.departed_at]
     undone += describe_unused_preparations(run_state.preparations if run_state else {})
 
-    remedies = [
-        new_run_remedy(
-            cli_hint("submit", cluster, namespace, format_rerun_flags(parameters), namespace_flag),
-            text=CONTINUE_ROLLOUT_TEXT,
-        )
-    ]
+    remedies = []
     if replacements:
-        remedies.insert(
-            0, safe_remedy(FINISH_MACHINE_TEXT, cli_hint("stop", cluster, namespace, "--after-machine", namespace_flag))
-        )
+        finish_command = cli_hint("stop", cluster, namespace, "--after-machine", namespace_flag)
+        remedies.append(safe_remedy(FINISH_MACHINE_TEXT, finish_command))
+    submit_command = cli_hint("submit", cluster, namespace, format_rerun_flags(parameters), namespace_flag)
+    remedies.append(new_run_remedy(submit_command, text=CONTINUE_ROLLOUT_TEXT))
     return with_undone_steps(stop, undone, remedies)
 
 

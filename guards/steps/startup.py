@@ -43,9 +43,8 @@ UNLISTED = (
 def log_step_header(environment: Environment, parameters: Parameters, purpose: str) -> None:
     cluster = f"Cluster {parameters.cluster_namespace}/{parameters.cluster_name}"
     budget = f"budget {parameters.max_concurrent_unavailable} per {parameters.budget_scope}"
-    environment.journal.log_new_lines(
-        environment.clock.now(), f"{cluster}, scope {parameters.scope}, {budget}: {purpose}"
-    )
+    header = f"{cluster}, scope {parameters.scope}, {budget}: {purpose}"
+    environment.journal.log_new_lines(environment.clock.now(), header)
 
 
 def new_poller(environment: Environment, parameters: Parameters) -> Poller:
@@ -70,10 +69,9 @@ def first_poll(environment: Environment, parameters: Parameters, poller: Poller)
     Permissions on infrastructure machines cannot be checked in advance, because their kinds are known only after
     polling. If one is missing, it is reported as a problem of the affected pool.
     """
-    if parameters.workflow_namespace:
-        poller.call_with_retries(
-            lambda: require_permissions(environment, [WORKFLOW], parameters.workflow_namespace, ["get"])
-        )
+    namespace = parameters.workflow_namespace
+    if namespace:
+        poller.call_with_retries(lambda: require_permissions(environment, [WORKFLOW], namespace, ["get"]))
     poller.call_with_retries(lambda: _raise_if_missing(_missing_reads(environment.cluster, parameters)))
     poller.call_with_retries(lambda: _raise_if_missing(missing_permit_permissions(environment.cluster, parameters)))
     return poller.poll()
@@ -90,9 +88,8 @@ def _missing_reads(cluster: ManagementCluster, parameters: Parameters) -> list[s
     missing = missing_permissions(cluster, used_kinds(parameters, adapter.kinds if adapter else ()), namespace)
     if missing and adapter:
         with suppress(Forbidden, NotFound):
-            actual_kind = get_str(
-                cluster.get(CLUSTER, namespace, parameters.cluster_name), "spec", "controlPlaneRef", "kind"
-            )
+            cluster_object = cluster.get(CLUSTER, namespace, parameters.cluster_name)
+            actual_kind = get_str(cluster_object, "spec", "controlPlaneRef", "kind")
             if actual_kind != adapter.kind.name:
                 return missing_permissions(cluster, used_kinds(parameters, ()), namespace)
     return missing

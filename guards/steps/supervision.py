@@ -66,9 +66,8 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
     workflow = fetch_own_workflow(poller)
     first_snapshot = first_poll(environment, parameters, poller)
     lease_state, _ = peek_lease(environment, parameters, poller)
-    if earlier_result := poller.call_with_retries(
-        lambda: stored_result(environment, parameters, WAIT_STEP, lease_state)
-    ):
+    earlier_result = poller.call_with_retries(lambda: stored_result(environment, parameters, WAIT_STEP, lease_state))
+    if earlier_result:
         return earlier_result
 
     under_way = is_run_under_way(lease_state, parameters.workflow_uid)
@@ -119,9 +118,8 @@ def _start_or_early_result(
     first_snapshot = first_poll(environment, parameters, poller)
     uses_lease = has_lease(environment, parameters, poller, ["get", "create", "update"] if in_workflow else ["get"])
     if not first_snapshot.pools_of(scope) and parameters.scope is Scope.ALL and scope is Scope.WORKERS:
-        return Result(
-            Exit.DONE, f"Cluster {first_snapshot.cluster.name} has no MachineDeployment: no workers to wait for"
-        )
+        message = f"Cluster {first_snapshot.cluster.name} has no MachineDeployment: no workers to wait for"
+        return Result(Exit.DONE, message)
 
     lease_state = peek_lease(environment, parameters, poller)[0] if uses_lease else LeaseState()
     if earlier_result := poller.call_with_retries(lambda: stored_result(environment, parameters, scope, lease_state)):
@@ -145,9 +143,9 @@ def _late_refusal(
     refused = check_step_start(poll, lease_state)
     if refused or not has_record:
         return refused
-    return refuse_outdated_backstop_run(
-        poll, poller.call_with_retries(lambda: read_request_record(environment.cluster, poll.parameters))
-    )
+
+    request_record = poller.call_with_retries(lambda: read_request_record(environment.cluster, poll.parameters))
+    return refuse_outdated_backstop_run(poll, request_record)
 
 
 def _open_session(
@@ -187,9 +185,8 @@ def _new_remediator(
     assert environment.talos is not None
     parameters = session.parameters
     if parameters.remediate is Remediate.REBOOT_DELETE:
-        poller.call_with_retries(
-            lambda: require_permissions(environment, [MACHINE], parameters.cluster_namespace, ["delete"])
-        )
+        namespace = parameters.cluster_namespace
+        poller.call_with_retries(lambda: require_permissions(environment, [MACHINE], namespace, ["delete"]))
     return Remediator(
         cluster=environment.cluster,
         clock=environment.clock,

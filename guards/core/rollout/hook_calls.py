@@ -1,7 +1,7 @@
 """Build the "calls" with which a round starts a machine's hooks.
 
 A call is one encoded string with the names of the hooks to run and their inputs, such as the machine and its Node. The
-built-in steps of a `storage_values` entry run like hooks, and get further values of their own.
+built-in steps of a `storage` entry run like hooks, and get further values of their own.
 """
 
 import json
@@ -9,10 +9,7 @@ from collections.abc import Sequence
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.departures import build_departure
-from guards.core.gate.conditions.hooks import (
-    find_missing_hooks,
-    find_successor,
-)
+from guards.core.gate.conditions.hooks import find_missing_hooks, find_successor
 from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.poll import Poll

@@ -112,9 +112,8 @@ def _why_status_is_stale(poll: Poll) -> list[Finding]:
     if is_unreachable(poll.snapshot):
         return [Finding("G4", "Cluster API cannot reach the Nodes, so their state is unknown", cluster, remedies=check)]
     if hidden := [machine for machine in poll.machines if is_hidden(machine) and not machine.deleting_since]:
-        return [
-            Finding("G4", f"the status of {join_machine_names(hidden)} is out of date", subject=cluster, remedies=check)
-        ]
+        text = f"the status of {join_machine_names(hidden)} is out of date"
+        return [Finding("G4", text, subject=cluster, remedies=check)]
     return []
 
 
@@ -133,10 +132,8 @@ def why_unsettled(poll: Poll, lease_state: LeaseState) -> list[Finding]:
     scopes = poll.scopes_with_pools
     open_records = replacements_to_await(poll, scopes[-1])
     causes = [*describe_unfinished(poll.snapshot, scopes), *(f"{record} is open" for record in open_records)]
-    text = (
-        "; ".join(causes)
-        or f"a machine has changed within the last {format_duration(SETTLE_PERIOD)}, or is being updated"
-    )
+    default_text = f"a machine has changed within the last {format_duration(SETTLE_PERIOD)}, or is being updated"
+    text = "; ".join(causes) or default_text
 
     suggestions = suggest_remedies(poll)
     needs_a_run = open_records or any(is_outdated(poll.snapshot, pool) for pool in poll.pools)

@@ -139,9 +139,11 @@ class ClusterPass:
 
     def _replace_record(self, parameters: Parameters, before: RequestRecord, after: RequestRecord) -> bool:
         """Store `after`, unless somebody else has changed the record. Return whether it is stored."""
-        return after == update_request_record(
-            self.cluster, parameters, lambda stored: after if stored == before else stored
-        )
+
+        def swap_if_unchanged(stored: RequestRecord) -> RequestRecord:
+            return after if stored == before else stored
+
+        return update_request_record(self.cluster, parameters, swap_if_unchanged) == after
 
     def _start_run(
         self, poll: Poll, settings: Mapping[str, str], record: RequestRecord, lease_state: LeaseState

@@ -51,9 +51,9 @@ def find_expiring_credentials(talos_folder: Path, kubeconfig_folder: Path, poll:
         if machine.certificates_expire_at and not machine.deleting_since:
             machines[machine.name] = machine.certificates_expire_at
 
-    dates = read_expiry_dates(
-        _read_secret_files(talos_folder, key), _read_secret_files(kubeconfig_folder, key), machines
-    )
+    talosconfigs = _read_secret_files(talos_folder, key)
+    kubeconfigs = _read_secret_files(kubeconfig_folder, key)
+    dates = read_expiry_dates(talosconfigs, kubeconfigs, machines)
     return expiry_findings(dates, poll.parameters, snapshot.server_time)
 
 

@@ -41,9 +41,8 @@ def _check_namespace(
     """Check all control planes of one kind in one namespace."""
     adapters = registry.adapters_for_kind(kind)
     if not adapters:
-        yield PassReport(
-            f"{registry.unsupported_kind_message(kind)}; next: capi-rollout export, and sync", Exit.CONTRACT
-        )
+        problem = registry.unsupported_kind_message(kind)
+        yield PassReport(f"{problem}; next: capi-rollout export, and sync", Exit.CONTRACT)
         return
     try:
         generations = request_first_served(
@@ -108,9 +107,8 @@ def _act_on_decision(
     namespace = parameters.workflow_namespace
     summary = f"{generation} {decision.why}"
     if decision.need is RunNeed.UNKNOWN:
-        return PassReport(
-            f"{summary}; next: {cli_hint('submit', generation.cluster, generation.namespace)}", Exit.REFUSED
-        )
+        submit_command = cli_hint("submit", generation.cluster, generation.namespace)
+        return PassReport(f"{summary}; next: {submit_command}", Exit.REFUSED)
     if decision.need is RunNeed.NOTHING:
         return PassReport(summary)
 
@@ -120,11 +118,8 @@ def _act_on_decision(
         "tcpGeneration": str(generation.generation),
     }
     try:
-        cluster.create(
-            WORKFLOW,
-            namespace,
-            build_triggered_run(generation.workflow_name, namespace, values, parameters.instance_id),
-        )
+        workflow = build_triggered_run(generation.workflow_name, namespace, values, parameters.instance_id)
+        cluster.create(WORKFLOW, namespace, workflow)
     except Conflict:
         return PassReport(f"{generation} already has run {generation.workflow_name}")
     return PassReport(f"{summary}: started {generation.workflow_name}", is_noteworthy=True)
@@ -140,9 +135,8 @@ def _run_exists(cluster: ManagementCluster, namespace: str, name: str) -> bool:
 
 def _is_recorded(cluster: ManagementCluster, generation: ControlPlaneGeneration) -> bool:
     """Return whether the request record in the Cluster's Lease already covers this generation."""
-    record = read_request_record(
-        cluster, Parameters(cluster_name=generation.cluster, cluster_namespace=generation.namespace)
-    )
+    parameters = Parameters(cluster_name=generation.cluster, cluster_namespace=generation.namespace)
+    record = read_request_record(cluster, parameters)
     return generation.is_recorded_in(record)
 
 

@@ -13,7 +13,7 @@ BUGS = (
     Bug("cp-percentage", "guards/core/rollout/rules/strategy.py", 'surge not in (0, "0")', 'surge not in (0, "0", "0%")',
         T + "preflight.py::test_each_preflight_refusal_message_includes_its_rule_id_and_the_submit_command[cp-surge-0%]"),
     Bug("md-surge-unchecked", "guards/core/rollout/rules/strategy.py", "    if surge != 0:\n", "    if False:\n", T + "preflight.py::test_each_preflight_refusal_message_includes_its_rule_id_and_the_submit_command[md-surge-1%]"),
-    Bug("md-surge-rounds-down", "guards/core/rollout/rules/strategy.py", "return -(-part // 100) if up else part // 100", "return part // 100",
+    Bug("md-surge-rounds-down", "guards/core/rollout/rules/strategy.py", "return math.ceil(machines) if up else math.floor(machines)", "return math.floor(machines)",
         T + "preflight.py::test_each_preflight_refusal_message_includes_its_rule_id_and_the_submit_command[md-surge-1%]"),
     Bug("md-surge-default", "guards/core/rollout/rules/strategy.py", "resolve_machine_count(pool.strategy.max_surge, pool.replicas, default=1, up=True)",
         "resolve_machine_count(pool.strategy.max_surge, pool.replicas, default=0, up=True)", T + "preflight.py::test_each_preflight_refusal_message_includes_its_rule_id_and_the_submit_command[md-surge-absent]"),

@@ -40,7 +40,7 @@ BUGS = (
         "tests/workflows/manifests/test_template.py::test_step_is_not_retried_after_exit_code_for_success_or_permanent_failure"),
     Bug("interrupted-stays-dead", "guards/exits.py", "Exit.UNREACHABLE, Exit.INTERRUPTED, 128,", "Exit.UNREACHABLE, 128,",
         "tests/workflows/manifests/test_template.py::test_lost_killed_interrupted_and_unreachable_steps_are_retried"),
-    Bug("outage-is-a-bug", "guards/runner/poller.py", "end = error.exit if", "end = Exit.BUG if",
+    Bug("outage-is-a-bug", "guards/runner/poller.py", "exit_code = error.exit if", "exit_code = Exit.BUG if",
         "tests/guards/steps/test_steps.py::test_management_api_outage_is_tolerated_for_15_minutes"),
     Bug("step-begins-anyway", "guards/steps/supervision.py", "        if refused:\n            return refused\n", "",
         "tests/guards/steps/test_steps.py::test_step_refuses_to_start_if_the_cluster_has_the_hold_annotation"),

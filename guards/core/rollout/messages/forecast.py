@@ -18,10 +18,10 @@ from guards.shared.durations import format_duration
 from guards.shared.remedies import safe_remedy
 
 DEFAULT_REPLACEMENT_TIME = timedelta(minutes=30)
+"""The time assumed for a bare-metal machine while no run has measured one."""
 
 _DEADLINE_MARGIN = 1.5
 """The factor by which a suggested deadline exceeds the estimate."""
-"""The time assumed for a bare-metal machine while no run has measured one."""
 
 
 def deadline_warnings(

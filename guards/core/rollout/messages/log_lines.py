@@ -31,7 +31,8 @@ def weighted_progress(poll: Poll) -> tuple[int, int]:
     """
     done, total = count_progress(poll)
     hooks_json = poll.parameters.hooks
-    hook_pods = sum(len(select_hook_names(hooks_json, phase, parse_hooks(hooks_json))) for phase in Phase)
+    pool_keys = parse_hooks(hooks_json)
+    hook_pods = sum(len(select_hook_names(hooks_json, phase, pool_keys)) for phase in Phase)
     finished_machine_weight = max(MACHINE_WEIGHT - MAX_PODS_PER_MACHINE - hook_pods, 0)
     return done * finished_machine_weight, total * MACHINE_WEIGHT
 

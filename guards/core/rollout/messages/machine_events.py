@@ -96,8 +96,9 @@ def _changes_of_machine(
 
     if has_changed:
         was_starting = previous is None or previous.state is MachineState.STARTING
-        times = (current.created, current.ready) if was_starting else (None, None)
-        yield MachineChanged(at, name, current.state, current.scope, current.pool, *times)
+        created_at = current.created if was_starting else None
+        ready_at = current.ready if was_starting else None
+        yield MachineChanged(at, name, current.state, current.scope, current.pool, created_at, ready_at)
 
     last_reason = previous.reason if previous and not has_changed else ""
     if current.reason != last_reason:

@@ -25,7 +25,7 @@ from guards.shared.remedies import inspection_remedy
 def check_budget_left(poll: Poll) -> Iterator[Finding]:
     """Refuse to start a run if the budget is already used up by machines that are down and not being replaced.
 
-    This is checked only before a run. During a run, `over_budget` limits the number of machines that are not Ready.
+    This is checked only before a run. During a run, `check_budget` limits the number of machines that are not Ready.
     """
     if poll.parameters.repair or has_repairs(poll):
         return
@@ -36,9 +36,8 @@ def check_budget_left(poll: Poll) -> Iterator[Finding]:
         if len(down) >= limit:
             text = f"{scope}: {join_machine_names(down)} down and not being replaced, budget {limit} is already used up"
             repair = inspection_remedy(f"repair {down[0].name} first", describe_machines(poll, down[0]))
-            yield Finding(
-                "budget-left", with_causes(text, down), remedies=suggest_remedies(poll) or (repair,), gist=text
-            )
+            remedies = suggest_remedies(poll) or (repair,)
+            yield Finding("budget-left", with_causes(text, down), remedies=remedies, gist=text)
 
 
 def is_down_unexpectedly(machine: Machine, poll: Poll) -> bool:

@@ -34,14 +34,12 @@ def _apply_exemption(snapshot: Snapshot, pool: Pool) -> Snapshot:
     """
     if pool.scope is Scope.CONTROL_PLANE:
         return _with_pool(snapshot, replace(pool, exempt=True, ungated=""))
-    return replace(
-        snapshot,
-        pools=tuple(other for other in snapshot.pools if other.uid != pool.uid),
-        machines=tuple(
-            machine for machine in snapshot.machines if (machine.scope, machine.pool) != (pool.scope, pool.name)
-        ),
-        notes=(*snapshot.notes, f"{pool} is exempt: it is neither gated nor watched"),
-    )
+
+    other_pools = [other for other in snapshot.pools if other.uid != pool.uid]
+    pool_id = (pool.scope, pool.name)
+    other_machines = [machine for machine in snapshot.machines if (machine.scope, machine.pool) != pool_id]
+    note = f"{pool} is exempt: it is neither gated nor watched"
+    return replace(snapshot, pools=tuple(other_pools), machines=tuple(other_machines), notes=(*snapshot.notes, note))
 
 
 def _apply_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:

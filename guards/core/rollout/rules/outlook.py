@@ -2,6 +2,9 @@
 
 A run is at a "dead end" if no amount of waiting can get it the next permit. For example, the control plane must roll
 first but the run covers only the workers. The run then fails with a remedy, instead of waiting for its timeout.
+
+The plan has one `Turn` for each pool with pending removals, in rollout order. A "retry" replaces a faulty successor
+once more, at the operator's request.
 """
 
 from collections.abc import Iterator
@@ -41,10 +44,8 @@ def has_repairs(poll: Poll) -> bool:
             continue
         if any(removal.keeps_availability for removal in turn.removals):
             return True
-        if any(
-            machine.outdated and not is_ready(machine)
-            for machine in exclude_deleting(poll.snapshot.machines_in(turn.pool))
-        ):
+        machines = exclude_deleting(poll.snapshot.machines_in(turn.pool))
+        if any(machine.outdated and not is_ready(machine) for machine in machines):
             return True
     return _has_due_hooks(poll)
 
@@ -96,12 +97,7 @@ def find_dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
     if retry_refusal := _impossible_retry(poll):
         return retry_refusal
 
-    turns = [
-        turn
-        for turn in plan(poll)
-        if turn.pool.scope in poll.scopes_up_to(step) and turn.pool not in poll.skipped_pools
-    ]
-    next_turn = turns[0] if turns else None
+    next_turn = _find_next_turn(poll, step)
     if next_turn and next_turn.hold and next_turn.ends_run:
         # Some holds let the run finish the current replacement before they end it.
         is_postponed = look_up_rule(next_turn.hold.rule).completes_machine and is_any_unavailable(poll)
@@ -114,22 +110,34 @@ def find_dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
     return next(_repairs_of_another_run(poll, next_turn), None)
 
 
+def _find_next_turn(poll: Poll, step: Scope) -> Turn | None:
+    """Return the plan's entry for the pool that this step rolls out next, or None if no pool is left."""
+    for turn in plan(poll):
+        if turn.pool.scope in poll.scopes_up_to(step) and turn.pool not in poll.skipped_pools:
+            return turn
+    return None
+
+
 def check_retry_names(poll: Poll) -> Iterator[Finding]:
-    """Refuse a retry of a machine that cannot be retried. The run would go on to wipe the healthy machines instead."""
+    """Refuse the run if `--machine` names a machine that cannot be retried.
+
+    If the name were ignored, the run would continue the rollout and wipe healthy machines instead.
+    """
     retryable_names = {record.successor for record in retried_records(poll)}
     invalid_names = [name for name in poll.parameters.repair_machines if name not in retryable_names]
     if invalid_names and not poll.parameters.repair:
-        text = (
-            f"{join_truncated(invalid_names)} cannot be retried: only the outdated successor of an open replacement can"
-        )
-        check = inspection_remedy(
-            "check the name, and that a commit has outdated the machine", commands.cli(poll, "status")
-        )
+        names = join_truncated(invalid_names)
+        text = f"{names} cannot be retried: only the outdated successor of an open replacement can"
+        status_command = commands.cli(poll, "status")
+        check = inspection_remedy("check the name, and that a commit has outdated the machine", status_command)
         yield Finding("retry", text, remedies=(check, commands.see_explain(poll)))
 
 
 def _impossible_retry(poll: Poll) -> Finding | None:
-    """Return why the run cannot replace any of the named successors. A machine that is down may still change that."""
+    """Return why the run can retry none of the successors that `--machine` names, or None if it can.
+
+    The result is also None while a machine is unavailable, because the order of the removals may still change.
+    """
     records = retried_records(poll)
     if not records or is_any_unavailable(poll):
         return None

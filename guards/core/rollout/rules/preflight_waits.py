@@ -138,8 +138,7 @@ def _is_growing(counts: BudgetCounts, poll: Poll, lease_state: LeaseState) -> bo
     pinned = lease_state.progress.pinned if lease_state.progress else {}
     added_count = sum(max(0, pool.replicas - pinned[pool.uid].replicas) for pool in poll.pools if pool.uid in pinned)
     starting_count = sum(may_be_starting(machine, poll) for machine in exclude_deleting(counts.not_ready))
-    # In enforce mode the gate stays closed during the wait, so every starting machine can be assumed to be an added
-    # one.
+    # In enforce mode the gate stays closed meanwhile, so it is safe to attribute all starting machines to a scale-up.
     if poll.parameters.enforce:
         added_count = starting_count
 

@@ -1,8 +1,8 @@
 """Decide when a repair run fails, and what it tells the operator to do next.
 
 A repair run starts on a cluster that may be over its budget, so the budget rules do not apply. It tolerates the
-machines that were down when it began, and fails if another one goes down (`repair_run_violations`). Where an ordinary run would wait
-for a person, a repair run ends and prints the remedies (`why_operator_is_needed`).
+machines that were down when it began, and fails if another one goes down (`repair_run_violations`). Where an ordinary
+run would wait for a person, a repair run ends and prints the remedies (`why_operator_is_needed`).
 """
 
 from collections.abc import Iterator
@@ -46,9 +46,8 @@ def repair_run_violations(poll: Poll) -> Iterator[Finding]:
         text = f"control-plane: {counts.missing} of {counts.replicas} members are down, and a repair run allows one"
         yield Finding("quorum", with_causes(text, counts.not_ready), gist=text)
 
-    failed = [
-        machine for machine in exclude_deleting(find_unavailable_machines(poll.snapshot)) if _has_failed(poll, machine)
-    ]
+    unavailable = exclude_deleting(find_unavailable_machines(poll.snapshot))
+    failed = [machine for machine in unavailable if _has_failed(poll, machine)]
     removed = [machine for machine in find_unpermitted_removals(poll.snapshot) if not holds_no_data(poll, machine)]
     if newly_down := [machine for machine in (*failed, *removed) if machine.uid not in damaged_uids(poll)]:
         text = f"{join_machine_names(newly_down)} became unavailable during the repair run"
@@ -65,7 +64,7 @@ def _has_failed(poll: Poll, machine: Machine) -> bool:
 
 
 def removes_empty_workers(poll: Poll, step: Scope) -> bool:
-    """Return whether this is a repair run that can still remove an empty worker, which waits for no hook."""
+    """Return whether this is a repair run that can still remove a worker without data, which needs no hooks."""
     if not poll.parameters.repair:
         return False
 
@@ -124,7 +123,7 @@ def _will_proceed_unaided(poll: Poll, turn: Turn) -> bool:
 
 
 def _lasting_obstacles(poll: Poll, turns: list[Turn]) -> Iterator[Finding]:
-    """Yield what waiting will not end: first for the pending removals, then for the open replacements."""
+    """Yield the obstacles that need an operator: first those of pending removals, then of open replacements."""
     for turn in turns:
         yield from (wait.finding for wait in turn.waits if _needs_intervention(poll, wait))
         if turn.hold and not turn.waits and _ends_the_run(turn.hold):
@@ -152,24 +151,21 @@ def _with_remedies(poll: Poll, cause: Finding) -> Finding:
     """Return the cause with all remedies. Repeating this run is suggested only for after the cause has been fixed."""
     repeat_command = commands.submit_named_machines(poll)
     suggestions = [remedy for remedy in suggest_remedies(poll) if remedy.commands != (repeat_command,) or remedy.first]
-    suggestions += [
-        remedy for remedy in cause.remedies if not remedy.only_starts_a_run or look_up_rule(cause.rule).ends_run
-    ]
+    for remedy in cause.remedies:
+        if not remedy.only_starts_a_run or look_up_rule(cause.rule).ends_run:
+            suggestions.append(remedy)
+
     if not _ends_the_run(cause):
         loss = Risk.DATA if poll.parameters.repair_machines else Risk.NOTHING
-        suggestions.append(
-            replace(suggest_rerun(repeat_command, "repeat the repair run once the cause is fixed"), loss=loss)
-        )
+        repeat = suggest_rerun(repeat_command, "repeat the repair run once the cause is fixed")
+        suggestions.append(replace(repeat, loss=loss))
     return replace(cause, remedies=tuple(suggestions))
 
 
 def describe_next_step(poll: Poll) -> Finding:
     """Return the state in which a repair run leaves the cluster, and the next step."""
-    down = [
-        machine
-        for machine in exclude_deleting(find_unavailable_machines(poll.snapshot))
-        if machine.uid in damaged_uids(poll)
-    ]
+    unavailable = exclude_deleting(find_unavailable_machines(poll.snapshot))
+    down = [machine for machine in unavailable if machine.uid in damaged_uids(poll)]
     all_in_scope = all(poll.parameters.covers(machine.scope) for machine in down)
     reason = "no removal is pending" if all_in_scope else "no removal is pending in the scope of this run"
     state = f"{names_with_verb(down)} still down, and {reason}" if down else "nothing is left to repair"

@@ -44,7 +44,7 @@ def may_be_scaling(poll: Poll, lease_state: LeaseState) -> bool:
 def _has_grown(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
     """Return whether there is evidence that a scale-up explains the pool's missing machines.
 
-    The best evidence is the replica count that the last run stored. Without it, the pool's current shape must do.
+    The best evidence is the replica count that the last run stored. Without it, the answer is a guess.
     """
     if _cannot_have_grown(poll, pool, lease_state):
         return False
@@ -59,9 +59,8 @@ def _has_grown(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
         return True
 
     was_complete = last_pin is not None and count_filled_replicas(last_pin) >= pool.replicas
-    never_resized = any(
-        machine_set.generation == 1 and machine_set.replicas == pool.replicas for machine_set in pool.sets
-    )
+    full_sets = [machine_set for machine_set in pool.sets if machine_set.replicas == pool.replicas]
+    never_resized = any(machine_set.generation == 1 for machine_set in full_sets)
     # Otherwise guess from the numbers. A healthy rollout lacks only one machine, and a failed rollout tends to leave
     # few available. Several missing machines in a mostly available pool therefore suggest a scale-up.
     return 1 < shortfall < available and not (was_complete or never_resized)

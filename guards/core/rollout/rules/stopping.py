@@ -17,7 +17,7 @@ from guards.shared.remedies import new_run_remedy
 
 
 def replacements_to_finish(poll: Poll) -> list[Replacement]:
-    """Return the open replacements that can close although no further machine goes."""
+    """Return the open replacements that can complete without the removal of another machine."""
     return [record for record in open_replacements(poll) if not awaits_control_plane(poll, record)]
 
 
@@ -35,6 +35,5 @@ def completed_stop_finding(poll: Poll) -> Finding | None:
 
     gist = f"the run was stopped between two machines, so the rollout of {join_truncated(unfinished_pools)} stays held"
     text = "; ".join((gist, *describe_unused_preparations(poll.run_state.preparations)))
-    return Finding(
-        "stopped", text, remedies=(new_run_remedy(commands.submit(poll), text=CONTINUE_ROLLOUT_TEXT),), gist=gist
-    )
+    continue_rollout = new_run_remedy(commands.submit(poll), text=CONTINUE_ROLLOUT_TEXT)
+    return Finding("stopped", text, remedies=(continue_rollout,), gist=gist)

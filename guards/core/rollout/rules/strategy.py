@@ -3,6 +3,7 @@
 Preflight applies these checks to the live objects, and `capi-rollout verify` to the manifests in Git.
 """
 
+import math
 import re
 from collections.abc import Iterator
 
@@ -29,8 +30,8 @@ def resolve_machine_count(value: int | str | None, replicas: int, default: int, 
     if isinstance(value, int):
         return value
     if re.fullmatch(r"\d{1,3}%", value):
-        part = int(value[:-1]) * replicas
-        return -(-part // 100) if up else part // 100
+        machines = int(value[:-1]) * replicas / 100
+        return math.ceil(machines) if up else math.floor(machines)
     return int(value) if re.fullmatch(r"\d{1,5}", value) else None
 
 
@@ -76,7 +77,7 @@ def _check_control_plane(pool: Pool) -> Iterator[Finding]:
 
 
 def _check_workers(pool: Pool) -> Iterator[Finding]:
-    """Yield a finding unless `maxSurge` amounts to no machine, and one unless `maxUnavailable` amounts to one."""
+    """Check that `maxSurge` resolves to 0 machines and `maxUnavailable` to 1. Yield a finding for each mismatch."""
     surge = resolve_machine_count(pool.strategy.max_surge, pool.replicas, default=1, up=True)
     unavailable = resolve_machine_count(pool.strategy.max_unavailable, pool.replicas, default=0, up=False)
     if surge == 0 and unavailable == 0:

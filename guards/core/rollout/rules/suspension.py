@@ -68,17 +68,17 @@ def _may_suspend(poll: Poll, step: Scope) -> bool:
         return False  # a controller could use the permit while no pod is watching
     if not (poll.parameters.workflow_uid and poll.run_state.workflow.can_suspend):
         return False
-    if not (
-        describe_work_left(poll, poll.scopes_up_to(step))
-        or replacements_to_await(poll, step)
-        or is_blocked_by_heartbeats(poll)
-    ):
+
+    remaining_work = describe_work_left(poll, poll.scopes_up_to(step)) or replacements_to_await(poll, step)
+    if not remaining_work and not is_blocked_by_heartbeats(poll):
         return False  # this step is about to end, so it leaves the suspension to the next step
     if any(machines_with_due_hooks(poll, step)) or has_running_hooks(poll):
         return False
     if _is_about_to_repair(poll, step):
         return False
-    return not poll.run_state.workflow.suspended  # Argo would start the Suspend node only after Resume
+
+    # While an operator has suspended the whole Workflow, Argo would not start the step in which the run waits.
+    return not poll.run_state.workflow.suspended
 
 
 def _timed_suspension(poll: Poll, waits: tuple[Wait, ...]) -> Wait | None:
@@ -121,9 +121,8 @@ def slot_releasing_wait(poll: Poll, step: Scope) -> Wait | None:
         return None
 
     # A cluster keeps its slot while any of its machines is down or missing.
-    is_any_down = any(
-        not is_available(machine) and machine.uid not in spare_worker_uids(poll) for machine in poll.snapshot.machines
-    )
+    unavailable = [machine for machine in poll.snapshot.machines if not is_available(machine)]
+    is_any_down = any(machine.uid not in spare_worker_uids(poll) for machine in unavailable)
     if is_any_down or any(count_blocked_replicas(poll, pool) for pool in poll.snapshot.pools):
         return None
 

@@ -7,7 +7,7 @@ Deliberate waits, such as a soak time or an approval, count towards neither.
 from dataclasses import replace
 
 from guards.core.explain.deletions import deletion_findings
-from guards.core.explain.findings import report_gate_state as gate_findings
+from guards.core.explain.findings import report_gate_state
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.explain.unused import controller_may_retry
 from guards.core.gate.commands import check_machines, submit
@@ -33,7 +33,8 @@ def timeout_causes(poll: Poll, scope: Scope, remaining: list[str]) -> tuple[Find
     if deadline and active_time(poll) >= deadline:
         gist = f"{scope}: the run has been active for {format_duration(deadline)}, which is argo.deadline"
         text = f"{gist}; waiting for {'; '.join(remaining) or 'stability'}"
-        return (Finding(rule="", text=text, remedies=(suggest_rerun(submit(poll, acknowledge=True)),), gist=gist),)
+        rerun = suggest_rerun(submit(poll, acknowledge=True))
+        return (Finding(rule="", text=text, remedies=(rerun,), gist=gist),)
 
     progress, limit = progress_and_timeout(poll, scope)
     if poll.now - progress.at < limit or controller_may_retry(poll) or poll.run_state.waiting_since:
@@ -49,7 +50,7 @@ def timeout_causes(poll: Poll, scope: Scope, remaining: list[str]) -> tuple[Find
 
     # The next run must acknowledge this failure, so the commands that the holds print need that flag too.
     acknowledged_poll = replace(poll, parameters=poll.parameters.model_copy(update={"acknowledge": True}))
-    details = (*gate_findings(acknowledged_poll), *deletion_findings(poll), *in_place_findings(poll))
+    details = (*report_gate_state(acknowledged_poll), *deletion_findings(poll), *in_place_findings(poll))
     return stalled, *(finding for finding in details if finding.rule != "deadlock")
 
 
@@ -60,11 +61,9 @@ def _pause_findings(poll: Poll) -> list[Finding]:
     """
     if Scope.WORKERS in poll.scopes:
         poll = replace(poll, parameters=poll.parameters.model_copy(update={"scope": Scope.ALL}))
-    return (
-        [Finding("paused", f"the paused {join_truncated(poll.paused_objects)} to be resumed")]
-        if poll.paused_objects
-        else []
-    )
+    if not poll.paused_objects:
+        return []
+    return [Finding("paused", f"the paused {join_truncated(poll.paused_objects)} to be resumed")]
 
 
 def _pauses_and_loops(poll: Poll, scopes: tuple[Scope, ...]) -> list[Finding | str]:

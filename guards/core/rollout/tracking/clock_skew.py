@@ -1,6 +1,6 @@
 """Detect jumps of the API server's clock.
 
-A jump distorts the age of the server's timestamps, so `guards.core.poll.age` never returns more than the time since the
+A jump distorts the age of the server's timestamps, so `timestamp_age` never returns more than the time since the
 last jump. Durations between polls use the pod's monotonic clock and are unaffected.
 
 Within a pod, a jump changes the offset between those two clocks. Between pods, it changes the time at which a host

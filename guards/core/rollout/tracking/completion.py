@@ -1,4 +1,8 @@
-"""Decide whether pools are up to date and done, from Machines, MachineSets and TalosConfigs, never status counters."""
+"""Decide whether a pool's rollout is finished, and describe what it still waits for.
+
+The decision is based on the Machines, MachineSets and TalosConfigs themselves. A pool's status counters are not used,
+because they can lag behind a change of its spec.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
@@ -103,8 +107,8 @@ def describe_work_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
     """Return what this run still has to do in `scopes`. For a repair run, that is only the repairs."""
     if poll.parameters.repair:
         return _repairs_left(poll, scopes)
-    parked = {pool.uid for pool in poll.skipped_pools}
-    order = sorted(pools_in_order(poll), key=lambda pool: pool.uid in parked)
+    skipped_uids = {pool.uid for pool in poll.skipped_pools}
+    order = sorted(pools_in_order(poll), key=lambda pool: pool.uid in skipped_uids)
     return truncate_pool_list(describe_unfinished(poll.snapshot, scopes, order))
 
 
@@ -143,9 +147,10 @@ def done_since(poll: Poll, scope: Scope) -> datetime | None:
     """
     if any(is_settling_after_update(machine, poll) for machine in poll.snapshot.machines_of(scope)):
         return None
-    return ROLLOUT_COMPLETE.confirmed_since(
-        poll, scope, UPDATE_SETTLE_TIME if scope in poll.run_state.updated else None
-    )
+
+    # A machine may still reboot after an in-place update, so that needs a longer period than the default.
+    period = UPDATE_SETTLE_TIME if scope in poll.run_state.updated else None
+    return ROLLOUT_COMPLETE.confirmed_since(poll, scope, period)
 
 
 def _reasons_by_pool(snapshot: Snapshot) -> dict[tuple[Scope, str], list[str]]:
@@ -162,9 +167,8 @@ def _why_pool_is_unfinished(snapshot: Snapshot, pool: Pool) -> list[str]:
 
     if settling := [machine.name for machine in unsettled if is_available(machine)]:
         min_ready = format_duration(pool.min_ready)
-        reasons.append(
-            f"{len(settling)} Ready and not Available yet ({join_truncated(settling)}; minReadySeconds {min_ready})"
-        )
+        details = f"{join_truncated(settling)}; minReadySeconds {min_ready}"
+        reasons.append(f"{len(settling)} Ready and not Available yet ({details})")
     if len(machines) != pool.replicas:
         reasons.append(f"{len(machines)} machines of {pool.replicas}")
     if to_replace := outdated_machines_in(snapshot, pool):

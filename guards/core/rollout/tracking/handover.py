@@ -17,7 +17,7 @@ from guards.parameters import Scope
 
 
 def note_handover(poll: Poll) -> RunState:
-    """Record the start or the end of a handover. Call this after `note_seen`."""
+    """Record the start or the end of a handover. Call this after `note_last_known_state`."""
     if Scope.CONTROL_PLANE not in poll.scopes and not poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         return poll.run_state
 

@@ -70,9 +70,9 @@ def _progress_filter(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
         uninvolved_pools = {pool.name for pool in pools if pool not in rolling}
 
     def is_progress(milestone: Milestone) -> bool:
-        return milestone.pool not in uninvolved_pools and not is_replacement_loop(
-            milestone, lost_by_pool.get(milestone.pool, 0)
-        )
+        if milestone.pool in uninvolved_pools:
+            return False
+        return not is_replacement_loop(milestone, lost_by_pool.get(milestone.pool, 0))
 
     return is_progress
 
@@ -91,11 +91,8 @@ def _describe_progress(poll: Poll, after: Mapping[str, Milestone], scope: Scope)
     is_progress = _progress_filter(poll, scope)
     events = []
     for uid, milestone in before.items():
-        if (
-            milestone.scope is scope
-            and uid not in after
-            and is_progress(replace(milestone, rank=LifecycleStage.DELETING))
-        ):
+        is_gone = milestone.scope is scope and uid not in after
+        if is_gone and is_progress(replace(milestone, rank=LifecycleStage.DELETING)):
             events.append(f"{milestone.name} is gone")
 
     for uid, milestone in after.items():

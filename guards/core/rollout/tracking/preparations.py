@@ -42,9 +42,8 @@ def note_preparation_delays(poll: Poll) -> RunState:
     """Add the time since the last poll to each prepared machine's hold, and stop blaming hooks for a passing check."""
     now = poll.snapshot.server_time
     readings = poll.snapshot.readings
-    excused_until = [
-        permit.granted_at + EXCUSED_PERIOD for permit in outstanding_permits(poll.snapshot) if permit.granted_at
-    ]
+    permits = outstanding_permits(poll.snapshot)
+    excused_until = [permit.granted_at + EXCUSED_PERIOD for permit in permits if permit.granted_at]
     preparations = dict(poll.run_state.preparations)
     for machine_name, preparation in poll.run_state.preparations.items():
         start = max([preparation.counts_from, *excused_until])
@@ -68,14 +67,13 @@ def with_preparations(poll: Poll) -> Poll:
             preparations[machine_name] = _update_preparation(poll, machine_name, preparation)
 
     # The blame for a check lasts until the check passes. Any other lasts only while it holds a prepared machine.
-    blamed = {
-        subject: hooks for subject, hooks in poll.run_state.blamed.items() if subject.startswith(CHECK_KEY_PREFIX)
-    }
+    previous_blame = poll.run_state.blamed
+    blamed = {subject: hooks for subject, hooks in previous_blame.items() if subject.startswith(CHECK_KEY_PREFIX)}
     for machine_name, preparation in preparations.items():
         recent_hooks = preparation.hooks if preparation.is_recent(poll.snapshot.server_time) else ""
         for obstacle in _find_obstacles(poll, machine_name):
             subject = blame_key(obstacle)
-            hooks = poll.run_state.blamed.get(subject, recent_hooks)
+            hooks = previous_blame.get(subject, recent_hooks)
             if subject and hooks:
                 blamed[subject] = hooks
     return poll.with_run_state(preparations=preparations, blamed=blamed)
@@ -148,9 +146,8 @@ def _with_stable_for(poll: Poll, preparation: Preparation, obstacles: list[Wait]
     For example, a hook makes a check fail briefly, which restarts its `stableFor` period. That one period is excused.
     If the check fails again long after the hooks, the recorded end does not move.
     """
-    hooks_are_recent = (
-        preparation.ended_at is None or poll.snapshot.server_time <= preparation.ended_at + SIDE_EFFECT_PERIOD
-    )
+    now = poll.snapshot.server_time
+    hooks_are_recent = preparation.ended_at is None or now <= preparation.ended_at + SIDE_EFFECT_PERIOD
     if hooks_are_recent and any(blame_key(wait) or _is_stable_for_wait(wait) for wait in obstacles):
         preparation = replace(preparation, disturbed=True, stable_at=None)
 

@@ -1,4 +1,8 @@
-"""Detect a replacement loop: a pool keeps creating new machines, but its rollout does not advance."""
+"""Detect a replacement loop: a pool keeps creating new machines, but its rollout does not advance.
+
+For example, a broken image never boots, so a MachineHealthCheck deletes each new machine and Cluster API creates
+another. If each of those machines counted as progress, the run would never time out.
+"""
 
 from dataclasses import replace
 
@@ -34,8 +38,8 @@ def count_lost_machines(poll: Poll, pool: Pool) -> int:
 def is_replacement_loop(milestone: Milestone, lost_machines: int) -> bool:
     """Return whether the pool is in a replacement loop, so that yet another machine is no progress.
 
-    That is the case once more than `MAX_LOST_MACHINES` new machines in a row have failed. One more failure is allowed if
-    `milestone` shows that the latest machine became Ready.
+    That is the case once more than `MAX_LOST_MACHINES` new machines in a row have failed. One more failure is allowed
+    if `milestone` shows that the latest machine became Ready.
     """
     limit = MAX_LOST_MACHINES + 1 if milestone.rank is LifecycleStage.READY else MAX_LOST_MACHINES
     return lost_machines > limit
