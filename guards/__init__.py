@@ -12,8 +12,8 @@ The names in `__all__` are stable. Behind them and behind each step is the same 
     kube/   API objects ─▶ Snapshot ─┐           │         │
                                      ├▶ Poll ─▶ core/rollout     ─▶ Verdict ─▶ output ─▶ log, exit code
             Lease ◀──────▶ RunState ─┘   ├────▶ core/gate        ─▶ permits
-                                         └────▶ core/remediation ─▶ Order ─▶ one reboot or delete
-    talos/  machines ─────▶ Round ───────────────▲
+                                         └────▶ core/remediation ─▶ RemediationOrder ─▶ one reboot or delete
+    talos/  machines ─────▶ TalosAnswers ────────▲
 
 `guards.steps.run_step` runs one step. `simulator` implements the interfaces of `kube` and `talos` in memory.
 """
@@ -37,7 +37,7 @@ __all__ = [
     "wait_until_settled",
     "within_budget",
 ]
-_PLACES = {
+_NAMES_BY_MODULE = {
     "guards.library.arguments": ("RunParameters", "Unchecked"),
     "guards.library.cluster": ("Cluster", "Machine"),
     "guards.library.functions": ("preflight", "wait_until_settled", "within_budget"),
@@ -53,7 +53,7 @@ else:  # hidden from type checkers, which would otherwise accept any misspelt na
 
     def __getattr__(name: str) -> object:
         """Import a public name on first use, so that a step installs its signal handlers before any slow import."""
-        for module, names in _PLACES.items():
+        for module, names in _NAMES_BY_MODULE.items():
             if name in names:
                 return getattr(import_module(module), name)
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

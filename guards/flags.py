@@ -147,12 +147,15 @@ def read_submit_parameters(texts: Mapping[str, str]) -> SubmitParameters:
     for spec in USER_PARAMETER_SPECS:
         if value := inputs.pop(spec.name, ""):
             arguments.setdefault(spec.name, value)
-    read_parameters(arguments)
+    read_parameters(arguments)  # called only to validate them
     return _validate({**inputs, "arguments": arguments}, SubmitParameters, SUBMIT_SPECS)
 
 
 def find_cluster(wanted: str, listed: Sequence[str]) -> tuple[str, str]:
-    """Return the namespace and the name of the one listed NAMESPACE/NAME that `wanted` means. Raise BadInput."""
+    """Look up a cluster, given as NAME or NAMESPACE/NAME, and return its namespace and name.
+
+    Raise BadInput unless it matches exactly one NAMESPACE/NAME in `listed`.
+    """
     names = [cluster.partition("/")[2] for cluster in listed]
     matching = [cluster for cluster, name in zip(listed, names, strict=True) if wanted and wanted in (cluster, name)]
     if not matching:

@@ -132,8 +132,12 @@ def _is_required_condition(entry: str) -> bool:
 
 def required_condition_types(entries: tuple[str, ...], scope: Role) -> tuple[str, ...]:
     """Return the condition types that `requiredConditions` asks of the machines of one scope."""
-    parts = (entry.rpartition(":") for entry in entries)
-    return tuple(dict.fromkeys(kind for prefix, _, kind in parts if prefix in ("", scope)))
+    condition_types: list[str] = []
+    for entry in entries:
+        scope_prefix, _, condition_type = entry.rpartition(":")  # "workers:StorageSettled", or "StorageSettled"
+        if scope_prefix in ("", scope) and condition_type not in condition_types:
+            condition_types.append(condition_type)
+    return tuple(condition_types)
 
 
 ConditionTypes = Annotated[tuple[str, ...], BeforeValidator(_parse_condition_types)]

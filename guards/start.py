@@ -123,9 +123,8 @@ def _build_environment(
 ) -> Environment:
     """Return the clients and monitors that this step of a run needs."""
     talos = _talos_client(verb, parameters, client, stop)
-    environment = Environment(
-        cluster=client, clock=client, journal=journal, talos=talos, receiver=_receiver(parameters)
-    )
+    receiver = _receiver(parameters)
+    environment = Environment(cluster=client, clock=client, journal=journal, talos=talos, receiver=receiver)
 
     supervises = verb in (*SCOPES, WAIT_STEP)
     if supervises and parameters.checks:
@@ -212,9 +211,8 @@ def _probe_tools(parameters: Parameters, client: Client, stop: threading.Event) 
     from guards.checks.credentials import mounted_secret_reader
     from guards.talos.sidecar import make_talosctl_waiter
 
-    tools = ProbeTools(
-        secrets=mounted_secret_reader(Path(SECRETS_FOLDER)), talosctl=make_talosctl_waiter(Path(TALOSCTL_PATH), stop)
-    )
+    secrets = mounted_secret_reader(Path(SECRETS_FOLDER))
+    tools = ProbeTools(secrets=secrets, talosctl=make_talosctl_waiter(Path(TALOSCTL_PATH), stop))
     if not parameters.reboot_freed:
         return tools
     from guards.talos.hosts import HostClient

@@ -27,19 +27,26 @@ Such a suspension has no end time, so this length is assumed.
 
 _PERSISTED_FIELDS = [field for field in fields(RunState) if field.metadata["persisted"]]
 
+_FIELDS_KEPT_WHILE_SUSPENDED = (
+    # The run, its cluster and the API server's clock
+    "started_at", "cluster_uid", "restored", "forgetful", "pinned", "control_plane_size", "connected", "clock",
+    # Waits, check results and the notifications already sent
+    "waits", "waiting_since", "waited", "held_since", "passed", "told",
+    # Counters and measured durations
+    "replaced", "updated_machines", "update_seen_at", "sizes", "arriving", "most_down", "replacement_times",
+    # Rounds and hooks
+    "rounds", "rounds_ended", "preparations", "blamed",
+    # Failed machines, and hosts that are yet to be wiped
+    "downtimes", "damage", "last_copies", "freed_hosts", "host_awaited_at",
+)  # fmt: skip
+
 
 def state_for_suspension(run_state: RunState, wait: Wait, now: datetime) -> RunState:
     """Return the part of the run state that is kept while the Workflow is suspended, such as its counters.
 
     The pod that starts after the suspension evaluates the machines from scratch.
     """
-    kept_fields = (
-        "started_at", "cluster_uid", "restored", "forgetful", "pinned", "waits", "waiting_since", "waited", "told",
-        "held_since", "replaced", "updated_machines", "update_seen_at", "sizes", "arriving", "most_down",
-        "replacement_times", "passed", "control_plane_size", "rounds", "rounds_ended", "preparations", "blamed",
-        "connected", "clock", "downtimes", "damage", "last_copies", "freed_hosts", "host_awaited_at",
-    )  # fmt: skip
-    kept_values = {name: getattr(run_state, name) for name in kept_fields}
+    kept_values = {name: getattr(run_state, name) for name in _FIELDS_KEPT_WHILE_SUSPENDED}
     resumes_at = wait.until or now + OPEN_ENDED_SUSPENSION
     return RunState(**kept_values, suspensions=run_state.suspensions + 1, suspended_until=resumes_at)
 
@@ -106,7 +113,6 @@ def _shift_timestamps(value: Any, offset: timedelta) -> Any:
     if isinstance(value, Mapping):
         return {key: _shift_timestamps(entry, offset) for key, entry in value.items()}
     if is_dataclass(value) and not isinstance(value, type):
-        return replace(
-            value, **{field.name: _shift_timestamps(getattr(value, field.name), offset) for field in fields(value)}
-        )
+        shifted = {field.name: _shift_timestamps(getattr(value, field.name), offset) for field in fields(value)}
+        return replace(value, **shifted)
     return value

@@ -139,17 +139,13 @@ def _check_replacements(
 
     successors = {record.successor for record in records}
     for any_pool in snapshot.pools:
+        recorded_count = _count_recorded_removals(snapshot, any_pool, records)
         if any_pool is pool:
-            removal_count = max(
-                _count_taken(snapshot, any_pool, usable), _count_recorded_removals(snapshot, any_pool, records)
-            )
+            removal_count = max(_count_taken(snapshot, any_pool, usable), recorded_count)
             # Where nothing guards the data, a scale-down may take several machines in one write.
             open_count += removal_count if is_guarded else min(removal_count, 1)
         elif is_guarded or _has_data_safeguards(parameters, pool_key(any_pool.scope, any_pool.name)):
-            open_count += max(
-                _count_opened(snapshot, any_pool, usable, successors),
-                _count_recorded_removals(snapshot, any_pool, records),
-            )
+            open_count += max(_count_opened(snapshot, any_pool, usable, successors), recorded_count)
 
     if open_count > parameters.max_concurrent_unavailable:
         return f"{open_count} replacements would be open, and the budget is {parameters.max_concurrent_unavailable}"
@@ -304,11 +300,8 @@ def _count_remaining(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) 
 def _names_at_risk(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
     """Return the names of the available machines that the controller could pick under this permit."""
     if pool.scope is Scope.CONTROL_PLANE:
-        return [
-            machine.name
-            for machine in snapshot.machines_in(pool)
-            if _is_up(machine) and _is_permit_for(permit, machine)
-        ]
+        members_up = [machine for machine in snapshot.machines_in(pool) if _is_up(machine)]
+        return [machine.name for machine in members_up if _is_permit_for(permit, machine)]
 
     machine_set = next((candidate for candidate in pool.sets if _is_permit_for(permit, candidate)), None)
     if machine_set is None:
@@ -319,11 +312,8 @@ def _names_at_risk(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
     # The machines beyond `replicas` are deleted even without this permit, which adds those down to its floor. Any
     # machine of the same rank may be picked in their place.
     removed_ranks = set(ranks[permit.floor : machine_set.replicas])
-    return [
-        machine.name
-        for machine in members
-        if _is_up(machine) and _deletion_rank(snapshot, pool, machine) in removed_ranks
-    ]
+    members_up = [machine for machine in members if _is_up(machine)]
+    return [machine.name for machine in members_up if _deletion_rank(snapshot, pool, machine) in removed_ranks]
 
 
 def _set_members(snapshot: Snapshot, pool: Pool, set_uid: str) -> list[Machine]:

@@ -180,11 +180,13 @@ class LeaseState:
 def with_history(run_state: RunState, lease_state: LeaseState) -> RunState:
     """Return the run state, extended with data that earlier runs stored in the Lease.
 
-    The data is how long each pool's replacements took, and the pools whose soak time or health checks an older release
-    left unfinished. If a pool has no measured durations, the typical duration from watch mode is used. A check that has
-    failed since a hook of the last run still names that hook, whose effect outlasts the run. A new run also
-    inherits what is known about the API server's clock, how long machines were seen down, which of them may
-    hold a last copy, and which hosts are yet to be wiped.
+    A new run inherits:
+
+    - how long each pool's replacements took, or else the typical duration from watch mode;
+    - the pools whose soak time or health checks an older release left unfinished;
+    - the hooks that are suspected of making a check fail, because their effect outlasts the run;
+    - what is known about the API server's clock, and how long machines were seen down;
+    - the machines that may hold a last copy, and the hosts that are yet to be wiped.
     """
     typical_times = {}
     for pool, pace in lease_state.paces.items():

@@ -44,8 +44,8 @@ class Poll(Memoizing):
     def scopes_up_to(self, scope: Scope) -> tuple[Scope, ...]:
         """Return the parts of the cluster that this run rolls out, in order, up to and including `scope`.
 
-        For a run of the whole cluster, `scopes_up_to(WORKERS)` is the control plane and then the workers. The control plane
-        comes first, because MachineSets wait until it is stable.
+        For a run of the whole cluster, `scopes_up_to(WORKERS)` is the control plane and then the workers. The control
+        plane comes first, because MachineSets wait until it is stable.
         """
         return tuple(covered for covered in self.scopes if SCOPES.index(covered) <= SCOPES.index(scope))
 

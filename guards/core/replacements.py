@@ -114,7 +114,7 @@ class Replacement:
 
     @property
     def discarded_by_closing(self) -> str:
-        """What a person gives up by closing this record. Print it wherever `commands.close` is offered."""
+        """A description of what an operator gives up by closing this record, to print with the `gate skip` command."""
         machines = ", ".join(departure.machine for departure in self.pending)
         hooks = f"the afterMachine hooks of {machines} and " if machines else ""
         if self.scale_down:

@@ -59,7 +59,7 @@ class Round:
     Each value is one string with the names and inputs of that phase's hooks (see `guards.shared.hooks.encode_call`).
     """
     update: str = ""
-    """The state of the machine's in-place updates (`update_of`) when the latest hooks were called.
+    """The state of the machine's in-place updates (`update_marker`) when the latest hooks were called.
 
     Their result counts only while that state is unchanged. It is stored here, because a pod can die between
     writing the RolloutPermit and writing the Lease.
@@ -84,8 +84,9 @@ class HookRun:
     results: Mapping[str, str] = field(default_factory=dict)
     """Each hook's output, by hook name."""
     machine: str = ""
+    """The name of the old machine that the hooks were called with."""
     successor: str = ""
-    """This and `machine` are the values that the hooks were called with."""
+    """The name of the new machine that the hooks were called with."""
     remedies: tuple[Remedy, ...] = ()
     """The remedies that the failed hook suggests. Only the built-in storage steps suggest any."""
 
@@ -104,7 +105,7 @@ class Preparation:
     """The phases and names of the hooks, for messages."""
     began_at: datetime
     counts_from: datetime
-    """The time from which the next poll adds to `held`. It lies ahead while the machine is not held."""
+    """The time from which the next poll measures `held`. It is in the future while the machine is not held."""
     held: timedelta = timedelta(0)
     """The total time for which the machine has been held since these hooks."""
     repeats: int = 0

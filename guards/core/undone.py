@@ -35,6 +35,7 @@ def describe_undone_steps(
             is_freed = host.machine in (record.departed, record.name)
             if is_freed and host.stage not in (HostStage.REBOOTED, HostStage.WIPING):
                 steps.append(f"{host} still needs a reboot (which erases its disks), unless it has a BMC")
+
         for departure in record.pending:
             for hook in select_hook_names(parameters.hooks, Phase.AFTER_MACHINE, [record.pool]):
                 kind = "storage step" if hook in storage_steps else f"{Phase.AFTER_MACHINE} hook"
@@ -43,7 +44,7 @@ def describe_undone_steps(
 
 
 def describe_unused_preparations(preparations: Mapping[str, Preparation]) -> list[str]:
-    """Describe the before hooks of the machines that have not left."""
+    """Warn of each machine whose before hooks have run, for example to drain it, although it was not removed."""
     return [
         f"the hooks {preparation.hooks} were called for {machine}, and nothing undoes their work while it stays"
         for machine, preparation in preparations.items()

@@ -52,7 +52,7 @@ class Finding:
     gist: str = dataclasses.field(default="", compare=False)
     """The cause without the details that soon go out of date, such as machine conditions. Empty if it has none."""
     key: str = dataclasses.field(default="", compare=False)
-    """What tells it from the rule's other findings, such as the key of a wait or the waiver of a precondition."""
+    """An ID among the findings of the same rule, such as the key of a wait or the waiver of a precondition."""
 
     def __str__(self) -> str:
         return sentences.format_findings([self])
@@ -153,7 +153,7 @@ class Wait:
     pool: str = ""
     """The pool whose rollout is delayed, as `Kind name`.
 
-    Rules leave `pool` and `before` empty, and `guards.core.gate.waits.waits` sets both afterwards.
+    Rules leave `pool` and `before` empty, and `guards.core.gate.waits.find_waits` sets both afterwards.
     """
     before: str = ""
     """The names of the machines whose removal is delayed.
@@ -214,7 +214,7 @@ class Verdict:
 
     exit: Exit | None
     sentence: str
-    """The one-line status message for the run list. `failed` and `adding` derive it from `causes`."""
+    """The one-line status message for the run list. `failed` and `with_findings` derive it from `causes`."""
     findings: tuple[Finding, ...] = ()
     """Additional findings to log for this poll."""
     poll_within: timedelta = timedelta(seconds=30)
@@ -325,11 +325,9 @@ class Result:
 
         It is meant for outputs that have no separate field for those commands, such as Argo's.
         """
-        return (
-            self.reason.removesuffix(".") + sentences.format_pause_commands(self.commands)
-            if self.commands
-            else self.sentence
-        )
+        if not self.commands:
+            return self.sentence
+        return self.reason.removesuffix(".") + sentences.format_pause_commands(self.commands)
 
     def reason_within(self, limit: int) -> str:
         """Return `reason` as one line of at most `limit` bytes. No command is cut."""

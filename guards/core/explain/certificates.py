@@ -30,7 +30,7 @@ class CertificateRotation:
     expires_at: datetime
     """The earliest expiry among those machines."""
     is_due: bool
-    """Whether that date is near. Every upgrade of a kubeadm control plane has one, mostly months away."""
+    """Whether the expiry is near enough to report. In an ordinary upgrade, it is usually months away."""
     is_late: bool
     """Whether a machine would be replaced too late, even if only the windows and the timed waits held it."""
     text: str
@@ -105,7 +105,7 @@ def _why_late(poll: Poll, pool: Pool, machines: list[Machine]) -> str:
         if start is None:
             return ""  # the run fails with `no-window`, and that message has the date
         end = start + required_window_time(poll, pool)
-        # An unplanned wait, such as a failing check, alerts the operator only after `WAIT_OVERDUE_AFTER`, so allow for that.
+        # Leave a margin: an unplanned wait, such as a failing check, is reported only after `WAIT_OVERDUE_AFTER`.
         if machine.certificates_expire_at and end + WAIT_OVERDUE_AFTER > machine.certificates_expire_at:
             # Only the day is shown, so that the text does not change at every poll.
             return f"the replacement of {machine.name} is expected on {end:%Y-%m-%d}, which is too late"
@@ -118,13 +118,13 @@ def _format_time(instant: datetime) -> str:
 
 
 def describe_due_expiry(poll: Poll) -> str:
-    """Return the date of a rotation that is due, for a message about something else. Empty if there is none."""
+    """Return a note on certificates that expire soon, to append to another message. Empty if none do."""
     rotation = find_held_rotation(poll)
     return rotation.text if rotation and rotation.is_due else ""
 
 
 def rotation_finding(poll: Poll, rotation: CertificateRotation, *, active: bool) -> Finding:
-    """Return the date with its remedies. `active` means that a run is in progress, whose settings are fixed."""
+    """Return the finding that reports the expiry. Set `active` if a run is in progress and would have to be stopped."""
     remedies = _rotation_remedies(poll, rotation, active=active)
     return Finding("certificates", rotation.text, subject=rotation.pool.reference, remedies=remedies)
 

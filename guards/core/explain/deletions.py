@@ -164,11 +164,10 @@ def _explain_pause(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[s
 
 
 def _explain_unknown_stage(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
+    describe = commands.describe_machines(poll, machine)
     return "Cluster API's controller, or for another controller's finalizer", [
         inspection_remedy("check Cluster API's controller and its log", commands.GET_CORE_CONTROLLER),
-        inspection_remedy(
-            f"check who owns the finalizers of {machine.name}", commands.describe_machines(poll, machine)
-        ),
+        inspection_remedy(f"check who owns the finalizers of {machine.name}", describe),
     ]
 
 

@@ -59,7 +59,10 @@ def _needed_down_machines(poll: Poll, pool: Pool) -> list[Machine]:
 
 
 def data_keeping_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy]:
-    """Yield the remedies that remove the cause of the failure. `poll` is that of the run to start afterwards."""
+    """Yield the remedies that remove the cause of the failure, such as adding a host or reverting a change.
+
+    The remedies suggest a new run with the parameters of `poll`.
+    """
     pool, machine = failure.pool, failure.machine
     submit = commands.submit_for_pool(poll, pool, acknowledge=True)
     yield commands.repair_remedy(poll, machine)

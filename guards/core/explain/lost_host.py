@@ -1,8 +1,8 @@
 """The remedies for an infrastructure object whose provider does not release it, as when its host has died.
 
 A Machine's deletion ends only when the infrastructure provider has removed its finalizer from the infrastructure
-object, such as a MetalMachine. The operator can either fix what blocks the provider (`investigation_remedy`), or abandon the
-host and remove the finalizer by hand (`abandon_host_remedies`).
+object, such as a MetalMachine. The operator can either fix what blocks the provider (`investigation_remedy`), or
+abandon the host and remove the finalizer by hand (`abandon_host_remedies`).
 """
 
 import shlex
@@ -82,12 +82,8 @@ def _provider_advice(poll: Poll, machine: Machine, teardown: Teardown) -> _Provi
         "keep the provider from allocating the host or powering it on, and remove any ownerReferences of the host's "
         "object, or it is deleted too (docs/troubleshooting.md#give-up-a-host)"
     )
-    return _ProviderAdvice(
-        investigate=inspection_remedy(
-            f"repair what keeps the provider from releasing the host of {machine.name}", describe
-        ),
-        retire=Step(retire),
-    )
+    repair = f"repair what keeps the provider from releasing the host of {machine.name}"
+    return _ProviderAdvice(investigate=inspection_remedy(repair, describe), retire=Step(retire))
 
 
 def _sidero_advice(teardown: Teardown, server: str) -> _ProviderAdvice:
@@ -95,7 +91,8 @@ def _sidero_advice(teardown: Teardown, server: str) -> _ProviderAdvice:
 
     Sidero Metal releases a MetalMachine once its ServerBinding is gone, and wipes the Server afterwards.
 
-    It powers an allocated Server on again, unless that is no longer accepted. No ServerClass lists such a Server.
+    Sidero would power an allocated Server on again. Setting `accepted: false` prevents this, and also removes the
+    Server from every ServerClass, so that no other Machine gets it.
     """
     check = f"check Sidero's caps-controller-manager, which needs no host to release {teardown.infrastructure}"
     retire = "withdraw its Server, also in git, so that Sidero neither allocates it nor powers it on"
@@ -111,16 +108,17 @@ def _metal3_advice(namespace: str, name: str) -> _ProviderAdvice:
 
     Metal3 releases a Metal3Machine once its BareMetalHost is deprovisioned, and retries that without end.
 
-    A paused host is neither reconciled nor chosen for a machine. Before 1.14, the Metal3Machine owns its host, which
-    owns its BMC's Secret. A Metal3Machine that is being deleted does not write that reference again.
+    The operator therefore pauses the host, so that it is neither reconciled nor chosen for another machine.
+
+    Before version 1.14, the Metal3Machine owns the BareMetalHost, so the garbage collector would delete the host and
+    its BMC's Secret too. Removing the owner reference prevents this, and a deleting Metal3Machine does not restore it.
     """
     kubectl = f"kubectl -n {shlex.quote(namespace)}"
     host = f"baremetalhost.metal3.io {shlex.quote(name)}"
     retire = "pause its BareMetalHost and remove its owner, so that it is not allocated, deprovisioned or deleted"
     patch = shlex.quote('{"metadata":{"annotations":{"baremetalhost.metal3.io/paused":"lost"},"ownerReferences":null}}')
+    repair = f"repair the BMC or the cleaning of BareMetalHost {name}"
     return _ProviderAdvice(
-        investigate=inspection_remedy(
-            f"repair the BMC or the cleaning of BareMetalHost {name}", f"{kubectl} describe {host}"
-        ),
+        investigate=inspection_remedy(repair, f"{kubectl} describe {host}"),
         retire=Step(retire, f"{kubectl} patch {host} --type merge -p {patch}"),
     )

@@ -102,9 +102,8 @@ def _goes_before_healthy_peers(poll: Poll, pool: Pool, machine: Machine) -> bool
 
 def sibling_machines(poll: Poll, pool: Pool, machine: Machine) -> list[Machine]:
     """Return the machines among which this one's MachineSet or control plane picks the next to remove."""
-    return [
-        peer for peer in exclude_deleting(poll.snapshot.machines_in(pool)) if peer.machine_set == machine.machine_set
-    ]
+    machines = exclude_deleting(poll.snapshot.machines_in(pool))
+    return [peer for peer in machines if peer.machine_set == machine.machine_set]
 
 
 def _advise_marking(poll: Poll, pool: Pool, machine: Machine) -> Finding:
@@ -134,7 +133,7 @@ def _last_copy_note(poll: Poll) -> str:
     """Return a warning to append if a check of the control plane fails. Empty otherwise."""
     reasons = []
     for check in checks_for_pools(poll, [Scope.CONTROL_PLANE]):
-        wait = find_check_wait(poll, check, None, "")
+        wait = find_check_wait(poll, check, after=None, occasion="")
         if wait and is_failing_check(wait):
             reasons.append(wait.reason)
     return f" (its disks may hold the last copy, because {join_truncated(reasons)})" if reasons else ""
@@ -143,7 +142,7 @@ def _last_copy_note(poll: Poll) -> str:
 def manual_delete_remedy(poll: Poll, machine: Machine, condition: str) -> Remedy:
     """Return the steps that delete a control-plane Machine. They keep quorum only if the operator heeds the checks.
 
-    `condition` is the condition with which the instruction begins, such as "if cp-1 does not recover".
+    The instruction begins with `condition`, such as "if cp-1 does not recover".
     """
     peers = [peer for peer in exclude_deleting(poll.snapshot.machines_of(Scope.CONTROL_PLANE)) if peer is not machine]
     # talosctl can reach only the peers that have joined. The output of `etcd members` still lists every member.

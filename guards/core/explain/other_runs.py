@@ -1,7 +1,8 @@
 """Find the runs that could work on a cluster that is over its budget, by asking the gate's own holds about each.
 
-A remedy should suggest only a run that would get somewhere. `simulate_next_run` builds the poll that a run with other parameters
-would see, and `would_get_permit` evaluates the real holds on it, so the advice cannot drift from the gate.
+A remedy should suggest only a run that can make progress. For example, if two workers are down, an ordinary run is
+refused, but a run of the control plane alone may work. `simulate_next_run` builds the poll that such a run would see,
+and `would_get_permit` evaluates the real holds on it, so the advice always agrees with the gate.
 """
 
 from collections.abc import Iterator
@@ -59,6 +60,7 @@ def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
     defaults = {"scope": scope, "repair": False, "repair_machines": (), "acknowledge": False}
 
     workflow = replace(poll.run_state.workflow, is_stopping=False)
+    # Forget what belongs to the current run. With `observes`, the gate uses the given waits instead of computing them.
     run_state = replace(poll.run_state, workflow=workflow, pinned={}, restored="", damage=None, observes=True, waits=())
     return Poll(poll.snapshot, run_state, poll.parameters.model_copy(update=defaults | parameters))
 
@@ -144,7 +146,8 @@ def suggest_control_plane_run(poll: Poll) -> Iterator[Remedy]:
     for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         if count_worst_case_down(run_poll, pool):
             continue
-        if not would_get_permit(run_poll, pool, {machine.name for machine in run_poll.snapshot.machines_in(pool)}):
+        member_names = {machine.name for machine in run_poll.snapshot.machines_in(pool)}
+        if not would_get_permit(run_poll, pool, member_names):
             continue
 
         text = "roll out only the control plane"

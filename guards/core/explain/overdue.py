@@ -1,4 +1,8 @@
-"""The remedies for a wait that is urgent or has lasted too long. Notifications and `explain` show the same ones."""
+"""The remedies for a wait that is urgent or has lasted too long. Notifications and `explain` show the same ones.
+
+For example, if a health check has been failing since the last replacement, the operator can fix what the check
+reports, retry the successor, or as a last resort skip the wait.
+"""
 
 from collections.abc import Iterator
 
@@ -34,7 +38,7 @@ def remedies_for_wait(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
 
 
 def _cause_remedies(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
-    """Return the advice that addresses the wait's cause: undo the hooks that are suspected, or else the rule's own."""
+    """Return how to undo the hooks that may have caused the wait, or else the general advice for the wait's rule."""
     if undo := undo_hook_remedies(poll, wait):
         return undo
     advice = look_up_rule(wait.rule).advice

@@ -1,7 +1,7 @@
 """A possible repair run, and the cluster as that run would find it after the operator's steps.
 
 A repair run alone often cannot remove a failed machine, because Cluster API does not ask to remove it. The operator
-must first annotate the machine, change `replicas` or the template, or close a replacement. An `RepairAttempt` is one
+must first annotate the machine, change `replicas` or the template, or close a replacement. A `RepairAttempt` is one
 combination of these steps, and `simulate_attempt` applies it to a copy of the poll.
 
 `repair_runs` searches for the attempts that would get a permit, and `repair_offers` words them as remedies.
@@ -66,7 +66,8 @@ def simulate_attempt(poll: Poll, attempt: RepairAttempt) -> tuple[Poll, Pool]:
     # names before closing any record.
     named = tuple(target.name for target in attempt.targets if why_name_is_required(poll, target))
     parameters = poll.parameters.model_copy(update={"repair_machines": named})
-    return replace(poll, snapshot=_without_records(snapshot, attempt.records_to_close), parameters=parameters), pool
+    snapshot = _without_records(snapshot, attempt.records_to_close)
+    return replace(poll, snapshot=snapshot, parameters=parameters), pool
 
 
 def _simulate_pool(attempt: RepairAttempt) -> Pool:

@@ -36,12 +36,13 @@ def attempt_as_remedy(poll: Poll, attempt: RepairAttempt) -> Remedy:
     named_machines = run_poll.parameters.repair_machines
     goal = _describe_goal(poll, attempt, named_machines, shrinks=count_surplus(poll, scaled_pool) > 0)
     submit = Step(f"start a repair run to {goal}", commands.submit_named_machines(run_poll))
-    first_instruction, *later_instructions = [*_instructions_before_the_run(poll, attempt, named_machines), [submit]]
+    instructions = list(_instructions_before_the_run(poll, attempt, named_machines))
+    instructions.append([submit])
 
     # The condition, such as "if the data of w-1 exists elsewhere, ", is put in front of the first instruction.
     condition = _describe_condition(poll, attempt, named_machines)
-    steps = [replace(step, text=condition + step.text) for step in first_instruction]
-    for instruction in later_instructions:
+    steps = [replace(step, text=condition + step.text) for step in instructions[0]]
+    for instruction in instructions[1:]:
         steps += instruction
 
     *earlier_steps, submit_step = steps
@@ -52,7 +53,10 @@ def attempt_as_remedy(poll: Poll, attempt: RepairAttempt) -> Remedy:
 def _instructions_before_the_run(
     poll: Poll, attempt: RepairAttempt, named_machines: Sequence[str]
 ) -> Iterator[list[Step]]:
-    """Yield the instructions that precede the run. The steps of one instruction share their text."""
+    """Yield the instructions that precede the run.
+
+    An instruction is a list of steps with the same text, because it can need several commands.
+    """
     pool = attempt.pool
     if attempt.marks_targets and (marks := list(_marking_commands(poll, attempt))):
         yield [Step(f"make {join_machine_names(attempt.targets)} go first", command) for command in marks]
@@ -83,7 +87,8 @@ def _scaling_note(poll: Poll, attempt: RepairAttempt, named_machines: Sequence[s
 
     also_down = [machine for machine in down_machines_with_data(poll) if machine not in attempt.targets]
     if named_machines and also_down and not scale_down_needs_permit(poll.snapshot, attempt.pool):
-        return f", which may need no permit, and then only your checks protect a last copy on {join_machine_names(also_down)}"
+        names = join_machine_names(also_down)
+        return f", which may need no permit, and then only your checks protect a last copy on {names}"
     if has_reusable_host(poll, attempt.targets[0]):
         return f", so that Cluster API removes a machine, and back to {attempt.pool.replicas} after the repair"
     return ""
@@ -125,7 +130,7 @@ def _describe_condition(poll: Poll, attempt: RepairAttempt, named_machines: Sequ
 
 
 def _machine_with_lost_host(poll: Poll, attempt: RepairAttempt, named_machines: Sequence[str]) -> Machine | None:
-    """Return the machine whose host the pool does without from now on. None if the pool keeps its size."""
+    """Return the machine whose host the scale-down gives up for good. None if no host is given up."""
     target = attempt.targets[0]
     if not attempt.scales_down or has_reusable_host(poll, target):
         return None

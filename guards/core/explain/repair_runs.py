@@ -1,7 +1,9 @@
 """Search for the repair runs that would get a permit, by asking the gate's own holds about each attempt.
 
-An `RepairAttempt` is a repair run together with the steps that the operator takes before it. In each pool, the search starts
-with the least effort and stops at the first level that works:
+A `RepairAttempt` is a repair run together with the steps that the operator takes before it. For example, if the host
+of worker w-1 is dead, an attempt may be: mark w-1 for deletion, lower `replicas` by one, and start a repair run.
+
+In each pool, the search starts with the least effort and stops at the first level that works:
 
 1. `_commit_variants` tries no commit, then a new template, then undoing a pending scale-down.
 2. For each of those, `_target_variants` chooses the failed machines to remove, with or without a scale-down.
@@ -47,9 +49,9 @@ def suggest_repair_runs(poll: Poll) -> Iterator[Remedy]:
     run_poll = simulate_next_run(poll, repair=True, repair_after=DOWN_AFTER)
     named_machines = poll.parameters.repair_machines
     failed_records = _failed_replacements(run_poll)
-    attempts = _search_pools(run_poll, named_machines, closes=())
+    attempts = _search_pools(run_poll, named_machines, to_close=())
     if not attempts and failed_records:
-        attempts = _search_pools(run_poll, named_machines, closes=failed_records)
+        attempts = _search_pools(run_poll, named_machines, to_close=failed_records)
     for attempt in attempts:
         yield attempt_as_remedy(run_poll, attempt)
 
@@ -63,11 +65,11 @@ def _failed_replacements(poll: Poll) -> tuple[Replacement, ...]:
     return tuple(record for record in closable if record.successor in down)
 
 
-def _search_pools(poll: Poll, named_machines: Sequence[str], closes: tuple[Replacement, ...]) -> list[RepairAttempt]:
-    """Return the first attempts that work once the replacements in `closes` are closed, in the order of the pools."""
+def _search_pools(poll: Poll, named_machines: Sequence[str], to_close: tuple[Replacement, ...]) -> list[RepairAttempt]:
+    """Return the first attempts that work once the replacements in `to_close` are closed, in the order of the pools."""
     attempts: list[RepairAttempt] = []
     for pool in pools_in_order(poll):
-        attempts += _search_pool(poll, RepairAttempt(pool, records_to_close=closes), named_machines)
+        attempts += _search_pool(poll, RepairAttempt(pool, records_to_close=to_close), named_machines)
         if len(attempts) >= MAX_OFFERS:
             break
     return attempts[:MAX_OFFERS]
@@ -112,7 +114,11 @@ def _commit_variants(poll: Poll, base: RepairAttempt, down: list[Machine]) -> It
 def _target_variants(
     poll: Poll, base: RepairAttempt, down: list[Machine], named_machines: Sequence[str]
 ) -> Iterator[list[RepairAttempt]]:
-    """Yield `base` with each group of targets that is worth a try. A list is tried only if the one before it fails."""
+    """Yield lists of attempts that differ from `base` in their targets, the preferred list first.
+
+    The machines without data ("empty") form one group of targets. The machines with data are either replaced, or
+    removed by a scale-down.
+    """
     empty = tuple(machine for machine in down if holds_no_data(poll, machine))
     with_data = [machine for machine in down if machine not in empty]
     # The operator's choice comes first: the named machines, and then the marked ones.
@@ -188,8 +194,12 @@ def _attempts_with_a_permit(poll: Poll, candidates: list[RepairAttempt]) -> list
 
 def _without_needless_scaling(poll: Poll, attempts: list[RepairAttempt]) -> list[RepairAttempt]:
     """Leave out a scale-down that is only a means to remove an empty worker, if another attempt does that directly."""
-    if any(not attempt.scales_down and holds_no_data(poll, attempt.targets[0]) for attempt in attempts):
-        return [
-            attempt for attempt in attempts if not (attempt.scales_down and has_reusable_host(poll, attempt.targets[0]))
-        ]
-    return attempts
+    if not any(not attempt.scales_down and holds_no_data(poll, attempt.targets[0]) for attempt in attempts):
+        return attempts
+
+    useful_attempts = []
+    for attempt in attempts:
+        is_temporary_scale_down = attempt.scales_down and has_reusable_host(poll, attempt.targets[0])
+        if not is_temporary_scale_down:
+            useful_attempts.append(attempt)
+    return useful_attempts

@@ -1,4 +1,8 @@
-"""How long a controller waits before it retries a write that the gate has rejected. For estimates and messages only."""
+"""Estimate how long a controller waits before it retries a write that the gate has rejected.
+
+Most controllers back off exponentially. After a long hold, a new permit can therefore stay unused until the back-off
+ends or the next periodic resync comes. These figures are used only for estimates and messages.
+"""
 
 from datetime import timedelta
 
@@ -13,9 +17,7 @@ MAX_BACK_OFF = timedelta(minutes=17)
 SYNC_JITTER_FACTOR = 1.1
 """The factor by which controller-runtime may lengthen the sync period: up to a tenth."""
 RECONCILE_DELAY = timedelta(seconds=24)
-"""The estimated time from a controller's periodic resync until it has reconciled the object, including the wait in its
-work queue.
-"""
+"""The estimated time from a controller's resync until it has reconciled the object."""
 RESYNCING_PROVIDERS = ("kubeadm",)
 """The control-plane providers that are assumed to retry a rejected write at their next periodic resync.
 

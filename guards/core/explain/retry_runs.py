@@ -66,7 +66,7 @@ def suggest_retries(poll: Poll, records: Iterable[Replacement], *, active: bool 
 
 
 def _missing_worker_remedies(poll: Poll) -> list[Remedy]:
-    """Return how to complete the first pool that waits for the control plane's upgrade, but could join before it."""
+    """Return the remedy that lets Cluster API create missing workers during the control plane's upgrade, if any."""
     for pool in poll.snapshot.pools:
         if count_blocked_replicas(poll, pool) and could_join_now(poll.snapshot, pool):
             return [commands.skip_upgrade_wait_remedy(poll, pool)]
@@ -122,7 +122,7 @@ def _build_retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine
 
 
 def _as_remedy(poll: Poll, record: Replacement, successor: Machine, steps: list[Step]) -> Remedy:
-    """Return the steps of a retry with what the operator must know to be true, and what it can lose."""
+    """Combine the steps into a remedy that begins with its condition, such as "if the spec of w-4 is at fault"."""
     condition = f"if the spec of {successor.name} is at fault"
     loss = Risk.SAFEGUARDS
     if not _storage_verifies_copies(poll, record):
@@ -147,7 +147,10 @@ def _submit_step(poll: Poll, successor: Machine, *, defers_checks: bool) -> Step
 
 
 def _is_reverted(poll: Poll, pool: Pool, successor: Machine) -> bool:
-    """Return whether the pool is back at a spec from before its outdated successor."""
+    """Return whether the change that created the successor was reverted, rather than corrected by a further change.
+
+    After a revert, a MachineSet or a machine that is older than the successor is up to date again.
+    """
     for machine_set in pool.sets:
         if machine_set.uid == successor.machine_set:
             break
@@ -199,7 +202,7 @@ def _find_prerequisites(poll: Poll, pool: Pool, successor: Machine) -> _Prerequi
 
 
 def _other_commits(poll: Poll, pool: Pool, successor: Machine) -> list[str]:
-    """Return the commits after which the successor goes alone, and Cluster API creates the next one."""
+    """Return the commits that keep Cluster API from removing a second machine, or from delaying the new successor."""
     commits = []
     if any(successor in removal.machines and len(removal.machines) > 1 for removal in predict_removals(poll, pool)):
         count = len(exclude_deleting(poll.snapshot.machines_in(pool)))  # a scale-down would take another machine along
@@ -233,7 +236,7 @@ def _can_return_to(poll: Poll, pool: Pool, machine_set: MachineSet) -> bool:
 
 
 def _marking_steps(poll: Poll, record: Replacement, pool: Pool, successor: Machine) -> list[Step]:
-    """Return the steps after which the successor's owner picks no other machine."""
+    """Return the steps that move the `delete-machine` annotation to the successor, so that it is removed next."""
     machines = exclude_deleting(poll.snapshot.machines_in(pool))
     is_next = successor.outdated and sort_by_deletion_order(poll.snapshot, pool, machines)[0] is successor
     if pool.scope is Scope.CONTROL_PLANE and is_next:

@@ -64,7 +64,8 @@ def close_record_remedy(poll: Poll, record: Replacement) -> Remedy:
         text = f"if its hooks are not needed or you have done their work, {text}"
 
     if at_risk := _possible_last_copies(poll, record):
-        text += f", and can let a later run wipe {join_machine_names(at_risk)} unnamed, which may hold the last copy of some data"
+        names = join_machine_names(at_risk)
+        text += f", and can let a later run wipe {names} unnamed, which may hold the last copy of some data"
         return Remedy(text, command, Risk.DATA)
     return _remedy_with_risk(poll, record, text, command)
 

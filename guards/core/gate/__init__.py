@@ -2,10 +2,10 @@
 
 1. `machines.removals`: which write each controller will try next, and what it would cost (`Loss`).
 2. `conditions.priority`: one queue for the whole cluster. A removal never waits for one that is behind it.
-3. `plan`: takes the queue in order. A removal is allowed if it has no hold and no wait; `wanted` returns the permits.
+3. `plan`: takes the queue in order. A removal is allowed if it has no hold and no wait.
 4. `holds`: the vetoes, such as quorum and budget. The table in its `__init__.py` says which apply to each `Loss`.
 5. `waits`: the delays that the user has configured, such as soak time and checks, with a table of their own.
-6. `transitions`: turns the wanted permits into the next status of the RolloutPermit.
+6. `transitions`: turns the permits of the allowed removals into the next status of the RolloutPermit.
 
 `conditions` has one module for each subject of a hold or a wait. `machines` has the facts below them: `health`
 classifies a machine, `accounting` counts what every usable permit could remove, and `tracking` follows replacements.

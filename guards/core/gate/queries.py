@@ -1,4 +1,8 @@
-"""Decide what a step reads about workloads in the background, so that the answers are there when the gate asks."""
+"""Decide what a step reads about workloads in the background, so that the answers are there when the gate asks.
+
+With `preconditions.workloads`, a removal needs the baseline of its Node, and a replacement is complete only after a
+comparison with that baseline. Both take requests to the workload cluster, which must not delay a poll.
+"""
 
 from collections.abc import Iterator
 from datetime import timedelta

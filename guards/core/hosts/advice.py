@@ -1,8 +1,10 @@
 """Tell an operator which freed host needs them, and why.
 
-A freed host needs an operator if no run may reboot it, if its reboot or wipe has not worked, or if it may hold a last
-copy. If a new Machine is waiting for the host, the run reports an urgent wait. Otherwise the host is
-"spare", and the run normally only logs a note.
+A host is "freed" when its Machine is deleted. Without a BMC, it must be rebooted before Sidero can wipe and reuse it.
+
+It needs an operator if no run may reboot it, if its reboot or wipe has not worked, or if it may hold a last copy. If a
+new Machine is waiting for the host, the run reports an urgent wait. Otherwise the host is "spare", and the run normally
+only logs a note.
 """
 
 import shlex

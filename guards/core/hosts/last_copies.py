@@ -57,8 +57,10 @@ def _lost_peer_risks(poll: Poll, host: FreedHost) -> list[DataRisk]:
         text = f"{join_truncated(failed)} has failed or was paused since the permit"
         risks.append(DataRisk(name="", text=text, remedies=(fix,)))
     if host.serving is None:
-        cause = "the Lease had no room for the names of the Machines that served at the permit"
-        return [*risks, DataRisk(name=waiver_name_for_host(poll, host), text=cause)] if host.installation else risks
+        if host.installation:  # a run could reboot this host, but cannot tell whether a peer has disappeared
+            cause = "the Lease had no room for the names of the Machines that served at the permit"
+            risks.append(DataRisk(name=waiver_name_for_host(poll, host), text=cause))
+        return risks
 
     accounted_for = {host.machine, *failed, *serving_machine_names(poll)}
     for name in host.serving:

@@ -139,7 +139,11 @@ def _left_with_a_permit(poll: Poll, host: FreedHost, machine: Machine | None) ->
 
 
 def _left_after_revocation(poll: Poll, host: FreedHost, record: Replacement, machine: Machine | None) -> bool:
-    """Return whether the Machine may have left when its permit was no longer usable."""
+    """Return whether the Machine may have left when its permit was no longer usable.
+
+    For example, the run has revoked the permit, and an operator deletes the Machine ten minutes later. A MachineSet's
+    permit counts as lapsed only if the controller has not used it.
+    """
     snapshot = poll.snapshot
     left_at = (machine and machine.deleting_since) or snapshot.server_time
     pool = find_record_pool(poll, record)
@@ -171,9 +175,11 @@ def with_next_hosts(poll: Poll) -> Poll:
     for machine in next_machines:
         if not machine.server or is_departing(machine):
             continue
-        host = (
-            recorded_hosts[machine.server] if _is_recorded(recorded_hosts, machine) else _new_host_entry(poll, machine)
-        )
+        if _is_recorded(recorded_hosts, machine):
+            host = recorded_hosts[machine.server]
+        else:
+            host = _new_host_entry(poll, machine)
+
         if answer := poll.snapshot.probed.installations.get(machine.name):
             addresses = tuple(dict.fromkeys((answer.address, *host.addresses)))
             host = replace(host, installation=answer.id, addresses=addresses)
@@ -194,7 +200,7 @@ def _allowed_machines(poll: Poll) -> list[Machine]:
 
 
 def with_servers(poll: Poll, servers: Mapping[str, ServerState]) -> Poll:
-    """Return the poll with each host whose Machine is gone at the stage that Sidero reports."""
+    """Return the poll with each vacated host advanced or forgotten, according to the state of its Sidero Server."""
     hosts = dict(poll.run_state.freed_hosts)
     progress = dict(poll.run_state.progress)
     for host in vacated_hosts(poll):

@@ -112,7 +112,7 @@ def find_drain_obstacles(budgets: Sequence[DisruptionBudget], pods: Sequence[Pod
     index = _index_pods(pods)
     refusals = {}
 
-    budgets_by_pod: dict[int, dict[str, DisruptionBudget]] = {}
+    budgets_by_pod: dict[int, dict[str, DisruptionBudget]] = {}  # keyed by id(), because a Pod is not hashable
     for budget in sorted(budgets, key=str):
         selected = [pod for pod in _candidate_pods(budget, index) if budget.selects(pod)]
         refusals[str(budget)] = _find_permanent_refusal(budget, selected, index)
@@ -204,18 +204,13 @@ def _find_permanent_refusal(
     if _allows_eviction_now(budget):
         return None
     if budget.sync_failed:  # the controller then leaves observedGeneration as it was
-        return DrainObstacle(
-            name, Status.FAILED, cause="cannot be computed by its controller (SyncFailed)", fix=describe
-        )
+        cause = "cannot be computed by its controller (SyncFailed)"
+        return DrainObstacle(name, Status.FAILED, cause=cause, fix=describe)
     if not budget.observed:
         return DrainObstacle(name, Status.UNKNOWN, cause="has no status for its current spec yet", fix=describe)
     if not budget.expected:
-        return DrainObstacle(
-            name,
-            Status.FAILED,
-            cause="expects no pods and allows no eviction",
-            fix=safe_remedy(f"set minAvailable of {name} to a number"),
-        )
+        fix = safe_remedy(f"set minAvailable of {name} to a number")
+        return DrainObstacle(name, Status.FAILED, cause="expects no pods and allows no eviction", fix=fix)
 
     alive = [pod for pod in selected if pod.phase not in _FINISHED_PHASES]
     unmanaged = sum(not pod.controller for pod in alive)  # replica counts do not include these

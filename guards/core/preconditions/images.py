@@ -1,4 +1,7 @@
-"""Work out the URLs at which to check that a machine image exists, and interpret the HTTP responses."""
+"""Work out the URLs at which to check that a machine image exists, and interpret the HTTP responses.
+
+A misspelt image would otherwise show only after the old machine was wiped. `guards.probes.images` sends the requests.
+"""
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
@@ -41,13 +44,13 @@ class Image:
     sources: tuple[str | ImageProblem, ...]
     """The URLs from which a machine tries to pull the image, in order.
 
-    A URL that cannot be checked is replaced by a Problem that gives the reason.
+    A URL that cannot be checked is replaced by an `ImageProblem` that gives the reason.
     """
     in_registry: bool = False
     checksum_for: str = ""
     """For a checksum file, the name of the file whose checksum it must have."""
     implied: bool = False
-    """Whether the step pods need not be able to reach it."""
+    """Whether the run's pods need no access to this image, as for the kubelet image in its default registry."""
 
     @property
     def name(self) -> str:
@@ -85,7 +88,7 @@ def redact_url(url: str) -> str:
 
 
 def check_source_url(url: str) -> str | ImageProblem:
-    """Return the URL if it can be requested anonymously, otherwise a Problem with the reason."""
+    """Return the URL if it can be requested anonymously, otherwise the reason why it cannot."""
     if not parse_url_host(url):
         return ImageProblem(Status.SKIPPED, "the address is not a valid http or https URL")
     if "@" in urlsplit(url).netloc:
@@ -142,7 +145,7 @@ def _api_root(endpoint: str, overrides_path: bool) -> str:
 
 
 def interpret_http_status(url: str, code: int) -> ImageProblem | None:
-    """Convert the HTTP status of an image lookup into a Problem, or None if the image exists."""
+    """Convert the HTTP status of an image lookup into a problem, or None if the image exists."""
     if code == 200:
         return None
     if code in (401, 403):
@@ -150,11 +153,11 @@ def interpret_http_status(url: str, code: int) -> ImageProblem | None:
 
     cause = f"{parse_url_host(url)} returns HTTP {code}"
     if code == 400 and _IMAGE_FACTORY_PATH.search(url):
-        fix = (
-            "the Image Factory cannot build the schematic; remove the extensions that this Talos version lacks, in git"
-        )
-        return ImageProblem(Status.FAILED, cause, fix)
-    return ImageProblem(Status.FAILED, cause) if code in (404, 410) else inconclusive_problem(url, cause)
+        advice = "remove the extensions that this Talos version lacks, in git"
+        return ImageProblem(Status.FAILED, cause, fix=f"the Image Factory cannot build the schematic; {advice}")
+    if code in (404, 410):
+        return ImageProblem(Status.FAILED, cause)
+    return inconclusive_problem(url, cause)
 
 
 def inconclusive_problem(url: str, cause: str) -> ImageProblem:
@@ -164,18 +167,21 @@ def inconclusive_problem(url: str, cause: str) -> ImageProblem:
 
 
 def check_checksum_file(checksums: bytes, name: str) -> ImageProblem | None:
-    """Return a Problem if a checksum file lists files, but not this one. A file with only a checksum fits any."""
+    """Return a problem if a checksum file lists files, but not this one. A file with only a checksum fits any."""
     if len(checksums.split()) < 2 or name.encode() in checksums:
         return None
     return ImageProblem(Status.FAILED, "it has no line for the OS image", "add one, or correct the address in git")
 
 
 def merge_problems(problems: Sequence[ImageProblem]) -> ImageProblem:
-    """Merge the failed lookups at all of an image's URLs into one Problem.
+    """Merge the failed lookups at all of an image's URLs into one problem.
 
     The image counts as missing only if every URL lacks it.
     """
     statuses = {problem.status for problem in problems}
-    status = next(status for status in (Status.SKIPPED, Status.UNKNOWN, Status.FAILED) if status in statuses)
+    least_certain_first = (Status.SKIPPED, Status.UNKNOWN, Status.FAILED)
+    status = next(status for status in least_certain_first if status in statuses)
+
     fix = next((problem.fix for problem in problems if problem.status is status and problem.fix), "")
-    return ImageProblem(status, ", ".join(dict.fromkeys(problem.cause for problem in problems)), fix)
+    distinct_causes = dict.fromkeys(problem.cause for problem in problems)
+    return ImageProblem(status, ", ".join(distinct_causes), fix)

@@ -86,9 +86,8 @@ def stuck_since(machine: Machine, poll: Poll, lease_state: LeaseState) -> dateti
     progressed_at = poll.run_state.milestones[machine.uid].at
     seen_down_at = poll.run_state.down_since[machine.uid]
     ready_changed_at = poll.now - timestamp_age(machine.ready_since or poll.snapshot.server_time, poll)
-    remediated_at = [
-        record.at for record in lease_state.acts if record.uid == machine.uid and not record.is_refused_reboot
-    ]
+    actions = [record for record in lease_state.acts if record.uid == machine.uid]
+    remediated_at = [record.at for record in actions if not record.is_refused_reboot]
     return max(progressed_at, seen_down_at, ready_changed_at, *remediated_at)
 
 

@@ -39,10 +39,8 @@ def check_peer_answers(case: RemediationCase) -> Iterator[Finding]:
             reason = answer.text if answer else "not queried"
             yield Finding("R-silence", f"{machine.name} does not answer: {reason}")
         elif not is_same_host(machine.node, answer.hostname):
-            yield Finding(
-                "R-identity",
-                f"{answer.address} answers as {answer.hostname}, expected {machine.node} of {machine.name}",
-            )
+            text = f"{answer.address} answers as {answer.hostname}, expected {machine.node} of {machine.name}"
+            yield Finding("R-identity", text)
         elif answer.stage not in WORKING_STAGES:
             yield Finding("R-stage", f"{machine.name}: Talos is in stage {answer.stage}, and may go down next")
 

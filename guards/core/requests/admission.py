@@ -2,7 +2,7 @@
 
 A run that a person submits is always admitted. A triggered run may stem from an event that was delivered twice or late,
 and must not restart a rollout that has failed or was stopped. So each generation of the control plane gets at most one
-triggered run. A run of the backstop is admitted only if nothing has changed since it was created.
+triggered run. A run that the backstop (the periodic resync) has created is admitted only if nothing has changed since.
 
 The request record is updated with the decision, whether the run is admitted or declined.
 """

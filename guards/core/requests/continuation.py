@@ -1,6 +1,6 @@
 """Decide which run the backstop may start for a Cluster that has work left, and no active run.
 
-There are two cases:
+The backstop is a periodic Workflow that looks for rollouts which lack a run. It may start a run in two cases:
 
 - The last run ended for a harmless reason, such as a lost pod. The backstop continues it with the same arguments, but
   only for the specs that it was started for.
@@ -139,7 +139,7 @@ def _arguments_for_a_change(poll: Poll, record: RequestRecord) -> dict[str, str]
 
 
 def _can_start_unattended(poll: Poll) -> bool:
-    """Return whether a new rollout may start unattended: the specs have rested, and all machines are available."""
+    """Return whether a new rollout may start unattended: the specs have settled, and all machines are available."""
     snapshot = poll.snapshot
     if poll.parameters.enforce and not plan(poll):
         return False  # only a replacement is open, such as one by a MachineHealthCheck
@@ -148,9 +148,8 @@ def _can_start_unattended(poll: Poll) -> bool:
 
 def have_specs_settled(snapshot: Snapshot) -> bool:
     """Return whether no pool's spec is known to have changed within `SPEC_QUIET_PERIOD`."""
-    return all(
-        snapshot.server_time - pool.changed_at >= SPEC_QUIET_PERIOD for pool in snapshot.pools if pool.changed_at
-    )
+    change_times = [pool.changed_at for pool in snapshot.pools if pool.changed_at]
+    return all(snapshot.server_time - changed_at >= SPEC_QUIET_PERIOD for changed_at in change_times)
 
 
 def count_outdated(snapshot: Snapshot) -> int:
@@ -165,7 +164,7 @@ def count_runs_without_progress(snapshot: Snapshot, record: RequestRecord) -> in
     if record.ending is Ending.HOLD or count_outdated(snapshot) < request.outdated:
         return 0
     if fingerprint_specs(snapshot).workers != request.specs.workers and request.scope is not Scope.CONTROL_PLANE:
-        return 0  # the numbers are those of two different commits
+        return 0  # a new commit has changed which machines are outdated, so the counts are not comparable
     return request.fruitless + 1
 
 

@@ -49,21 +49,21 @@ def expiry_findings(dates: ExpiryDates, parameters: Parameters, now: datetime) -
 
 def _list_expiries(dates: ExpiryDates, parameters: Parameters) -> Iterator[_Expiry]:
     """Yield every credential, and the control-plane certificates that expire first."""
-    file = talosconfig_key(parameters.cluster_namespace, parameters.cluster_name)
+    file_name = talosconfig_key(parameters.cluster_namespace, parameters.cluster_name)
     for secret, expires_at in dates.talosconfigs.items():
-        subject = f"the Talos credential {file} in Secret {secret}"
-        issue = f"talosctl -n CONTROL_PLANE_ADDRESS config new --roles=os:operator --crt-ttl=720h {file}"
-        remedy = _store_secret_remedy(parameters, secret, file, Step("issue another", issue))
+        subject = f"the Talos credential {file_name} in Secret {secret}"
+        issue = f"talosctl -n CONTROL_PLANE_ADDRESS config new --roles=os:operator --crt-ttl=720h {file_name}"
+        remedy = _store_secret_remedy(parameters, secret, file_name, Step("issue another", issue))
         yield _Expiry(key=f"talos {secret}", subject=subject, at=expires_at, remedy=remedy)
 
     for secret, expires_at in dates.kubeconfig_clients.items():
-        subject = f"the client certificate of kubeconfig {file} in Secret {secret}"
-        remedy = _new_kubeconfig_remedy(parameters, secret, file)
+        subject = f"the client certificate of kubeconfig {file_name} in Secret {secret}"
+        remedy = _new_kubeconfig_remedy(parameters, secret, file_name)
         yield _Expiry(key=f"client {secret}", subject=subject, at=expires_at, remedy=remedy)
 
     for secret, expires_at in dates.kubeconfig_authorities.items():
-        subject = f"the CA of kubeconfig {file} in Secret {secret}"
-        remedy = _new_kubeconfig_remedy(parameters, secret, file, Step("rotate the workload cluster's CA"))
+        subject = f"the CA of kubeconfig {file_name} in Secret {secret}"
+        remedy = _new_kubeconfig_remedy(parameters, secret, file_name, Step("rotate the workload cluster's CA"))
         yield _Expiry(key=f"ca {secret}", subject=subject, at=expires_at, remedy=remedy)
 
     if dates.machines:
@@ -72,18 +72,19 @@ def _list_expiries(dates: ExpiryDates, parameters: Parameters) -> Iterator[_Expi
         yield _Expiry(key="control-plane", subject=subject, at=expires_at, remedy=_rotation_remedy(parameters))
 
 
-def _new_kubeconfig_remedy(parameters: Parameters, secret: str, file: str, *earlier_steps: Step) -> Remedy:
+def _new_kubeconfig_remedy(parameters: Parameters, secret: str, file_name: str, *earlier_steps: Step) -> Remedy:
     """Return the remedy that replaces the kubeconfig in this Secret."""
     if secret != KUBECONFIGS_SECRET:  # `connect` does not write a user's own Secret
-        return _store_secret_remedy(parameters, secret, file, *earlier_steps, Step(f"save a new kubeconfig as {file}"))
+        save = Step(f"save a new kubeconfig as {file_name}")
+        return _store_secret_remedy(parameters, secret, file_name, *earlier_steps, save)
     connect = cli_hint("connect", f"{parameters.cluster_namespace}/{parameters.cluster_name}")
     return safe_remedy("connect the cluster again", connect, *earlier_steps)
 
 
-def _store_secret_remedy(parameters: Parameters, secret: str, file: str, *earlier_steps: Step) -> Remedy:
-    """Return the remedy that stores `file` in the Secret. It uses a patch, to keep the keys of the other clusters."""
+def _store_secret_remedy(parameters: Parameters, secret: str, file_name: str, *earlier_steps: Step) -> Remedy:
+    """Return the remedy that stores the file in the Secret. It uses a patch, to keep the keys of the other clusters."""
     kubectl = f"kubectl -n {parameters.workflow_namespace}"
-    content = f"{kubectl} create secret generic {secret} --from-file={file} --dry-run=client -o json"
+    content = f"{kubectl} create secret generic {secret} --from-file={file_name} --dry-run=client -o json"
     command = f"{content} | {kubectl} patch secret {secret} --patch-file /dev/stdin"
     return safe_remedy("store it", command, *earlier_steps)
 

@@ -1,9 +1,8 @@
 """Find control-plane changes that never triggered a run, so that the periodic resync (`backstop`) can start one.
 
-Finished Workflows are kept for seven days (RUN_RETENTION). If a more recent change has no Workflow, its trigger was missed.
-
-Older changes are left to an operator, for two reasons. Their Workflow may have run and been deleted since. And a new
-run might also roll out a later commit that changed only workers.
+Finished Workflows are kept for seven days (`RUN_RETENTION`). If a more recent change has no Workflow, its trigger was
+missed. Older changes are left to an operator, for two reasons. Their Workflow may have run and been deleted since. And
+a new run might also roll out a later commit that changed only workers.
 """
 
 from dataclasses import dataclass

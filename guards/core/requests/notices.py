@@ -131,12 +131,12 @@ def waiting_work_notice(poll: Poll, record: RequestRecord, lease_state: LeaseSta
     topic, state = _describe_idle_state(poll, record, has_recovered=has_recovered)
 
     is_stopped = record.ending is Ending.STOPPED
-    undone = _describe_open_replacements(poll, is_healthy=is_healthy)
-    details = (undone, *describe_work_left(poll, poll.scopes_with_pools), describe_due_expiry(poll))
+    unfinished = _describe_open_replacements(poll, is_healthy=is_healthy)
+    details = (unfinished, *describe_work_left(poll, poll.scopes_with_pools), describe_due_expiry(poll))
     summary = "; ".join(filter(None, details))
 
     remedies: list[Remedy] = []
-    if is_stopped and undone and can_start:
+    if is_stopped and unfinished and can_start:
         remedies.append(safe_remedy("finish the current machine only", commands.cli(poll, "stop", "--after-machine")))
 
     # A slow host looks like a bad commit, so nobody is asked to acknowledge while a machine is down.
@@ -146,7 +146,7 @@ def waiting_work_notice(poll: Poll, record: RequestRecord, lease_state: LeaseSta
 
     finding = Finding("stopped" if is_stopped else "no-run", f"{state}: {summary}", remedies=tuple(remedies))
     is_halted_by_operator = is_stopped or snapshot.cluster.hold is not None
-    is_deliberate = is_halted_by_operator and is_healthy and not undone
+    is_deliberate = is_halted_by_operator and is_healthy and not unfinished
     return Notice(topic, (finding, *verdict.findings), is_deliberate=is_deliberate)
 
 
@@ -169,8 +169,8 @@ def _describe_idle_state(poll: Poll, record: RequestRecord, *, has_recovered: bo
 
 def _describe_open_replacements(poll: Poll, *, is_healthy: bool) -> str:
     """Describe the open replacements that may not complete without a run. Empty if there are none."""
-    undone = []
+    unfinished = []
     for record in replacements_to_finish(poll):
         if record.departed_at and (needs_run_to_complete(poll, record) or not is_healthy):
-            undone.append(f"{record} waits for {record.waiting_for}")
-    return join_truncated(undone) if undone else ""
+            unfinished.append(f"{record} waits for {record.waiting_for}")
+    return join_truncated(unfinished) if unfinished else ""

@@ -1,7 +1,11 @@
 """Keep the baseline of a machine that is about to go, from before its hooks until its replacement is complete.
 
-A baseline must be read before the `beforeMachine` hooks, which may drain the Node. It is kept in the machine's
-preparation until the permit is granted, and in the replacement's record from then on.
+A baseline lists the workloads that work on the machine's Node, so it must be read before the `beforeMachine` hooks,
+which may drain the Node. It moves through three places:
+
+1. the snapshot, when it has just been read;
+2. the machine's preparation in the run state, once the hooks have been called;
+3. the replacement's record in the RolloutPermit, once the permit is granted.
 """
 
 from dataclasses import replace

@@ -18,7 +18,8 @@ from guards.shared.rules import look_up_rule
 def with_suspected_hooks(poll: Poll, wait: Wait, machines: Iterable[Machine] = ()) -> Wait:
     """Return the wait, with a remark that names the before hooks which may have caused it.
 
-    Hooks that an earlier poll has suspected take precedence over those that have just run for `machines`.
+    If an earlier poll has already suspected some hooks (`RunState.blamed`), they are named again. Otherwise the
+    suspects are the hooks that have just run for one of `machines`.
     """
     key = blame_key(wait)
     suspected_hooks = ""
@@ -32,6 +33,8 @@ def with_suspected_hooks(poll: Poll, wait: Wait, machines: Iterable[Machine] = (
 def blame_key(wait: Wait) -> str:
     """Return the key of this wait in `RunState.blamed`, or "" if no hook can be its cause."""
     if wait.rule == "check":
+        # A failing check's wait has the key "CHECK OCCASION". Use only the check, so the key is the same for every
+        # removal that the check delays.
         check_key, _, _occasion = wait.key.partition(" ")
         return f"check {check_key}" if is_failing_check(wait) else ""
     return wait.rule if look_up_rule(wait.rule).may_be_caused_by_hooks else ""

@@ -64,8 +64,8 @@ def _required_downtime(poll: Poll) -> timedelta:
 def downtime_waits(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Yield a wait while a machine that counts as broken may only be rebooting.
 
-    The removal of an unavailable machine waits for this proof for every machine that is down. It treats them all
-    as lost, and the controller may pick one of them instead.
+    If the removal takes an unavailable machine, the downtime of every unavailable machine must be confirmed. The gate
+    treats them all as lost, and the controller may pick any of them.
     """
     if removal.loss is Loss.NOTHING:
         return

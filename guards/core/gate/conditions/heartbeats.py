@@ -36,9 +36,9 @@ def record_connection(poll: Poll) -> RunState:
 
 
 def heartbeat_waits(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Delay the removal of machines that may hold data.
+    """Delay the removal of machines that may hold data until the Ready Nodes have fresh heartbeats.
 
-    A machine that goes alone needs no heartbeat of its own, unless it may hold a last copy.
+    If only one machine is removed, it does not matter whether that machine is alive, unless it may hold a last copy.
     """
     if removal.loss is Loss.NOTHING:
         return
@@ -89,9 +89,8 @@ def _check_heartbeats(poll: Poll, exempt: Machine | None) -> Iterator[Wait]:
         yield Wait("heartbeat", reason, key=UNREADABLE_KEY, remedies=(restore, _ignore_heartbeats_remedy(poll)))
         return
 
-    ready_machines = [
-        machine for machine in poll.snapshot.machines if machine is not exempt and _needs_heartbeat(machine, poll)
-    ]
+    other_machines = [machine for machine in poll.snapshot.machines if machine is not exempt]
+    ready_machines = [machine for machine in other_machines if _needs_heartbeat(machine, poll)]
     silent_machines = [machine for machine in ready_machines if leases.status_of(machine.node) in _FAILURE_TEXTS]
     if silent_machines:
         yield _silent_nodes_wait(poll, leases, silent_machines)

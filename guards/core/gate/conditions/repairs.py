@@ -96,9 +96,8 @@ def _check_one_at_a_time(poll: Poll, pool: Pool) -> Iterator[Finding]:
     """Yield a hold while another machine is leaving, starting or missing, or the Node Leases have yet to be read."""
     awaited = machines_in_transition(poll)
     if pool.scope is Scope.CONTROL_PLANE:  # a worker's deletion may never end, and etcd must not wait for that
-        awaited = [
-            machine for machine in awaited if machine.scope is pool.scope or machine.uid not in damaged_uids(poll)
-        ]
+        down_at_start = damaged_uids(poll)
+        awaited = [machine for machine in awaited if machine.scope is pool.scope or machine.uid not in down_at_start]
     if awaited:
         yield Finding("order", f"waiting for {join_machine_names(awaited)}")
     if len(poll.snapshot.machines_in(pool)) < pool.replicas and not waits_for_control_plane(poll.snapshot, pool):
@@ -164,7 +163,16 @@ def _check_deletion_order(poll: Poll, pool: Pool, removal: Removal) -> Iterator[
         yield Finding("repair-after", f"{join_machine_names(too_recent)} may still come back")
         return
 
-    # These are the machines that the controller could pick instead of a chosen one.
+    yield from _check_alternatives(poll, pool, removal, chosen=chosen, down=down)
+
+
+def _check_alternatives(
+    poll: Poll, pool: Pool, removal: Removal, *, chosen: list[Machine], down: list[Machine]
+) -> Iterator[Finding]:
+    """Yield a hold if the controller could use the permit for a machine that is not in `chosen`.
+
+    `down` lists all the unavailable machines that the run could repair with this permit.
+    """
     alternatives = [machine for machine in removal_candidates(poll, pool, removal) if machine not in chosen]
     chosen_names = join_machine_names(chosen)
     if alternatives:

@@ -25,7 +25,7 @@ def soak_time(poll: Poll, pool_key: str) -> timedelta:
 
 
 def replacement_soak_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
-    """Yield a reason to wait if the replacement's new machine, or a held scale-down, is still in its soak time."""
+    """Yield a reason to wait if the soak time after this replacement or scale-down is not over."""
     started_at = record.available_at
     if started_at is None or not _needs_soak(poll, record):
         return

@@ -43,6 +43,7 @@ def data_loss_outcomes(poll: Poll, pool: Pool, machines: Collection[Machine]) ->
         return []
 
     outcomes = []
+    # An enabled probe without a result counts as unknown, except in a read-only CLI command (`observes`).
     for probe, rules in PER_MACHINE_PROBES.items():
         probe_outcomes = poll.snapshot.probed.outcomes.get(probe)
         if probe_outcomes is not None:
@@ -62,7 +63,7 @@ def find_wipe_blockers(poll: Poll, pool: Pool, machines: Collection[Machine]) ->
 
 
 def machines_to_wipe(poll: Poll, pool: Pool) -> list[Machine]:
-    """Return the pool's machines that this rollout or a held scale-down may wipe."""
+    """Return the pool's machines that this rollout or a scale-down that needs a permit may wipe."""
     next_uids: set[str] = set()
     for removal in predict_removals(poll, pool):
         next_uids.update(machine.uid for machine in removal_candidates(poll, pool, removal))

@@ -1,8 +1,8 @@
 """Reasons to withhold a permit. To add one, write a function and list it in the table below.
 
 A hold sees two sets of machines. `removal.machines` are those that the controller is expected to remove, and decide
-whose turn it is. `could_go` adds those that it might pick instead. A hold about what is on a machine's disks uses the
-second.
+whose turn it is. `removal_candidates` adds those that it might pick instead. A hold that protects the data on a
+machine's disks must consider all the candidates.
 """
 
 from collections.abc import Iterator, Mapping
@@ -93,6 +93,7 @@ BY_LOSS: Mapping[Loss, tuple[Hold, ...]] = {
     Loss.SURPLUS: (_no_successor, open_replacement, _no_usable_window, _retry),
     Loss.HEALTHY: _IN_TURN,
 }
+"""The further holds that apply to a removal, by the state of the machine that it takes."""
 NOT_IN_A_REPAIR_RUN: tuple[Hold, ...] = (out_of_turn, one_machine_per_pool, budget)
 """The holds that `_repair_run_holds` replaces."""
 

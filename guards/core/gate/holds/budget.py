@@ -41,7 +41,8 @@ def budget(request: Request) -> Iterator[Finding]:
         if machine.foreign and machine.scope in scopes and (machine.deleting_since or not is_ready(machine)):
             usage[machine.name] = 1
 
-    # One unavailable machine of this pool is the one that goes. If it is another, the pool's own hold objects.
+    # Assume that one of this pool's unavailable machines is the machine to remove, so that it does not count twice.
+    # If that is not so, `one_machine_per_pool` or `quorum` withholds the permit.
     others_in_the_pool = count_worst_case_down(poll, pool) - 1
     if others_in_the_pool > 0:
         usage[pool.reference] = others_in_the_pool
@@ -58,7 +59,7 @@ def budget(request: Request) -> Iterator[Finding]:
 
 
 def _is_about_to_remove(request: Request, peer: Pool) -> bool:
-    """Return whether the pool keeps its share between two machines: it has its turn, or it needs no permit."""
+    """Return whether the pool needs room in the budget soon, because it is ahead in the queue or needs no permit."""
     if peer in request.pools_ahead:
         return True
     return is_gate_open(request.poll.snapshot, peer) and bool(predict_removals(request.poll, peer))

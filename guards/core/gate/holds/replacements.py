@@ -60,9 +60,8 @@ def _already_open(request: Request) -> Iterator[Finding]:
     poll = request.poll
     for record in find_blocking_replacements(poll, request.pool, request.removal):
         record_pool = find_record_pool(poll, record)
-        if record_pool and record.successor in find_stranded_workers(
-            poll, record_pool
-        ):  # waiting would not close the record
+        # A stranded successor is replaced only after the control plane's upgrade, so waiting for it would never end.
+        if record_pool and record.successor in find_stranded_workers(poll, record_pool):
             yield from upgrade_cycle_holds(poll, request.pool, request.removal, f"{record} is open")
         if record.available_at is None:
             yield Finding("replacement", f"{record} is open, and waits for {record.waiting_for}")
@@ -75,7 +74,7 @@ def _about_to_open(request: Request) -> Iterator[Finding]:
     limit = max_open_replacements(poll, *SCOPES)
     recorded = {record.name for record in find_competing_replacements(poll, request.pool, removal)}
 
-    # Every replacement counts against a guarded one, also against one that gets its permit at this poll.
+    # If a pool with data safeguards gets a permit at this poll, all replacements count, even those of unguarded pools.
     is_guarded_ahead = any(
         has_data_safeguards(poll, pool_key_of(pool)) and machines_with_data(earlier)
         for pool, earlier in request.allowed_ahead

@@ -34,7 +34,8 @@ def explains_removal(permit: Permit, machine: Machine, snapshot: Snapshot) -> bo
                 continue
             is_used = machine_set.generation != permit.generation
             is_within_limit = machine_set.replicas >= (permit.floor or 0)
-            if is_used and is_within_limit and len(machines_in_set(snapshot, pool, machine_set)) > machine_set.replicas:
+            is_still_shrinking = len(machines_in_set(snapshot, pool, machine_set)) > machine_set.replicas
+            if is_used and is_within_limit and is_still_shrinking:
                 return True
     return False
 

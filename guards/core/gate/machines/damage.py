@@ -41,7 +41,7 @@ def record_damage(poll: Poll) -> RunState:
 
 
 def _unlisted_last_copies(poll: Poll) -> frozenset[str]:
-    """Return the recorded last copies that this poll does not list, except those that the run may remove by name.
+    """Return the recorded last copies that are missing from the snapshot, unless the operator has named them.
 
     Such a machine need not be gone: its pool may be exempt for a while. If it is gone, its entry has no effect.
     """
@@ -77,6 +77,7 @@ def last_copy_names(poll: Poll) -> frozenset[str]:
 
 
 def _compute_last_copies(poll: Poll) -> frozenset[str]:
+    """Return the recorded names, plus the machines that are down together or were down during a storage rebuild."""
     names = {machine.name for machine in recorded_last_copies(poll)}
     if not poll.parameters.enforce:
         return frozenset(names)

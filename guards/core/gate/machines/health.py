@@ -1,4 +1,9 @@
-"""Machine health predicates for the gate, based on the current conditions and how long they have held."""
+"""Machine health predicates for the gate, based on the current conditions and how long they have held.
+
+A machine is "stable" once it has been available for a few seconds, and "down" once it has been unavailable for half a
+minute. A machine that is down is "broken" if its Node has failed for longer than a reboot takes (`repairAfter`), and
+"degraded" if its Node may still be running workloads.
+"""
 
 from datetime import datetime, timedelta
 

@@ -122,4 +122,8 @@ def _deletion_priority(snapshot: Snapshot, pool: Pool, machine: Machine) -> floa
     # With order Oldest, a healthy machine of about a year ties with an unhealthy one.
     seconds = max((snapshot.server_time - machine.created_at).total_seconds(), 0)
     by_age = UNHEALTHY_PRIORITY * (1 - math.exp(-seconds / TEN_DAYS_IN_SECONDS))
-    return {"Oldest": by_age, "Newest": UNHEALTHY_PRIORITY - by_age}.get(pool.deletion_order, HEALTHY_PRIORITY)
+    if pool.deletion_order == "Oldest":
+        return by_age
+    if pool.deletion_order == "Newest":
+        return UNHEALTHY_PRIORITY - by_age
+    return HEALTHY_PRIORITY

@@ -30,10 +30,15 @@ class _SetCounts:
 
 def predict_scale_downs(snapshot: Snapshot, pool: Pool) -> dict[str, int]:
     """Return by how many replicas the controller asks to lower each old MachineSet, by UID. Others are left out."""
-    old_sets = [_count_machines(snapshot, pool, machine_set) for machine_set in pool.sets if machine_set.outdated]
-    current_sets = [
-        _count_machines(snapshot, pool, machine_set) for machine_set in pool.sets if not machine_set.outdated
-    ]
+    old_sets = []
+    current_sets = []
+    for machine_set in pool.sets:
+        counts = _count_machines(snapshot, pool, machine_set)
+        if machine_set.outdated:
+            old_sets.append(counts)
+        else:
+            current_sets.append(counts)
+
     _plan_scale_downs(old_sets, current_sets, min_available=max(pool.replicas - 1, 0))
     scale_downs = {old.uid: old.scale_down for old in old_sets if old.scale_down}
 
@@ -53,7 +58,11 @@ def _count_machines(snapshot: Snapshot, pool: Pool, machine_set: MachineSet) -> 
 
 
 def _plan_scale_downs(old_sets: list[_SetCounts], current_sets: list[_SetCounts], min_available: int) -> None:
-    """Set `scale_down` of the old MachineSets in two passes: their unavailable replicas first, and then any."""
+    """Set `scale_down` of the old MachineSets in two passes: their unavailable replicas first, and then any.
+
+    The controller stops when the pool has no more replicas (`spare_replicas`) or available machines
+    (`spare_available`) than the `min_available` that it must keep.
+    """
     old_replicas = sum(old.replicas for old in old_sets)
     current_available = sum(min(current.replicas, current.available) for current in current_sets)
     spare_replicas = old_replicas + current_available - min_available

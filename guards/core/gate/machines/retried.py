@@ -1,7 +1,10 @@
 """The outdated successors that an operator has named for a retry (`submit --machine NAME`, without `--repair`).
 
-A retry replaces a successor that does not work. It continues the same record, so the record's pending hooks and
-failing checks wait for the next successor.
+For example, a bad commit replaces w-1 with w-4, which is Ready but makes a health check fail. The check then holds
+every removal, even that of w-4 after a revert. The operator therefore starts a run with `--machine w-4`, which arrives
+in `Parameters.repair_machines`.
+
+The retry continues the record of w-1, so its pending hooks and failing checks wait for the next successor.
 """
 
 from guards.core.gate.machines.removals import Removal, removal_candidates

@@ -43,10 +43,9 @@ def could_join_now(snapshot: Snapshot, workers: Pool) -> bool:
         if find_blocking_skew(workers, control_plane):
             return False
         # A kubelet must not have a newer minor version than any API server. Cluster API compares only the specs.
-        if any(
-            parse_version_numbers(machine.version)[:2] < worker_minor for machine in snapshot.machines_in(control_plane)
-        ):
-            return False
+        for machine in snapshot.machines_in(control_plane):
+            if parse_version_numbers(machine.version)[:2] < worker_minor:
+                return False
     return bool(worker_minor)
 
 
