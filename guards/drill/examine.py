@@ -1,4 +1,4 @@
-"""The subcommand `drill`: evaluate once, from a pod, what a run would, and send a test notification. It only reads.
+"""The subcommand `drill`, which evaluates a run's preconditions and checks once, and sends a test notification.
 
 A drill is a Workflow that shows whether a run could work, without removing a machine. It runs in a pod so that it has a
 run's network, Secrets and permissions. Each thing that it tries becomes one row of a table (`rows`).

@@ -1,7 +1,9 @@
 """Derive the result of each hook's trial from the nodes in the Workflow's status. No I/O.
 
-A *trial* starts a hook's pod before any machine is removed. Its `TrialMethod` says how far it can safely go: a hook that
-supports `dry_run` is called, while for others the pod only starts. `parameters.call` lists the trials to expect.
+A *trial* starts a hook's pod before any machine is removed, to find faults such as a missing Secret. A hook that
+supports `dry_run` is really called, while for other hooks the pod only starts (see `TrialMethod`).
+
+`parameters.call` names the trials that Argo was asked to start. Each of them becomes one row of the result table.
 """
 
 import re
@@ -57,8 +59,10 @@ def build_trial_rows(nodes: list[Object], parameters: VerdictParameters, now: da
         if pod is None:
             continue
         rows[trial.name] = _row_from_pod(trial, pod, parameters, now)
+        # A trial can count as failed while its pod is still Pending. Argo keeps waiting for that pod, so the pods of
+        # later trials may never be created.
         if rows[trial.name] and get_str(pod, "phase") == "Pending":
-            is_blocked = True  # Argo still waits for this pod, so later trials may never get theirs
+            is_blocked = True
 
     expects_more_pods = len(rows) < len(trials_with_pods) and not is_blocked
     is_undecided = None in rows.values() or expects_more_pods
@@ -69,12 +73,11 @@ def build_trial_rows(nodes: list[Object], parameters: VerdictParameters, now: da
 
 def _have_trials_ended(nodes: list[Object], call: str) -> bool:
     """Return whether Argo has finished the template that runs the trials of this call."""
-    groups = (
-        node
-        for node in nodes
-        if get_str(node, "templateName") == TRY_TEMPLATE and get_input(node, CALL_PARAMETER) == call
-    )
-    return any(get_str(group, "phase") in ("Succeeded", *FAILED_PHASES) for group in groups)
+    for node in nodes:
+        runs_these_trials = get_str(node, "templateName") == TRY_TEMPLATE and get_input(node, CALL_PARAMETER) == call
+        if runs_these_trials and get_str(node, "phase") in ("Succeeded", *FAILED_PHASES):
+            return True
+    return False
 
 
 def _row_from_pod(trial: Trial, node: Object, parameters: VerdictParameters, now: datetime) -> DrillRow | None:
@@ -140,9 +143,8 @@ def _diagnose_failure(trial: Trial, node: Object, parameters: VerdictParameters)
 def _row_without_result(name: str, trial: Trial | None, parameters: VerdictParameters) -> DrillRow:
     """Return the row of a hook that the template lacks, that cannot be tried, or whose pod never finished."""
     if trial is None:
-        return DrillRow(
-            name, "bad", "this WorkflowTemplate does not have the hook; export and sync", next=EXPORT_COMMAND
-        )
+        cause = "this WorkflowTemplate does not have the hook; export and sync"
+        return DrillRow(name, "bad", cause, next=EXPORT_COMMAND)
     if reason := _SKIP_REASONS.get(trial.method):
         return DrillRow(trial.title, "unknown", reason, next="capi-rollout doctor")
     command = f"argo get -n {parameters.workflow_namespace} {parameters.workflow_name}"

@@ -91,9 +91,8 @@ def _describe_stuck_pods(nodes: list[Object]) -> Iterator[str]:
 
 def _submit_flags(workflow: Object) -> tuple[str, ...]:
     """Return the flags with which `submit` repeats this run."""
-    arguments = {
-        get_str(row, "name"): get_str(row, "value") for row in get_list(workflow, "spec", "arguments", "parameters")
-    }
+    entries = get_list(workflow, "spec", "arguments", "parameters")
+    arguments = {get_str(entry, "name"): get_str(entry, "value") for entry in entries}
 
     scope = arguments.get("scope")
     flags = [f"--scope {scope}"] if scope in SCOPES else []

@@ -1,6 +1,9 @@
-"""The only reader of text that earlier releases stored instead of fields: timelines, status messages and Leases.
+"""Convert the logs, status messages and Lease data of earlier releases to the current data model.
 
-The patterns describe what those releases wrote. Do not adapt them when a log line is reworded.
+Earlier releases stored a run's history and result as plain text, where the current one stores JSON. Their Workflows and
+Leases must still be readable after an upgrade, so this module recovers the fields from that text.
+
+The patterns describe what those releases wrote. Do not adapt them when a current log line is reworded.
 """
 
 import re
@@ -95,7 +98,11 @@ def recover_causes(result: Result) -> Result:
 
 
 def _parse_finding(text: str, rule: str) -> Finding:
-    """Build a finding from one cause in a message, without the advice that follows the cause."""
+    """Build a finding from one cause in a message, without the advice that follows the cause.
+
+    For an unmet precondition, the finding's `key` is the waiver that the advice names. Any other finding gets a `gist`,
+    or short form, from the first clause.
+    """
     first, *rest = split_clauses(text.removesuffix(".")) or [""]
     before_advice = takewhile(lambda clause: not _ADVICE.match(clause), rest)
     cause = Finding(cast("RuleId", rule), "; ".join([first, *before_advice]))
@@ -292,9 +299,8 @@ def _certain_states(before: dict[str, MachineState], counts: re.Match[str]) -> d
     if not is_truncated:  # only then is a machine that the line omits either gone or Ready
         for name, state in before.items():
             if name not in (*deleting, *down):
-                states[name] = (
-                    MachineState.ABSENT if state in (MachineState.DELETING, MachineState.ABSENT) else MachineState.READY
-                )
+                was_removed = state in (MachineState.DELETING, MachineState.ABSENT)
+                states[name] = MachineState.ABSENT if was_removed else MachineState.READY
 
     for name in deleting:
         states[name] = MachineState.DELETING

@@ -1,4 +1,4 @@
-"""`Cluster`, the handle that the public functions read through."""
+"""The public `Cluster` class: read-only access to a live or recorded cluster, for functions such as `preflight`."""
 
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -190,7 +190,10 @@ def as_guard_errors() -> Iterator[None]:
     except Unauthenticated as error:
         raise GuardError(str(error), error.exit) from error
     except Forbidden as error:
-        advice = f"in a pod, use the ServiceAccount {GUARDS_ACCOUNT}, which `serviceAccounts: [guards]` in rollout.yaml exports"
+        advice = (
+            f"in a pod, use the ServiceAccount {GUARDS_ACCOUNT}, "
+            "which `serviceAccounts: [guards]` in rollout.yaml exports"
+        )
         raise GuardError(f"{error.cause}. Next: {advice}", error.exit) from error
     except (KubeError, UnreadableLease) as error:
         raise GuardError(str(error), error.exit) from error

@@ -1,6 +1,7 @@
 """What the public functions return and raise.
 
-These classes are separate from the rules' own, which may change. Their fields are those of the JSON output.
+These classes mirror the internal ones in `guards.core.verdict`, so that those can change without breaking users' code.
+Their fields match the CLI's JSON output.
 """
 
 from dataclasses import dataclass

@@ -10,7 +10,7 @@ from contextlib import suppress
 
 from guards.exits import Exit
 from guards.flags import read_parameters
-from guards.kube.access import CLUSTER, LEASE, ROLLOUT_PERMIT, WORKFLOW_TEMPLATE_KIND, Kind
+from guards.kube.access import ANY_LABELS, CLUSTER, LEASE, ROLLOUT_PERMIT, WORKFLOW_TEMPLATE_KIND, Kind
 from guards.kube.argo.applied import config_map_reader, find_site_values_input, read_installed_parameters
 from guards.kube.capi import rows
 from guards.kube.capi.control_planes import registry
@@ -91,7 +91,7 @@ def _detect_provider(api: ManagementCluster, namespace: str, name: str) -> str:
     # Two providers implement TalosControlPlane, at different API versions. A list request shows which is served.
     for adapter in registry.adapters_for_kind(reference.kind):
         with suppress(NotServed):
-            api.list(adapter.kind, namespace, "", lambda _: None)
+            api.list(adapter.kind, namespace, ANY_LABELS, lambda _: None)
             return adapter.provider
     return registry.OTHER_PROVIDER
 

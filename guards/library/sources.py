@@ -1,4 +1,8 @@
-"""The two sources of a public `Cluster`: an API server and a recording. Neither can write."""
+"""The two sources of a public `Cluster`: an API server and a recording. Neither can write.
+
+Both implement `guards.kube.ports.ManagementCluster`, which documents the methods. A *recording* is a set of objects
+that the user has saved, for example with `kubectl get -o json`.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -6,7 +10,7 @@ from datetime import datetime, timedelta
 from itertools import chain
 from typing import NoReturn, Self, TypeVar
 
-from guards.kube.access import READ_VERBS, Kind, pluralize_kind
+from guards.kube.access import CLUSTER_WIDE, READ_VERBS, Kind, pluralize_kind
 from guards.kube.attribution import attribute_to_object
 from guards.kube.errors import Forbidden, Malformed, NotFound, NotServed
 from guards.kube.fields import get_label, get_str
@@ -122,9 +126,8 @@ class Recording(_RejectWrites):
 
     def _in_namespace(self, kind: Kind, namespace: str) -> Sequence[Object]:
         self.served_version(kind)  # raises NotServed, as a server would
-        matching = [
-            item for item in self.objects_of_kind(kind) if namespace in ("", get_str(item, "metadata", "namespace"))
-        ]
+        objects = self.objects_of_kind(kind)
+        matching = [item for item in objects if namespace in (CLUSTER_WIDE, get_str(item, "metadata", "namespace"))]
         return sorted(matching, key=lambda item: get_str(item, "metadata", "name"))
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:

@@ -65,6 +65,7 @@ class EventLog:
     """A size-limited event log that keeps the first and the last events of each type."""
 
     def __init__(self, limit: int = MAX_EVENTS_BYTES) -> None:
+        # Each type gets its share of the limit: one half for its first events, and one half for its last.
         half_share_bytes = (limit - _RESERVED_BYTES) // (2 * sum(SHARES_BY_EVENT_TYPE.values()))
         self._buffers = {
             event_type: HeadTailBuffer[_Entry](half_share_bytes * share)

@@ -95,7 +95,7 @@ class Journal:
     def record_events(self, events: Iterable[Event], replaced: int, updated: int = 0) -> None:
         """Add one poll's events to the `events` output, and save the counts of replaced and updated machines.
 
-        The final `finish` event reports those counts.
+        The final `end` event reports those counts.
         """
         with self._lock:
             self._replaced = replaced
@@ -135,7 +135,7 @@ class Journal:
     def cancelled_approval(self) -> str:
         """Return the ID of the Argo Suspend node whose approval request this step cancels, or "" if there is none.
 
-        The ID becomes the step's `cancelled_approval` output, which ends the node without approving it. A step that Argo will
+        The ID becomes the step's `released` output, which ends the node without approving it. A step that Argo will
         retry cancels nothing.
         """
         if self._result is None or self._result.exit in RETRIED_EXIT_CODES:
@@ -163,7 +163,7 @@ class Journal:
             return result
 
     def _end_event(self, now: datetime, result: Result) -> Ended:
-        """Return the `finish` event for a result, with its message and causes cut to their size limits."""
+        """Return the `end` event for a result, with its message and causes cut to their size limits."""
         # Only a refusal is caused by a rule. A timeout mentions rules merely to show what the step was waiting for.
         refusals = result.causes if result.exit is Exit.REFUSED else ()
         rule = next((cause.rule for cause in reversed(refusals) if cause.rule), "")
@@ -191,11 +191,11 @@ class Journal:
         If `text` is a Finding and no `event` is given, the Finding itself is recorded as an event.
         """
         if isinstance(text, Finding):
-            message = sentences.format_with_remedies(
-                text.text, text.remedies, event_log.TEXT_LIMITS[FindingReported.type]
-            )
-            event = event or FindingReported(now, text.rule, message, text.subject)
-            text = f"  {sentences.format_findings([text], LINE_LIMIT - 2)}"
+            finding = text
+            limit = event_log.TEXT_LIMITS[FindingReported.type]
+            message = sentences.format_with_remedies(finding.text, finding.remedies, limit)
+            event = event or FindingReported(now, finding.rule, message, finding.subject)
+            text = f"  {sentences.format_findings([finding], LINE_LIMIT - 2)}"
         with self._lock:
             if self._result is None:
                 if event is not None:

@@ -1,4 +1,4 @@
-"""Read a file whose size nobody has checked, such as one that the user names."""
+"""Read a user-supplied file with a size limit, so that a wrong path cannot exhaust the memory."""
 
 import errno
 from pathlib import Path

@@ -57,13 +57,16 @@ def meets_host_requirement(value: str | None, operator: str, values: tuple[str, 
     As in Metal3, an invalid requirement matches no host. For example, Metal3 does not accept the operator
     `DoesNotExist`.
     """
+    # The patterns also check the number of values: `[_]` is exactly one, and `[_, *_]` is at least one.
     match operator, values:
         case ("=" | "==", [_]) | ("in", [_, *_]):
             return value in values
         case ("!=", [_]) | ("notin", [_, *_]):
             return value not in values
-        case ("exists" | "!", []):
-            return (value is None) == (operator == "!")
+        case ("exists", []):
+            return value is not None
+        case ("!", []):
+            return value is None
         case ("gt" | "lt", [limit]) if value and _INTEGER.fullmatch(value) and _INTEGER.fullmatch(limit):
             return int(value) > int(limit) if operator == "gt" else int(value) < int(limit)
     return False

@@ -2,6 +2,10 @@
 
 A message ends with the ID of its rule, as in `[quorum]`. The rules themselves are implemented elsewhere. This table
 only says how a run and the commands treat their findings: for example, whether the run ends, or an alert fires.
+
+docs/rules.md explains each rule. `G1` to `G6` limit the unavailable machines, the `R-` rules restrict the remediation
+of a stuck machine, and the `Q-` rules protect etcd's quorum during a remediation. An entry with a bare `RuleTraits()`
+needs no special treatment.
 """
 
 from dataclasses import dataclass

@@ -1,7 +1,7 @@
-"""Turn causes and remedies into sentences. These are for people: no code may read them.
+"""Format findings and their remedies as status messages. The wording may change, so code must never parse it.
 
-A `limit` is in bytes. To meet it, causes are shortened and whole remedies are left out, because half a command is a
-different command.
+Each `limit` argument is a size in bytes. To meet it, the cause is shortened and whole remedies are left out. A remedy
+is never truncated, because an operator might run the incomplete command.
 
 A finding with two remedies reads like this:
 

@@ -41,7 +41,7 @@ def read_site_values(text: str) -> dict[str, dict[str, str]]:
     """
     if text.lstrip().startswith("{"):
         return _SITE_VALUES.validate_json(text)
-    import yaml
+    import yaml  # slow to import, and not needed for the JSON form
 
     try:
         document = yaml.load(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))  # noqa: S506 - a SafeLoader
@@ -71,10 +71,14 @@ def _to_parameter_text(name: str, value: Any) -> Any:
             return json.dumps(pools, separators=(",", ":"))
         case "storage" | "volumes", list():
             return json.dumps([_with_snake_case_keys(entry) for entry in value], separators=(",", ":"))
-        case "checks", list():  # the same text as `check_specs.encode`; Parameters validates it
+        case "checks", list():  # the same text as `encode_checks`; Parameters validates it
             return escape_substitutions(json.dumps([_with_snake_case_keys(check) for check in value]))
     return value
 
 
 def _with_snake_case_keys(part: dict[str, Any]) -> dict[str, Any]:
-    return {to_snake(key): _with_snake_case_keys(value) if key == "source" else value for key, value in part.items()}
+    """Convert an entry's keys from camelCase to snake_case, including those in a check's nested `source`."""
+    converted = {}
+    for key, value in part.items():
+        converted[to_snake(key)] = _with_snake_case_keys(value) if key == "source" else value
+    return converted

@@ -36,7 +36,8 @@ NUMBER_INPUT = "number"
 POOL_INPUT = "pool"
 STAGES_INPUT = "stages"
 
-# The parameter `round` holds the `ROUND_FIELDS` of a round with `ROUND_SEPARATOR` between them, or NO_ROUND after the last one.
+# The value of the parameter `round` consists of these fields, joined with `ROUND_SEPARATOR`. After the last round, its
+# value is `NO_ROUND`.
 ROUND_FIELDS = (
     NUMBER_INPUT,
     MACHINE_TEMPLATE,

@@ -1,4 +1,8 @@
-"""Names that the steps and the WorkflowTemplate share for suspending a run."""
+"""Names that the steps and the WorkflowTemplate share for suspending a run.
+
+A pod cannot suspend its own Workflow. A step that must wait for an approval or a maintenance window therefore exits
+with the `SUSPENSION_OUTPUTS` set. Argo then runs the `waiting` template, and afterwards starts the step again.
+"""
 
 APPROVAL_TEMPLATE = "wait-for-approval"
 """The name of the Argo Suspend template that lasts until a person resumes the Workflow."""

@@ -1,4 +1,7 @@
-"""Value types that the core shares with the control-plane adapters and the simulator, which must not import it."""
+"""Small value types that are used by `guards.core`, the control-plane adapters and the simulator.
+
+They are defined here because the adapters and the simulator must not import `guards.core`.
+"""
 
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -1,4 +1,4 @@
-"""The lines of `volumes` in `rollout.yaml`, as the steps receive them.
+"""The entries of `volumes` in `rollout.yaml`, and their encoding as a run parameter.
 
 A replacement can destroy the volumes on a machine. For volumes that no `storage` entry protects, the user declares why
 a rollout is safe: their data is stored outside the cluster, or may be lost, or a named health check covers it.

@@ -1,4 +1,8 @@
-"""The accounts that `connect` creates in a workload cluster, and where their kubeconfigs are stored."""
+"""The permissions that runs need in a workload cluster, and the Secrets that hold the credentials.
+
+The command `capi-rollout connect` creates ServiceAccounts with these RBAC rules in the workload cluster, and stores
+their kubeconfigs in the management cluster.
+"""
 
 from dataclasses import dataclass
 
@@ -61,5 +65,5 @@ def connected_key(namespace: str, cluster: str) -> str:
 
 
 def storage_secret_name(kind: StorageKind) -> str:
-    """Return the name of the Secret with the kubeconfigs that may change a storage system, keyed like `KUBECONFIGS_SECRET`."""
+    """Return the name of the Secret with the kubeconfigs that may change this storage system, one for each cluster."""
     return f"capi-rollout-storage-{kind}"

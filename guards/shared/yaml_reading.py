@@ -70,8 +70,8 @@ class ValueQuota:
 def parse_documents(text: str, path: str, line_offset: int = 0, budget: ValueQuota | None = None) -> Iterator[Node]:
     """Yield the non-empty YAML documents in `text`. `line_offset` is the number of lines before it in its file.
 
-    Raises `InvalidYaml` at the first invalid document, after yielding the earlier ones. Raises `YamlLimitExceeded` if a size limit is
-    exceeded, and RecursionError if a document is nested more than `MAX_YAML_DEPTH` deep.
+    Raises `InvalidYaml` at the first invalid document, after yielding the earlier ones. Raises `YamlLimitExceeded`
+    if a size limit is exceeded, and RecursionError if a document is nested more than `MAX_YAML_DEPTH` deep.
     """
     budget = budget or ValueQuota()
     try:

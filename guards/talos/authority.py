@@ -28,7 +28,7 @@ async def inspect_certificate(connection: Connection, failure: FailedQuery) -> F
             wants_client_cert: bool | None = False
         except Exception as error:
             # Any error other than "certificate required" leaves it unknown whether the server wants one.
-            wants_client_cert = requires_client_certificate(error) or None
+            wants_client_cert = True if requires_client_certificate(error) else None
         diagnosis = _classify(probe.certificate, wants_client_cert)
 
     if diagnosis is None:

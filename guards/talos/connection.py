@@ -27,11 +27,11 @@ CONNECT = "connect"
 HANDSHAKE = "TLS handshake"
 GREETING = "HTTP/2 greeting"
 
-_HEADER = 9
+_FRAME_HEADER_BYTES = 9
 """Length of the header of an HTTP/2 frame, in bytes (RFC 9113, 4.1)."""
-_SETTINGS = 4
-_ACK = 1
-_LONGEST = 16_384
+_SETTINGS_FRAME_TYPE = 4
+_ACK_FLAG = 1
+_MAX_FRAME_BYTES = 16_384
 """The default maximum HTTP/2 frame size in bytes.
 
 A server may send larger frames only if the client allows it (RFC 9113, 4.2).
@@ -187,16 +187,18 @@ def has_complete_greeting(data: bytes) -> bool:
 
     Raise NotHttp2 if it starts with anything else.
     """
-    if len(data) < _HEADER:
+    if len(data) < _FRAME_HEADER_BYTES:
         return False
     length = int.from_bytes(data[:3])
     kind = data[3]
     flags = data[4]
     stream = int.from_bytes(data[5:9])
     # A SETTINGS frame belongs to stream 0, and has 6 bytes for each setting (RFC 9113, 6.5).
-    if length > _LONGEST or length % 6 or kind != _SETTINGS or flags & _ACK or stream:
+    has_valid_length = length <= _MAX_FRAME_BYTES and length % 6 == 0
+    is_initial_settings = kind == _SETTINGS_FRAME_TYPE and not flags & _ACK_FLAG and stream == 0
+    if not (has_valid_length and is_initial_settings):
         raise NotHttp2(f"not an HTTP/2 server, it begins with {data[:40]!r}")
-    return len(data) >= _HEADER + length
+    return len(data) >= _FRAME_HEADER_BYTES + length
 
 
 async def with_timeout(seconds: float, work: Coroutine[Any, Any, T]) -> T:

@@ -55,7 +55,7 @@ _EXPECTED = {
 
 
 def classify_failure(error: Exception, connection: Connection) -> FailedQuery:
-    """Convert the exception from a failed Talos API call into an `FailedQuery` result with a failure category.
+    """Convert the exception from a failed Talos API call into a `FailedQuery` result with a failure category.
 
     Unexpected errors count as BROKEN, because UNREACHABLE can lead to a reboot or deletion of the machine.
     """

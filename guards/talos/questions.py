@@ -158,18 +158,20 @@ async def _query_status(connection: Connection) -> tuple[str, bool]:
 
 
 def _parse_members(rows: Sequence[EtcdMember]) -> tuple[Member, ...]:
-    """Return etcd's members, sorted by ID. Raise `InvalidResponse` if there are none, or if an ID is missing or repeated."""
+    """Return etcd's members, sorted by ID. Raise `InvalidResponse` for an empty list, or a missing or repeated ID."""
     ids = sorted(row.id for row in rows)
     has_duplicates = len(set(ids)) < len(ids)
     if not ids or 0 in ids or has_duplicates:
         raise InvalidResponse(f"member ids {ids}")
 
     ordered = sorted(rows, key=lambda row: row.id)
-    return tuple(Member(row.id, printable(row.hostname, limit=253), row.is_learner, _peer_urls(row)) for row in ordered)
+    return tuple(_parse_member(row) for row in ordered)
 
 
-def _peer_urls(row: EtcdMember) -> tuple[str, ...]:
-    return tuple(printable(url, limit=300) for url in row.peer_urls)
+def _parse_member(row: EtcdMember) -> Member:
+    hostname = printable(row.hostname, limit=253)
+    peer_urls = tuple(printable(url, limit=300) for url in row.peer_urls)
+    return Member(row.id, hostname, row.is_learner, peer_urls)
 
 
 def _alarm_name(row: EtcdMemberAlarm) -> str:

@@ -136,7 +136,7 @@ class _Query:
 
 
 async def _result_or_failure(connection: Connection, deadline: float, query: Coroutine[Any, Any, T]) -> T | FailedQuery:
-    """Return the coroutine's result, or an `FailedQuery` if it fails or times out.
+    """Return the coroutine's result, or a `FailedQuery` if it fails or times out.
 
     A machine's failure is never raised.
     """
@@ -171,9 +171,8 @@ def _loop_time() -> float:
 
 def _wrong_machine_failure(machine: TalosAnswer, target: TalosTarget) -> FailedQuery:
     expected = target.node or "a machine that is not another Node"
-    return FailedQuery(
-        NoAnswerReason.BROKEN, f"{machine.address}: {machine.hostname} answers here, expected {expected}"
-    )
+    message = f"{machine.address}: {machine.hostname} answers here, expected {expected}"
+    return FailedQuery(NoAnswerReason.BROKEN, message)
 
 
 def _no_address_failure(target: TalosTarget) -> FailedQuery:

@@ -114,16 +114,14 @@ def _validate_certificate(path: Path, crt: bytes, now: datetime) -> Credential:
         raise _credential_error(path, "`crt` of its context is not a certificate", "a client certificate") from error
 
     if not certificate.not_before <= now < certificate.not_after:
-        problem = (
-            f"its client certificate is valid from {certificate.not_before:%FT%TZ} to {certificate.not_after:%FT%TZ}"
-        )
+        validity = f"from {certificate.not_before:%FT%TZ} to {certificate.not_after:%FT%TZ}"
+        problem = f"its client certificate is valid {validity}"
         raise _credential_error(path, problem, f"one that is valid now, {now:%FT%TZ}")
 
     roles = attribute_values(certificate.subject, "O")
     if not roles:
-        raise _credential_error(
-            path, "its client certificate has no Organization, and so no role", "the role os:operator"
-        )
+        problem = "its client certificate has no Organization, and so no role"
+        raise _credential_error(path, problem, expected="the role os:operator")
     return Credential(tuple(printable(role, 60) for role in roles), certificate.not_after)
 
 
@@ -136,9 +134,8 @@ def _build_tls_context(path: Path, ca: bytes, crt: bytes, key: bytes) -> ssl.SSL
     if not _load_authority(context, ca):
         raise _credential_error(path, "`ca` of its context is not a certificate", "the Talos authority of the cluster")
     if not _load_key_pair(context, crt, key):
-        raise _credential_error(
-            path, "`key` of its context does not match `crt`", "the unencrypted private key of the certificate"
-        )
+        problem = "`key` of its context does not match `crt`"
+        raise _credential_error(path, problem, expected="the unencrypted private key of the certificate")
     return context
 
 

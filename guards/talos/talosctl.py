@@ -162,9 +162,9 @@ class Talosctl:
         """Run a talosctl command that must succeed, and return its output."""
         process = self._run(*arguments)
         if process.returncode:
-            raise TalosctlUnavailable(
-                f"talosctl {' '.join(arguments[:2])} failed: {printable(_error_output(process), 200)}"
-            )
+            subcommand = " ".join(arguments[:2])
+            output = printable(_error_output(process), limit=200)
+            raise TalosctlUnavailable(f"talosctl {subcommand} failed: {output}")
         return process.stdout
 
     def _run(self, *arguments: str) -> subprocess.CompletedProcess[str]:

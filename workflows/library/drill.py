@@ -1,4 +1,4 @@
-"""Run a drill from Python. Nothing here prints."""
+"""Run a drill from Python. A drill tries a run's preconditions, checks and hooks without removing a machine."""
 
 import os
 from contextlib import closing

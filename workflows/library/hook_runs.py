@@ -176,5 +176,10 @@ def _runs_function(site: Site, hook: Hook, function: object) -> bool:
 @cache
 def _packages_missing_from_image() -> list[str]:
     """Return the installed packages that the step image lacks."""
-    installed = (name for name in ("workflows", *packages_distributions()) if re.fullmatch(r"[A-Za-z]\w*", name))
-    return sorted({name for name in installed if not (step_image.may_have_module(name) or name.endswith("__mypyc"))})
+    missing = set()
+    for name in ("workflows", *packages_distributions()):
+        is_public_module = re.fullmatch(r"[A-Za-z]\w*", name)
+        is_compiled_helper = name.endswith("__mypyc")  # a package that the image does have may import it
+        if is_public_module and not is_compiled_helper and not step_image.may_have_module(name):
+            missing.add(name)
+    return sorted(missing)

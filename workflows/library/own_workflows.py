@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any, TypedDict, Unpack
 
 from hera.workflows import DAG, Parallel, Step, Steps, Task, Workflow, models
-from hera.workflows._context import _context  # private, but the only way to the enclosing Workflow; tests pin it
+from hera.workflows._context import _context  # Hera has no public way to get the enclosing Workflow
 from pydantic.alias_generators import to_camel
 
 from guards.flags import find_cluster, read_parameters
@@ -148,8 +148,8 @@ def _require_runnable(site: Site, workflow: Workflow) -> None:
     """Raise RunError unless the submitter's ServiceAccount is exported, in the Workflow's namespace."""
     if "submitter" not in site.service_accounts:
         raise RunError(
-            f"the step needs the ServiceAccount {SUBMITTER_ACCOUNT}. Next: add `serviceAccounts: [submitter]` to the config "
-            "file, then capi-rollout export, and apply the overlay"
+            f"the step needs the ServiceAccount {SUBMITTER_ACCOUNT}. Next: add `serviceAccounts: [submitter]` "
+            "to the config file, then capi-rollout export, and apply the overlay"
         )
     if workflow.namespace not in (None, site.argo.namespace):
         raise RunError(
@@ -208,7 +208,7 @@ def _cluster_arguments(site: Site, cluster: str) -> dict[str, str]:
 
 
 def _run_arguments(parameters: RunParameters | None) -> dict[str, str]:
-    """Return the run parameters as text. The pod validates what only Argo can evaluate."""
+    """Return the run parameters as text. Literal values are validated here, and Argo expressions later in the pod."""
     texts = parameters_as_text(parameters)
     for name in submit_step.CLUSTER_PARAMETERS:
         if name in texts:

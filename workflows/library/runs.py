@@ -176,6 +176,7 @@ def wait(  # noqa: PLR0913
                 outcome = workflow.wait(backend, run.manifest, limit)
         else:
             namespace = namespace or ARGO_NAMESPACE
+            # Validate the namespace and the name. The parser also requires a cluster, so pass a placeholder.
             parse_run_parameters({"clusterName": "any", "workflowNamespace": namespace, "workflowName": run}, _HINTS)
             open_backend = make_connector(kubeconfig, context, service)
             with closing(open_backend()) as backend:
@@ -218,9 +219,8 @@ def connect_cluster(  # noqa: PLR0913 - the flags of the command
 
     with translate_errors():
         site = as_site(site)
-        request = ConnectRequest.for_target(
-            site, resolve_target(site, cluster, parameters=None, namespace=None), undo=False
-        )
+        target = resolve_target(site, cluster, parameters=None, namespace=None)
+        request = ConnectRequest.for_target(site, target, undo=False)
         access = resolve_workload_access(kubeconfig, workload_kubeconfig, workload_context)
         with closing(Client(connect(kubeconfig, context))) as client:
             request.run(client, access, server, store_only=False, agree=agree, tell=messages.append)

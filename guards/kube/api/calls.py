@@ -96,9 +96,8 @@ class RequestSender:
                     self.connection.renew()
                     continue
                 if response.status not in answers.TRANSIENT_STATUSES:
-                    return (
-                        response if response.status in allowed_statuses else answers.require_success(response, action)
-                    )
+                    is_allowed = response.status in allowed_statuses
+                    return response if is_allowed else answers.require_success(response, action)
                 requested_delay = parse_retry_after(response.headers)
                 error = answers.error_from_status(response, action)
 

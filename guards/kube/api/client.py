@@ -125,10 +125,8 @@ class Client:
                 raise ContinueTokenExpired
             if response.status == 404:
                 self._raise_not_served(kind, action)
-            api_version = _api_version(kind, version)
-            return answers.parse_document(
-                answers.require_success(response, action), action, api_version, f"{kind.name}List"
-            )
+            answers.require_success(response, action)
+            return answers.parse_document(response, action, _api_version(kind, version), f"{kind.name}List")
 
         def accept(resource_version: int) -> None:
             self._versions.record_list(_collection_key(kind, namespace), resource_version, action)
@@ -278,10 +276,13 @@ class Client:
             path = f"{_path(kind, self.served_version(kind), namespace)}?{urlencode(query)}"
             return self._calls.stream(path, seconds=seconds + _WATCH_GRACE_SECONDS)
 
+        def wait_for_rate_limits() -> None:
+            self._sleep(max(self.read_limiter.record_request(), self._watch_limiter.record_request()))
+
         collection = _collection_key(kind, namespace)
         return Watcher(
             WatchTarget(kind, open_watch, lambda: self._versions.newest_version(collection)),
-            throttle=lambda: self._sleep(max(self.read_limiter.record_request(), self._watch_limiter.record_request())),
+            throttle=wait_for_rate_limits,
             mark=self._changed_kinds.mark,
             monotonic=self._clock.monotonic,
             stop=self._stop,

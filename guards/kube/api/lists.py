@@ -1,4 +1,9 @@
-"""Read paginated lists: the result is complete and consistent, or an error. Partial lists are never merged."""
+"""Read paginated lists: the result is complete and consistent, or an error. Partial lists are never merged.
+
+A run counts the machines that are down, so a list that is incomplete or out of date could make a removal look safe.
+`read_pages` verifies that all pages belong to one state of the cluster, and `VersionTracker` that this state is not
+older than one seen before. `Pager` keeps the pages small enough for the pod's memory.
+"""
 
 import threading
 from collections import defaultdict

@@ -39,7 +39,7 @@ def connect_in_cluster(environ: Mapping[str, str], folder: Path, monotonic: Call
 
 
 class TokenFile:
-    """A callable that returns the Authorization header for a token file, and rereads the file after `MAX_TOKEN_AGE_SECONDS`."""
+    """A callable that returns the Authorization header for a token file, which it rereads periodically."""
 
     def __init__(self, path: Path, monotonic: Callable[[], float]) -> None:
         self._path = path

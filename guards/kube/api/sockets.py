@@ -15,14 +15,15 @@ from guards.shared.urls import split_login
 
 _KEEP_ALIVE_SETTINGS = {"TCP_KEEPIDLE": 30, "TCP_KEEPALIVE": 30, "TCP_KEEPINTVL": 15, "TCP_KEEPCNT": 9}
 """client-go's TCP keep-alive settings: idle seconds (under both option names), probe interval and probe count."""
+_KEEP_ALIVE_OPTIONS = [
+    (socket.IPPROTO_TCP, getattr(socket, name), value)
+    for name, value in _KEEP_ALIVE_SETTINGS.items()
+    if hasattr(socket, name)  # the option names differ between operating systems
+]
 _SOCKET_OPTIONS = [
     *HTTPConnection.default_socket_options,
     (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
-    *(
-        (socket.IPPROTO_TCP, getattr(socket, name), value)
-        for name, value in _KEEP_ALIVE_SETTINGS.items()
-        if hasattr(socket, name)
-    ),
+    *_KEEP_ALIVE_OPTIONS,
 ]
 """The socket options that enable TCP keep-alive. A watch is idle for minutes, so only probes detect a dead server."""
 
@@ -71,7 +72,7 @@ def tls_context(endpoint: Endpoint, cert_reqs: int | str | None) -> ssl.SSLConte
 def _pool_classes(endpoint: Endpoint, on_open: Callable[[socket.socket], None], dial: Dial) -> dict[str, Any]:
     """Return urllib3 pool classes by URL scheme, whose connections call `dial` and `on_open` for each new socket."""
 
-    class Plain(HTTPConnection):
+    class EndpointConnection(HTTPConnection):
         def _new_conn(self) -> socket.socket:
             connection = dial(super()._new_conn)
             on_open(connection)
@@ -84,7 +85,7 @@ def _pool_classes(endpoint: Endpoint, on_open: Callable[[socket.socket], None], 
                 self.putheader(name, value.encode().decode("latin-1"))
             super().endheaders(*args, **kwargs)
 
-    class Secure(Plain, HTTPSConnection):
+    class TlsEndpointConnection(EndpointConnection, HTTPSConnection):
         def connect(self) -> None:
             # Build a new context for each connection, because the CA file may have been replaced.
             self.ssl_context = tls_context(endpoint, self.cert_reqs)
@@ -93,9 +94,9 @@ def _pool_classes(endpoint: Endpoint, on_open: Callable[[socket.socket], None], 
             super().connect()
 
     class PlainPool(HTTPConnectionPool):
-        ConnectionCls = Plain
+        ConnectionCls = EndpointConnection
 
     class SecurePool(HTTPSConnectionPool):
-        ConnectionCls = Secure
+        ConnectionCls = TlsEndpointConnection
 
     return {"http": PlainPool, "https": SecurePool}

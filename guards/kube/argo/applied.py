@@ -1,4 +1,8 @@
-"""Read a cluster's run parameters from the WorkflowTemplate that is installed in the management cluster."""
+"""Read a cluster's run parameters from the WorkflowTemplate that is installed in the management cluster.
+
+The template's arguments give the defaults. The settings of individual clusters are in the steps' input `siteValues`. A
+small installation embeds that input in the template, whereas a large one has a ConfigMap for each cluster.
+"""
 
 from collections.abc import Callable, Mapping
 
@@ -28,9 +32,8 @@ def read_installed_parameters(
 
     if site_input := find_site_values_input(template):
         values[SITE_VALUES] = get_str(site_input, "value")
-        if get_str(
-            site_input, "valueFrom", "configMapKeyRef", "name"
-        ):  # a large fleet has a ConfigMap for each cluster
+        uses_config_map = bool(get_str(site_input, "valueFrom", "configMapKeyRef", "name"))
+        if uses_config_map:
             settings = config_maps(settings_name(namespace, cluster)) or {}
             values[SITE_VALUES] = get_str(settings, "data", SITE_VALUES) or get_str(site_input, "valueFrom", "default")
 

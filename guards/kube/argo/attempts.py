@@ -1,4 +1,4 @@
-"""Tell from a step's last attempt whether Argo will start another.
+"""Determine from the last pod of a step whether Argo will retry the step.
 
 The step's Retry node does not show that in time. If a pod is lost together with its `wait` container, Argo leaves that
 node Running for up to 20 minutes: it looks at the Workflow again only after another change, or at its next resync.

@@ -1,8 +1,10 @@
-"""Tell from a run's Workflow why the run has ended. Whatever is not known to be harmless is a failure.
+"""Classify why a run has ended, from its Workflow.
 
-The backstop may continue a rollout after an accident, such as a lost pod or a Workflow that grew too large to store. It
-must never continue after an operator's stop or a real failure. Argo's phase does not tell these apart, so this module
-looks for signs of a stop or a failure first, and only then for an accident.
+The *backstop*, a periodic job that starts missing runs, may continue a rollout after an accident, such as a lost pod or
+a Workflow that grew too large to store. It must never continue after an operator's stop or a real failure.
+
+Argo's phase does not distinguish these cases. This module therefore looks for signs of a stop or a failure first, and
+only then for an accident. An ending that it does not recognize counts as a failure.
 """
 
 import re
@@ -75,7 +77,11 @@ def _needs_operator(workflow: Object, ended_at: datetime) -> bool:
 
 
 def _classify_deliberate_end(result: Result) -> Ending:
-    """Classify the result of a step that has itself decided to end the run."""
+    """Classify the result of a step that has itself decided to end the run.
+
+    Two rules end a run without a failure: `hold`, if an operator has put the rollout on hold, and `new-run`, if another
+    run must continue the rollout. If the result cites any second rule, it still counts as a failure.
+    """
     if result.exit is not Exit.REFUSED:
         return Ending.FAILED
 

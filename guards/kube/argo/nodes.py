@@ -48,9 +48,8 @@ def queue_nodes(nodes: Iterable[Object]) -> list[Object]:
 
     A run in watch mode skips these nodes.
     """
-    return [
-        node for node in nodes if get_str(node, "templateName") in QUEUE_TEMPLATES and get_str(node, "type") == "Steps"
-    ]
+    candidates = (node for node in nodes if get_str(node, "templateName") in QUEUE_TEMPLATES)
+    return [node for node in candidates if get_str(node, "type") == "Steps"]
 
 
 def read_steps(workflow: Object) -> list[StepResult]:
@@ -71,7 +70,11 @@ def read_steps(workflow: Object) -> list[StepResult]:
 
 
 def _outlasts_preflight(earlier: StepResult, preflight: StepResult) -> bool:
-    """Return whether the result of an earlier step still counts after this preflight."""
+    """Return whether the result of an earlier step still counts after this preflight.
+
+    A preflight normally starts the run afresh. The workers' preflight keeps the results of the control plane's part,
+    except for that part's own preflight, which is kept only if it failed.
+    """
     if not _is_workers_step(preflight) or _is_workers_step(earlier):
         return False
     return earlier.name != "preflight" or earlier.phase in FAILED_PHASES
@@ -106,6 +109,7 @@ def list_executions(workflow: Object) -> list[tuple[str, list[Object]]]:
 
     A step can appear several times, because it runs again after each suspension.
     """
+    # The Retry node and the pods of one execution share their position and their step.
     groups: dict[tuple[tuple[int, ...], int], list[Object]] = {}
     for node in list_argo_nodes(workflow):
         if _is_part_of_execution(node):
@@ -167,7 +171,7 @@ def _decompress(compressed: str) -> Object:
         ) from error
     except (ValueError, OSError, EOFError, zlib.error) as error:
         raise Malformed(f"status.compressedNodes of the Workflow: {error}, expected base64 of gzip of JSON") from error
-    return get_dict({"nodes": nodes}, "nodes")
+    return get_dict({"nodes": nodes}, "nodes")  # raises Malformed for JSON of the wrong type
 
 
 def read_retried_step(retry: Object, nodes: Object) -> StepResult:
@@ -179,7 +183,7 @@ def read_retried_step(retry: Object, nodes: Object) -> StepResult:
 
 
 def _build_step(name: str, nodes: list[Object]) -> StepResult:
-    """Build a Step from its nodes. With a retryStrategy, a step is one Retry node plus one node per attempt."""
+    """Build a step's result from its Argo nodes: one for each attempt, and a Retry node if it can be retried."""
     retry = next((node for node in nodes if get_str(node, "type") == "Retry"), None)
     attempts = sort_by_start_time(node for node in nodes if node is not retry)
     last_attempt = attempts[-1] if attempts else retry

@@ -28,7 +28,7 @@ def mark_progress_complete(cluster: ManagementCluster, namespace: str, node_id: 
     Writing to Argo's progress file would not work: Argo's sidecar reports it only once a minute, and not when the step
     ends.
     """
-    with suppress(KubeError):
+    with suppress(KubeError):  # the progress is only for display, so an API error must not fail the step
         for _ in range(MAX_ATTEMPTS):
             with suppress(Conflict):
                 result = cluster.get(TASK_RESULT, namespace, node_id)

@@ -196,9 +196,8 @@ def _find_failed_hook(nodes: Object, group_id: str, phase: Phase) -> _FailedHook
 
     name = get_str(hook, "name")
     pods = [node for node in descendants if get_str(node, "name").startswith(name) and node["type"] == "Pod"]
-    last_failed = max(
-        pods, key=lambda pod: (get_str(pod, "phase") in _FAILED_PHASES, get_str(pod, "startedAt")), default=hook
-    )
+    failed_pods = [pod for pod in pods if get_str(pod, "phase") in _FAILED_PHASES]
+    last_failed = max(failed_pods or pods, key=lambda pod: get_str(pod, "startedAt"), default=hook)
     hook_name = name.rpartition(".")[2]
     return _FailedHook(title=f"{phase} hook {hook_name}", node=last_failed)
 

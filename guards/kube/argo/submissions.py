@@ -1,7 +1,7 @@
 """Read from a run's Workflow who has started it, and with which arguments.
 
-The Lease records both. The backstop uses them to decide whether it may continue an interrupted rollout, and to give the
-new run the same arguments.
+The Lease records both for the *backstop*, a periodic job that starts missing runs. The backstop uses them to decide
+whether it may continue an interrupted rollout, and to give the new run the same arguments.
 """
 
 from guards.core.request_record import Origin, Submission
@@ -49,8 +49,7 @@ def read_origin(workflow: Object, generation: str) -> Origin:
 
     # Argo's Resubmit copies the annotations and arguments of the original run, so those alone would make a person's
     # copy look automatic. The copy can be recognized by its generated name or by Argo's labels.
-    is_manual = get_str(workflow, "metadata", "generateName") or any(get_label(workflow, key) for key in _MANUAL_LABELS)
-    if not is_manual:
+    if not _was_submitted_manually(workflow):
         if submitter == BACKSTOP_SUBMITTER:
             return Origin.BACKSTOP
         if submitter.startswith(WORKFLOW_SUBMITTER_PREFIX):
@@ -60,8 +59,14 @@ def read_origin(workflow: Object, generation: str) -> Origin:
     return Origin.OWN_WORKFLOW if _has_other_steps(workflow) else Origin.PERSON
 
 
+def _was_submitted_manually(workflow: Object) -> bool:
+    if get_str(workflow, "metadata", "generateName"):
+        return True
+    return any(get_label(workflow, key) for key in _MANUAL_LABELS)
+
+
 def _has_other_steps(workflow: Object) -> bool:
-    """Return whether a plain run of the WorkflowTemplate would do something else than this Workflow."""
+    """Return whether the Workflow has its own templates, another entrypoint or another WorkflowTemplate."""
     if get_field(workflow, "spec", "templates"):
         return True
     if get_str(workflow, "spec", "entrypoint") not in ("", ENTRYPOINT):

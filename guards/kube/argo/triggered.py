@@ -17,7 +17,7 @@ TRIGGER_ARGUMENTS = ("clusterName", "clusterNamespace", "tcpGeneration")
 
 
 def build_triggered_run(name: str, namespace: str, values: Mapping[str, str], instance_id: str | None = None) -> Object:
-    """Build the Workflow to submit when a control plane changes. `values` has a value for each name in `TRIGGER_ARGUMENTS`."""
+    """Build the Workflow to submit when a control plane changes. `values` must have all `TRIGGER_ARGUMENTS`."""
     arguments = {parameter: values[parameter] for parameter in TRIGGER_ARGUMENTS}
     return build_run_workflow({"name": name}, namespace, arguments, instance_id)
 

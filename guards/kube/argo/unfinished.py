@@ -1,6 +1,7 @@
 """List the runs that have not ended, for all Clusters with one request.
 
-The backstop uses this list to see which Clusters already have a run, and whether that run has stalled.
+The *backstop*, a periodic job that starts missing runs, uses this list to see which Clusters already have a run, and
+whether that run has stalled.
 """
 
 from contextlib import suppress
@@ -20,8 +21,9 @@ UNFINISHED_RUN_SELECTOR = f"{KEY_PREFIX}cluster,workflows.argoproj.io/completed!
 def list_unfinished_runs(cluster: ManagementCluster, namespace: str) -> dict[str, list[UnfinishedRun]]:
     """Return the runs by the NAMESPACE/NAME of their Cluster."""
     runs: dict[str, list[UnfinishedRun]] = {}
-    for name, run in filter(None, cluster.list(WORKFLOW, namespace, UNFINISHED_RUN_SELECTOR, _parse_run)):
-        runs.setdefault(name, []).append(run)
+    parsed_workflows = cluster.list(WORKFLOW, namespace, UNFINISHED_RUN_SELECTOR, _parse_run)
+    for cluster_key, run in filter(None, parsed_workflows):
+        runs.setdefault(cluster_key, []).append(run)
     return runs
 
 
@@ -37,9 +39,10 @@ def _parse_run(workflow: Object) -> tuple[str, UnfinishedRun] | None:
         is_queued = in_queue_since(workflow) is not None
         for _, nodes in list_executions(workflow):
             # Only a step's first pod counts, or a pod that crashes again and again would look alive.
-            last_progress_at = max(
-                last_progress_at, get_time(sort_by_start_time(nodes)[0], "startedAt") or last_progress_at
-            )
+            first_node = sort_by_start_time(nodes)[0]
+            started_at = get_time(first_node, "startedAt")
+            if started_at:
+                last_progress_at = max(last_progress_at, started_at)
 
     run = UnfinishedRun(
         name=require_str(workflow, "metadata", "name"),

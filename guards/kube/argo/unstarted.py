@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 from datetime import datetime, timedelta
 from typing import NamedTuple, Protocol, TypeVar
 
-from guards.kube.access import EVENT, Kind
+from guards.kube.access import ANY_LABELS, EVENT, Kind
 from guards.kube.argo.nodes import FAILED_PHASES, nodes_by_id
 from guards.kube.argo.rounds import PHASES_BY_TEMPLATE, is_in_template_ref
 from guards.kube.errors import KubeError
@@ -61,10 +61,7 @@ def explain_unstarted_pods(
     if not candidates:
         return workflow
 
-    try:
-        events = cluster.list(EVENT, get_str(workflow, "metadata", "namespace"), "", _parse_event) if cluster else []
-    except KubeError:
-        events = []
+    events = _list_events(cluster, workflow) if cluster else []
 
     for node_id, node in candidates.items():
         cause = _find_cause(node_id, node, events)
@@ -72,6 +69,14 @@ def explain_unstarted_pods(
             explained = node | {"message": CANNOT_START_PREFIX + printable(cause, _MAX_CAUSE_CHARS)}
             nodes = nodes | {node_id: explained}
     return workflow | {"status": workflow["status"] | {"nodes": nodes}}
+
+
+def _list_events(cluster: Lister, workflow: Object) -> list[_Event]:
+    """Return the Events in the Workflow's namespace, or none if they cannot be read."""
+    try:
+        return cluster.list(EVENT, get_str(workflow, "metadata", "namespace"), ANY_LABELS, _parse_event)
+    except KubeError:
+        return []
 
 
 def _find_cause(node_id: str, node: Object, events: list[_Event]) -> str:

@@ -1,8 +1,14 @@
 """Determine a run's result in its exit handler, from the status of the Argo Workflow's nodes.
 
-Argo knows only which steps have failed. `derive_run_result` finds what has ended the run, and recovers its exit code, causes and
-remedies. It looks at the queue for `maxConcurrentClusters`, the trial starts of the hooks, our own steps and the user's
-added steps, in this order. A failure of the `afterRollout` hooks is added to any result.
+Argo knows only which steps have failed. `derive_run_result` finds what has ended the run, and recovers the exit code,
+the causes and the remedies. It looks for a failure in this order:
+
+1. in the queue, where a run waits for a slot under `maxConcurrentClusters`;
+2. in the trials, which test whether the hooks' pods can start;
+3. in the built-in steps, such as `preflight` and `workers`;
+4. in the steps that the user has added to the WorkflowTemplate.
+
+A failure of the `afterRollout` hooks is added to any result.
 """
 
 import re
@@ -102,11 +108,8 @@ def derive_run_result(workflow: Object, parameters: Parameters) -> Result | None
 def _find_trial_failure(workflow: Object) -> Result | None:
     """Return the result of a run that failed while trying whether its hooks' pods can start, or None."""
     nodes = list_argo_nodes(workflow)
-    failed = [
-        node
-        for node in nodes
-        if get_str(node, "templateName") == TRIALS_TEMPLATE and get_str(node, "phase") in FAILED_PHASES
-    ]
+    trial_groups = [node for node in nodes if get_str(node, "templateName") == TRIALS_TEMPLATE]
+    failed = [node for node in trial_groups if get_str(node, "phase") in FAILED_PHASES]
     if not failed:
         return None
 
@@ -125,9 +128,10 @@ def _find_trial_failure(workflow: Object) -> Result | None:
 def add_after_rollout_failure(workflow: Object, result: Result) -> Result:
     """Return the run's result, with a failure added if the `afterRollout` hooks failed or could not be started."""
     nodes = nodes_by_id(workflow)
-    failures = [
-        hooks.failure for hooks in read_hook_runs(nodes) if hooks.phase is Phase.AFTER_ROLLOUT and hooks.failure
-    ]
+    hook_runs = [hook_run for hook_run in read_hook_runs(nodes) if hook_run.phase is Phase.AFTER_ROLLOUT]
+    failures = [hook_run.failure for hook_run in hook_runs if hook_run.failure]
+
+    # The `conclude` step computes the input of these hooks, so they cannot start if it has failed.
     conclude_nodes = (node for node in nodes.values() if own_template_name(node) == CONCLUDE_STEP)
     if any(get_str(node, "type") == "Retry" and get_str(node, "phase") in FAILED_PHASES for node in conclude_nodes):
         failures.append(f"the {Phase.AFTER_ROLLOUT} hooks could not be started")
@@ -250,9 +254,14 @@ def parse_failure_message(message: str, node: Object | None = None) -> Result | 
     end_event = read_end_event(node or {})
     if end_event is not None and end_event.exit == code:
         result = Result(
-            code, end_event.message, commands=end_event.commands, causes=end_event.causes, label=end_event.label
+            code,
+            end_event.message,
+            commands=end_event.commands,
+            causes=end_event.causes,
+            label=end_event.label,
         )
         return result if end_event.causes else legacy.recover_causes(result)
 
+    # The pod stored no matching event, so only the text of Argo's message is left to parse.
     reason, commands = legacy.split_commands(detail.strip() or f"ended with exit code {digits}")
     return legacy.recover_causes(Result(code, reason, commands=commands))

@@ -1,6 +1,8 @@
 """Combine the parsed Cluster API objects into a Snapshot, without any I/O.
 
-This verifies owner chains by UID, and compares each machine with its pool's spec.
+The input consists of *rows*, each of which holds the parsed fields of one API object. This module assigns each Machine
+to its pool by following the owner references, such as Machine -> MachineSet -> MachineDeployment. Owners are matched by
+UID, because a recreated object can have the same name. It then determines which machines are outdated.
 """
 
 from collections.abc import Iterator, Mapping

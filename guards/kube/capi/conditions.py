@@ -39,7 +39,7 @@ The Ready condition in that list reflects neither the Node's health nor a deleti
 
 
 def get_condition(item: Object, path: tuple[str, ...], condition_type: str) -> Condition:
-    """Return the condition of this type: the worst one if there are duplicates, or `MISSING_CONDITION` if there is none."""
+    """Return the condition of this type, or `MISSING_CONDITION`. Among duplicates, the worst status wins."""
     candidates = [_parse_condition(entry) for entry in get_list(item, *path) if entry.get("type") == condition_type]
     return max(candidates, key=lambda candidate: _SEVERITY[candidate.status], default=MISSING_CONDITION)
 

@@ -1,4 +1,8 @@
-"""Read the MachineHealthChecks that may delete this Cluster's Machines, and their timeouts."""
+"""Read the MachineHealthChecks that may delete this Cluster's Machines, and their timeouts.
+
+The gate does not stop a MachineHealthCheck. If its timeout is shorter than a bare-metal host needs to install or to
+reboot, it deletes a machine that would have become Ready.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -65,10 +69,9 @@ def _startup_timeout(item: Object, version: str) -> timedelta | None:
         configured = get_duration(item, "spec", "checks", "nodeStartupTimeoutSeconds")
         period = DEFAULT_STARTUP_TIMEOUT if configured is None else configured
     else:
-        duration = get_str(item, "spec", "nodeStartupTimeout")
-        period = (
-            parse_go_duration(item, duration, ("spec", "nodeStartupTimeout")) if duration else DEFAULT_STARTUP_TIMEOUT
-        )
+        path = ("spec", "nodeStartupTimeout")
+        duration = get_str(item, *path)
+        period = parse_go_duration(item, duration, path) if duration else DEFAULT_STARTUP_TIMEOUT
     return period or None
 
 

@@ -1,6 +1,10 @@
 """Find the template that each control-plane infrastructure machine was cloned from, for any provider's kind.
 
-A kind that cannot be read makes the result unknown. It is never an error, and never counts as up to date.
+The Talos provider replaces a machine if, for example, its MetalMachine was cloned from another MetalMachineTemplate
+than the control plane now names. That template is called the machine's *origin*.
+
+The kind may not be installed, or RBAC may not allow reading it. The reader then returns the reason instead of raising,
+and the pool's state counts as unknown, never as up to date.
 """
 
 from collections.abc import Iterable

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from datetime import datetime
 
-from guards.kube.access import EVENT
+from guards.kube.access import ANY_LABELS, EVENT
 from guards.kube.capi.causes import MAX_REASON_CHARS, flatten_message
 from guards.kube.capi.control_planes.adapter import Adapter, MachineEvent
 from guards.kube.capi.machines import MachineRow
@@ -35,8 +35,8 @@ def read_machine_events(
         return name, MachineEvent(_last_seen(item), flatten_message(get_str(item, "note"), MAX_REASON_CHARS))
 
     try:
-        events = cluster.list(EVENT, namespace, "", read)
-    except Unauthenticated:
+        events = cluster.list(EVENT, namespace, ANY_LABELS, read)
+    except Unauthenticated:  # a subclass of Forbidden, but bad credentials must not be ignored
         raise
     except (Forbidden, NotServed):
         return None

@@ -25,9 +25,7 @@ from guards.kube.fields import (
     get_time,
 )
 from guards.kube.ports import Object
-from guards.shared.naming import (
-    CONTROL_PLANE_LABEL,
-)
+from guards.shared.naming import CONTROL_PLANE_LABEL
 
 UNSEEN_REASONS = {"ConnectionDown", "InternalError", "InspectionFailed"}
 """The reasons of NodeHealthy=Unknown which mean that Cluster API cannot inspect the Node, not that it is unhealthy."""
@@ -95,9 +93,9 @@ def _gates_are_unseen(item: Object, path: tuple[str, ...]) -> bool:
     True also count, because a different controller computes Ready and may leave it Unknown for a moment after they
     recover.
     """
-    gates = [
-        get_condition(item, path, get_str(gate, "conditionType")) for gate in get_list(item, "spec", "readinessGates")
-    ]
+    gate_types = [get_str(gate, "conditionType") for gate in get_list(item, "spec", "readinessGates")]
+    gates = [get_condition(item, path, gate_type) for gate_type in gate_types]
+
     unmet_gates = (gate for gate in gates if gate.status is not Ready.TRUE)
     unseen = all(gate.status is Ready.UNKNOWN and gate.reason in UNSEEN_REASONS for gate in unmet_gates)
     return bool(gates) and unseen and get_label(item, CONTROL_PLANE_LABEL) is not None
@@ -149,6 +147,5 @@ def was_never_ready(item: Object, node_ready: Condition) -> bool:
     found_at = get_time(item, "status", "lastUpdated") if is_running else None
     if node_ready.status is Ready.TRUE or node_ready.since is None:
         return False
-    return any(
-        abs(node_ready.since - start) <= SAME_MOMENT_TOLERANCE for start in (creation_time(item), found_at) if start
-    )
+    start_times = (creation_time(item), found_at)
+    return any(abs(node_ready.since - start) <= SAME_MOMENT_TOLERANCE for start in start_times if start)

@@ -74,7 +74,7 @@ _HOST_NAME = re.compile(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MachineRow(MachineFacts):
-    """A parsed Machine, with the fields that `assemble` needs to determine its pool and its health."""
+    """A parsed Machine, with the fields that `assemble_snapshot` needs to determine its pool and its health."""
 
     cluster: str
     control_plane: bool
@@ -88,6 +88,7 @@ class MachineRow(MachineFacts):
     Set only if the Machine was read at v1beta1 and has no v1beta2-style conditions.
     """
     only_old_conditions: bool
+    """Whether the Machine has legacy v1beta1 conditions, but no v1beta2-style ones."""
     bootstrap: str
     """The name of the Machine's bootstrap configuration."""
     infrastructure: Reference
@@ -112,9 +113,8 @@ def parse_machine(item: Object, version: str, required_conditions: tuple[str, ..
     infrastructure_ready = _is_provisioned(item, version) and not causes.is_infrastructure_unready(item, version)
 
     control_plane = get_label(item, CONTROL_PLANE_LABEL) is not None
-    required_types = required_condition_types(
-        required_conditions, Scope.CONTROL_PLANE if control_plane else Scope.WORKERS
-    )
+    scope = Scope.CONTROL_PLANE if control_plane else Scope.WORKERS
+    required_types = required_condition_types(required_conditions, scope)
     awaits_bootstrap_data = not node and causes.awaits_bootstrap_data(item, version)
 
     update = read_update(item, conditions_path)
@@ -123,6 +123,7 @@ def parse_machine(item: Object, version: str, required_conditions: tuple[str, ..
     transition_times = (pause.since, *(get_condition(item, conditions_path, kind).since for kind in required_types))
 
     return MachineRow(
+        # Identity and lifecycle
         name=require_str(item, "metadata", "name"),
         uid=require_str(item, "metadata", "uid"),
         resource_version=require_str(item, "metadata", "resourceVersion"),
@@ -133,6 +134,7 @@ def parse_machine(item: Object, version: str, required_conditions: tuple[str, ..
         deleting_since=deleting_since,
         deletion=_describe_deletion(get_condition(item, conditions_path, "Deleting")) if deleting_since else "",
         teardown=read_teardown(item, get_condition(item, conditions_path, "Deleting")) if deleting_since else None,
+        # Health and provisioning
         health=read_health(item, conditions_path) if has_new_conditions else None,
         legacy_health=read_legacy_health(item) if version == "v1beta1" and only_old_conditions else None,
         only_old_conditions=only_old_conditions,
@@ -144,10 +146,12 @@ def parse_machine(item: Object, version: str, required_conditions: tuple[str, ..
         version=get_str(item, "spec", "version"),
         bootstrap=get_str(item, "spec", "bootstrap", "configRef", "name"),
         infrastructure=parse_reference(item, "spec", "infrastructureRef"),
+        # In-place updates
         updating=update.state,
         old_kubelet=outdated_kubelet_version(item) if update.changed_at else "",
         update_failed=update.failed,
         update_changed_at=update.changed_at,
+        # Availability, and the state of the host and the Node
         unmet=tuple(_unmet_conditions(item, conditions_path, required_types)),
         paused=get_annotation(item, PAUSED_ANNOTATION) is not None,
         addresses=tuple(_ip_addresses(item)),
@@ -163,6 +167,7 @@ def parse_machine(item: Object, version: str, required_conditions: tuple[str, ..
         shows_pause=pause.status is Ready.TRUE,
         requirements_since=max(filter(None, transition_times), default=None),
         certificates_expire_at=get_time(item, "status", "certificatesExpiryDate"),
+        # Marks that operators and other controllers have set
         remediation_blocked_by=tuple(_remediation_blockers(item, version)),
         skips_remediation=get_annotation(item, SKIP_REMEDIATION) is not None,
         goes_first=get_annotation(item, DELETE_MACHINE) is not None,

@@ -1,7 +1,8 @@
 """The last check before a stuck machine is rebooted or deleted.
 
-It confirms that the Cluster and the pool are not paused, that the Cluster has no hold annotation, and that the Machine
-is unchanged.
+Time passes between the poll that selects a machine and the action itself. Meanwhile, an operator may have paused the
+Cluster or the pool, or put the rollout on hold, and the machine may have recovered. The objects are therefore read once
+more.
 """
 
 from guards.core.model import Machine, Pool

@@ -98,9 +98,8 @@ class Observer:
 
     def __post_init__(self) -> None:
         self.rate_limiter = RateLimiter(*LIST_RATE, lambda: self.clock.now().timestamp())
-        self._cache = ObjectCache(
-            self.cluster, self.parameters.cluster_namespace, self._label_selector, self.rate_limiter
-        )
+        namespace = self.parameters.cluster_namespace
+        self._cache = ObjectCache(self.cluster, namespace, self._label_selector, self.rate_limiter)
         self._infrastructure = InfrastructureReader(self._cache)
 
     def poll(self, changed: Iterable[Kind] = ()) -> Snapshot:
@@ -133,7 +132,11 @@ class Observer:
 
         self._last_poll_failed = False
         return replace(
-            snapshot, whole=is_full_relist, restored=self.cluster.went_back(), gate=gate, readings=self.readings()
+            snapshot,
+            whole=is_full_relist,
+            restored=self.cluster.went_back(),
+            gate=gate,
+            readings=self.readings(),
         )
 
     @property
@@ -160,7 +163,7 @@ class Observer:
             return objects
         try:
             return self._read_scopes(SCOPES)
-        except Unauthenticated:
+        except Unauthenticated:  # a subclass of Forbidden, but bad credentials must not be ignored
             raise
         except (Forbidden, NotServed) as error:
             self._access_error = f"the budget outside scope {self.parameters.scope} is not checked: {error}"
@@ -216,9 +219,8 @@ class Observer:
         def read(adapter: Adapter) -> rows.PoolRow | None:
             return self._cache.get_or_load(adapter.kind, lambda: self._get_control_plane(adapter, reference.name))
 
-        last_used_first = sorted(
-            registry.adapters_for_kind(reference.kind), key=lambda adapter: adapter is not self._adapter
-        )
+        adapters = registry.adapters_for_kind(reference.kind)
+        last_used_first = sorted(adapters, key=lambda adapter: adapter is not self._adapter)
         row = request_first_served(last_used_first, read)
         self._adapter = registry.adapter_for_version(row.kind, row.api_version) if row else None
         return row

@@ -1,7 +1,7 @@
 """Parse Cluster API objects into rows: small records with only the fields that the rules need.
 
-The field paths of each API version are defined here. Each row represents one object, and `assemble` joins them into a
-Snapshot. All functions raise Malformed. Machines are parsed in a separate module.
+The field paths of each API version are defined here. Each row represents one object, and `assemble_snapshot` joins the
+rows. All functions raise Malformed. Machines are parsed in a separate module.
 """
 
 from dataclasses import dataclass, replace
@@ -117,9 +117,7 @@ def parse_cluster(item: Object, version: str) -> ClusterFacts:
         uid=require_str(item, "metadata", "uid"),
         paused=get_bool(item, "spec", "paused") or _has_paused_annotation(item),
         deleting=is_deleting(item),
-        marks={
-            key: value for key, value in get_metadata_map(item, "annotations").items() if key.startswith(KEY_PREFIX)
-        },
+        marks=_rollout_annotations(item),
         control_plane_ref=control_plane if control_plane.kind or control_plane.name else None,
         control_plane_initialized=get_bool(item, "status", "initialization", "controlPlaneInitialized") or initialized,
         remote_connection=connection.status,
@@ -130,6 +128,12 @@ def parse_cluster(item: Object, version: str) -> ClusterFacts:
         control_plane_replicas=get_int(item, *counters_path, "desiredReplicas"),
         control_plane_up_to_date=get_int(item, *counters_path, "upToDateReplicas"),
     )
+
+
+def _rollout_annotations(item: Object) -> dict[str, str]:
+    """Return the annotations with which operators control a run, such as `capi-rollout/hold`."""
+    annotations = get_metadata_map(item, "annotations")
+    return {key: value for key, value in annotations.items() if key.startswith(KEY_PREFIX)}
 
 
 def _status_path(version: str) -> tuple[str, ...]:

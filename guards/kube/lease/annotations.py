@@ -115,6 +115,8 @@ def _essential_annotations(lease_state: LeaseState) -> dict[str, str | None]:
     """Serialize all state except the replacement durations, which are stored only if there is room."""
     finished = tuple(record for record in lease_state.acts if not record.is_unconfirmed)
     unfinished = tuple(record for record in lease_state.acts if record.is_unconfirmed)
+
+    # A record's `why` holds the evidence for the action. To save space, only the latest records keep it.
     without_evidence = tuple(replace(record, why="") for record in finished[:-MAX_ACTIONS_WITH_EVIDENCE])
     finished = without_evidence + finished[-MAX_ACTIONS_WITH_EVIDENCE:]
 

@@ -45,8 +45,8 @@ class UnreadableLease(Exception):
 class LeaseLock:
     """This run's lock on the Cluster's Lease.
 
-    Methods raise the errors of guards.kube.errors if a request fails. They raise `LeaseLost` if the run no longer holds the
-    Lease, and `lost_reason` then stays set.
+    Methods raise the errors of guards.kube.errors if a request fails. They raise `LeaseLost` if the run no longer holds
+    the Lease, and `lost_reason` then stays set.
     """
 
     def __init__(self, cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> None:
@@ -164,7 +164,9 @@ class LeaseLock:
             self._reread()
             if not differs_only_in_request(before, self._lease):
                 raise Conflict(f"Lease {self._name} was modified concurrently") from None
-            self.write(lease_state)  # only the request record has changed, which `stop` and the backstop may write
+            # The `stop` command and the backstop job may write the request annotation without holding the Lease.
+            # Nothing else has changed, so the write can safely be repeated.
+            self.write(lease_state)
         self._lease_state = lease_state
 
     def confirm_unchanged(self) -> bool:

@@ -1,7 +1,9 @@
 """Read and change the RequestRecord, an annotation of the Cluster's Lease.
 
-Unlike the other annotations, it is also written by those who do not hold the Lease: preflight, `stop` and the backstop.
-They change nothing else, and the holder's writes keep it.
+The record says what the last run was asked to do, and whether an operator has stopped it.
+
+The Lease's other annotations are written only by its holder. This one is also written by the `preflight` step, the
+`stop` command and the periodic backstop job. They change nothing else in the Lease, and its holder keeps the record.
 """
 
 from collections.abc import Callable
@@ -28,7 +30,7 @@ def read_request_record(cluster: ManagementCluster, parameters: Parameters) -> R
 
 
 def update_request_record(cluster: ManagementCluster, parameters: Parameters, change: RecordUpdate) -> RequestRecord:
-    """Store and return the changed record. After a conflict, `change` is applied to the newer one."""
+    """Apply `change` to the stored record, and return the result. If the write conflicts, reread and try again."""
     for _ in range(MAX_ATTEMPTS - 1):
         with suppress(Conflict):
             return _change_once(cluster, parameters, change)

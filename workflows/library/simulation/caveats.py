@@ -1,4 +1,9 @@
-"""Where a simulation differs from a run: what it leaves out, and the warnings for a result that would mislead."""
+"""Tell the caller of `simulate` how the simulation differs from a real run.
+
+A simulation assumes that health checks and preconditions pass, so it can succeed where a real rollout would stop.
+`list_unsimulated` names what was assumed or left out. The other functions produce warnings for results that could
+mislead, such as a test that passes only because its fault never happened.
+"""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -40,11 +45,11 @@ def _precondition_names(parameters: Parameters) -> list[str]:
 
 
 def export_warnings(site: Site) -> list[str]:
-    """Return what `export` objects to. Like `export`, this imports the files of the hooks.
+    """Return the warnings that exporting this config would give. This imports the Python files of the hooks.
 
     An error becomes a warning too, because a test may pass a function for a hook whose file it does not have.
     """
-    from workflows.exporter import export  # slow: Hera
+    from workflows.exporter import export  # imported late, because it loads Hera, which is slow
     from workflows.exporter.gate_notes import crd_install_note
 
     # A test often changes the config, so a comparison with the user's overlay would report those changes.

@@ -1,4 +1,4 @@
-"""`evaluate_check`: a configured CEL check on objects that a test supplies."""
+"""The public function `evaluate_check`, with which users test a health check's CEL expression on sample objects."""
 
 import json
 import os
@@ -74,11 +74,11 @@ def evaluate_check(
         except (CelMissing, ValueError) as error:
             raise RunError(f"check {check}: {error}") from error
 
-    seen = printable(outcome.message, MAX_OUTCOME_LENGTH)
+    detail = printable(outcome.message, MAX_OUTCOME_LENGTH)
     if outcome.state is CheckState.PASSING:
-        return Result(int(Exit.DONE), f"check {check} passes: {seen}")
-    message = Wait("check", f"check {check} does not pass", seen).text
-    return Result(int(Exit.REFUSED), message, (Finding("check", "", message),))
+        return Result(int(Exit.DONE), f"check {check} passes: {detail}")
+    message = Wait("check", f"check {check} does not pass", detail).text
+    return Result(int(Exit.REFUSED), message, findings=(Finding(rule="check", subject="", text=message),))
 
 
 def _find_cel_check(name: str, checks: Collection[Check]) -> tuple[Check, ObjectCheck]:
@@ -94,7 +94,7 @@ def _find_cel_check(name: str, checks: Collection[Check]) -> tuple[Check, Object
 
 
 class _SuppliedObjects:
-    """A test's objects, selected as an API server would."""
+    """A fake API client that answers `get` and `list` from the objects that a test has supplied."""
 
     def __init__(self, objects: object, at: datetime) -> None:
         try:
@@ -138,6 +138,8 @@ def _matches_term(labels: Mapping[str, str], term: str) -> bool:
     assert match, "the selector has been validated"
     negation, key, operator, operand = match.groups()
     label = str(labels[key]) if key in labels else None
+
+    # Metal3's host selectors have the same operators as kubectl's selectors, so their evaluation is reused.
     if not operator:
         return meets_host_requirement(label, negation or "exists", ())
     values = tuple(value.strip() for value in operand.split(","))

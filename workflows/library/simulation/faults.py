@@ -94,7 +94,7 @@ class FaultInjector:
         return [machine.name for machine in self._present_at_power_loss if machine.deleted]
 
     def describe_unused(self) -> list[str]:
-        """Describe the faults whose time has not come."""
+        """Describe the faults that have not been injected yet."""
         return [f"fault {fault._kind} {fault._target}" for fault in self._pending]
 
     def cancel_unused(self) -> None:
@@ -183,6 +183,6 @@ class FaultInjector:
         return machine is not None and machine.name != previous
 
     def _machine_on_host_of(self, original: str) -> MachineRecord | None:
-        return next(
-            (machine for machine in self._world.machines() if machine.server == self._host_by_machine[original]), None
-        )
+        """Return the Machine on the host that the machine `original` had at the start, or None if that host is free."""
+        host = self._host_by_machine[original]
+        return next((machine for machine in self._world.machines() if machine.server == host), None)

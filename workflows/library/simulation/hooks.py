@@ -42,7 +42,7 @@ class HookOutcome(NamedTuple):
 
 
 class SimulatedHooks:
-    """The hooks that the run parameter `hooks` lists, and their calls."""
+    """Calls the hooks of a simulated run, and records each attempt in `calls`."""
 
     def __init__(
         self, site: Site, hooks_parameter: str, stand_ins: Mapping[str, Callable[..., object]], execute: Collection[str]
@@ -93,7 +93,7 @@ class SimulatedHooks:
         if (phase, hook.name) in self._stand_ins:
             arguments = set(inspect.signature(self._stand_ins[phase, hook.name]).parameters)
         else:
-            from workflows.manifests.hooks import load_hook_template  # slow: Hera
+            from workflows.manifests.hooks import load_hook_template  # loads Hera, which is slow
 
             script = load_hook_template(self._site, phase, hook)["script"]
             arguments = {node.arg for node in ast.walk(ast.parse(script["source"])) if isinstance(node, ast.arg)}
@@ -107,7 +107,11 @@ class SimulatedHooks:
             yield from self._after_machine_differences(calls, arguments)
 
     def _after_machine_differences(self, calls: list[HookCall], arguments: set[str]) -> Iterator[str]:
-        """Warn if an `afterMachine` hook takes the argument `node` or `prepared`, and gets an unrealistic value."""
+        """Warn if an `afterMachine` hook takes the argument `node` or `prepared`, and gets an unrealistic value.
+
+        A real successor usually reuses the Node name of the removed machine, but a simulated one never does. `prepared`
+        is the result of the `beforeMachine` hook, so it is empty if that hook was only assumed to succeed.
+        """
         if "node" in arguments and "successor_node" not in arguments:
             yield (
                 "takes node, which in a real run is usually the successor's name too, but never here. "
@@ -115,9 +119,8 @@ class SimulatedHooks:
             )
 
         got_empty_prepared = any(not call.values["prepared"] for call in calls)
-        before_hook_was_skipped = any(
-            call.phase == Phase.BEFORE_MACHINE.value and not call.executed for call in self.calls
-        )
+        before_calls = [call for call in self.calls if call.phase == Phase.BEFORE_MACHINE.value]
+        before_hook_was_skipped = any(not call.executed for call in before_calls)
         if "prepared" in arguments and got_empty_prepared and before_hook_was_skipped:
             yield "got an empty prepared. Next: also pass its beforeMachine hook in hooks or execute"
 
@@ -125,7 +128,7 @@ class SimulatedHooks:
         """Make one attempt of a hook, record it in `calls`, and return its outcome as Argo would report it."""
         key = phase, name
         hook = self.configured[key]
-        values = {value: run_values.get(value, "") for value in hook.values} | hook.with_
+        values = {input_name: run_values.get(input_name, "") for input_name in hook.values} | hook.with_
         if key in self._stand_ins:
             outcome = _call_stand_in(self._stand_ins[key], values)
         elif key in self._keys_to_execute:
@@ -165,7 +168,7 @@ class SimulatedHooks:
 
     def _run_program(self, phase: Phase, hook: Hook, values: Mapping[str, str]) -> HookOutcome:
         """Run the hook's exported program in a local process."""
-        from workflows.library.hook_runs import run_hook  # slow: Hera
+        from workflows.library.hook_runs import run_hook  # loads Hera, which is slow
 
         settable = {name: value for name, value in values.items() if not is_always_empty(name, phase)}
         try:
@@ -178,7 +181,10 @@ class SimulatedHooks:
 
 
 def _require_callable(function: Callable[..., object], hook: Hook) -> None:
-    """Raise RunError unless the function can be called, because that mistake would pass for a failing hook."""
+    """Raise RunError unless the function can be called with the hook's values.
+
+    Without this check, a wrong signature would raise TypeError during the run, and look like a failure of the hook.
+    """
     if not callable(function) or inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):
         raise RunError(f"hook {hook.name} is {short_repr(function)}, expected an ordinary function")
     names = [*hook.values, *hook.with_]

@@ -1,4 +1,8 @@
-"""Record what happens to the machines of a simulation."""
+"""Record what happens to the machines of a simulation.
+
+A `Moment` is a copy of the simulated cluster at one point in time. A test can use the moments to assert that something
+held throughout a rollout, for example that `guards.within_budget` always passed.
+"""
 
 from collections.abc import Mapping
 from contextlib import nullcontext
@@ -10,14 +14,14 @@ from guards.simulator.simulation import Simulation
 from workflows.library.simulation.results import Moment
 
 QUIET_SECONDS = 1800.0
-"""The seconds without a change after which Cluster API has come to rest. Its longest back-off is shorter."""
+"""If no machine changes for this long, Cluster API has nothing left to do. This exceeds its longest retry delay."""
 
 
 class MomentRecorder:
     """Takes a `Moment` whenever a machine changes."""
 
     def __init__(self, world: Simulation, values: Mapping[str, str]) -> None:
-        """`values` are the run parameters with which the guards judge a moment."""
+        """Start recording. `values` are the run parameters that apply when a test calls a guard on a Moment."""
         self._world = world
         self._values = values
         self._first_machine_by_host = {machine.server: machine.name for machine in world.machines()}
@@ -62,6 +66,5 @@ class MomentRecorder:
         for machine in machines:
             if machine.deleted is not None:
                 pool = machine.pool
-                self.pool_by_removed_machine.setdefault(
-                    machine.name, pool.name if pool.scope == Scope.WORKERS else pool.scope
-                )
+                pool_name = pool.name if pool.scope == Scope.WORKERS else pool.scope
+                self.pool_by_removed_machine.setdefault(machine.name, pool_name)

@@ -1,4 +1,8 @@
-"""`simulate`: a rollout of the user's config in the simulator."""
+"""The public function `simulate`, with which users test their config file without a cluster.
+
+It builds a simulated cluster (the *world*) from the config, starts an upgrade in it, and runs the real steps against
+it in virtual time. The test's arguments decide how hooks, health checks and approvals turn out.
+"""
 
 import os
 import warnings
@@ -152,9 +156,8 @@ class _TestSurroundings(Surroundings):
 def _require_simulated_provider(site: Site, cluster: Cluster) -> None:
     provider = site.provider_of(cluster)
     if provider not in SIMULATED_PROVIDERS:
-        raise RunError(
-            f"{cluster.name} has controlPlaneProvider {provider}; only {', '.join(SIMULATED_PROVIDERS)} can be simulated"
-        )
+        supported = ", ".join(SIMULATED_PROVIDERS)
+        raise RunError(f"{cluster.name} has controlPlaneProvider {provider}; only {supported} can be simulated")
 
 
 def _parameter_values(site: Site, cluster: Cluster, arguments: Mapping[str, str]) -> dict[str, str]:

@@ -13,7 +13,8 @@ ADAPTERS: tuple[Adapter, ...] = (TALOS_COMMUNITY, TALOS, KUBEADM, KUBEADM_V1BETA
 
 DEFAULT_PROVIDER = TALOS.provider
 OTHER_PROVIDER = "other"
-PROVIDERS = (*dict.fromkeys((DEFAULT_PROVIDER, *(adapter.provider for adapter in ADAPTERS))), OTHER_PROVIDER)
+_ADAPTER_PROVIDERS = [adapter.provider for adapter in ADAPTERS]
+PROVIDERS = tuple(dict.fromkeys([DEFAULT_PROVIDER, *_ADAPTER_PROVIDERS, OTHER_PROVIDER]))
 """The allowed values of `controlPlaneProvider` in the config file.
 
 With `other`, the control-plane object is not read, and a run covers only the workers.

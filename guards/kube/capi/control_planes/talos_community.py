@@ -67,8 +67,9 @@ def _why_ungated(control_plane: ControlPlane) -> str:
     if not unhooked:
         return ""
     return (
-        f"the annotation {CLEANUP_HOOK} is missing on {', '.join(unhooked)}, so the provider may remove an etcd member before "
-        "the gate can hold it; run the provider at v0.9, or at v0.8 with --enable-machine-pre-terminate-hook"
+        f"the annotation {CLEANUP_HOOK} is missing on {', '.join(unhooked)}, so the provider may remove an etcd "
+        "member before the gate can hold it; run the provider at v0.9, "
+        "or at v0.8 with --enable-machine-pre-terminate-hook"
     )
 
 
@@ -103,7 +104,11 @@ def _is_at_hook(member: Member) -> bool:
 
 
 def _deletion_stage(member: Member, control_plane: ControlPlane) -> tuple[DeletionStage | None, str]:
-    """Return the stage that the Machine's deletion has reached, and an explanation if it is stuck there."""
+    """Return the stage that the Machine's deletion has reached, and an explanation if it is stuck there.
+
+    At the pre-terminate hook there are three stages: the provider is removing the etcd member (`etcd-hook`), is waiting
+    in order to protect the quorum (`quorum-hold`), or is not working on this Machine at all (`unserved-hook`).
+    """
     if _deletion_reason(member) in _DRAIN_STAGES:
         return "drain", ""
     if not _is_at_hook(member):
