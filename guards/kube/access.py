@@ -220,6 +220,8 @@ EVENT_SOURCE_VERBS = ("list", "watch")
 BACKSTOP_VERBS = ("get", "list")
 EVENT_SOURCE_RULES = rules_for((TALOS_CONTROL_PLANE,), EVENT_SOURCE_VERBS)
 
+
+# The backstop is the periodic job that starts the runs which Argo Events has failed to trigger.
 BACKSTOP_RULES = (
     *rules_for((CLUSTER,), ("get",)),
     *rules_for((MACHINE, MACHINE_SET, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK), ("list",)),

@@ -1,4 +1,8 @@
-"""The public guards. Each reads a cluster as a run does, and applies the run's own rules."""
+"""The public functions `preflight`, `within_budget` and `wait_until_settled`.
+
+With these *guards*, a user's own program can ask whether a cluster is healthy. Each reads the cluster in the same way
+as a run, and applies the same rules, but never writes anything.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -6,7 +6,6 @@ from guards.core.model import Pool
 from guards.core.outcomes import Outcome, Status
 from guards.kube.access import BOOTSTRAP_GROUP, SECRET, pluralize_kind
 from guards.kube.capi.control_planes import registry
-from guards.kube.capi.references import Reference
 from guards.kube.capi.templates import parse_machine_template
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
 from guards.kube.fields import get_dict, get_list, get_str, is_deleting
@@ -15,6 +14,7 @@ from guards.parameters import Scope
 from guards.probes.context import ProbeContext
 from guards.shared.remedies import Remedy, safe_remedy
 from guards.shared.text import printable
+from guards.shared.values import Reference
 
 _METAL3_REFERENCES = ("dataTemplate", "userData", "metaData", "networkData")
 _ANY_KEY = ""

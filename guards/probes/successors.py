@@ -16,7 +16,6 @@ from guards.judge.kubeadm import needs_kubelet_binding
 from guards.judge.rules import GATE_VERSION_RULES, RULES, judge
 from guards.judge.successor import NO_LOCATION, Capabilities, ConfigObject, Successor
 from guards.kube.access import CLUSTER, CLUSTER_WIDE, SIDERO_GROUP
-from guards.kube.capi.references import Reference
 from guards.kube.capi.templates import parse_machine_template
 from guards.kube.errors import Forbidden, KubeError, NotServed, Unauthenticated, VersionRegressed
 from guards.kube.fields import get_dict
@@ -28,6 +27,7 @@ from guards.probes.kubeadm_inputs import read_kubeadm_release
 from guards.shared.located import Node, to_node
 from guards.shared.preconditions import Probe, parse_probes
 from guards.shared.text import printable
+from guards.shared.values import Reference
 
 IMAGE_RULES = tuple(rule for rule in RULES if rule.precondition == "missing-image")
 CONFIGURATION_RULES = tuple(rule for rule in RULES if rule not in (*IMAGE_RULES, *GATE_VERSION_RULES))

@@ -14,27 +14,32 @@ from typing import Annotated, Literal
 from pydantic import GetPydanticSchema
 
 RuleId = Literal[
-    "G1", "G2", "G3", "G4", "G5", "G6", "max-surge", "max-unavailable", "strategy", "control-plane-size", "has-pools",
-    "paused", "hold", "parallel-deployments", "shared-budget", "budget-left", "deleting", "fence", "last-run",
-    "health-check", "stuck-after", "replicas", "identity", "R-budget", "R-ladder", "R-others", "R-updating",
-    "R-restored", "R-memory", "R-refused", "R-deleting", "R-foreign", "R-hands-off", "R-paused", "R-hold", "R-before",
-    "R-own-node", "R-sight", "R-silence", "R-identity", "R-maintenance", "R-stage", "R-infrastructure", "R-withheld",
+    # BUDGET_RULES
+    "G1", "G2", "G3", "G4", "G5", "G6",
+    # REFUSAL_RULES
+    "max-surge", "max-unavailable", "strategy", "control-plane-size", "provider", "has-pools", "paused", "hold",
+    "parallel-deployments", "shared-budget", "budget-left", "deleting", "fence", "last-run", "stopped",
+    "not-requested", "health-check", "stuck-after", "replicas", "identity",
+    # REMEDIATION_RULES
+    "R-budget", "R-ladder", "R-others", "R-updating", "R-restored", "R-memory", "R-refused", "R-deleting",
+    "R-foreign", "R-hands-off", "R-paused", "R-hold", "R-before", "R-own-node", "R-sight", "R-silence",
+    "R-identity", "R-maintenance", "R-stage", "R-infrastructure", "R-hook", "R-data", "R-successor", "R-withheld",
+    # QUORUM_RULES
     "Q-others", "Q-silent", "Q-learner", "Q-member", "Q-leader", "Q-alarm", "Q-lists", "Q-unmatched", "Q-voters",
-    "newest-spec", "window", "clock", "required-condition", "credential", "note", "act", "next", "permit", "order",
-    "quorum", "budget", "unknown", "scope", "back-off", "delete-machine", "manual-delete", "override", "unpermitted",
-    "gate", "new-run", "version-skew", "cycle", "deadlock", "provider",
-    "unused-permit",
-    "in-place", "update-failed", "R-hook", "drain", "etcd-hook",
-    "quorum-hold", "unserved-hook", "stuck-deletion",
-    "soak", "no-window", "maintenance", "no-effect", "run-limit", "certificates",
-    "check", "workload", "baseline", "heartbeat", "downtime", "recovery",
-    "approval",
-    "repair", "repair-after", "retry",
-    "replacement", "scale-down", "suspended", "R-data", "R-successor", "hook",
-    "minor-skip", "downgrade", "kubelet-skew", "missing-template", "missing-secret", "talos-config",
-    "host-match", "host-power", "host-contention", "missing-image", "disruption-budget", "local-volume", "last-copy",
-    "storage-setup", "unguarded-volume", "removed-flag", "invariant", "freed-host", "host-provider",
-    "stopped", "not-requested", "no-run", "stalled-run", "expiring",
+    # INFO_RULES
+    "newest-spec", "window", "clock", "required-condition", "credential", "in-place", "update-failed", "drain",
+    "etcd-hook", "quorum-hold", "unserved-hook", "stuck-deletion", "no-effect", "run-limit", "expiring", "no-run",
+    "stalled-run", "note", "act",
+    # GATE_RULES
+    "next", "permit", "order", "quorum", "budget", "unknown", "scope", "replacement", "suspended", "maintenance",
+    "soak", "check", "workload", "baseline", "heartbeat", "downtime", "recovery", "hook", "approval", "back-off",
+    "unused-permit", "delete-machine", "manual-delete", "override", "unpermitted", "gate", "new-run",
+    "certificates", "no-window", "cycle", "deadlock", "repair", "repair-after", "retry", "scale-down", "freed-host",
+    "invariant",
+    # PRECONDITION_RULES
+    "minor-skip", "downgrade", "kubelet-skew", "version-skew", "talos-config", "removed-flag", "missing-template",
+    "missing-secret", "host-match", "host-power", "host-contention", "host-provider", "missing-image",
+    "disruption-budget", "unguarded-volume", "local-volume", "last-copy", "storage-setup",
 ]  # fmt: skip
 """The type of `Finding.rule`: mypy rejects a finding whose rule is not registered below."""
 
@@ -119,9 +124,7 @@ REFUSAL_RULES = {
     "last-run": RuleTraits(),
     "stopped": RuleTraits(),
     "not-requested": RuleTraits(),
-    "health-check": RuleTraits(
-        is_warning=True,
-    ),
+    "health-check": RuleTraits(is_warning=True),
     "stuck-after": RuleTraits(),
     "replicas": RuleTraits(),
     "identity": RuleTraits(),
@@ -168,9 +171,7 @@ QUORUM_RULES = {
 """The etcd conditions that block remediating a control-plane machine, by rule ID."""
 INFO_RULES = {
     "newest-spec": RuleTraits(),
-    "window": RuleTraits(
-        waiting_for="a maintenance window",
-    ),
+    "window": RuleTraits(waiting_for="a maintenance window"),
     "clock": RuleTraits(),
     "required-condition": RuleTraits(is_warning=True),
     "credential": RuleTraits(),
@@ -193,9 +194,7 @@ INFO_RULES = {
 GATE_RULES = {
     "next": RuleTraits(),
     "permit": RuleTraits(),
-    "order": RuleTraits(
-        awaits_controllers=True,
-    ),
+    "order": RuleTraits(awaits_controllers=True),
     "quorum": RuleTraits(),
     "budget": RuleTraits(is_transient=True),
     "unknown": RuleTraits(awaits_controllers=True),
@@ -295,9 +294,7 @@ GATE_RULES = {
         is_warning=True,
     ),
     "repair-after": RuleTraits(),
-    "retry": RuleTraits(
-        headline="The named successor cannot be replaced next",
-    ),
+    "retry": RuleTraits(headline="The named successor cannot be replaced next"),
     "scale-down": RuleTraits(
         ends_run=True,
         is_warning=True,

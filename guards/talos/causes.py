@@ -1,7 +1,10 @@
 """Translate `talosctl` errors into messages that are safe to show. The originals can quote secrets from a patch.
 
-Only the constant texts of this module, a line number, the path of an unknown key, and plain words that occur in no
-value of a patch are ever returned.
+A known error is replaced by a fixed text, plus its line number or the path of an unknown key. In any other error, each
+word that might come from a value in the user's patches is masked. For example, if a patch has the value `hunter2`:
+
+    talosctl prints    invalid value "hunter2" for port
+    the user sees      a setting is invalid (invalid value * for port)
 """
 
 import json

@@ -8,12 +8,13 @@ from guards.kube.api.client import Client
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.capi.control_planes.served import request_first_served
-from guards.kube.capi.references import Reference, parse_reference
+from guards.kube.capi.references import parse_reference
 from guards.kube.errors import Malformed, NotServed
 from guards.kube.fields import get_label, get_str
 from guards.kube.ports import Object
 from guards.shared.naming import CLUSTER_LABEL
 from guards.shared.storage import Entry
+from guards.shared.values import Reference
 from workflows.doctor.kinds import ALL_NAMESPACES
 from workflows.holding.deployments import find_provider_deployments
 from workflows.init import advice, management, talosctl

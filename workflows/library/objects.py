@@ -82,7 +82,8 @@ def hera_workflow(
 
 def _to_hera_object(kind: type[W], manifest: Manifest) -> W:
     """Return an ordinary Hera object that has the manifest's content and none of `global_config`'s defaults."""
-    # The class of the same name in `isolated` ignores `global_config`. Parse with it, then switch to Hera's class.
+    # Hera's classes fill unset fields from the user's `global_config`, which would change the manifest. The module
+    # `isolated` has classes of the same names that do not. Parse with one of those, then switch to Hera's class.
     loaded: Workflow = getattr(isolated, kind.__name__).from_dict(manifest)
     loaded.__class__ = kind
     loaded.workflows_service = WorkflowsService()

@@ -1,7 +1,7 @@
 """Find the failure of a step that the user has added to the WorkflowTemplate.
 
-With `customize`, users can put steps of their own into a run. Those store no result as ours do, so their failure shows
-only in the Workflow's Argo nodes.
+With `customize`, users can put steps of their own into a run. Unlike the built-in steps, those store no result, so
+their failure shows only in the Workflow's Argo nodes.
 """
 
 import re

@@ -3,11 +3,11 @@
 from dataclasses import dataclass
 
 from guards.core.history import Ended, Event, EventsDropped, MachineChanged
-from guards.kube import legacy
 from guards.kube.argo.event_output import get_output, read_end_event, read_node_events
 from guards.kube.argo.nodes import iter_step_pods, list_argo_nodes
 from guards.kube.argo.timelines import read_log_lines
 from guards.kube.fields import creation_time, get_time
+from guards.kube.legacy_log import events_from_log
 from guards.kube.ports import Object
 
 NO_EVENTS_NOTE = "an attempt left no readable events: its pod was killed, or it ran an earlier release"
@@ -85,4 +85,4 @@ def _end_events(workflow: Object) -> list[Ended]:
 def _parse_legacy_log(workflow: Object) -> tuple[list[Event], int]:
     """Reconstruct the events and the number of replaced machines from the log that an earlier release stored."""
     lines = [(line.at, line.text) for line in read_log_lines(workflow)]
-    return legacy.events_from_log(lines, creation_time(workflow))
+    return events_from_log(lines, creation_time(workflow))

@@ -1,7 +1,12 @@
-"""Read from a Workflow's status whether it holds a cluster's Argo mutex, or for whom it waits.
+"""Read from a Workflow's status whether it holds a cluster's Argo mutex, or which Workflow it waits for.
 
-Argo documents `status.synchronization`, but not the form of its keys. tests/system/cluster/gate/test_library.py pins
-them: a mutex is `NAMESPACE/Mutex/NAME`, and a holder is `NAMESPACE/WORKFLOW`, with `/NODE-ID` for a single template.
+Each cluster has one mutex, so that its runs execute one at a time. Argo lists it in `status.synchronization`:
+
+    mutex:  NAMESPACE/Mutex/NAME
+    holder: NAMESPACE/WORKFLOW            if a whole Workflow holds it
+    holder: NAMESPACE/WORKFLOW/NODE-ID    if only one of its templates does
+
+Argo does not document these formats, so tests/system/cluster/gate/test_library.py checks them against a real Argo.
 """
 
 from guards.kube.argo.nodes import nodes_by_id

@@ -60,5 +60,8 @@ def is_suspended(workflow: Object) -> bool:
 
 
 def stops_after_machine(workflow: Object) -> bool:
-    """Return whether an operator has asked this run to finish the current machine, and to take no other."""
+    """Return whether an operator has asked this run to finish the current machine, and then to stop.
+
+    The annotation must hold this Workflow's name, so that it has no effect on a copy made by `argo resubmit`.
+    """
     return get_annotation(workflow, STOP_AFTER_MACHINE) == get_str(workflow, "metadata", "name")

@@ -1,4 +1,4 @@
-"""Report a stopped run as stopped. Argo itself reports only a failed step, or none at all."""
+"""Build the result of a run that an operator has stopped or deleted, which Argo would show as an ordinary failure."""
 
 from dataclasses import replace
 
@@ -25,8 +25,9 @@ def reword_if_stopped(workflow: Object, result: Result) -> Result:
         return result  # the step had crashed by itself
 
     suffix = " with Terminate, without its report" if shutdown == "Terminate" else ""
+    stop_finding = Finding("stopped", f"the run was stopped{suffix}")
     rule_findings = [cause for cause in result.causes if cause.rule]
-    stopped_result = Result.failed(result.exit, Finding("stopped", f"the run was stopped{suffix}"), *rule_findings)
+    stopped_result = Result.failed(result.exit, stop_finding, *rule_findings)
     return replace(stopped_result, commands=result.commands)
 
 

@@ -19,10 +19,10 @@ from guards.kube.capi.control_planes.kubeadm import KUBEADM
 from guards.kube.capi.health_checks import HealthCheckRow, match_health_checks
 from guards.kube.capi.machine_health import Health
 from guards.kube.capi.machines import MachineRow
-from guards.kube.capi.references import Reference
 from guards.kube.capi.rows import PoolRow
 from guards.kube.capi.templates import Fingerprints, describe_revert_values, template_fingerprint
 from guards.parameters import Role, Scope
+from guards.shared.values import Reference
 
 UNKNOWN_HEALTH = Health()
 """The health status of a Machine that has no conditions."""

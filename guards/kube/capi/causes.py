@@ -45,6 +45,7 @@ _SENSITIVE_TEXT = re.compile(
     r"""
       [`"].*[`"] | [`"].* | (?<!\w)'.* | [{\[].*                    # quoted values, and dumps of structures
     | (?<=://)\S+(?=@)                                              # credentials in a URL
+    # everything after a sensitive word that is followed by a colon or an equals sign:
     | (?<=[:=])(?:(?<=password.)|(?<=passphrase.)|(?<=token.)|(?<=secret.)|(?<=key.)|(?<=auth.)).+
     """,
     re.VERBOSE | re.IGNORECASE,

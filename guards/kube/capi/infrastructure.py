@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 
 from guards.kube.access import READ_VERBS, Kind, infrastructure_kind, why_not_infrastructure
 from guards.kube.capi.listings import ObjectCache
-from guards.kube.capi.references import Reference
 from guards.kube.capi.rows import parse_infrastructure_machine
 from guards.kube.errors import Forbidden, NotServed
+from guards.shared.values import Reference
 
 Origins = dict[Reference, Reference | None]
 """The template that each infrastructure machine was cloned from, or None if the machine does not record it."""

@@ -19,7 +19,7 @@ OutdatedReasons = Mapping[str, tuple[str, ...]]
 
 def find_outdated_reasons(deployment: PoolRow, sets: Iterable[PoolRow], now: datetime) -> OutdatedReasons:
     """Return why each MachineSet is outdated. `now` is on the API server's clock, which the controllers share."""
-    after = deployment.rollout_after
+    after = deployment.rollout_after  # once this time has passed, all sets created before it are outdated
     outdated: dict[str, tuple[str, ...]] = {}
     current: PoolRow | None = None
 

@@ -28,7 +28,7 @@ from guards.kube.capi.machine_health import (
     was_never_available,
     was_never_ready,
 )
-from guards.kube.capi.references import Reference, parse_reference
+from guards.kube.capi.references import parse_reference
 from guards.kube.capi.teardown import read_teardown
 from guards.kube.capi.updates import outdated_kubelet_version, read_update
 from guards.kube.fields import (
@@ -55,6 +55,7 @@ from guards.shared.naming import (
     REMEDIATE_MACHINE,
     SKIP_REMEDIATION,
 )
+from guards.shared.values import Reference
 
 FIRST_RECONCILE_GRACE = timedelta(minutes=1)
 """How long Cluster API may take to set a new Machine's initial conditions.

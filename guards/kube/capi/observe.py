@@ -28,6 +28,7 @@ from guards.kube.capi.health_checks import HealthCheckRow, parse_health_check
 from guards.kube.capi.infrastructure import InfrastructureReader
 from guards.kube.capi.listings import ObjectCache, read_api_version
 from guards.kube.capi.machine_events import read_machine_events
+from guards.kube.capi.machines import MachineRow, parse_machine
 from guards.kube.capi.provider import add_provider_limits, is_configured_kind
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
 from guards.kube.permits import read_gate
@@ -225,7 +226,7 @@ class Observer:
         self._adapter = registry.adapter_for_version(row.kind, row.api_version) if row else None
         return row
 
-    def _may_be_upgraded(self, control_plane: rows.PoolRow, machines: list[rows.MachineRow]) -> bool:
+    def _may_be_upgraded(self, control_plane: rows.PoolRow, machines: list[MachineRow]) -> bool:
         """Return whether the control-plane provider may have been upgraded to one that serves a newer API version.
 
         Reads at the old API version do not show the new fields, so two indirect signs are used: the control plane's
@@ -250,8 +251,8 @@ class Observer:
             return None  # the Role was exported for another provider, which the snapshot reports
         return rows.parse_control_plane(item, read_api_version(item, registry.KINDS[adapter.kind.name]))
 
-    def _parse_machine(self, item: Object, version: str) -> rows.MachineRow:
-        return rows.parse_machine(item, version, self.parameters.required_conditions)
+    def _parse_machine(self, item: Object, version: str) -> MachineRow:
+        return parse_machine(item, version, self.parameters.required_conditions)
 
     def _with_origins(self, objects: ParsedObjects, control_plane: rows.PoolRow, adapter: Adapter) -> ParsedObjects:
         """Add each control-plane machine's infrastructure template and bootstrap config to the polled objects.
@@ -307,7 +308,7 @@ class Observer:
             self._watching |= unwatched
 
 
-def _is_disrupted(machine: rows.MachineRow) -> bool:
+def _is_disrupted(machine: MachineRow) -> bool:
     health = machine.health or machine.legacy_health
     return machine.deleting_since is not None or health is None or health.ready.status is not Ready.TRUE
 

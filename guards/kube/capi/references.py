@@ -5,7 +5,7 @@ Cluster API treats two references as equal if their group, kind and name match.
 
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
-from guards.shared.values import Reference as Reference
+from guards.shared.values import Reference
 
 
 def parse_reference(item: Object, *path: str) -> Reference:

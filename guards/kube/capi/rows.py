@@ -12,9 +12,7 @@ from guards.kube.capi.causes import flatten_message, scaling_cause
 from guards.kube.capi.conditions import CONDITIONS_PATH, LEGACY_CONDITIONS_PATH, get_condition
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import ControlPlaneState
-from guards.kube.capi.machines import MachineRow as MachineRow
-from guards.kube.capi.machines import parse_machine as parse_machine
-from guards.kube.capi.references import Reference, parse_reference
+from guards.kube.capi.references import parse_reference
 from guards.kube.capi.templates import (
     Fingerprints,
     Template,
@@ -47,6 +45,7 @@ from guards.kube.fields import (
 )
 from guards.kube.ports import Object
 from guards.shared.naming import KEY_PREFIX, PAUSED_ANNOTATION, SKIP_CHECKS
+from guards.shared.values import Reference
 
 NO_REFERENCE = Reference(group="", kind="", name="")
 NO_TEMPLATE = Template(

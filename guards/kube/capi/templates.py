@@ -11,9 +11,10 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from guards.kube.capi.references import Reference, describe_mismatch, parse_reference
+from guards.kube.capi.references import describe_mismatch, parse_reference
 from guards.kube.fields import get_annotation, get_field, get_str
 from guards.kube.ports import Object
+from guards.shared.values import Reference
 
 CLONED_FROM_NAME = "cluster.x-k8s.io/cloned-from-name"
 CLONED_FROM_KIND = "cluster.x-k8s.io/cloned-from-groupkind"

@@ -9,12 +9,12 @@ from hypothesis import strategies as st
 
 from guards.kube import fields
 from guards.kube.capi.health_checks import parse_health_check
+from guards.kube.capi.machines import parse_machine
 from guards.kube.capi.rows import (
     parse_cluster,
     parse_control_plane,
     parse_deployment,
     parse_infrastructure_machine,
-    parse_machine,
     parse_machine_set,
     parse_talos_config,
 )

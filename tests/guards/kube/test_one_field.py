@@ -9,8 +9,9 @@ import pytest
 from guards.core.model import Ready
 from guards.kube import fields
 from guards.kube.capi.conditions import MISSING_CONDITION, Condition, get_condition
-from guards.kube.capi.references import Reference, describe_mismatch, parse_reference
+from guards.kube.capi.references import describe_mismatch, parse_reference
 from guards.kube.errors import Malformed
+from guards.shared.values import Reference
 
 Reader = Callable[..., Any]
 MACHINE = {"kind": "Machine", "metadata": {"namespace": "default", "name": "w-1"}}

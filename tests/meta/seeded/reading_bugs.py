@@ -105,7 +105,7 @@ BUGS = (
         "tests/guards/kube/capi/test_assemble.py::test_pool_in_the_snapshot_records_its_min_ready_seconds_and_whether_it_has_readiness_gates"),
     Bug("unknown-is-met", MACHINES, "elif requirement.status is not Ready.TRUE:", "elif requirement.status is Ready.FALSE:", UNMET + "required_machine_condition_is_unmet_if_it_is_false_unknown_or_missing"),
     Bug("missing-is-met", MACHINES, '            yield f"{kind} is missing"\n', "            pass\n", UNMET + "required_machine_condition_is_unmet_if_it_is_false_unknown_or_missing"),
-    Bug("requirement-forgotten", OBSERVE, "rows.parse_machine(item, version, self.parameters.required_conditions)", "rows.parse_machine(item, version)",
+    Bug("requirement-forgotten", OBSERVE, "parse_machine(item, version, self.parameters.required_conditions)", "parse_machine(item, version)",
         "tests/guards/kube/capi/test_observe.py::test_every_machine_is_checked_against_the_required_conditions_parameter"),
     Bug("any-address", MACHINES, "return filter(is_ip, ", "return iter(", ADDRESSES + "only_valid_ip_addresses_and_hostnames_are_kept"),
     Bug("any-host-name", MACHINES, "if _HOST_NAME.fullmatch(name))", "if name)", ADDRESSES + "only_valid_ip_addresses_and_hostnames_are_kept"),

@@ -25,8 +25,8 @@ BUGS = (
     Bug(
         "t-any-frame-greets",
         CONNECTION,
-        "kind != _SETTINGS",
-        "False",
+        "kind == _SETTINGS_FRAME_TYPE",
+        "True",
         "tests/guards/talos/test_foreign_servers.py::test_http2_protocol_violation_is_classified_as_a_broken_response[goaway]",
     ),
     Bug(
@@ -109,7 +109,7 @@ BUGS = (
     Bug(
         "t-unseen-is-no",
         AUTHORITY,
-        "requires_client_certificate(error) or None",
+        "True if requires_client_certificate(error) else None",
         "requires_client_certificate(error)",
         STRANGERS + "error_for_an_unknown_ca_names_maintenance_mode_as_a_possible_cause_if_the_server_hangs",
     ),

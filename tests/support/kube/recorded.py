@@ -9,6 +9,7 @@ from typing import Any
 from guards.core.model import Snapshot
 from guards.kube.capi import rows
 from guards.kube.capi.assemble import ParsedObjects, assemble_snapshot
+from guards.kube.capi.machines import parse_machine
 
 FOLDER = Path(__file__).parents[2] / "guards/kube/recorded"
 RECORDINGS = {lab: json.loads((FOLDER / f"{lab}.json").read_text()) for lab in ("talos", "kubeadm")}
@@ -16,7 +17,7 @@ READERS: dict[str, Callable[[Any, str], Any]] = {
     "clusters": rows.parse_cluster,
     "machinedeployments": rows.parse_deployment,
     "machinesets": rows.parse_machine_set,
-    "machines": rows.parse_machine,
+    "machines": parse_machine,
 }
 DEVICES = "infrastructure.cluster.x-k8s.io/v1beta2/devmachines"
 CONTROL_PLANES = "controlplane.cluster.x-k8s.io/v1alpha3/taloscontrolplanes"

@@ -13,9 +13,9 @@ import pytest
 
 from guards.core.history import MachineState
 from guards.core.model import Machine
-from guards.kube import legacy
 from guards.kube.argo.event_output import get_output
 from guards.kube.lease.annotations import parse_lease_state
+from guards.kube.legacy_log import events_from_log
 from tests.support.core.builders import machine
 from tests.support.status.ended import report
 from workflows.live.run import read_run
@@ -106,7 +106,7 @@ def waits(minute: float, text: str) -> Line:
 
 
 def slots(lines: list[Line], ended_at: datetime, present: Iterable[Machine] = ()) -> tuple[Slot, ...]:
-    return slots_of(legacy.events_from_log([(line.at, line.text) for line in lines], NOON)[0], ended_at, present)
+    return slots_of(events_from_log([(line.at, line.text) for line in lines], NOON)[0], ended_at, present)
 
 
 def told(*said: Line) -> list[list[tuple[str, MachineState, float]]]:

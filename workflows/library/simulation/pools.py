@@ -44,7 +44,10 @@ def build_blueprint(site: Site, cluster: Cluster, requested: Mapping[str, int]) 
 
 
 def _merge_sizes(cluster: Cluster, control_plane_name: str, requested: Mapping[str, int]) -> dict[str, int | None]:
-    """Return the size of each pool: the test's, else the config's, else None."""
+    """Return the size of each pool: the one in `requested`, else the one in the config file, else None.
+
+    A name in `requested` that the config lacks adds a worker pool. Raise RunError if that name may be a typo.
+    """
     workers = worker_sizes(cluster)
     sizes = {CONTROL_PLANE: cluster.control_plane.replicas if cluster.control_plane else None, **workers}
     default_pool = f"{cluster.name}-workers"

@@ -96,6 +96,7 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
         values = _parameter_values(site, cluster_entry, target.arguments)
         simulated_parameters = build_run_parameters(values)
 
+        # Build the simulated cluster, and change the version of its pools.
         blueprint, pools_of_assumed_size = build_blueprint(site, cluster_entry, pools or {})
         changed_names = None if changed is None else require_name_list("changed", changed)
         upgraded_pools = select_changed_pools(blueprint, simulated_parameters.scope, changed_names)

@@ -1,4 +1,9 @@
-"""The interface between a control-plane provider and everything else. Adapters are pure: they do no I/O."""
+"""The interface that hides the differences between control-plane providers, such as Talos and kubeadm.
+
+An adapter works in two steps, neither of which does any I/O. `read` parses the provider's control-plane object into a
+`ControlPlaneState`. `assess` takes that state together with the Machines, and predicts which of them the provider will
+replace. The adapter's fields describe the provider for the code that generates RBAC rules and the admission policy.
+"""
 
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence

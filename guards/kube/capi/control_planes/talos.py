@@ -1,4 +1,4 @@
-"""TalosControlPlane v1alpha3, as Sidero Labs' provider 0.5 reconciles it."""
+"""The adapter for TalosControlPlane v1alpha3, which version 0.5 of Sidero Labs' provider reconciles."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass

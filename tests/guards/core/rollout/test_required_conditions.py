@@ -8,7 +8,7 @@ from guards.core.rollout.messages.remarks import collect_remarks
 from guards.core.run_state import RunState
 from guards.exits import Exit
 from guards.flags import BadInput, read_parameters
-from guards.kube.capi.rows import parse_machine
+from guards.kube.capi.machines import parse_machine
 from tests.support.core.builders import NOON, WORKERS, after, down, machine, parameters, snapshot
 from tests.support.kube import wire
 

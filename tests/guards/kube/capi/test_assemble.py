@@ -8,12 +8,12 @@ import pytest
 
 from guards.core.model import Snapshot
 from guards.kube.capi.assemble import ParsedObjects, assemble_snapshot
+from guards.kube.capi.machines import parse_machine
 from guards.kube.capi.rows import (
     parse_cluster,
     parse_control_plane,
     parse_deployment,
     parse_infrastructure_machine,
-    parse_machine,
     parse_machine_set,
     parse_talos_config,
 )

@@ -9,9 +9,9 @@ import pytest
 
 from guards.kube.capi.infrastructure import InfrastructureReader
 from guards.kube.capi.listings import ObjectCache
-from guards.kube.capi.references import Reference
 from guards.kube.errors import Forbidden, NotServed, Unreachable
 from guards.kube.rate_limit import RateLimiter
+from guards.shared.values import Reference
 from tests.support.kube.plain import Plain
 from tests.support.kube.wire import INFRASTRUCTURE, infrastructure_machine
 from tests.support.messages import says

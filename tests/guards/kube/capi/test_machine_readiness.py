@@ -6,7 +6,7 @@ import pytest
 
 from guards.core.model import Ready
 from guards.kube.capi.machine_health import Health
-from guards.kube.capi.rows import parse_machine
+from guards.kube.capi.machines import parse_machine
 from tests.support.kube.wire import (
     HEALTHY,
     before_the_upgrade,

@@ -9,8 +9,8 @@ from guards.core.model import Ready
 from guards.kube.capi.conditions import Condition
 from guards.kube.capi.machine_health import Health
 from guards.kube.capi.machines import MachineRow, parse_machine
-from guards.kube.capi.references import Reference
 from guards.kube.fields import Owner
+from guards.shared.values import Reference
 from tests.support.kube.wire import (
     HEALTHY,
     INFRASTRUCTURE,

@@ -10,7 +10,6 @@ import pytest
 
 from guards.core.model import Strategy
 from guards.kube.capi.control_planes.adapter import ControlPlaneState
-from guards.kube.capi.references import Reference
 from guards.kube.capi.rows import (
     PoolRow,
     parse_cluster,
@@ -23,6 +22,7 @@ from guards.kube.capi.rows import (
 from guards.kube.capi.templates import parse_machine_template, talos_fingerprints
 from guards.kube.errors import Malformed
 from guards.kube.fields import Owner
+from guards.shared.values import Reference
 from tests.support.kube.wire import (
     INFRASTRUCTURE,
     cluster,

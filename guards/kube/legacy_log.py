@@ -1,0 +1,207 @@
+"""Reconstruct the history of a run from the text log that an earlier release stored in its Workflow.
+
+Those releases recorded no events. They logged a *line of counts* for each scope, which names only the machines that are
+deleting or not Ready:
+
+    workers: 2/3 available, deleting 1 (w-1), notReady 0 (none)
+    workers: 2/3 available, deleting 0 (none), notReady 1 (w-4)
+    workers: 3/3 available, deleting 0 (none), notReady 0 (none)
+
+Comparing consecutive lines shows what has happened. Here, w-1 was deleted, and then w-4 started and became Ready.
+
+The patterns describe what those releases wrote. Do not adapt them when a current log line is reworded.
+"""
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from guards.core.history import (
+    Ended,
+    Event,
+    EventsDropped,
+    FindingReported,
+    MachineChanged,
+    MachineState,
+    MachineWaiting,
+)
+from guards.kube.legacy import FINDING_LINE, parse_cited_rule, split_commands
+
+_COUNTS_LINE = re.compile(
+    r"(?P<scope>control-plane|workers|cluster): (?P<available>\d+)/(?P<replicas>\d+) available, "
+    r"deleting \d+ \((?P<deleting>.*?)\), notReady \d+ \((?P<down>.*)\)"
+)
+"""A log line such as `workers: 2/3 available, deleting 1 (w-1), notReady 0 (none)`."""
+_UNSEEN_LINE = re.compile(r"\s*(?:control-plane|workers|cluster): cannot be seen, not counted as down: (.*) \[G4\]")
+_OUTDATED = re.compile(r"\d+ outdated \(([^()]*)\)")
+_MACHINE_AND_REASON = re.compile(r"(?:\(|, )([a-z0-9.-]+): ([^,()]+)")
+_EXIT_LINE = re.compile(r"exit (?P<code>\d+): (?P<message>.*)")
+_TRUNCATION_SUFFIX = re.compile(r" and \d+ more$")
+_PROVISIONING = ("waiting for infrastructure", "no node yet")
+
+
+def events_from_log(lines: Sequence[tuple[datetime | None, str]], started_at: datetime) -> tuple[list[Event], int]:
+    """Convert the log lines of an older release's run to events, and count the replaced machines.
+
+    A line without a time marks a gap.
+    """
+    machines = _MachineTracker.from_log([text for _, text in lines])
+    at = started_at
+    history: list[Event] = []
+    for time, text in lines:
+        at = time or at
+        if time is None:
+            history.append(EventsDropped(at, of=MachineChanged.type, count=0))
+            machines.available.clear()
+        elif exit_line := _EXIT_LINE.fullmatch(text):
+            reason, commands = split_commands(exit_line["message"])
+            rule = parse_cited_rule(reason.rstrip("."))
+            history.append(Ended(at, exit=int(exit_line["code"]), message=reason, commands=commands, rule=rule))
+        else:
+            history += machines.read(at, text)
+            if finding := FINDING_LINE.fullmatch(text):
+                history.append(FindingReported(at, finding["rule"], finding["text"]))
+
+    replaced = sum(min(len(names), machines.replicas[scope]) for scope, names in machines.replaced.items())
+    return history, replaced
+
+
+@dataclass
+class _MachineTracker:
+    """Infers machine states from log lines, which name only the machines that are deleting or not Ready."""
+
+    scopes: set[str]
+    scopes_with_deletions: set[str]
+    """The parts of the cluster in which the log shows a machine being deleted.
+
+    A part is the control plane, the workers or the whole cluster.
+    """
+    old_machines: set[str]
+    """The machines that some line lists as outdated or deleting, and that therefore are not successors."""
+    new_machines: set[str]
+    """The machines that some line shows waiting for infrastructure or for a Node, and that therefore are new."""
+    states: dict[str, dict[str, MachineState]] = field(default_factory=dict)
+    """The last known state of each machine, by scope and name."""
+    available: dict[str, int] = field(default_factory=dict)
+    """The number of available machines in each scope's previous line of counts. A gap in the log clears it."""
+    replicas: dict[str, int] = field(default_factory=dict)
+    replaced: dict[str, set[str]] = field(default_factory=dict)
+    """The names of the new machines that have become Ready, by scope."""
+
+    @classmethod
+    def from_log(cls, lines: Sequence[str]) -> "_MachineTracker":
+        """Scan the whole log in advance, to learn which machines are old and which are new."""
+        machines = cls(scopes=set(), scopes_with_deletions=set(), old_machines=set(), new_machines=set())
+        for line in lines:
+            if counts := _COUNTS_LINE.fullmatch(line):
+                machines.scopes.add(counts["scope"])
+                if deleting := _parse_names(counts["deleting"]):
+                    machines.scopes_with_deletions.add(counts["scope"])
+                    machines.old_machines.update(deleting)
+            for name, reason in _MACHINE_AND_REASON.findall(line):
+                if reason.startswith(_PROVISIONING):
+                    machines.new_machines.add(name)
+
+        for outdated in _OUTDATED.findall("\n".join(lines)):
+            machines.old_machines.update(_parse_names(outdated))
+        if "cluster" in machines.scopes:  # a shared budget lists the control plane twice
+            machines.scopes = {"cluster"}
+        return machines
+
+    def read(self, at: datetime, line: str) -> Iterator[Event]:
+        """Yield the events that one log line implies."""
+        counts = _COUNTS_LINE.fullmatch(line)
+        if counts and counts["scope"] in self.scopes:
+            yield from self._apply_counts(at, counts)
+        elif unseen := _UNSEEN_LINE.fullmatch(line):
+            for scope, states in self.states.items():
+                hidden = [name for name in _parse_names(unseen[1]) if states.get(name) is MachineState.DOWN]
+                for name in hidden:
+                    yield self._set_state(at, scope, name, MachineState.UNSEEN)
+        elif "waiting for" in line:
+            for name, reason in _MACHINE_AND_REASON.findall(line):
+                yield MachineWaiting(at, name, reason.strip())
+
+    def _apply_counts(self, at: datetime, counts: re.Match[str]) -> Iterator[Event]:
+        """Yield the changes of state that a line of counts implies."""
+        scope = counts["scope"]
+        after_gap = scope not in self.available  # it is the scope's first line, or the first after a gap
+        before = dict(self.states.setdefault(scope, {}))
+        after = _certain_states(before, counts)
+        after |= self._inferred_states(before, after, counts, after_gap=after_gap)
+        self.available[scope] = int(counts["available"])
+        self.replicas[scope] = int(counts["replicas"])
+
+        listed = {*_parse_names(counts["deleting"]), *_parse_names(counts["down"])}
+        for name, state in after.items():
+            if after_gap and state is MachineState.ABSENT:  # its replica may have been refilled during the gap
+                self.states[scope][name] = state
+            elif state is not before.get(name) or (after_gap and name in listed):
+                yield self._set_state(at, scope, name, state)
+
+    def _inferred_states(
+        self,
+        before: dict[str, MachineState],
+        certain: dict[str, MachineState],
+        counts: re.Match[str],
+        *,
+        after_gap: bool,
+    ) -> dict[str, MachineState]:
+        """Decide for each machine that first appears as not Ready whether it is starting or has failed.
+
+        A machine that fails lowers the number of available machines, whereas a new one does not. So as many
+        machines count as failed as are needed to explain the drop since the previous line.
+        """
+        scope = counts["scope"]
+        unexplained_losses = 0
+        if not after_gap:
+            ready_before = sum(before.get(name, MachineState.READY) is MachineState.READY for name in certain)
+            ready_after = sum(state is MachineState.READY for state in certain.values())
+            unexplained_losses = self.available[scope] + ready_after - ready_before - int(counts["available"])
+        # Without an earlier count to compare with, only a deletion in this scope suggests a new machine.
+        may_be_new = not after_gap or scope in self.scopes_with_deletions
+
+        inferred = {}
+        for name in dict.fromkeys(_parse_names(counts["down"])):
+            if name in certain:
+                continue
+            looks_new = may_be_new and unexplained_losses <= 0 and name not in self.old_machines
+            if name in self.new_machines or looks_new:
+                inferred[name] = MachineState.STARTING
+            else:
+                inferred[name] = MachineState.DOWN
+                unexplained_losses -= 1
+        return inferred
+
+    def _set_state(self, at: datetime, scope: str, name: str, state: MachineState) -> MachineChanged:
+        """Record a machine's new state, and return the event for it."""
+        if (self.states[scope].get(name), state) == (MachineState.STARTING, MachineState.READY):
+            self.replaced.setdefault(scope, set()).add(name)
+        self.states[scope][name] = state
+        return MachineChanged(at, name, state, scope)
+
+
+def _certain_states(before: dict[str, MachineState], counts: re.Match[str]) -> dict[str, MachineState]:
+    """Return the states of the machines that are deleting, or that an earlier line has named."""
+    deleting = _parse_names(counts["deleting"])
+    down = _parse_names(counts["down"])
+    states = {}
+    is_truncated = _TRUNCATION_SUFFIX.search(counts["deleting"]) or _TRUNCATION_SUFFIX.search(counts["down"])
+    if not is_truncated:  # only then is a machine that the line omits either gone or Ready
+        for name, state in before.items():
+            if name not in (*deleting, *down):
+                was_removed = state in (MachineState.DELETING, MachineState.ABSENT)
+                states[name] = MachineState.ABSENT if was_removed else MachineState.READY
+
+    for name in deleting:
+        states[name] = MachineState.DELETING
+    for name in down:
+        if name in before and name not in deleting:
+            states[name] = MachineState.DOWN if before[name] is MachineState.READY else before[name]
+    return states
+
+
+def _parse_names(listed: str) -> list[str]:
+    """Parse a list of names from a log line, such as `none` or `w-1, w-2 and 3 more`."""
+    return [] if listed == "none" else _TRUNCATION_SUFFIX.sub("", listed).split(", ")
