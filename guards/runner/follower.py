@@ -167,13 +167,17 @@ def _reported_result(workflow: Object) -> Result | None:
         message = get_str(report, "message")
         return parse_failure_message(message, report) or unknown_outcome(f"its report step ended with {message!r}")
 
-    stopped_late = any(
-        get_str(node, "displayName") == HOOKS_ENDED_STEP and get_str(node, "phase") == "Failed"
-        for node in list_argo_nodes(workflow)
-    )
-    if phase != "Succeeded" and not stopped_late:
+    if phase != "Succeeded" and not _was_stopped_late(workflow):
         return unknown_outcome(f"its report step succeeded, but the Workflow ended as {phase} ({message})")
     return Result(Exit.DONE, _success_message(workflow))
+
+
+def _was_stopped_late(workflow: Object) -> bool:
+    """Return whether the run was shut down during its `afterRollout` hooks, when the rollout was already over."""
+    for node in list_argo_nodes(workflow):
+        if get_str(node, "displayName") == HOOKS_ENDED_STEP and get_str(node, "phase") == "Failed":
+            return True
+    return False
 
 
 def unknown_outcome(reason: str) -> Result:

@@ -23,7 +23,7 @@ MANAGEMENT_OUTAGE_LIMIT = timedelta(minutes=15)
 
 Outages are expected in a self-managed cluster, where the rollout also upgrades the API servers.
 """
-RETRY_AFTER = timedelta(seconds=5)
+RETRY_AFTER = timedelta(seconds=5)  # between two attempts during an outage
 MIN_SLEEP = timedelta(milliseconds=1)
 
 T = TypeVar("T")
@@ -126,7 +126,8 @@ class Poller:
         began_at = self.clock.now()
         snapshot = prober.with_results(snapshot, fresh=fresh)
         probe_time = self.clock.now() - began_at
-        if snapshot.probed.at != snapshot.taken_at:
+        are_results_cached = snapshot.probed.at != snapshot.taken_at
+        if are_results_cached:
             return snapshot  # cached results must keep their age, even if this pod has stalled meanwhile
 
         prober.is_slow = probe_time > SLOW_EVALUATION

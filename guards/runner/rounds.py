@@ -120,7 +120,7 @@ def _write_outputs(round_: Round, journal: Journal, parameters: RoundParameters)
 
 
 def _is_dropped(announced: Round, observation: Observation) -> bool:
-    """Return whether the round ended while it was being prepared. Its hooks would prepare a machine that stays."""
+    """Return whether the round ended in its PREPARE stage. Starting it would run hooks for a machine that stays."""
     return bool(announced.abandoned or observation.step_phase) and announced.stage.rank <= Stage.PREPARE.rank
 
 
@@ -153,7 +153,10 @@ def _follow_round(
 
 
 def _has_left_stage(current: Round, parameters: RoundParameters) -> bool:
-    """Return whether the pod must end before its round does. The template of an earlier release has a pod per stage."""
+    """Return whether the round has moved to a stage for which this pod must end.
+
+    A chained pod ends early only so that Argo can start hooks. Any other pod ends whenever its stage has passed.
+    """
     is_past_stage = current.stage.rank > (parameters.stage or Stage.DONE).rank
     return is_past_stage and (current.stage.runs_hooks or not parameters.chained)
 

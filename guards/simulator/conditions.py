@@ -250,12 +250,13 @@ def _ready_condition(machine: MachineRecord, values: dict[str, ConditionValue], 
 
 def component_lines(messages: dict[str, str]) -> list[str]:
     """Return a line for each condition's message. The static pods share one line if all have the same message."""
-    pods = {messages.get(type_) for type_ in STATIC_POD_CONDITIONS}
-    if len(pods) == 1:
-        messages = {
-            "Control plane components" if key in STATIC_POD_CONDITIONS else key: text for key, text in messages.items()
-        }
-    return [f"* {name}: {text}" for name, text in messages.items()]
+    pod_messages = {messages.get(type_) for type_ in STATIC_POD_CONDITIONS}
+    lines = {}
+    for type_, message in messages.items():
+        is_merged = len(pod_messages) == 1 and type_ in STATIC_POD_CONDITIONS
+        name = "Control plane components" if is_merged else type_
+        lines[name] = f"* {name}: {message}"
+    return list(lines.values())
 
 
 def _deletion_summary(machine: MachineRecord, now: datetime) -> str:

@@ -40,11 +40,8 @@ def reconcile_deployment(world: ClusterState, pool: PoolRecord) -> None:
 
 def machine_sets_of(world: ClusterState, pool: PoolRecord) -> list[MachineSetRecord]:
     """The MachineSets of a MachineDeployment, the oldest first."""
-    return [
-        record
-        for record in world.all("MachineSet")
-        if isinstance(record, MachineSetRecord) and record.deployment is pool
-    ]
+    machine_sets = [record for record in world.all("MachineSet") if isinstance(record, MachineSetRecord)]
+    return [machine_set for machine_set in machine_sets if machine_set.deployment is pool]
 
 
 def ensure_current_set(world: ClusterState, pool: PoolRecord) -> MachineSetRecord | None:
@@ -95,7 +92,8 @@ def create_set(world: ClusterState, pool: PoolRecord, replicas: int) -> MachineS
         template=pool.template,
         replicas=replicas,
     )
-    machine_set.annotations[REVISION_ANNOTATION] = str(max(map(_revision, machine_sets_of(world, pool)), default=0) + 1)
+    latest_revision = max(map(_revision, machine_sets_of(world, pool)), default=0)
+    machine_set.annotations[REVISION_ANNOTATION] = str(latest_revision + 1)
     machine_set.annotations[DESIRED_REPLICAS_ANNOTATION] = str(pool.replicas)
     world.add(machine_set)
     return machine_set

@@ -101,7 +101,10 @@ def _hold_cluster(context: FaultContext) -> Callable[[], None]:
 
 
 def _restore_backup(context: FaultContext) -> Callable[[], None]:
-    return lambda: setattr(context.world, "restored", "a resourceVersion went back from 5000 to 1200")
+    def restore() -> None:
+        context.world.restored = "a resourceVersion went back from 5000 to 1200"
+
+    return restore
 
 
 def _take_lease(context: FaultContext) -> Callable[[], None]:

@@ -74,9 +74,8 @@ def _metadata(record: ObjectRecord, capi: str, namespace: str) -> Object:
     if record.owner is not None:
         metadata["ownerReferences"] = [_owner_reference(record.owner, capi)]
     if isinstance(record, PoolRecord) and record.spec_changed_at:
-        metadata["managedFields"] = [
-            {"manager": "git", "time": format_timestamp(record.spec_changed_at), "fieldsV1": {"f:spec": {}}}
-        ]
+        changed_at = format_timestamp(record.spec_changed_at)
+        metadata["managedFields"] = [{"manager": "git", "time": changed_at, "fieldsV1": {"f:spec": {}}}]
     if record.kind in FINALIZERS:
         metadata["finalizers"] = [FINALIZERS[record.kind]]
     if record.deleted is not None:

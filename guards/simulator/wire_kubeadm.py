@@ -11,9 +11,8 @@ def render_control_plane(record: PoolRecord, capi: str, namespace: str) -> Objec
     strategy: Object = {"type": record.strategy}
     if record.max_surge is not None:
         strategy["rollingUpdate"] = {"maxSurge": record.max_surge}
-    machine_spec = {
-        "infrastructureRef": object_reference("MetalMachineTemplate", record.template.infrastructure, capi, namespace)
-    }
+    infrastructure = object_reference("MetalMachineTemplate", record.template.infrastructure, capi, namespace)
+    machine_spec = {"infrastructureRef": infrastructure}
 
     spec: Object = {
         "replicas": record.replicas,

@@ -86,7 +86,8 @@ class World(ClusterState):
             self.admission.gates_delete = True
             self.admission.pre_terminate_hook = PRE_TERMINATE_HOOKS[provider]
         if provider == KUBEADM:
-            self.reconcile(self.control_plane)  # the events so far are older than the last machine
+            # Write the conditions now. The queued reconciles are dated before the last machine was created.
+            self.reconcile(self.control_plane)
         if enforce:
             permits.install_gate(self)
 

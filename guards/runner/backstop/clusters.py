@@ -123,19 +123,32 @@ class ClusterPass:
             yield self._announce(poll, record, notice) if notice else PassReport("has a run")
         else:
             record = record_backstop_pass(poll, record)
-            may_start = name not in self.parameters.skip_clusters and not holder
-            if not self._replace_record(parameters, stored, record):
-                yield PassReport("a run or a stop came during this pass")
-            elif record.waiting_since is None:
-                yield PassReport("has nothing to do")
-            elif may_start and self._start_run(poll, settings, record, lease_state):
-                yield PassReport(f"started {next_run_name(snapshot, record)}", is_noteworthy=True)
+            if self._replace_record(parameters, stored, record):
+                may_start = name not in self.parameters.skip_clusters and not holder
+                yield self._start_or_notify(poll, settings, record, lease_state, may_start=may_start)
             else:
-                notice = notices.waiting_work_notice(poll, record, lease_state)
-                yield self._announce(poll, record, notice) if notice else PassReport("has just changed")
+                yield PassReport("a run or a stop came during this pass")
 
         for finding in self.services.find_expiries(poll):
             yield self._announce(poll, record, Notice(f"{finding.rule} {finding.key}", (finding,)))
+
+    def _start_or_notify(
+        self,
+        poll: Poll,
+        settings: Mapping[str, str],
+        record: RequestRecord,
+        lease_state: LeaseState,
+        *,
+        may_start: bool,
+    ) -> PassReport:
+        """Handle a Cluster that has no run. If work is waiting, start a run for it, or else notify an operator."""
+        if record.waiting_since is None:
+            return PassReport("has nothing to do")
+        if may_start and self._start_run(poll, settings, record, lease_state):
+            return PassReport(f"started {next_run_name(poll.snapshot, record)}", is_noteworthy=True)
+
+        notice = notices.waiting_work_notice(poll, record, lease_state)
+        return self._announce(poll, record, notice) if notice else PassReport("has just changed")
 
     def _replace_record(self, parameters: Parameters, before: RequestRecord, after: RequestRecord) -> bool:
         """Store `after`, unless somebody else has changed the record. Return whether it is stored."""

@@ -9,10 +9,7 @@ from guards.core.poll import Poll
 from guards.core.rollout.rules.budget import control_plane_violations
 from guards.core.rollout.rules.down_machines import is_down_unexpectedly
 from guards.core.rollout.rules.outlook import has_work
-from guards.core.rollout.tracking.completion import (
-    is_outdated,
-    pending_topology_change,
-)
+from guards.core.rollout.tracking.completion import is_outdated, pending_topology_change
 from guards.core.rollout.tracking.connectivity import counts_as_down
 from guards.parameters import Scope
 

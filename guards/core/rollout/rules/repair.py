@@ -133,9 +133,10 @@ def _lasting_obstacles(poll: Poll, turns: list[Turn]) -> Iterator[Finding]:
 
 
 def _needs_intervention(poll: Poll, wait: Wait) -> bool:
-    """Return whether the wait needs a person, or is for a check that may need a machine that is down.
+    """Return whether the wait will not end without an operator.
 
-    A check may also fail because storage is rebuilding, so each successor first gets `repairAfter` for that.
+    For example, a storage health check may keep failing as long as a machine with data is down. But it also fails while
+    storage rebuilds on a successor, so it is first given `repairAfter` from when that successor became available.
     """
     if wait.rule == "workload":
         return False  # a repair run does not wait for it

@@ -112,8 +112,8 @@ def slot_releasing_wait(poll: Poll, step: Scope) -> Wait | None:
     """Return a reason to suspend the run if it has been blocked for a long time, or None otherwise.
 
     Suspending releases the `maxConcurrentClusters` semaphore, so that another cluster's run can start. A run is blocked
-    by a failing health check or precondition, a missing heartbeat, a marked machine, or a timer that keeps restarting,
-    such as a soak time or a check's `stableFor`.
+    by a failing health check or precondition, a missing heartbeat, a machine in maintenance, or a timer that keeps
+    restarting, such as a soak time or a check's `stableFor`.
     """
     waits = sole_pending_waits(poll, step)
     cause = next(iter(_blocking_waits(poll, waits)), None)

@@ -35,7 +35,9 @@ def note_clock(poll: Poll) -> RunState:
     """Update the run state with the API server's clock offset and any jump detected at this poll."""
     run_state = poll.run_state
     clock_offset = poll.snapshot.server_ahead
-    jump = _jump_since_earlier_pod(poll) if run_state.server_ahead is None else clock_offset - run_state.server_ahead
+    previous_offset = run_state.server_ahead  # None at this pod's first poll
+    jump = _jump_since_earlier_pod(poll) if previous_offset is None else clock_offset - previous_offset
+
     if abs(jump) > MAX_CLOCK_DRIFT:
         return _record_jump(poll, jump)
     if run_state.server_ahead is None:
@@ -43,6 +45,7 @@ def note_clock(poll: Poll) -> RunState:
     if run_state.jumping_since is None:
         return run_state
 
+    # The clock has jumped earlier. `calm` counts the polls since the latest jump.
     stable_polls = extend_streak(run_state.calm, poll.now)
     is_stable_again = stable_polls.has_lasted(poll.now, STABLE_CLOCK_POLLS, STABLE_CLOCK_PERIOD)
     return replace(run_state, calm=stable_polls, jumping_since=None if is_stable_again else run_state.jumping_since)
@@ -108,8 +111,10 @@ def is_catching_up(poll: Poll, within: timedelta) -> bool:
     earliest = poll.snapshot.server_time - within
     if clock.jumped_at is None or not all(map(is_ready, poll.snapshot.machines)):
         return False
-    dates = (machine.ready_since or machine.created_at for machine in poll.snapshot.machines)
-    return any(max(clock.jumped_at, earliest) < date <= clock.jumped_at + clock.set_back for date in dates)
+
+    time_before_jump = clock.jumped_at + clock.set_back
+    ready_times = (machine.ready_since or machine.created_at for machine in poll.snapshot.machines)
+    return any(max(clock.jumped_at, earliest) < ready_at <= time_before_jump for ready_at in ready_times)
 
 
 def has_jumped_too_long(poll: Poll) -> bool:

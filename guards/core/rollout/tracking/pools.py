@@ -94,8 +94,11 @@ def _first_pin(poll: Poll, pool: Pool, *, is_any_rolling: bool) -> PinnedPool:
     established = sum(_was_ready(machine, poll) or not is_young(machine, poll) for machine in machines)
 
     runs_for_another_pool = is_any_rolling or not is_first_poll or not poll.parameters.covers(pool.scope)
-    may_grow = idle and runs_for_another_pool and (pool.scope is Scope.WORKERS or established > 0)
-    return replace(new_pin, unfilled=max(0, pool.replicas - established)) if may_grow else new_pin
+    # A worker pool can scale up from zero, but a control plane cannot.
+    can_scale_up = pool.scope is Scope.WORKERS or established > 0
+    if idle and runs_for_another_pool and can_scale_up:
+        return replace(new_pin, unfilled=max(0, pool.replicas - established))
+    return new_pin
 
 
 def _updated_pin(poll: Poll, pool: Pool, pool_pin: PinnedPool) -> PinnedPool:

@@ -66,9 +66,17 @@ def with_preparations(poll: Poll) -> Poll:
         if not _has_departed(poll, machine_name, preparation):
             preparations[machine_name] = _update_preparation(poll, machine_name, preparation)
 
-    # The blame for a check lasts until the check passes. Any other lasts only while it holds a prepared machine.
+    return poll.with_run_state(preparations=preparations, blamed=_find_blamed_hooks(poll, preparations))
+
+
+def _find_blamed_hooks(poll: Poll, preparations: dict[str, Preparation]) -> dict[str, str]:
+    """Return the hooks that are suspected of causing each obstacle, such as a failing check, by its `blame_key`.
+
+    The blame for a check lasts until the check passes. Any other lasts only while it holds a prepared machine.
+    """
     previous_blame = poll.run_state.blamed
     blamed = {subject: hooks for subject, hooks in previous_blame.items() if subject.startswith(CHECK_KEY_PREFIX)}
+
     for machine_name, preparation in preparations.items():
         recent_hooks = preparation.hooks if preparation.is_recent(poll.snapshot.server_time) else ""
         for obstacle in _find_obstacles(poll, machine_name):
@@ -76,12 +84,15 @@ def with_preparations(poll: Poll) -> Poll:
             hooks = previous_blame.get(subject, recent_hooks)
             if subject and hooks:
                 blamed[subject] = hooks
-    return poll.with_run_state(preparations=preparations, blamed=blamed)
+    return blamed
 
 
 def may_leave(poll: Poll, machine: str) -> bool:
     """Return whether a controller can remove the machine now, with or without a permit."""
-    return any(going.name == machine for pool in poll.snapshot.pools for going in machines_about_to_go(poll, pool))
+    for pool in poll.snapshot.pools:
+        if any(removable.name == machine for removable in machines_about_to_go(poll, pool)):
+            return True
+    return False
 
 
 def preparation_poll_interval(poll: Poll) -> timedelta:
@@ -103,7 +114,10 @@ def _new_preparations(poll: Poll) -> Iterator[tuple[str, Preparation]]:
             continue
 
         hooks = " and ".join(f"{phase} ({', '.join(hook_names_in_call(call))})" for phase, call in round_.calls.items())
-        repeats = previous.repeats + int(previous.is_stale) if previous else 0
+        repeats = previous.repeats if previous else 0
+        if previous and previous.is_stale:
+            repeats += 1
+
         preparation = Preparation(round_.number, hooks, began_at=now, counts_from=now, repeats=repeats)
         yield round_.machine, replace(preparation, baseline=find_baseline(poll, round_.machine))
 
@@ -131,7 +145,8 @@ def _update_preparation(poll: Poll, machine_name: str, preparation: Preparation)
     stable_at = preparation.stable_at
     is_settling = stable_at is not None and now < stable_at and all(map(_is_stable_for_wait, obstacles))
     # Argo reports the end of a hook only after Resume, so a suspension counts even if the hook seems to be running.
-    is_excused = (is_running or is_settling or may_leave(poll, machine_name)) and not poll.run_state.workflow.suspended
+    is_unhindered = is_running or is_settling or may_leave(poll, machine_name)
+    is_excused = is_unhindered and not poll.run_state.workflow.suspended
     awaits_only_hooks = {wait.rule for wait in obstacles} == {"hook"}
     return replace(
         preparation,
