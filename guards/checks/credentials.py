@@ -20,7 +20,7 @@ from guards.kube.api.endpoint import Endpoint, validate_authorization
 SecretReader = Callable[[str, str], bytes | None]
 """A function that returns the value for a Secret name and key, or None if either is missing.
 
-Raises Unusable if the Secret cannot be read.
+Raises UnusableCredential if the Secret cannot be read.
 """
 
 _SUPPORTED_KEYS = {
@@ -78,7 +78,10 @@ def endpoint_from_kubeconfig(content: bytes, origin: str, folder: Path) -> Endpo
 
 
 def embedded_certificates(content: bytes) -> tuple[bytes, bytes]:
-    """Return the PEM text of a kubeconfig's CA and client certificate, if any. Raises Unusable and ValueError."""
+    """Return the PEM text of a kubeconfig's CA and client certificate, if any.
+
+    Raises UnusableCredential or ValueError if the kubeconfig is malformed.
+    """
     cluster, user = _current_context(content, "the file")
     authority = str(cluster.get("certificate-authority-data") or "")
     client = str(user.get("client-certificate-data") or "")
@@ -107,7 +110,10 @@ def bearer_authorization(token: str, origin: str) -> Callable[[], str | None]:
 
 
 def basic_authorization(username: bytes, password: bytes, origin: str) -> Callable[[], str | None]:
-    """Return an `Endpoint.authorization` for HTTP basic authentication. Raise Unusable if the login is invalid."""
+    """Return an `Endpoint.authorization` for HTTP basic authentication.
+
+    Raises UnusableCredential if the login is invalid.
+    """
     if not username or not password:
         missing_key = "password" if username else "username"
         raise UnusableCredential(f"{origin} has no {missing_key}; basic authentication needs both keys")

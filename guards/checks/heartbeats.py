@@ -30,7 +30,7 @@ from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET
 DEFAULT_LEASE_SECONDS = 40
 """The kubelet's default `nodeLeaseDurationSeconds`."""
 LEASE_READ_ERRORS = (KubeError, OSError, UnusableCredential, ValueError)
-"""The errors of `list_leases`."""
+"""The exceptions that `list_leases` is expected to raise. Any other exception is a bug."""
 
 
 def list_leases(workload: WorkloadCluster) -> list[NodeLease]:
@@ -102,8 +102,8 @@ def _has_changed(before: Heartbeats, after: Heartbeats) -> bool:
         return True
     if (before.read_at is None) != (after.read_at is None):
         return True
-    return _pulses(before) != _pulses(after)
+    return _status_by_node(before) != _status_by_node(after)
 
 
-def _pulses(heartbeats: Heartbeats) -> dict[str, HeartbeatStatus]:
+def _status_by_node(heartbeats: Heartbeats) -> dict[str, HeartbeatStatus]:
     return {node: heartbeats.status_of(node) for node in heartbeats.beats}

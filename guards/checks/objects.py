@@ -85,11 +85,9 @@ def _outcome_without_objects(check: ObjectCheck, client: Reader, namespace: str)
         if check.namespace:
             client.get(NAMESPACE, CLUSTER_WIDE, check.namespace)
     except NotFound:
-        return CheckOutcome(
-            CheckState.FAILING, f"Namespace {check.namespace} does not exist. Next: correct the check's namespace"
-        )
+        cause = f"Namespace {check.namespace} does not exist. Next: correct the check's namespace"
+        return CheckOutcome(CheckState.FAILING, cause)
     except Forbidden as error:
-        return CheckOutcome(
-            CheckState.UNKNOWN, f"{message}, but allowEmpty needs get on Namespace {check.namespace}: {error}"
-        )
+        cause = f"{message}, but allowEmpty needs get on Namespace {check.namespace}: {error}"
+        return CheckOutcome(CheckState.UNKNOWN, cause)
     return CheckOutcome(CheckState.PASSING, message)

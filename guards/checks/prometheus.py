@@ -31,7 +31,7 @@ _INCOMPLETE_MARKER = re.compile("partial|warning|limited|truncated|error", re.IG
 
 
 def evaluate(check: PrometheusCheck, secrets: SecretReader, folder: Path) -> CheckOutcome:
-    """Send the query once, without following redirects. Raise Unusable or KubeError if it cannot be sent."""
+    """Send the query once, without following redirects. Raise UnusableCredential or KubeError if it cannot be sent."""
     endpoint, secret_strings = _build_endpoint(check, secrets, folder)
     headers = {"Accept": "application/json", "User-Agent": "capi-rollout"}
     if authorization := endpoint.authorization():
@@ -128,9 +128,8 @@ def _evaluate_result(data: dict[str, Any]) -> CheckOutcome:
     kind = data["resultType"]
     result = data["result"]
     if kind not in ("scalar", "vector"):
-        return CheckOutcome(
-            CheckState.FAILING, f"the result is a {printable(str(kind), 20)}, expected a vector or a scalar"
-        )
+        message = f"the result is a {printable(str(kind), 20)}, expected a vector or a scalar"
+        return CheckOutcome(CheckState.FAILING, message)
     samples = [{"metric": {}, "value": result}] if kind == "scalar" else result
     if not samples:
         return CheckOutcome(CheckState.FAILING, "the result is empty")
@@ -143,9 +142,8 @@ def _evaluate_result(data: dict[str, Any]) -> CheckOutcome:
             failing.append(f"{_format_series(labels)} is {value}")
     if failing:
         return summarize_failures(failing, len(samples), "series")
-    return CheckOutcome(
-        CheckState.PASSING, "the value is 1" if len(samples) == 1 else f"all {len(samples)} series are 1"
-    )
+    message = "the value is 1" if len(samples) == 1 else f"all {len(samples)} series are 1"
+    return CheckOutcome(CheckState.PASSING, message)
 
 
 def _format_series(labels: dict[str, str]) -> str:

@@ -54,7 +54,7 @@ class WorkloadCluster:
     def session(self, secret: str, seconds: float) -> Iterator[Client]:
         """Yield a client for the kubeconfig in this Secret.
 
-        Raise Unusable if the kubeconfig is missing or not read-only, and KubeError if a request fails.
+        Raise UnusableCredential if the kubeconfig is missing or not read-only, and KubeError if a request fails.
         """
         key = talosconfig_key(self.namespace, self.name)
         origin = f"key {key} of Secret {secret}"
@@ -63,11 +63,10 @@ class WorkloadCluster:
 
         kubeconfig = self.secrets(secret, key)
         if not kubeconfig:
-            advice = (
-                "`capi-rollout connect` stores it"
-                if secret == KUBECONFIGS_SECRET
-                else "expected a read-only kubeconfig"
-            )
+            if secret == KUBECONFIGS_SECRET:
+                advice = "`capi-rollout connect` stores it"
+            else:
+                advice = "expected a read-only kubeconfig"
             raise UnusableCredential(f"{origin} is missing; {advice}")
 
         with TemporaryDirectory() as folder:
@@ -80,7 +79,7 @@ class WorkloadCluster:
 
 
 def require_read_only(client: Client, origin: str) -> None:
-    """Raise Unusable if the kubeconfig has more rights than a health check needs.
+    """Raise UnusableCredential if the kubeconfig has more rights than a health check needs.
 
     This catches a copy of an admin kubeconfig, whatever its Secret is called.
     """

@@ -1,7 +1,8 @@
 """The output of the rules, and the form of a rule.
 
-A rule examines the machine that a pool would create next, and yields a `RuleFinding` for each fault. The same rules serve
-runs and the *offline* commands, such as `verify`, which read only files. A finding's `Level` tells each how to react.
+A rule examines the machine that a pool would create next, and yields a `RuleFinding` for each fault. The same rules
+serve runs and the *offline* commands, such as `verify`, which read only files. A finding's `Level` determines whether
+the caller refuses the change, warns about it, or only notes that something was not checked.
 """
 
 from collections.abc import Callable, Collection, Iterable
@@ -23,9 +24,9 @@ class Level(StrEnum):
     UNKNOWN = "unknown"
     """The inputs are at hand, but give no verdict. A run withholds permits; the other commands warn."""
     WARNING = "warning"
-    """A guess. It holds nothing."""
+    """The new machine may not work, but that is uncertain. It blocks neither a command nor a run."""
     NOT_CHECKED = "not checked"
-    """The command lacks an input. It holds nothing."""
+    """The command lacks an input of the rule, such as talosctl. It blocks neither a command nor a run."""
 
 
 @dataclass(frozen=True, slots=True)

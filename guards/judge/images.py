@@ -1,6 +1,6 @@
 """The rules that check that every image which a new machine needs exists.
 
-`find_os_images` and `talos_images` find the images, and the caller supplies the function that looks them up. An offline
+`os_images` and `talos_images` find the images, and the caller supplies the function that looks them up. An offline
 command has no such function, so it reports only the addresses that cannot be valid.
 """
 
@@ -29,9 +29,9 @@ _WORDING_BY_STATUS = {
 def os_image(successor: Successor) -> Iterator[RuleFinding]:
     """Check that the images that the infrastructure template names exist."""
     template = successor.infrastructure
-    images = (
-        list(find_os_images(template, successor.version.text(), live=successor.capabilities.live)) if template else []
-    )
+    images: list[RequiredImage] = []
+    if template:
+        images += find_os_images(template, successor.version.text(), live=successor.capabilities.live)
     if images:
         yield from _check_images(successor, images)
         return
@@ -54,9 +54,8 @@ def installer_image(successor: Successor) -> Iterator[RuleFinding]:
         require_images(successor)  # called only to learn whether the images can be determined
     except ValueError as error:
         if successor.capabilities.look_up_image:
-            yield RuleFinding(
-                Level.UNKNOWN, config, config.spec, f"{error}; correct them in git", name=successor.pool.name
-            )
+            text = f"{error}; correct them in git"
+            yield RuleFinding(Level.UNKNOWN, config, config.spec, text, name=successor.pool.name)
         return
 
     if installer := find_installer_image(successor):

@@ -73,11 +73,13 @@ def provider_too_old(successor: Successor) -> Iterator[RuleFinding]:
         return
 
     if needs_kubelet_binding(before.version.text(), version) and _has_reached(provider, _CREATES_BINDING) is False:
-        series = max((provider[0], provider[1]), min(_CREATES_BINDING))
+        major, minor = max((provider[0], provider[1]), min(_CREATES_BINDING))
+        fixed_release = f"v{major}.{minor}.{_CREATES_BINDING[major, minor]}"
+        installed_release = "v" + ".".join(map(str, provider))
         text = (
-            f"the rollout to {version} gets stuck under Cluster API v{'.'.join(map(str, provider))}, which does not "
+            f"the rollout to {version} gets stuck under Cluster API {installed_release}, which does not "
             "create the ClusterRoleBinding kubeadm:apiserver-kubelet-client; first upgrade the kubeadm control-plane "
-            f"provider to v{series[0]}.{series[1]}.{_CREATES_BINDING[series]} or later, or create that binding"
+            f"provider to {fixed_release} or later, or create that binding"
         )
         yield RuleFinding(Level.WARNING, successor.pool, successor.version, text)
 

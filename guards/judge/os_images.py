@@ -44,7 +44,7 @@ class RequiredImage:
     certain: bool = True
     """False if the machine may work without it."""
     must_be_reachable: bool = False
-    """Whether the step pods have to reach it. Any other image holds a run only if it is reported missing."""
+    """Whether a run waits if it cannot reach the image's server. If not, it waits only if the image is missing."""
 
 
 class ImageName(NamedTuple):
@@ -71,15 +71,14 @@ def find_os_images(template: ConfigObject, version: str, *, live: bool = False) 
         return
 
     for field, node in _string_fields(template.spec):
-        # In a file, something may yet replace a variable.
+        # In a file from git, a tool such as Flux may still replace `${VERSION}`, so such an address is skipped.
         is_final = live or not template.is_substituted or "${" not in node.value
         if _is_image_url(field, node.value) and is_final:
             yield from _files_at_url(template, field, node)
         elif node.value and _DISK_IMAGE_FIELD.search(field) and (live or is_literal_image(template, node.value)):
             image = _image_at_address(node.value.replace("docker://", "oci://", 1))
-            yield RequiredImage(
-                role="OS image", part=template, node=node, image=image, certain=not field.endswith("customImage")
-            )
+            is_pulled = not field.endswith("customImage")
+            yield RequiredImage(role="OS image", part=template, node=node, image=image, certain=is_pulled)
 
 
 def _is_image_url(field: str, value: str) -> bool:
@@ -90,9 +89,8 @@ def _files_at_url(template: ConfigObject, field: str, node: Node) -> Iterator[Re
     """Yield the OS image or the checksum file at a URL."""
     is_metal3 = template.kind == "Metal3MachineTemplate"
     if not field.endswith("checksum"):
-        yield RequiredImage(
-            role="OS image", part=template, node=node, image=image_from_url(node.value), must_be_reachable=is_metal3
-        )
+        image = image_from_url(node.value)
+        yield RequiredImage(role="OS image", part=template, node=node, image=image, must_be_reachable=is_metal3)
         return
 
     if "live-iso" in (template.spec.text("image", "diskFormat"), template.spec.text("image", "format")):
@@ -124,9 +122,8 @@ def _tinkerbell_images(template: ConfigObject, version: str) -> Iterator[Require
     certain = node is not spec.at("imageLookupBaseRegistry")  # the TinkerbellCluster may set another format
     for address in addresses:
         if "{" not in address:
-            yield RequiredImage(
-                role="OS image", part=template, node=node, image=_image_at_address(address), certain=certain
-            )
+            image = _image_at_address(address)
+            yield RequiredImage(role="OS image", part=template, node=node, image=image, certain=certain)
 
 
 def _tinkerbell_address(spec: Node, version: str) -> str:

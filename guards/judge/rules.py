@@ -11,7 +11,7 @@ from guards.judge.findings import Rule, RuleFinding
 from guards.judge.flags.rules import removed_flag
 from guards.judge.servers import on_each_server
 from guards.judge.successor import Successor
-from guards.judge.talos import rules as talos
+from guards.judge.talos import rules as talos_rules
 
 VERSION_STEP_RULES = (
     Rule(versions.minor_skip, precondition="minor-skip"),
@@ -45,7 +45,7 @@ RULES: tuple[Rule, ...] = (
         verify_id="talos-version",
     ),
     Rule(talos_versions.installer_beside_the_factory, precondition="talos-config", verify_id="talos-version"),
-    *talos.RULES,
+    *talos_rules.RULES,
     Rule(images.os_image, precondition="missing-image"),
     Rule(on_each_server(images.installer_image), precondition="missing-image"),
     Rule(on_each_server(images.kubernetes_image), precondition="missing-image"),

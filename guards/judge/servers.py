@@ -1,7 +1,8 @@
 """Apply a rule to each Sidero Server that has patches or an Environment of its own.
 
 A pool's next machine may get any of several Servers. A *plain* Server uses the pool's configuration as it is. A
-*customized* one changes it, which can cause a fault or repair one.
+*customized* one changes it, which can cause a fault or repair one. For example, one Server's patch may pin an installer
+that is too old for the pool's new Kubernetes version.
 """
 
 from collections.abc import Callable, Iterable, Iterator

@@ -1,8 +1,10 @@
 """The input of the rules: what a command knows about the machine that a pool would create next.
 
 Commands know different amounts: `verify` has the files in git, while a run has the live objects that it may read. Each
-describes the machine as a `Successor`, with a `ConfigObject` for each object that is *at hand*, and with the `Capabilities` that it
-offers, such as talosctl. A `Node` here is a YAML value with its file and line, not a Kubernetes Node.
+describes the machine as a `Successor`. It has a `ConfigObject` for each object that the command could read (that is
+*at hand*), and the command's `Capabilities`, such as running talosctl.
+
+A `Node` here is a YAML value with its file and line, not a Kubernetes Node.
 """
 
 import re
@@ -100,23 +102,19 @@ def parse_patch_text(text: Node) -> list[Node]:
     """Return the YAML documents in a string. Raises NotYaml."""
     try:
         return list(yaml_reading.parse_documents(text.value, text.place.path, text.place.line))
-    except (
-        yaml_reading.InvalidYaml,
-        yaml_reading.YamlLimitExceeded,
-        RecursionError,
-        ValueError,
-    ):  # its message can quote the text
+    except (yaml_reading.InvalidYaml, yaml_reading.YamlLimitExceeded, RecursionError, ValueError):
+        # The parser's error is dropped, because it can quote a secret in the patch.
         raise NotYaml("is not YAML", text.place) from None
 
 
 @dataclass(frozen=True, slots=True)
 class Capabilities:
-    """What a command can do beyond reading the objects. A rule that lacks its means reports "not checked"."""
+    """What a command can do beyond reading the objects. A rule that lacks a capability reports "not checked"."""
 
     parse_documents: Callable[[Node], list[Node]] = parse_patch_text
     """Parses a patch. Commands that read files supply one that keeps the lines."""
     talosctl: "Callable[[], Talosctl] | None" = None
-    """Returns talosctl, or raises Unavailable."""
+    """Returns talosctl, or raises TalosctlUnavailable."""
     look_up_image: Callable[[Image], ImageProblem | None] | None = None
     """Returns None if the image exists."""
     assumes_provider: bool = True

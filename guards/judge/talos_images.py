@@ -1,4 +1,9 @@
-"""Find the container images in a Talos configuration, and the registries from which a new machine pulls them."""
+"""Find the container images in a Talos configuration, and the registries from which a new machine pulls them.
+
+Talos runs the installer, the kubelet, etcd and the control plane from container images. A patch can name each image,
+as in `machine.kubelet.image`. Otherwise, a Kubernetes component gets a default image that is tagged with the pool's
+version. Registry mirrors in the same configuration change where the machine looks for them.
+"""
 
 import re
 from collections.abc import Iterator
@@ -96,7 +101,7 @@ def _find_images(successor: Successor) -> dict[str, RequiredImage]:
         return {}
     rendering = render_config(successor)
     if not rendering.is_exact:
-        raise ValueError
+        raise ValueError("the result of a patch is unknown")
 
     documents = {key: node.to_python() for key, node in rendering.documents.items()}
     mirrors = dict(_mirrors(documents))
@@ -115,11 +120,15 @@ def _find_images(successor: Successor) -> dict[str, RequiredImage]:
         if reference := settings.get("image"):
             node = _image_node(rendering, component)
             patch = rendering.find_source_patch(node)
-            author = patch.part if patch else config
-            if successor.capabilities.live or is_literal_image(author, reference):
+            source_object = patch.part if patch else config
+            if successor.capabilities.live or is_literal_image(source_object, reference):
                 image = image_from_reference(reference, mirrors, private_registries)
                 images[name] = RequiredImage(
-                    role=f"{name} image", part=author, node=node, image=image, must_be_reachable=name == _INSTALLER
+                    role=f"{name} image",
+                    part=source_object,
+                    node=node,
+                    image=image,
+                    must_be_reachable=name == _INSTALLER,
                 )
         elif component.registry and has_defaults:
             image = image_from_reference(f"{component.registry}/{name}:{version}", mirrors, private_registries)
@@ -136,6 +145,7 @@ def _find_images(successor: Successor) -> dict[str, RequiredImage]:
 
 
 def _component_settings(documents: _Documents, component: _Component) -> dict[str, Any]:
+    """Return a component's settings. Its own document overrides its section of the main document."""
     in_main: dict[str, Any] = _get_nested(documents.get(MAIN_DOCUMENT), *component.section) or {}
     in_document: dict[str, Any] = {}
     if component.kind:
@@ -144,6 +154,7 @@ def _component_settings(documents: _Documents, component: _Component) -> dict[st
 
 
 def _runs_on(successor: Successor, component: _Component, settings: dict[str, Any]) -> bool:
+    """Return whether the machine runs the component. Those under `cluster` are configured by the control plane."""
     if settings.get("disabled") is True or settings.get("enabled") is False:
         return False
     return successor.is_control_plane or component.section[0] != "cluster"

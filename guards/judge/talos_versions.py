@@ -162,9 +162,8 @@ def installer_beside_the_factory(successor: Successor) -> Iterator[RuleFinding]:
 
 
 def _make_finding(successor: Successor, talos: _TalosVersion, part: ConfigObject, node: Node, text: str) -> RuleFinding:
-    return RuleFinding(
-        Level.ERROR if talos.certain else Level.WARNING, part, node, text, name=version_waiver_name(successor)
-    )
+    level = Level.ERROR if talos.certain else Level.WARNING
+    return RuleFinding(level, part, node, text, name=version_waiver_name(successor))
 
 
 def _oldest_kubernetes(talos: MinorVersion) -> MinorVersion | None:

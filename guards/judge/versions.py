@@ -1,4 +1,8 @@
-"""The rules for a pool's Kubernetes version: its format, the upgrade path, and images that name another version."""
+"""The rules for a pool's Kubernetes version: its format, the upgrade path, and images that name another version.
+
+Each public rule takes a `Successor`, the description of the machine that a pool would create next, and is named after
+the fault that it reports. `guards.judge.rules` lists them.
+"""
 
 import re
 from collections.abc import Iterator
@@ -65,7 +69,8 @@ def downgrade(successor: Successor) -> Iterator[RuleFinding]:
 
     old = parse_minor_version(successor.before_change.version.text())
     new = parse_minor_version(successor.version.text())
-    if old and new == (old[0], old[1] - 1):
+    is_one_minor_back = old is not None and new == (old[0], old[1] - 1)
+    if is_one_minor_back:
         text += ". If this reverts an unfinished upgrade, a run accepts it. `plan --context` tells whether it does"
         yield RuleFinding(Level.WARNING, successor.pool, successor.version, text)
     else:

@@ -31,13 +31,11 @@ class ProbeTools:
     """
 
     secrets: Callable[[str, str], bytes | None] = lambda _name, _key: None
-    """A function that returns the value for a Secret name and key in the run namespace, or None if
-    either is missing.
-    """
+    """Returns the value for a Secret name and key in the run's namespace, or None if either is missing."""
     talosctl: Callable[[], Path | None] = lambda: None
     """A function that returns the path of talosctl, or None if it is missing.
 
-    It may raise `Unavailable` with a reason.
+    It may raise `TalosctlUnavailable` with a reason.
     """
     hosts: TalosHosts | None = None
     """The Talos API of the hosts, for `hosts.rebootFreed`. Only a pod has it."""
@@ -98,17 +96,14 @@ class ProbeContext:
     def pool_object(self, pool: Pool) -> Object:
         """Return the pool's Kubernetes object. Raise Conflict if its UID or generation has changed since the poll."""
         key = "pool", pool.uid
-        if (
-            key not in self.process_cache
-            or get_int(self.process_cache[key], "metadata", "generation") != pool.generation
-        ):
+        cached_item = self.process_cache.get(key)
+        if cached_item is None or get_int(cached_item, "metadata", "generation") != pool.generation:
             self.process_cache[key] = self._read_pool(pool)
 
         item: Object = self.process_cache[key]
-        if (require_str(item, "metadata", "uid"), get_int(item, "metadata", "generation")) != (
-            pool.uid,
-            pool.generation,
-        ):
+        uid = require_str(item, "metadata", "uid")
+        generation = get_int(item, "metadata", "generation")
+        if uid != pool.uid or generation != pool.generation:
             raise Conflict(f"{pool} has changed since the poll")
         return item
 

@@ -16,7 +16,7 @@ from guards.shared.remedies import in_workload_cluster
 from guards.shared.storage import parse_storage
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET
-from guards.storage.copies import Wipe, lost_by
+from guards.storage.copies import Wipe, find_wipe_losses
 
 
 def find_storage_risks(context: ProbeContext, poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
@@ -30,7 +30,7 @@ def find_storage_risks(context: ProbeContext, poll: Poll, host: FreedHost) -> tu
 
     risks = []
     for entry in parse_storage(poll.parameters.storage):
-        last_copies = from_workload(context, KUBECONFIGS_SECRET, partial(lost_by, wipe, entry))
+        last_copies = from_workload(context, KUBECONFIGS_SECRET, partial(find_wipe_losses, wipe, entry))
         if isinstance(last_copies, str):  # the cause of a failed read
             cause = f"the volumes of {entry.kind} cannot be read: {printable(last_copies, 400)}"
             risks.append(DataRisk(waiver_name_for_host(poll, host), cause, failed_read_remedies(context, last_copies)))

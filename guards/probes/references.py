@@ -1,6 +1,11 @@
-"""The probe that checks that the templates and Secrets which a pool's new machines refer to exist."""
+"""The probe that checks that the templates and Secrets which a pool's new machines refer to exist.
+
+Cluster API accepts a pool that refers to a missing template, and fails only when it creates the next machine. Without a
+spare host, the old machine is gone by then.
+"""
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from guards.core.model import Pool
 from guards.core.outcomes import Outcome, Status
@@ -19,6 +24,13 @@ from guards.shared.values import Reference
 _METAL3_REFERENCES = ("dataTemplate", "userData", "metaData", "networkData")
 _ANY_KEY = ""
 """Stands for the key of a Secret that only has to exist."""
+
+
+class _SecretKey(NamedTuple):
+    """A Secret that a new machine needs, and the key that it must have."""
+
+    name: str
+    key: str
 
 
 def references(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
@@ -41,13 +53,13 @@ def references(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
             elif key == "dataTemplate":
                 templates.append(Reference(template_ref.group, "Metal3DataTemplate", name))
             else:
-                secrets.append((name, _ANY_KEY))
+                secrets.append(_SecretKey(name, _ANY_KEY))
 
     for name, key in dict.fromkeys(secrets):
         yield from _check_secret(context, pool, name, key)
 
 
-def _direct_references(context: ProbeContext, pool: Pool) -> tuple[list[Reference], list[tuple[str, str]]]:
+def _direct_references(context: ProbeContext, pool: Pool) -> tuple[list[Reference], list[_SecretKey]]:
     """Return the templates that the pool itself refers to, and the name and key of each such Secret."""
     infrastructure = context.infrastructure_of(pool)
     if pool.scope is Scope.CONTROL_PLANE:
@@ -58,7 +70,7 @@ def _direct_references(context: ProbeContext, pool: Pool) -> tuple[list[Referenc
     if machine.bootstrap.name:
         return [infrastructure, machine.bootstrap], []
     if machine.data_secret:
-        return [infrastructure], [(machine.data_secret, "value")]
+        return [infrastructure], [_SecretKey(machine.data_secret, "value")]
     return [infrastructure], []
 
 
@@ -98,9 +110,8 @@ def _unreadable_template(context: ProbeContext, pool: Pool, template_ref: Refere
     is_configured = template_ref.group != BOOTSTRAP_GROUP or is_own_bootstrap
 
     fix = "check `infrastructure` in rollout.yaml, export and sync" if is_configured else "grant that to check it"
-    message = (
-        f"{template_ref}: listing {pluralize_kind(template_ref.kind)} in namespace {context.namespace} is forbidden"
-    )
+    plural = pluralize_kind(template_ref.kind)
+    message = f"{template_ref}: listing {plural} in namespace {context.namespace} is forbidden"
     status = Status.UNKNOWN if is_configured else Status.SKIPPED
     return Outcome(
         rule="missing-template",
@@ -129,11 +140,12 @@ def _creation_remedies(missing: object) -> tuple[Remedy, ...]:
     return (safe_remedy(f"create {printable(str(missing), 400)}, or correct the reference in git"),)
 
 
-def _secrets_in(config: Object) -> list[tuple[str, str]]:
+def _secrets_in(config: Object) -> list[_SecretKey]:
     """Return the name and key of each Secret in a KubeadmConfig spec. A TalosConfig refers to none."""
     sources = [get_dict(file, "contentFrom", "secret") for file in get_list(config, "files")]
     sources += [get_dict(user, "passwdFrom", "secret") for user in get_list(config, "users")]
-    return [(get_str(source, "name"), get_str(source, "key")) for source in sources if get_str(source, "name")]
+    named_sources = [source for source in sources if get_str(source, "name")]
+    return [_SecretKey(get_str(source, "name"), get_str(source, "key")) for source in named_sources]
 
 
 def _metal3_references(template_ref: Reference, spec: Object) -> list[tuple[str, str, str]]:

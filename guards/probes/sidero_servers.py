@@ -42,11 +42,14 @@ def has_power_management(server: Object) -> bool:
     """Return whether Sidero can power-cycle the Server. No error quotes these fields, so the password cannot leak."""
     if get_field(server, "spec", "bmc") is None:
         return bool(get_field(server, "spec", "managementApi"))
-    # Sidero ignores managementApi beside any bmc, even one that it cannot use.
-    return all(
-        get_field(server, "spec", "bmc", key) or get_field(server, "spec", "bmc", f"{key}From")
-        for key in ("user", "pass")
-    )
+
+    # If `bmc` is present, Sidero ignores `managementApi`, even if the BMC has no credentials.
+    return _has_bmc_credential(server, "user") and _has_bmc_credential(server, "pass")
+
+
+def _has_bmc_credential(server: Object, key: str) -> bool:
+    """Return whether a BMC credential is set, either directly (`user`) or from a Secret (`userFrom`)."""
+    return bool(get_field(server, "spec", "bmc", key) or get_field(server, "spec", "bmc", f"{key}From"))
 
 
 def boot_service_nodes(cluster: ManagementCluster) -> list[str] | None:

@@ -8,7 +8,7 @@ PROBES: list[ProbeFunction] = [
     hosts.hosts,
     images.images,
     references.references,
-    successors.evident,
+    successors.check_templates,
     talos_config.talos_config,
     volumes.last_copies,
     volumes.local_volumes,

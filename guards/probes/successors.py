@@ -1,12 +1,12 @@
 """Give the rules of `guards.judge` a pool's live objects, and turn their findings into precondition outcomes.
 
 Those rules also check files in git, so they take no Kubernetes objects. They take a `Successor`, a description of the
-machine that the pool would create next, in which each contributing object is a `ConfigObject`. A value from a file carries its
-line number, and a value from the cluster has `NO_LOCATION` instead.
+machine that the pool would create next, in which each contributing object is a `ConfigObject`. A value from a file
+carries its line number, and a value from the cluster has `NO_LOCATION` instead.
 """
 
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 
 from guards.core.gate.machines.versions import parse_version_numbers
 from guards.core.model import Pool
@@ -22,7 +22,7 @@ from guards.kube.fields import get_dict
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes import talos_inputs
-from guards.probes.context import ProbeContext, T
+from guards.probes.context import ProbeContext
 from guards.probes.kubeadm_inputs import read_kubeadm_release
 from guards.shared.located import Node, to_node
 from guards.shared.preconditions import Probe, parse_probes
@@ -35,7 +35,7 @@ _STATUS_BY_LEVEL = {Level.ERROR: Status.FAILED, Level.UNKNOWN: Status.UNKNOWN}
 _TEMPLATE_SPEC_PATH = ("spec", "template", "spec")
 
 
-def evident(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
+def check_templates(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
     """Yield the errors and warnings that a pool's templates show without talosctl. `export` reports the same ones."""
     try:
         successor = read_successor(context, pool, Capabilities(assumes_provider=False, cache=context.process_cache))
@@ -67,21 +67,21 @@ def evaluate_rules(pool: Pool, successor: Successor, rules: Iterable[Rule]) -> I
     return iter(dict.fromkeys(results))
 
 
-def read_successor(context: ProbeContext, pool: Pool, means: Capabilities) -> Successor:
+def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities) -> Successor:
     """Return the pool's next machine. Raises the errors of guards.kube.errors.
 
     An infrastructure template, KubeadmConfigTemplate or ServerClass that the caller may not read is left out.
     """
     is_control_plane = pool.scope is Scope.CONTROL_PLANE
-    pool_part = ConfigObject(pool.kind, pool.name, to_node(get_dict(context.pool_object(pool), "spec"), NO_LOCATION))
+    pool_config = ConfigObject(pool.kind, pool.name, to_node(get_dict(context.pool_object(pool), "spec"), NO_LOCATION))
     bootstrap_kind, bootstrap = _read_bootstrap(context, pool)
     is_talos = bootstrap_kind == "TalosConfig"
 
     reference = context.infrastructure_of(pool)
     probes = parse_probes(context.parameters.preconditions)
     # A run has only the permissions of its probes. `plan` has talosctl, and the user's permissions.
-    may_read_servers = bool(means.talosctl) or Probe.HOSTS in probes
-    may_read_classes = may_read_servers or bool(means.look_up_image) or Probe.IMAGES in probes
+    may_read_servers = bool(capabilities.talosctl) or Probe.HOSTS in probes
+    may_read_classes = may_read_servers or bool(capabilities.look_up_image) or Probe.IMAGES in probes
     infrastructure = _read_infrastructure(context, reference)
     servers, server_class = _read_sidero_hosts(
         context, pool, infrastructure, with_servers=may_read_servers and is_talos, with_class=may_read_classes
@@ -90,13 +90,12 @@ def read_successor(context: ProbeContext, pool: Pool, means: Capabilities) -> Su
     versions = [machine.version for machine in context.snapshot.machines_in(pool) if machine.version]
     oldest_version = min(versions, key=parse_version_numbers, default="")
     needs_environments = bool(servers or server_class) and Probe.IMAGES in probes
-    needs_provider = (
-        is_control_plane and bootstrap_kind == "KubeadmConfig" and needs_kubelet_binding(oldest_version, pool.version)
-    )
-    runs_talosctl = bool(means.talosctl) and is_talos
+    is_kubeadm_control_plane = is_control_plane and bootstrap_kind == "KubeadmConfig"
+    needs_provider = is_kubeadm_control_plane and needs_kubelet_binding(oldest_version, pool.version)
+    runs_talosctl = bool(capabilities.talosctl) and is_talos
 
     return Successor(
-        pool=pool_part,
+        pool=pool_config,
         is_control_plane=is_control_plane,
         version=Node(pool.version, NO_LOCATION),
         bootstrap_kind=bootstrap_kind,
@@ -110,8 +109,8 @@ def read_successor(context: ProbeContext, pool: Pool, means: Capabilities) -> Su
         provider_talos=context.read_once(talos_inputs.read_provider_talos) if runs_talosctl else None,
         provider=context.parameters.control_plane_provider,
         kubeadm_provider=context.read_once(read_kubeadm_release) if needs_provider else "",
-        before_change=Successor(pool_part, is_control_plane, Node(oldest_version, NO_LOCATION)),
-        capabilities=means,
+        before_change=Successor(pool_config, is_control_plane, Node(oldest_version, NO_LOCATION)),
+        capabilities=capabilities,
     )
 
 
@@ -129,8 +128,8 @@ def _read_bootstrap(context: ProbeContext, pool: Pool) -> tuple[str, ConfigObjec
     if kind == "TalosConfig" or pool.scope is Scope.CONTROL_PLANE:
         config = context.bootstrap_of(pool)
     if kind == "KubeadmConfig" and config is None:
-        with suppress(_Inaccessible):  # under a Talos control plane, a run may not read these templates
-            config = _try_read(lambda: context.bootstrap_of(pool))
+        with _ignore_inaccessible():  # under a Talos control plane, a run may not read these templates
+            config = context.bootstrap_of(pool)
 
     if config is None:
         return kind, None
@@ -139,11 +138,10 @@ def _read_bootstrap(context: ProbeContext, pool: Pool) -> tuple[str, ConfigObjec
 
 
 def _read_infrastructure(context: ProbeContext, reference: Reference) -> ConfigObject | None:
-    try:
-        template = _try_read(lambda: context.find_template(reference))
-    except _Inaccessible:
-        return None
-    return _make_part(reference.kind, reference.name, template, *_TEMPLATE_SPEC_PATH)
+    template = None
+    with _ignore_inaccessible():
+        template = context.find_template(reference)
+    return _to_config_object(reference.kind, reference.name, template, *_TEMPLATE_SPEC_PATH)
 
 
 def _read_sidero_hosts(
@@ -162,29 +160,25 @@ def _read_sidero_hosts(
     if with_servers and (class_name or is_pinned):
         servers = talos_inputs.read_candidate_servers(context, pool, template)
     if with_class and class_name and not is_pinned:
-        with suppress(_Inaccessible):
-            classes = _try_read(
-                lambda: context.list_by_name(context.cluster.discovered(SIDERO_GROUP, "ServerClass"), CLUSTER_WIDE)
-            )
-            server_class = _make_part("ServerClass", class_name, classes.get(class_name), "spec")
+        with _ignore_inaccessible():
+            class_kind = context.cluster.discovered(SIDERO_GROUP, "ServerClass")
+            classes = context.list_by_name(class_kind, CLUSTER_WIDE)
+            server_class = _to_config_object("ServerClass", class_name, classes.get(class_name), "spec")
     return servers, server_class
 
 
-class _Inaccessible(Exception):
-    """The caller may not read an object, or its kind is not installed."""
-
-
-def _try_read(read: Callable[[], T]) -> T:
-    """Return the result of `read`. Raise _Inaccessible if RBAC forbids the request, or its kind is not installed."""
+@contextmanager
+def _ignore_inaccessible() -> Iterator[None]:
+    """Skip the rest of the block if RBAC forbids a request, or if the requested kind is not installed."""
     try:
-        return read()
-    except Unauthenticated:
+        yield
+    except Unauthenticated:  # a subclass of Forbidden, but invalid credentials must not be ignored
         raise
-    except (Forbidden, NotServed) as error:
-        raise _Inaccessible from error
+    except (Forbidden, NotServed):
+        pass
 
 
-def _make_part(kind: str, name: str, item: Object | None, *path: str) -> ConfigObject | None:
+def _to_config_object(kind: str, name: str, item: Object | None, *path: str) -> ConfigObject | None:
     return None if item is None else ConfigObject(kind, name, to_node(get_dict(item, *path), NO_LOCATION))
 
 

@@ -30,9 +30,8 @@ def talos_config(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
                 raise TalosctlUnavailable("talosctl is not available; install it")
             return stack.enter_context(talosctl_session(program))
 
-        successor = read_successor(
-            context, pool, Capabilities(talosctl=open_talosctl, live=True, cache=context.process_cache)
-        )
+        capabilities = Capabilities(talosctl=open_talosctl, live=True, cache=context.process_cache)
+        successor = read_successor(context, pool, capabilities)
         if successor.uses_talos and successor.talos_config is None:
             template_ref = parse_machine_template(context.pool_object(pool)).bootstrap
             text = f"{template_ref.kind} {template_ref.name}: it does not exist"

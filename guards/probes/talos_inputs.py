@@ -86,22 +86,17 @@ def read_environments(context: ProbeContext) -> dict[str, ConfigObject]:
     except (Forbidden, NotServed):
         return {}
 
-    urls = {name: get_str(item, "spec", "initrd", "url") for name, item in by_name.items()}
-    return {
-        name: ConfigObject("Environment", name, to_node({"initrd": {"url": url}}, NO_LOCATION))
-        for name, url in urls.items()
-    }
+    environments = {}
+    for name, item in by_name.items():
+        spec = {"initrd": {"url": get_str(item, "spec", "initrd", "url")}}
+        environments[name] = ConfigObject("Environment", name, to_node(spec, NO_LOCATION))
+    return environments
 
 
 def read_provider_talos(context: ProbeContext) -> MinorVersion | None:
     """Return the Talos version that the bootstrap provider is built on, by the tag of its image."""
     try:
-        try:
-            deployments = [context.cluster.get(TALOS_PROVIDER, TALOS_PROVIDER_NAMESPACE, TALOS_PROVIDER_NAME)]
-        except NotFound:  # it is installed elsewhere, and a user of `plan` may be allowed to search all namespaces
-            deployments = list(
-                context.cluster.list(TALOS_PROVIDER, CLUSTER_WIDE, _PROVIDER_SELECTOR, lambda item: item)
-            )
+        deployments = _read_provider_deployments(context)
     except Unauthenticated:
         raise
     except (Forbidden, NotServed):
@@ -112,3 +107,11 @@ def read_provider_talos(context: ProbeContext) -> MinorVersion | None:
         containers += get_list(deployment, "spec", "template", "spec", "containers")
     versions = {talos_of_provider_image(get_str(container, "image")) for container in containers} - {None}
     return versions.pop() if len(versions) == 1 else None
+
+
+def _read_provider_deployments(context: ProbeContext) -> list[Object]:
+    """Return the bootstrap provider's Deployment from its default namespace, or else search all namespaces."""
+    try:
+        return [context.cluster.get(TALOS_PROVIDER, TALOS_PROVIDER_NAMESPACE, TALOS_PROVIDER_NAME)]
+    except NotFound:  # a run may not search all namespaces, but a user of `plan` may be allowed to
+        return list(context.cluster.list(TALOS_PROVIDER, CLUSTER_WIDE, _PROVIDER_SELECTOR, lambda item: item))

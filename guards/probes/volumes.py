@@ -45,20 +45,33 @@ def local_volumes(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
     if isinstance(result, str):
         # A waiver of `local-volume` would hide the failed read. If other volumes must be checked too, report the
         # failure under their rule instead.
-        needs_a_read = policy.all_volumes or context.process_cache.get((UNGUARDED_RULE, pool.uid))
-        needs_other_rule = needs_a_read and is_waived(policy.waivers, "local-volume", pool.name)
+        was_held = context.process_cache.get(_was_held_key(pool))
+        checks_other_volumes = policy.all_volumes or was_held
+        needs_other_rule = checks_other_volumes and is_waived(policy.waivers, "local-volume", pool.name)
         yield _failed_read_outcome(context, pool, UNGUARDED_RULE if needs_other_rule else "local-volume", result)
         return
 
-    # What would hold a later pool holds this one too, so that the run waits before its first machine.
+    yield from _question_outcomes(context, pool, policy)
+    yield from _hold_outcomes(context, pool, context.read_once(_local_volume_holds))
+    yield from _warn_of_stranded_claims(context, pool, result)
+
+
+def _was_held_key(pool: Pool) -> tuple[str, str]:
+    """Return the cache key that remembers whether a question holds the pool, in case the next read fails."""
+    return UNGUARDED_RULE, pool.uid
+
+
+def _question_outcomes(context: ProbeContext, pool: Pool, policy: VolumePolicy) -> Iterator[Outcome]:
+    """Yield a failure for each question that holds the rollout, and a warning for each of the others."""
+    # A question that would hold a later pool holds this pool too, so that the run waits before its first machine.
     pools = [pool_key_of(other) for other in (pool, *context.read_once(_rolling_pools))]
-    context.process_cache[UNGUARDED_RULE, pool.uid] = False
+
+    context.process_cache[_was_held_key(pool)] = False
     for question in context.read_once(_relevant_questions):
         is_held = holds_rollout(question, policy, pools)
         if is_held and not is_waived(policy.waivers, UNGUARDED_RULE, question.name):
-            context.process_cache[UNGUARDED_RULE, pool.uid] = (
-                True  # so that a read that fails later does not end the hold
-            )
+            context.process_cache[_was_held_key(pool)] = True
+
         if is_held or _is_first_rolling_pool(context, pool):
             yield Outcome(
                 rule=UNGUARDED_RULE,
@@ -69,9 +82,6 @@ def local_volumes(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
                 is_warning=not is_held,
                 remedies=advice.question_remedies(question, policy),
             )
-
-    yield from _hold_outcomes(context, pool, context.read_once(_local_volume_holds))
-    yield from _warn_of_stranded_claims(context, pool, result)
 
 
 def _warn_of_stranded_claims(context: ProbeContext, pool: Pool, volumes: UnguardedVolumes) -> Iterator[Outcome]:
@@ -99,7 +109,7 @@ def _warn_of_stranded_claims(context: ProbeContext, pool: Pool, volumes: Unguard
 
 def last_copies(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
     """Yield an outcome for each last copy, or obstacle, that a `storage` entry finds on the pool's machines."""
-    copies = context.read_once(systems)
+    copies = context.read_once(read_storage_reports)
     if isinstance(copies, str):
         yield _failed_read_outcome(context, pool, "last-copy", copies)
         return
@@ -126,8 +136,8 @@ def _setup_warnings(context: ProbeContext, pool: Pool, copies: list[Copies]) -> 
 
 
 def _nodes_by_contradiction(context: ProbeContext) -> Mapping[Contradiction, set[str]]:
-    """Return the Nodes with data on which an entry has each contradiction."""
-    copies = context.read_once(systems)
+    """Return each mismatch between a `storage` entry and how machines are removed, with the Nodes that it affects."""
+    copies = context.read_once(read_storage_reports)
     assert not isinstance(copies, str)
 
     nodes_of: dict[Contradiction, set[str]] = {}
@@ -142,16 +152,18 @@ def _nodes_by_contradiction(context: ProbeContext) -> Mapping[Contradiction, set
     return nodes_of
 
 
-def systems(context: ProbeContext) -> list[Copies] | str:
+def read_storage_reports(context: ProbeContext) -> list[Copies] | str:
     """Return what each storage system knows about its copies, or why that cannot be read."""
-    if not (entries := parse_storage(context.parameters.storage)):
+    entries = parse_storage(context.parameters.storage)
+    if not entries:
         return []
     return from_workload(context, KUBECONFIGS_SECRET, lambda client: [copies_of(entry, client) for entry in entries])
 
 
 def drains_without_limit(context: ProbeContext, machine: Machine) -> bool:
     """Return whether Cluster API drains this machine with no timeout, so that a blocked drain would never end."""
-    if (item := _machine_object(context, machine)) is None:
+    item = _machine_object(context, machine)
+    if item is None:
         return False
     version = context.cluster.served_version(MACHINE)
     return get_annotation(item, _SKIP_DRAIN_ANNOTATION) is None and read_drain_timeout(item, version, ("spec",)) is None
@@ -163,6 +175,7 @@ def _machine_object(context: ProbeContext, machine: Machine) -> Object | None:
 
 
 def _hold_applies(context: ProbeContext, pool: Pool, machine: Machine, hold: LastCopy) -> bool:
+    """Return whether a hold applies to this machine. Some holds depend on how the machine would be removed."""
     if hold.only_blocks_drain:
         return drains_without_limit(context, machine)
     if hold.only_if_node_goes_at_once:
@@ -185,7 +198,8 @@ def _rolling_pools(context: ProbeContext) -> list[Pool]:
 
 def _read_unguarded(context: ProbeContext) -> UnguardedVolumes | str:
     """Return the volumes that nothing accounts for, or why they cannot be read."""
-    if isinstance(copies := context.read_once(systems), str):
+    copies = context.read_once(read_storage_reports)
+    if isinstance(copies, str):
         return copies
     covered = frozenset[str]().union(*(system.covered for system in copies))
     policy = VolumePolicy.from_parameters(context.parameters)
@@ -204,9 +218,8 @@ def _relevant_questions(context: ProbeContext) -> list[Question]:
 
     outdated_nodes: set[str | None] = set()
     for pool in context.read_once(_rolling_pools):
-        outdated_nodes.update(
-            machine.node for machine in exclude_deleting(context.snapshot.machines_in(pool)) if machine.outdated
-        )
+        machines = exclude_deleting(context.snapshot.machines_in(pool))
+        outdated_nodes.update(machine.node for machine in machines if machine.outdated)
 
     questions = []
     for question in result.questions:
@@ -232,7 +245,7 @@ def _local_volume_holds(context: ProbeContext) -> Mapping[str | None, list[LastC
 
 def _last_copies_by_node(context: ProbeContext) -> Mapping[str | None, list[LastCopy]]:
     """Return all holds of the storage systems, by the name of the Node that they hold."""
-    copies = context.read_once(systems)
+    copies = context.read_once(read_storage_reports)
     assert not isinstance(copies, str)
 
     node_holds = []

@@ -55,9 +55,8 @@ def find_contradictions(entry: Entry, circumstances: RemovalCircumstances) -> It
     erasure = circumstances.erasure
     if erasure and erasure.disks is not entry.disks:
         text = f"the {entry.kind} entry has disks: {entry.disks}, but {erasure.text}"
-        correct_entry = safe_remedy(
-            f"set disks: {erasure.disks} in the {entry.kind} entry, and run `capi-rollout install`"
-        )
+        advice = f"set disks: {erasure.disks} in the {entry.kind} entry, and run `capi-rollout install`"
+        correct_entry = safe_remedy(advice)
         # A wrong `kept` holds the machine, because it turns off rules that protect the data. `wiped` only warns: even
         # if nothing erases the old disks, it is correct when the successor gets another host.
         holds = entry.disks is Disks.KEPT

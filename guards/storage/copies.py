@@ -1,7 +1,7 @@
 """The types in which every storage system reports where its data is, and the functions that ask a system.
 
-`copies_of` is called before a permit, to learn which Nodes must not be removed. `lost_by` is called later, before a
-host whose Machine is gone is rebooted to be wiped.
+`copies_of` is called before a permit, to learn which Nodes must not be removed. `find_wipe_losses` is called later,
+before a host whose Machine is gone is rebooted to be wiped.
 """
 
 from dataclasses import dataclass
@@ -63,7 +63,7 @@ class Copies:
     unchecked: tuple[tuple[str, str], ...] = ()
     """The name of each object that `storage-setup` lacks the right to read, and what is therefore unknown."""
     warnings: tuple[tuple[str, str], ...] = ()
-    """The name and the text of each risky setting that holds nothing."""
+    """The name and the text of each risky setting that is reported, but holds no machine."""
     data_nodes: frozenset[str] = frozenset()
     """The Nodes on whose own disks the system keeps data."""
 
@@ -86,6 +86,6 @@ class Wipe:
     """When the removal of the host's machine began."""
 
 
-def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> list[LastCopy]:
+def find_wipe_losses(wipe: Wipe, entry: Entry, reader: Client) -> list[LastCopy]:
     """Return the data whose last good copy may be on the host. Raises KubeError."""
-    return list(import_module(f"guards.storage.{entry.kind}.freed").lost_by(wipe, entry, reader))
+    return list(import_module(f"guards.storage.{entry.kind}.freed").find_wipe_losses(wipe, entry, reader))

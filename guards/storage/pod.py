@@ -58,7 +58,7 @@ class Pod:
     monotonic: Callable[[], float] = monotonic_seconds
 
     def main(self, verb: str, encoded: str) -> Exit:
-        """Run a phase, its `TRIAL_ARGUMENT` or `ACCESS_ARGUMENT` with a hook's encoded values, and return the exit code."""
+        """Do what `verb` says, and return the exit code. `encoded` holds the hook's values as JSON in base64."""
         try:
             passed_values = TypeAdapter(dict[str, str]).validate_json(base64.b64decode(encoded))
             values = dict.fromkeys(HOOK_INPUTS, "") | passed_values
@@ -84,11 +84,12 @@ class Pod:
         _log(f"{entry.name} {verb}: done")
         return Exit.DONE
 
+    def _make_accounts(self, values: Mapping[str, str], folder: Path) -> Accounts:
+        return Accounts(values=values, secrets=mounted_secret_reader(self.secrets), folder=folder, sleep=self.sleep)
+
     def _run_trial(self, entry: Entry, phase: Phase, values: Mapping[str, str]) -> str:
         with TemporaryDirectory() as folder:
-            accounts = Accounts(
-                values=values, secrets=mounted_secret_reader(self.secrets), folder=Path(folder), sleep=self.sleep
-            )
+            accounts = self._make_accounts(values, Path(folder))
             return run_storage_trial(entry, phase, accounts, _log)
 
     def _run_phase(self, entry: Entry, phase: Phase, values: Mapping[str, str], *, only_access: bool) -> str:
@@ -103,9 +104,7 @@ class Pod:
 
         with ExitStack() as stack:
             folder = Path(stack.enter_context(TemporaryDirectory()))
-            accounts = Accounts(
-                values=values, secrets=mounted_secret_reader(self.secrets), folder=folder, sleep=self.sleep
-            )
+            accounts = self._make_accounts(values, folder)
 
             @cache
             def client(secret: str) -> Client:

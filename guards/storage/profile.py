@@ -16,7 +16,7 @@ from guards.shared.workload_access import AccessRule
 STEP_READ_GRANTS = (AccessRule(group="", resources=("nodes",), verbs=("get",)),)
 """What the read-only account needs for any system that has steps."""
 HOOK_MARGIN_SECONDS = 180
-"""The seconds by which a hook's timeout exceeds `retry_timeout_seconds`, for starting the pod and undoing a preparation."""
+"""How much a hook's timeout exceeds `retry_timeout_seconds`, for starting the pod and undoing a preparation."""
 _RETRY_SECONDS = 300
 _AFTER_MACHINE_RETRY_SECONDS = 600
 

@@ -77,13 +77,22 @@ class Sequence:
 
     def _make_receipt(self) -> Receipt:
         name = self.call.values["node"]
-        node = self._read_node(name) or NodeState("", "", is_reporting=False, ready_since=None)
+        node = self._read_node(name) or NodeState(uid="", boot_id="", is_reporting=False, ready_since=None)
         record = self.system.record(self.call) if name else {}
         self.call.say(f"recorded on Node {name or '(none)'}: {record or 'nothing'}")
 
         retried = bool(read_other_receipts(self.call.entry, self.call.values))
+        entry_name, cluster, machine, node_name = receipt_owner(self.call.entry, self.call.values)
         return Receipt(
-            VERSION, *receipt_owner(self.call.entry, self.call.values), node.uid, node.boot_id, record, retried
+            version=VERSION,
+            entry=entry_name,
+            cluster=cluster,
+            machine=machine,
+            node=node_name,
+            node_uid=node.uid,
+            boot_id=node.boot_id,
+            record=record,
+            retried=retried,
         )
 
     def _run_after_machine(self, deadline: float) -> None:

@@ -37,10 +37,10 @@ COPIES: list[Callable[[Entry, Client], Copies]] = [
     guards.storage.rook.copies.copies,
 ]
 LOSSES: list[Callable[[Wipe, Entry, Client], Iterable[LastCopy]]] = [
-    guards.storage.cloudnativepg.freed.lost_by,
-    guards.storage.linstor.freed.lost_by,
-    guards.storage.longhorn.freed.lost_by,
-    guards.storage.rook.freed.lost_by,
+    guards.storage.cloudnativepg.freed.find_wipe_losses,
+    guards.storage.linstor.freed.find_wipe_losses,
+    guards.storage.longhorn.freed.find_wipe_losses,
+    guards.storage.rook.freed.find_wipe_losses,
 ]
 SYSTEMS: list[StorageSystem] = [
     guards.storage.cloudnativepg.steps,

@@ -1,8 +1,9 @@
 """The interface between the storage step and each system's part of it.
 
 A storage step is a built-in hook that runs before or after a machine. `sequence` owns the order and the retries, and
-each system implements `StorageSystem`. Its functions read the system's current state, the *evidence*, and return changes as
-`Action` objects instead of making them. The step can thus log each change, and drop it if the evidence is too old.
+each system implements `StorageSystem`. Its functions read the system's current state, the *evidence*, and return
+changes as `Action` objects instead of making them. The step can thus log each change, and drop it if the evidence is
+too old.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -40,7 +41,10 @@ class Refused(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """What a system's step works with. Every request of its clients has a timeout."""
+    """The inputs of one storage step: its entry, the hook's values and its clients.
+
+    Every request of its clients has a timeout.
+    """
 
     entry: Entry
     values: Mapping[str, str]
@@ -80,7 +84,7 @@ class StorageSystem(Protocol):
         """Name what `discard` would destroy, for a drill."""
 
     def prepare(self, call: Call, record: StorageRecord) -> list[Action]:
-        """Before the machine goes: return what must be set. Nothing here destroys data."""
+        """Before the machine goes: return actions such as setting Ceph's `noout`. They never destroy data."""
 
     def discard(self, call: Call, record: StorageRecord) -> list[Action]:
         """With wiped disks: return what is left to do for the recorded copies, on evidence read by this call.
@@ -93,13 +97,16 @@ class StorageSystem(Protocol):
         """With kept disks, or after an in-place update: raise Refused until the recorded copies are back."""
 
     def capacity(self, call: Call, record: StorageRecord) -> list[Capacity]:
-        """Once the copies are discarded or back, unless the machine was scaled away: count what has taken its place."""
+        """After `discard` or `await_return`: count the successor's usable disks. Not called after a scale-down."""
 
     def prompt(self, call: Call, record: StorageRecord) -> list[Action]:
-        """Once, if capacity stays missing: return what makes the system look at the successor's disks again."""
+        """If capacity stays missing: return actions that make the system rescan the new disks. Called at most once."""
 
     def release(self, call: Call, record: StorageRecord | None) -> list[Action]:
-        """Return what undoes `prepare`: after the machine, whatever the result, and at the end of a run (None)."""
+        """Return the actions that undo `prepare`.
+
+        It is called after the machine, even if that step fails, and at the end of a run with `record=None`.
+        """
 
 
 def system_of(entry: Entry) -> StorageSystem:

@@ -115,8 +115,8 @@ class LocalVolume:
 def read_local_volumes(reader: Client, nodes: Collection[Node] | None = None) -> list[LocalVolume]:
     """Return the bound node-local volumes of a cluster, by claim. Raises KubeError.
 
-    The account needs `guards.shared.workload_access.LOCAL_VOLUMES`. Generic ephemeral volumes, which end with their
-    pod, are left out.
+    The account needs `guards.shared.workload_access.LOCAL_VOLUME_ACCESS`. Generic ephemeral volumes, which end with
+    their pod, are left out.
     """
     all_volumes = reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume)
     volumes = [volume for volume in all_volumes if volume.bound and (volume.is_path or volume.terms)]
@@ -153,14 +153,19 @@ def nodes_by_volume(reader: Client, volumes: Collection[Volume], nodes: Collecti
         # The affinity of an external volume names a zone, which may have only one Node.
         volume_nodes[volume.name] = set() if volume.source.driver in EXTERNAL_DRIVERS else pinned[volume.terms]
 
-    # A path that no affinity pins is on whichever Node mounts it.
-    loose = [volume for volume in volumes if volume.is_path and not volume_nodes[volume.name]]
+    # A `local` or `hostPath` volume that no affinity pins is on whichever Node mounts it.
+    unpinned_paths = [volume for volume in volumes if volume.is_path and not volume_nodes[volume.name]]
+    return volume_nodes | _read_mounting_nodes(reader, unpinned_paths)
+
+
+def _read_mounting_nodes(reader: Client, volumes: Collection[Volume]) -> dict[str, set[str]]:
+    """Return the Nodes whose pods mount each volume, by the volume's name."""
+    namespaces = {volume.claim.partition("/")[0] for volume in volumes}
     nodes_by_claim: dict[str, set[str]] = {}
-    namespaces = {volume.claim.partition("/")[0] for volume in loose}
     for mounts in list_pods_in(reader, namespaces, _parse_mounts):
         for claim, node_name in mounts:
             nodes_by_claim.setdefault(claim, set()).add(node_name)
-    return volume_nodes | {volume.name: nodes_by_claim.get(volume.claim, set()) for volume in loose}
+    return {volume.name: nodes_by_claim.get(volume.claim, set()) for volume in volumes}
 
 
 def list_pods_in(reader: Client, namespaces: Set[str], read: Callable[[Object], T]) -> list[T]:

@@ -146,7 +146,7 @@ class Blueprint(ConfigSection):
         workers = [pool_key(Scope.WORKERS, pool.name) for pool in self.workers if pool.exempt]
         return ",".join([Scope.CONTROL_PLANE, *workers] if self.control_plane.exempt else workers)
 
-    def create_simulation(  # noqa: PLR0913 - those of the simulator
+    def create_simulation(  # noqa: PLR0913 - it passes on the simulator's options
         self,
         seed: int,
         api: str,

@@ -158,9 +158,8 @@ def _first_line_per_rule(rehearsal: Rehearsal) -> Iterator[str]:
 def _describe_peaks(rehearsal: Rehearsal) -> str:
     """Describe the most machines that were down at once, in each scope and in the whole cluster."""
     scopes = dict.fromkeys(slot.scope for slot in rehearsal.frames[0].slots)
-    handover = any(
-        isinstance(line.event, FindingReported) and line.event.rule == _HANDOVER_RULE for line in rehearsal.lines
-    )
+    reported_rules = {line.event.rule for line in rehearsal.lines if isinstance(line.event, FindingReported)}
+    was_overlap_allowed = _HANDOVER_RULE in reported_rules and rehearsal.exit == 0
 
     parts = []
     for scope in scopes:
@@ -168,7 +167,7 @@ def _describe_peaks(rehearsal: Rehearsal) -> str:
         part = f"{scope} {down}"
         if down > 1:
             part += f" for {format_seconds(seconds)}"
-            if handover and scope == "control-plane" and rehearsal.exit == 0:
+            if was_overlap_allowed and scope == "control-plane":
                 part += " (brief overlap, allowed [G3])"
         parts.append(part)
 

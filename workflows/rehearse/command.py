@@ -145,15 +145,13 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
     is_own_cluster = any((source.is_specified, save, fault, only, "clusterName" in which.arguments))
     modes = _mode_parameters(compare=compare, enforce=enforce, formatted=log or output is not OutputFormat.TABLE)
     if not from_cluster:
-        print_warnings(
-            unused_flag_warnings("without --from-cluster", kubeconfig=which.kubeconfig, context=which.context)
-        )
+        warnings = unused_flag_warnings("without --from-cluster", kubeconfig=which.kubeconfig, context=which.context)
+        print_warnings(warnings)
 
     has_mode_flag = any(modes)
     if scenario is None and not is_own_cluster and not has_mode_flag:
-        print_warnings(
-            unused_flag_warnings("on the list of scenarios", log=log, seed=seed, **passed_flags(which.arguments))
-        )
+        warnings = unused_flag_warnings("on the list of scenarios", log=log, seed=seed, **passed_flags(which.arguments))
+        print_warnings(warnings)
         _print_scenarios(output)
         return
     if scenario is not None and is_own_cluster:
@@ -181,9 +179,8 @@ def _mode_parameters(*, compare: bool, enforce: bool | None, formatted: bool) ->
     `formatted` says that --log or -o was passed, which --compare does not support.
     """
     if compare and (formatted or enforce is not None):
-        raise CommandError(
-            Exit.USAGE, "--compare prints one chart of both modes. Next: omit --log, -o and --[no-]enforce"
-        )
+        message = "--compare prints one chart of both modes. Next: omit --log, -o and --[no-]enforce"
+        raise CommandError(Exit.USAGE, message)
     if compare:
         return [{"enforce": "false"}, {"enforce": "true"}]
     if enforce is None:

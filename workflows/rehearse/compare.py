@@ -60,7 +60,8 @@ def _chart_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
     column_seconds = watch.frames[-1].at / BAR_COLUMNS
     yield from wrap(f"{enforce.run.scenario}: {enforce.run.summary}", MAX_WIDTH)
     scale = format_seconds(column_seconds)
-    yield f"Simulated cluster. Time runs left to right, {scale} per column: {DOWN_SYMBOL} machine down, {UP_SYMBOL} Ready."
+    legend = f"{DOWN_SYMBOL} machine down, {UP_SYMBOL} Ready"
+    yield f"Simulated cluster. Time runs left to right, {scale} per column: {legend}."
     yield ""
 
     yield _format_row("", ("WATCH MODE", "ENFORCE MODE"))
@@ -69,15 +70,20 @@ def _chart_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
         yield _format_row(slot.original, [_downtime_bar(side.frames, index, column_seconds) for side in sides])
 
     yield ""
+    yield from _summary_lines(watch, enforce)
+
+
+def _summary_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
+    """Yield the lines below the bars: the most machines down at once, and how each run ended."""
+    sides = (watch, enforce)
     yield "Most machines down at once"
     for label, scope in PEAK_SCOPES.items():
         total = sum(scope in ("", slot.scope) for slot in watch.frames[0].slots)
         peaks = [peak_unavailable(side.frames, scope) for side in sides]
         yield _format_row(label, [f"{down} of {total}" for down, _ in peaks])
     if enforce.run.copies:
-        yield _format_row(
-            "Fewest copies of the data", [str(watch.run.copies), f"{enforce.run.copies}, with a health check"]
-        )
+        copy_counts = [str(watch.run.copies), f"{enforce.run.copies}, with a health check"]
+        yield _format_row("Fewest copies of the data", copy_counts)
 
     yield _format_row("Workflow", [_format_result(side.run) for side in sides])
     for mode, side in zip(("Watch", "Enforce"), sides, strict=True):

@@ -44,9 +44,8 @@ def read_blueprint(
 
     control_planes = [_convert_pool(snapshot, pool) for pool in snapshot.pools_of(Scope.CONTROL_PLANE)]
     if not control_planes:
-        raise NothingToRehearse(
-            f"Cluster {target.cluster_name}: {snapshot.unsupported_control_plane or 'no control plane'}"
-        )
+        reason = snapshot.unsupported_control_plane or "no control plane"
+        raise NothingToRehearse(f"Cluster {target.cluster_name}: {reason}")
     (control_plane,) = control_planes
 
     workers = []
@@ -66,14 +65,14 @@ def read_blueprint(
 
 
 def _name_and_drain_timeout(deployment: Object) -> tuple[str, timedelta | None]:
-    return get_str(deployment, "metadata", "name"), read_drain_timeout(
-        deployment, read_api_version(deployment, MACHINE_DEPLOYMENT)
-    )
+    name = get_str(deployment, "metadata", "name")
+    api_version = read_api_version(deployment, MACHINE_DEPLOYMENT)
+    return name, read_drain_timeout(deployment, api_version)
 
 
 def _convert_pool(snapshot: Snapshot, live_pool: LivePool, drain: timedelta | None = None) -> Pool:
     """Return a live pool's size and strategy, with the timings measured during its last rollout."""
-    usual = PoolTimings(measure_pace(snapshot.machines_in(live_pool)), Source.LAST_ROLL)
+    timings = PoolTimings(measure_pace(snapshot.machines_in(live_pool)), Source.LAST_ROLL)
     surge = live_pool.strategy.max_surge
     unavailable = live_pool.strategy.max_unavailable
     return Pool(
@@ -82,8 +81,8 @@ def _convert_pool(snapshot: Snapshot, live_pool: LivePool, drain: timedelta | No
         max_surge=1 if surge is None else surge,  # the default if unset
         max_unavailable=0 if unavailable is None else unavailable,
         strategy=live_pool.strategy.type,
-        starting=usual.pace.starting,
-        deleting=_deletion_time(live_pool, usual.deletion_time),
+        starting=timings.pace.starting,
+        deleting=_deletion_time(live_pool, timings.deletion_time),
         drain_timeout=drain,
     )
 

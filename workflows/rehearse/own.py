@@ -1,7 +1,7 @@
 """Setup of a rehearsal: a simulated commit on the user's cluster or the example, with the requested faults.
 
-The input is a `Blueprint`, which describes the cluster's pools. The result is a `PreparedRun`: a simulation in which the
-commit has just been applied, and the parameters of the run that `play.perform` then starts.
+The input is a `Blueprint`, which describes the cluster's pools. The result is a `PreparedRun`: a simulation in which
+the commit has just been applied, and the parameters of the run that `play.perform` then starts.
 """
 
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,10 @@
 """Argo's part in the rounds of a simulated run: it starts their pods and hooks, and records them as nodes.
 
-A *node* is an entry in the Workflow's status, from which the supervising step learns how a hook has ended. The pods run
-the production code, in the order of the templates in `manifests.rounds`.
+A round shows one machine's replacement. It runs the before hooks, a pod for the stage REPLACE, the after hooks, and a
+pod for the stage AVAILABLE. The pods run the production code, in the order of the templates in `manifests.rounds`.
+
+A *node* is an entry in the Workflow's status, from which the supervising step learns how a hook has ended. The
+parameter `step` is the node of the supervising step.
 
 In a real run, the rounds and the supervising step run in parallel. A simulation has one thread, which the supervising
 step occupies. The rounds are therefore generators that yield whenever they would sleep, and the simulator resumes them
@@ -172,7 +175,9 @@ class SimulatedRounds(ABC):
                 call = outputs.get(phase.template)
                 if call and not (yield from self._run_hooks(node, phase, call)):
                     outputs = {}  # a failed hook skips the rest of the round
-            if outputs and ROUND not in outputs:  # a pod that names the following round has ended this one
+
+            has_ended = not outputs or ROUND in outputs  # a step has failed, or has named the following round
+            if not has_ended:
                 pod = self._run_round_pod(
                     node,
                     step,
@@ -190,9 +195,8 @@ class SimulatedRounds(ABC):
         self, parent: Object, step: Object, template: str, step_index: int, **inputs: str
     ) -> Process[dict[str, str] | None]:
         """Run a pod that follows a round. Return its outputs, or None if it fails."""
-        node = self._add_node(
-            parent, inputs.get("stage", template), kind="Pod", template=template, step_index=step_index
-        )
+        step_name = inputs.get("stage", template)
+        node = self._add_node(parent, step_name, kind="Pod", template=template, step_index=step_index)
         identity = {"cluster_name", "cluster_namespace", "workflow_name", "workflow_namespace", "workflow_uid"}
         run_identity = self.parameters.model_dump(include=identity)
         parameters = RoundParameters.model_validate({**run_identity, **inputs, "chained": True})
@@ -246,13 +250,13 @@ class SimulatedRounds(ABC):
         return True
 
     def _add_node(
-        self, parent: Object, step: str, kind: str, template: str, step_index: int = 0, **inputs: str
+        self, parent: Object, step_name: str, kind: str, template: str, step_index: int = 0, **inputs: str
     ) -> Object:
         """Add a running node to the Workflow. `step_index` is the index of its step group in the parent."""
         node_id = str(len(self.nodes))
         self.nodes[node_id] = {
             "id": node_id,
-            "name": f"{parent['name']}[{step_index}].{step}",
+            "name": f"{parent['name']}[{step_index}].{step_name}",
             "boundaryID": parent["id"],
             "type": kind,
             "templateName": template,

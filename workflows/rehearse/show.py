@@ -83,8 +83,9 @@ def _print_log(rehearsal: Rehearsal, console: "Console | None") -> None:
         return
 
     for line in rehearsal.lines:
+        step_column = f"{line.step:<13}"
         row = Text.assemble(
-            (_elapsed_time(line), "dim"), "  ", (f"{line.step:<13}", "cyan"), "  ", (line.text, _line_style(line))
+            (_elapsed_time(line), "dim"), "  ", (step_column, "cyan"), "  ", (line.text, _line_style(line))
         )
         console.print(row, soft_wrap=True)
     console.print(Text(_format_footer(rehearsal).rstrip(), style="bold"), soft_wrap=True)

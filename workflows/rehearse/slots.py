@@ -55,9 +55,8 @@ class FrameRecorder:
         self._simulation = simulation
         self._slots: dict[str, ServerSlot] = {}
         for machine in simulation.machines():
-            self._slots[machine.server] = ServerSlot(
-                scope=machine.pool.scope, original=machine.name, latest=machine.name
-            )
+            slot = ServerSlot(scope=machine.pool.scope, original=machine.name, latest=machine.name)
+            self._slots[machine.server] = slot
         self._began = simulation.engine.seconds
         self._frames = [Frame(0.0, tuple(self._slots.values()))]
         simulation.event_callbacks.append(self._record_change)

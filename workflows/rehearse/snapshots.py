@@ -59,6 +59,5 @@ def load(path: Path) -> Blueprint:
     try:
         return Blueprint.model_validate(documents[0].to_python())
     except ValidationError as error:
-        raise BadSnapshot(
-            "\n  ".join(format_validation_errors(documents[0], Blueprint, error, PATTERN_DESCRIPTIONS))
-        ) from error
+        mistakes = format_validation_errors(documents[0], Blueprint, error, PATTERN_DESCRIPTIONS)
+        raise BadSnapshot("\n  ".join(mistakes)) from error

@@ -39,16 +39,19 @@ class ClusterSource:
         They are printed in the command that repeats the simulation.
         """
         values = {
-            "--site": self.options.site, "--snapshot": self.snapshot, "--kubeconfig": self.options.kubeconfig,
-            "--context": self.options.context, "--namespace": self.options.namespace,
-        }  # fmt: skip
+            "--site": self.options.site,
+            "--snapshot": self.snapshot,
+            "--kubeconfig": self.options.kubeconfig,
+            "--context": self.options.context,
+            "--namespace": self.options.namespace,
+        }
         flags = [f"{flag} {shlex.quote(str(value))}" for flag, value in values.items() if value is not None]
         if self.from_cluster:
             flags.insert(0, "--from-cluster")
         return flags
 
     def load_blueprint(self) -> Blueprint:
-        """Return the cluster to simulate, from the source that the options select. Raises Problem."""
+        """Return the cluster to simulate, from the source that the options select. Raises CommandError."""
         if self.snapshot is not None:
             return self._from_snapshot(self.snapshot)
         if self.from_cluster:
@@ -59,11 +62,10 @@ class ClusterSource:
         return self._from_config()
 
     def _from_snapshot(self, path: Path) -> Blueprint:
-        """Load the snapshot file. Raise Problem if another option selects a different source or cluster."""
+        """Load the snapshot file. Raise CommandError if another option selects a different source or cluster."""
         if self.options.site or self.from_cluster:
-            raise CommandError(
-                Exit.USAGE, "--snapshot cannot be combined with another source. Next: omit --site and --from-cluster"
-            )
+            message = "--snapshot cannot be combined with another source. Next: omit --site and --from-cluster"
+            raise CommandError(Exit.USAGE, message)
         try:
             saved = snapshots.load(path)
         except snapshots.BadSnapshot as error:
@@ -72,9 +74,8 @@ class ClusterSource:
 
         identity = {"clusterName": saved.cluster, "clusterNamespace": saved.namespace}
         if any(self.options.arguments.get(name, value) != value for name, value in identity.items()):
-            raise CommandError(
-                Exit.USAGE, f"{path} is a snapshot of {saved.namespace}/{saved.cluster}. Next: omit --cluster"
-            )
+            message = f"{path} is a snapshot of {saved.namespace}/{saved.cluster}. Next: omit --cluster"
+            raise CommandError(Exit.USAGE, message)
         return saved
 
     def _from_live_cluster(self) -> Blueprint:
@@ -98,16 +99,14 @@ class ClusterSource:
         selection = target.parameters
         origin = f"the parameters in {self.options.site or DEFAULT_SITE_FILE}" if site else "the default parameters"
         print_message(f"no readable WorkflowTemplate in namespace {target.namespace}; using {origin}")
-        return (
-            blueprint.default_run_parameters(site, selection.cluster_namespace, selection.cluster_name) if site else {}
-        )
+        if site is None:
+            return {}
+        return blueprint.default_run_parameters(site, selection.cluster_namespace, selection.cluster_name)
 
     def _load_site_if_any(self) -> Site | None:
-        return (
-            load_site(self.options.site or DEFAULT_SITE_FILE)
-            if self.options.site or DEFAULT_SITE_FILE.exists()
-            else None
-        )
+        if self.options.site:
+            return load_site(self.options.site)
+        return load_site(DEFAULT_SITE_FILE) if DEFAULT_SITE_FILE.exists() else None
 
     def _from_config(self) -> Blueprint:
         """Return the cluster as the config file describes it, and print the pool sizes that had to be assumed."""
@@ -122,9 +121,8 @@ class ClusterSource:
         cluster = clusters.get(key)
         if cluster is None:
             hint = did_you_mean(key, clusters) or "."
-            raise CommandError(
-                Exit.USAGE, f"{path} has no cluster {key}{hint} {FROM_CLUSTER_HINT}, or correct --cluster"
-            )
+            message = f"{path} has no cluster {key}{hint} {FROM_CLUSTER_HINT}, or correct --cluster"
+            raise CommandError(Exit.USAGE, message)
 
         configured, assumed = blueprint.blueprint_from_site(site, cluster)
         if assumed:

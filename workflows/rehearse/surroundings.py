@@ -1,4 +1,4 @@
-"""What a simulated run meets besides Cluster API: hooks, the sources of health checks, and a person who approves.
+"""The parts of a simulation besides Cluster API: hooks, the sources of health checks, and a person who approves.
 
 `rehearse` uses the defaults of `Surroundings`. `simulate` overrides them with a test's hooks and faults.
 """

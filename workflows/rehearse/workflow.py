@@ -252,9 +252,8 @@ class SimulatedWorkflow(SimulatedRounds):
         for number in range(self._surroundings.hook_retries(phase, name) + 1):
             if number:
                 yield min(5 * 2 ** (number - 1), 60)  # the back-off of a hook's template
-            pod = self._add_node(
-                group, f"{name}({number})", kind="Pod", template=phase.template_of(name), step_index=step_index
-            )
+            template = phase.template_of(name)
+            pod = self._add_node(group, f"{name}({number})", kind="Pod", template=template, step_index=step_index)
             yield self.latency
             attempt = self._surroundings.call_hook(phase, name, values)
             self._end_node(pod, ok=not attempt.failure, message=attempt.failure)

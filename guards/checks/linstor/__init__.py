@@ -1,6 +1,7 @@
 """LINSTOR under the Piraeus operator, whose Kubernetes objects do not report its replicas.
 
-`controller` asks its REST API. If that needs TLS, `metrics` and `declared` take its place. `reading` joins the result
-with Kubernetes objects into a `state.State`, and `health` is the check. `guards.storage.linstor` builds the rest of the
-`storage` entry on the same state.
+- `controller` queries LINSTOR's REST API.
+- `metrics` and `declared` supply the same facts, as far as possible, if that API needs a client certificate.
+- `reading` joins the result with Kubernetes objects into a `state.LinstorState`.
+- `health` is the health check. The preconditions and steps in `guards.storage.linstor` use the same state.
 """

@@ -160,9 +160,8 @@ def fetch_json(client: Client, namespace: str, path: str, schema: TypeAdapter[T]
     try:
         return schema.validate_json(fetch(client, namespace, path))
     except ValidationError:
-        raise Malformed(
-            describe_request(namespace, path), "the response does not match version 1 of LINSTOR's API"
-        ) from None
+        request = describe_request(namespace, path)
+        raise Malformed(request, "the response does not match version 1 of LINSTOR's API") from None
 
 
 def fetch(client: Client, namespace: str, path: str) -> bytes:

@@ -4,8 +4,7 @@ from fnmatch import fnmatchcase
 from itertools import combinations
 
 from guards.checks.linstor.state import LinstorState, Node, Volume
-from guards.checks.outcome import MAX_NAMED_FAILURES, CheckOutcome
-from guards.checks.outcome import CheckState as Result
+from guards.checks.outcome import MAX_NAMED_FAILURES, CheckOutcome, CheckState
 
 
 def evaluate(state: LinstorState, may_be_missing: str = "") -> CheckOutcome:
@@ -24,10 +23,12 @@ def evaluate(state: LinstorState, may_be_missing: str = "") -> CheckOutcome:
     problems = [problem for problem in map(describe_volume_fault, volumes) if problem]
     problems += [problem for problem in map(_describe_node_fault, state.nodes.values()) if problem]
     if not problems:
-        return CheckOutcome(Result.PASSING, f"all {len(volumes)} LINSTOR volumes have their copies")
+        return CheckOutcome(CheckState.PASSING, f"all {len(volumes)} LINSTOR volumes have their copies")
 
-    suffix = f"; and {len(problems) - MAX_NAMED_FAILURES} more" if problems[MAX_NAMED_FAILURES:] else ""
-    return CheckOutcome(Result.FAILING, "; ".join(problems[:MAX_NAMED_FAILURES]) + suffix)
+    message = "; ".join(problems[:MAX_NAMED_FAILURES])
+    if len(problems) > MAX_NAMED_FAILURES:
+        message += f"; and {len(problems) - MAX_NAMED_FAILURES} more"
+    return CheckOutcome(CheckState.FAILING, message)
 
 
 def describe_shortage(volume: Volume) -> str:
@@ -37,7 +38,9 @@ def describe_shortage(volume: Volume) -> str:
     the loss.
     """
     count = len(volume.copies)
-    return f"{volume} has {count} of {volume.desired_copies} up-to-date copies" if count < volume.desired_copies else ""
+    if count < volume.desired_copies:
+        return f"{volume} has {count} of {volume.desired_copies} up-to-date copies"
+    return ""
 
 
 def describe_volume_fault(volume: Volume) -> str:

@@ -3,8 +3,8 @@
 With `apiTLS`, the API needs a client certificate, which the API server's proxy cannot present. `/metrics` stays on
 plain HTTP. It has no flags, connections, snapshots or settings.
 
-LINSTOR documents the names of these metrics, apart from that of the groups, and its HELP lines give the states. The
-labels are those of 1.26 to 1.33.
+The metric names are documented by LINSTOR, except for `linstor_resource_definition_resource_count`. The numeric states
+are explained in the HELP lines of the response. The label names are those of LINSTOR 1.26 to 1.33.
 """
 
 import math

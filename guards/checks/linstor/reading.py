@@ -121,7 +121,9 @@ def _build_volumes(
         if "DELETE" in definition.flags:
             users.pop(definition.name, None)
             continue
-        if not rows:  # it stays for its snapshots; if a PersistentVolume needs it, it is added below
+        if not rows:
+            # LINSTOR keeps a definition without replicas for its snapshots. If a PersistentVolume refers to it, it is
+            # reported as missing below.
             continue
 
         group = listing.group_by_definition[definition.name]
@@ -216,7 +218,8 @@ def _build_node(
 
 def _build_pool(row: PoolRow) -> StoragePool:
     failed = any(report.ret_code & _ERROR_BITS == _ERROR_BITS for report in row.reports)
-    # Listing clears the errors of a thick pool, so a missing volume group may show only as a lack of capacity.
+    # LINSTOR clears the errors of a thick pool whenever the pools are listed. A missing volume group may therefore
+    # show only as a capacity of zero.
     usable = not failed and (row.total_capacity or 0) > 0
     return StoragePool(
         name=row.storage_pool_name, provider=row.provider_kind, usable=usable, free_kib=row.free_capacity or 0
@@ -227,7 +230,7 @@ def _build_replica(
     row: ResourceRow, siblings: list[ResourceRow], node: Node, node_by_host: Mapping[str, str]
 ) -> Replica:
     """Return the replica in `row`. `siblings` has the rows of all replicas of the same volume."""
-    # A volume that only other replicas list has an unknown state here.
+    # A resource can have several DRBD volumes. If this replica lacks one that a sibling has, its state is unknown.
     states: dict[int, str] = {}
     for sibling in siblings:
         states |= {volume.volume_number: "" for volume in sibling.volumes}

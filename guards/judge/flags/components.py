@@ -127,9 +127,8 @@ def _talos_settings(rendering: Rendering, kind: str, *path: str) -> Iterator[Set
         for value in values:
             patch = rendering.find_source_patch(value)
             if patch and value.value is not None:
-                yield Setting(
-                    name=_normalize_flag_name(name), value=value, part=patch.part, field=f"{field} of {patch.name}"
-                )
+                location = f"{field} of {patch.name}"
+                yield Setting(name=_normalize_flag_name(name), value=value, part=patch.part, field=location)
 
 
 def _image_version(successor: Successor, name: str) -> MinorVersion | None:

@@ -1,7 +1,7 @@
 """Find the flags, feature gates, admission plugins and Node labels that keep a Kubernetes component from starting.
 
 A setting that works today can be removed in the next version, and a feature gate can become *locked* to one value.
-`find_components` finds a new machine's settings, and `table` says from which version each is refused. Values can be secret,
+`components` finds a new machine's settings, and `table` says from which version each is refused. Values can be secret,
 so messages quote only names that Kubernetes itself defines or reserves.
 """
 
@@ -39,8 +39,8 @@ def removed_flag(successor: Successor) -> Iterator[RuleFinding]:
     newest = max((component.version for component in configured_components), default=table.NEWEST)
     if newest > table.NEWEST:
         text = (
-            f"which flags and feature gates Kubernetes {format_minor(newest)} has removed; this release knows them up to "
-            f"{format_minor(table.NEWEST)}, so read the release notes of Kubernetes"
+            f"which flags and feature gates Kubernetes {format_minor(newest)} has removed; "
+            f"this release knows them up to {format_minor(table.NEWEST)}, so read the release notes of Kubernetes"
         )
         yield RuleFinding(Level.NOT_CHECKED, successor.pool, successor.version, text)
 

@@ -202,8 +202,8 @@ def unwritable_file(successor: Successor, rendering: Rendering) -> Iterator[Rule
     for file in rendering.main.items("machine", "files"):
         verb = file.text("op")
         path = file.text("path")
-        author = rendering.find_source_patch(file)
-        placeholder = (author.part if author else successor.pool).placeholder
+        source_patch = rendering.find_source_patch(file)
+        placeholder = (source_patch.part if source_patch else successor.pool).placeholder
         if placeholder.search(verb) or placeholder.match(path.lstrip("/")):
             continue  # the operation or the top-level folder is not known yet
 
@@ -245,7 +245,10 @@ def find_installer_node(rendering: Rendering) -> Node | None:
 
 
 def _describe_document(successor: Successor, rendering: Rendering, kind: str, document: Node) -> str:
-    """Name a document and where it comes from. A kind is shown only if it has the form of one."""
+    """Name a document and where it comes from.
+
+    The kind is quoted only if it looks like a Talos kind, because any other text from a patch could be a secret.
+    """
     kind_name = kind if re.fullmatch(r"[A-Z][A-Za-z0-9]{0,39}Config", kind) else "document"
     precedes_all_patches = rendering.steps and (kind, UNNAMED) in rendering.steps[0].before
     if not (precedes_all_patches and rendering.contract):
@@ -254,5 +257,5 @@ def _describe_document(successor: Successor, rendering: Rendering, kind: str, do
 
     if declared_talos_version(successor):
         return f"the {kind_name} that talosVersion {format_minor(rendering.contract)} generates"
-    provider = f"{'the' if successor.provider_talos else 'a'} bootstrap provider"
+    provider = "the bootstrap provider" if successor.provider_talos else "a bootstrap provider"
     return f"the {kind_name} that {provider} built on Talos {format_minor(rendering.contract)} generates by default"

@@ -27,7 +27,8 @@ def no_install_disk(successor: Successor) -> Iterator[RuleFinding]:
     pool_rendering = render_config(successor)
     if config is None or not pool_rendering.is_exact:
         return
-    if (pool_rendering.contract or TESTED_TALOS) > TESTED_TALOS:  # a newer Talos may take its disk from another setting
+    talos_version = pool_rendering.contract or TESTED_TALOS
+    if talos_version > TESTED_TALOS:  # a newer Talos may take its disk from another setting
         return
 
     is_pinned = bool(template and template.spec.text("serverRef", "name"))

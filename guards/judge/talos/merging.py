@@ -15,7 +15,7 @@ from guards.shared.located import Node
 Documents = Mapping[tuple[str, str], Node]
 """The documents of a configuration by kind and name."""
 MAIN_DOCUMENT = "", ""
-"""The key of the main document, which has neither."""
+"""The key of the main document, which has neither a kind nor a name."""
 UNNAMED = ""
 """The name in the key of a document that has only a kind, such as the HostnameConfig."""
 
@@ -27,7 +27,7 @@ class UnpredictablePatch(Exception):
 
 
 def apply_talos_patch(documents: Documents, patch: Node) -> Documents:
-    """Return the documents after one document of a patch. Raises NotFollowed."""
+    """Return the documents after one document of a patch. Raises UnpredictablePatch."""
     kind = patch.text("kind")
     key = (kind, patch.text("name")) if kind else MAIN_DOCUMENT
     document = documents.get(key)
@@ -83,7 +83,7 @@ def _is_deletion(node: Node) -> bool:
 
 
 def _apply_operation(document: Node, operation: Node) -> Node:
-    """Apply one JSON6902 operation. Raises NotFollowed."""
+    """Apply one JSON6902 operation. Raises UnpredictablePatch."""
     verb = operation.text("op")
     if verb == "test":
         return document

@@ -1,4 +1,9 @@
-"""The faults that one document of a Talos patch shows by itself. No message quotes a value, which may be a secret."""
+"""The faults that one document of a Talos patch shows by itself. No message quotes a value, which may be a secret.
+
+A patch is either a *strategic merge* patch, which is a partial configuration, or a list of *JSON6902* operations.
+Typical faults are a misspelt key such as `machine.instal`, or an operation that replaces all of `/machine`, and with it
+the keys and certificates that the bootstrap provider has generated.
+"""
 
 import difflib
 import re

@@ -41,7 +41,7 @@ def blank_placeholders(text: str, placeholder: re.Pattern[str]) -> str:
 
 
 def _is_unknown_entry(node: yaml.Node, placeholder: re.Pattern[str]) -> bool:
-    """Return whether a whole document or operation is unknown."""
+    """Return whether a document or operation is a placeholder itself, or has one in a key such as `kind` or `op`."""
     if isinstance(node, yaml.MappingNode):
         for key, value in node.value:
             if key.value in _DEFINING_KEYS and _is_placeholder(value, placeholder):
@@ -114,7 +114,11 @@ def find_certain_rejection(
 def _rejection_of_a_complete_patch(
     talosctl: Talosctl, base: BaseConfig, originals: Sequence[str], blanked_texts: Sequence[str]
 ) -> Rejection | None:
-    """Return the errors that a patch without placeholders brings about, and that no later patch fixes."""
+    """Return the errors that a patch without placeholders causes, and that no later patch fixes.
+
+    This walks backwards through the rejected patches. It validates the patches before each one, and attributes an
+    error to a patch only if the error was absent until then.
+    """
     rejection = talosctl.find_rejection(base, blanked_texts)
     final_errors = _error_lines(rejection)
     while rejection and rejection.patch_index >= 0:

@@ -60,7 +60,8 @@ def _report_unknown_features(features: list[Feature], provider: MinorVersion) ->
         if feature.since > provider:
             text = (
                 f"{feature.name} needs Talos {format_minor(feature.since)}, but the bootstrap provider is built on "
-                f"{format_minor(provider)}, so a new machine gets no configuration; upgrade the provider first, or remove it"
+                f"{format_minor(provider)}, so a new machine gets no configuration; "
+                "upgrade the provider first, or remove it"
             )
             yield patch_finding(feature.patch, feature.node, text)
 

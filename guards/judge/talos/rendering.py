@@ -218,6 +218,7 @@ def _implied_patch(config: ConfigObject, name: str, node: Node, content: dict[st
 
 
 def _subnets(successor: Successor) -> dict[str, list[str]]:
+    """Return the Cluster's pod and service CIDR blocks, under the names that Talos uses for them."""
     if successor.network is None:
         return {}
     subnets = {}
@@ -239,17 +240,18 @@ def _patches_of(successor: Successor, part: ConfigObject) -> Iterator[Patch]:
 
 
 def _parse_patch(successor: Successor, part: ConfigObject, name: str, entry: Node) -> Patch:
+    """Parse the text of a patch. A syntax error is stored in the result, so that a rule can report it."""
     try:
         if not isinstance(entry.value, str):
             raise NotYaml("must be a string; start it with `|`", entry.place)
-        return Patch(
-            part, name, node=entry, text=entry.value, documents=tuple(successor.capabilities.parse_documents(entry))
-        )
+        documents = tuple(successor.capabilities.parse_documents(entry))
+        return Patch(part, name, node=entry, text=entry.value, documents=documents)
     except NotYaml as error:
         return Patch(part, name, node=entry, text=entry.text(), parse_error=error)
 
 
 def _contains(documents: Documents, target: Node) -> bool:
+    """Return whether this very Node object, and not merely an equal value, is part of the documents."""
     pending = list(documents.values())
     while pending:
         node = pending.pop()

@@ -85,9 +85,8 @@ def for_each_server(check: RenderingCheck) -> Callable[[Successor], Iterator[Rul
             has_patches = len(rendering.steps) > len(pool_rendering.steps)
             server_findings = check(successor, rendering) if has_patches else pool_findings.values()
             for finding in server_findings:
-                if (
-                    finding.part is not server and finding.identity not in pool_findings
-                ):  # the Server's patches cause it
+                is_caused_by_server = finding.identity not in pool_findings
+                if is_caused_by_server and finding.part is not server:
                     text = f"with its patches, {finding.part}: {finding.text}"
                     finding = make_finding(finding.level, server, server.spec, text)
                 findings.setdefault(finding.identity, finding)

@@ -1,5 +1,8 @@
 """The rules for the Talos configuration.
 
+Each check examines a `Rendering`: the configuration that results from applying the patches of the pool, and then those
+of Sidero's ServerClass and Server. Most checks are repeated for each Server that the pool's next machine may get.
+
 The built-in checks need no other program, and name the faulty value. talosctl knows every key, so it is asked about the
 patches in which those checks find no error.
 """

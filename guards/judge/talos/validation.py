@@ -31,7 +31,7 @@ from guards.talos.causes import FAILED_TEST, GENERIC_CAUSE, WRONG_TYPE, describe
 from guards.talos.talosctl import TALOSCTL_ENV_VAR, BaseConfig, Talosctl, TalosctlUnavailable
 from guards.talos.versions import MinorVersion, parse_minor_version
 
-MOST_SERVERS = 20
+MAX_SERVER_PATCH_SETS = 20
 """For how many different sets of Server patches talosctl runs. Each takes two processes, and a run is waiting."""
 _INSTALLER_TAG = re.compile(r"installer[\w/.-]{0,200}:(v\d+\.\d+)")
 _VERSION = re.compile(r"v\d+\.\d+\.\d+[-.\w]*")
@@ -66,8 +66,10 @@ def validate_with_talosctl(successor: Successor, rendering: Rendering) -> Iterat
 
     patches = _patches_to_apply(rendering)
     base = _build_base(successor, config, rendering)
-    inputs = [Patch(config, DATA_FIELD, node=config.spec.at(DATA_FIELD) or config.spec, text=base.data), *patches]
+    base_patch = Patch(config, DATA_FIELD, node=config.spec.at(DATA_FIELD) or config.spec, text=base.data)
+    inputs = [base_patch, *patches]
     originals = [patch.text for patch in inputs]
+
     blanked_texts = originals
     if successor.capabilities.may_have_placeholders:
         blanked_texts = [blank_placeholders(patch.text, patch.part.placeholder) for patch in inputs]
@@ -119,8 +121,11 @@ def _note_older_provider(
 
     for patch in patches:
         if patch.part is config and any(document.text("kind") for document in patch.documents):
-            text = f"keys of Talos documents that are newer than the bootstrap provider; use talosctl {format_minor(provider)}"
-            yield RuleFinding(Level.NOT_CHECKED, config, config.spec, f"{text} ({_TALOSCTL_SETTING})")
+            text = (
+                "keys of Talos documents that are newer than the bootstrap provider; "
+                f"use talosctl {format_minor(provider)} ({_TALOSCTL_SETTING})"
+            )
+            yield RuleFinding(Level.NOT_CHECKED, config, config.spec, text)
             return
 
 
@@ -132,7 +137,7 @@ def _reason_to_skip(successor: Successor, config: ConfigObject, rendering: Rende
         return "talosctl's verdict on a Talos template that a ClusterClass may patch, or that no pool uses"
     server_patches = _server_patches(rendering)
     if server_patches and server_patches not in successor.cached(_first_patch_sets):
-        return f"talosctl's verdict on more than {MOST_SERVERS} different sets of Server patches"
+        return f"talosctl's verdict on more than {MAX_SERVER_PATCH_SETS} different sets of Server patches"
     return ""
 
 
@@ -143,12 +148,13 @@ def _server_patches(rendering: Rendering) -> tuple[str, ...]:
 def _first_patch_sets(successor: Successor) -> list[tuple[str, ...]]:
     """Return the distinct sets of Server patches that talosctl validates, up to the limit."""
     distinct = dict.fromkeys(_server_patches(rendering) for rendering in render_per_server(successor))
-    return [patches for patches in distinct if patches][:MOST_SERVERS]
+    return [patches for patches in distinct if patches][:MAX_SERVER_PATCH_SETS]
 
 
 def _cached_verdict(
     successor: Successor, base: BaseConfig, originals: Sequence[str], blanked_texts: Sequence[str]
 ) -> _Verdict:
+    """Return talosctl's verdict, running it only once for each combination of a base and patches."""
     content = json.dumps([repr(base), originals, blanked_texts])
     cache = successor.capabilities.cache
     key = ("talosctl", sha256(content.encode()).digest())

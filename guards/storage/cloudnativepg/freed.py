@@ -17,7 +17,7 @@ from guards.storage.unguarded.reading import read_volumes_on_disks
 from guards.storage.volumes import NODE, read_node
 
 
-def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
+def find_wipe_losses(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
     """Return the claims on the host whose PostgreSQL Cluster could not go on without them."""
     nodes = reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node)
     state = read_state(reader, entry.namespace, nodes)

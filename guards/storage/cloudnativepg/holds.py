@@ -54,9 +54,8 @@ def _explain_last_copy(
 
 
 def _add_instance_remedy(cluster: Cluster) -> Remedy:
-    return safe_remedy(
-        f"add an instance of {cluster} on another Node", cluster.patch_command(instances=cluster.instances + 1)
-    )
+    command = cluster.patch_command(instances=cluster.instances + 1)
+    return safe_remedy(f"add an instance of {cluster} on another Node", command)
 
 
 def find_blocked_drains(state: PostgresState, volumes: Collection[LocalVolume]) -> Iterator[LastCopy]:
@@ -96,9 +95,8 @@ def _explain_blocked_drain(
         return "one instance", (_add_instance_remedy(cluster), accept_outage)
 
     list_pods = f"kubectl -n {cluster.namespace} get pods -l cnpg.io/cluster={cluster.name} -o wide"
-    move_replica = inspection_remedy(
-        f"move a replica of {cluster} to a Node that has no instance ({SHARED_NODE_DOCS})", list_pods
-    )
+    advice = f"move a replica of {cluster} to a Node that has no instance ({SHARED_NODE_DOCS})"
+    move_replica = inspection_remedy(advice, list_pods)
     if cluster.has_primary_budget and len(pinned) >= cluster.instances > 1:  # no instance can take over as the primary
         return "all its instances on one Node's disks", (move_replica, accept_outage)
 
@@ -123,9 +121,8 @@ def find_shortages(state: PostgresState) -> Iterator[Shortage]:
         if alive < cluster.instances:
             cause = f"not Ready: {', '.join(down)}" if down else "the operator has not created the rest"
             text = f"PostgreSQL Cluster {cluster} has {alive} of {cluster.instances} instances ({cause})"
-            yield Shortage(
-                text, inspection_remedy(f"see what {cluster} waits for", cluster.kubectl_command("describe"))
-            )
+            inspect = inspection_remedy(f"see what {cluster} waits for", cluster.kubectl_command("describe"))
+            yield Shortage(text, inspect)
 
 
 def find_lifted_budgets(state: PostgresState) -> frozenset[str]:

@@ -1,4 +1,8 @@
-"""The check, steps and permissions of a `cloudnativepg` entry."""
+"""The check, steps and permissions of a `cloudnativepg` entry.
+
+CloudNativePG runs PostgreSQL as a Cluster of *instances*, each with its own volumes. The check holds a rollout until
+every such Cluster has all its instances Ready, or is hibernated (stopped on purpose).
+"""
 
 from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.hooks import Phase

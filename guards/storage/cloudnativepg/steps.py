@@ -1,7 +1,7 @@
 """Record the instances on a machine's disks. Afterwards, destroy them or wait for their return.
 
-This module implements `guards.storage.steps.System`, which documents when each function is called. Destroying a wiped
-PostgreSQL instance makes the operator clone a new one from the primary. `rules` decides whether that is safe.
+This module implements `guards.storage.steps.StorageSystem`, which documents when each function is called. Destroying a
+wiped PostgreSQL instance makes the operator clone a new one from the primary. `rules` decides whether that is safe.
 """
 
 from collections.abc import Collection, Iterator
@@ -44,14 +44,17 @@ def describe(record: StorageRecord) -> str:
 
 
 def prepare(call: Call, record: StorageRecord) -> list[Action]:
-    return []  # the operator switches the primary over when its Node is cordoned
+    """Return no actions, because the operator switches the primary over when its Node is cordoned."""
+    return []
 
 
 def prompt(call: Call, record: StorageRecord) -> list[Action]:
-    return []  # the operator keeps reconciling by itself
+    """Return no actions, because the operator creates a missing instance without being asked."""
+    return []
 
 
 def release(call: Call, record: StorageRecord | None) -> list[Action]:
+    """Return no actions, because `prepare` leaves nothing to undo."""
     return []
 
 

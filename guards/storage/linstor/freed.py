@@ -1,6 +1,8 @@
 """The volumes and snapshots that the wipe of a freed host could destroy.
 
-A host is *freed* when its Machine is gone, but its disks are still intact.
+A host is *freed* when its Machine is gone, but its disks are still intact. A replica elsewhere may have failed since
+the permit, so the replicas are examined again before the host is rebooted to be wiped. A *copy* is a replica that DRBD,
+which mirrors LINSTOR's volumes, reports as UpToDate.
 
 With `deletionPolicy: Delete`, LINSTOR forgets a Node's replicas as soon as that Node is deleted. So whatever has no
 good copy elsewhere may have its last one on the host.
@@ -17,7 +19,7 @@ from guards.storage.linstor import holds
 from guards.storage.linstor.copies import read_snapshots
 
 
-def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
+def find_wipe_losses(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
     """Yield each volume and snapshot that has no good copy on a Node that stays."""
     state = read_state(reader, entry.namespace)
     for volume in state.volumes:
@@ -35,9 +37,8 @@ def _survives_wipe(volume: Volume, wipe: Wipe) -> bool:
     """Return whether the volume's data is known to exist on a Node that is not wiped."""
     if not volume.replicated:  # its disks are not copies of each other
         return bool(volume.disks) and all(disk.node.name != wipe.node for disk in volume.disks)
-    return any(
-        _has_current_data(copy, volume, wipe) for copy in volume.copies if copy.node.name not in wipe.leaving_nodes
-    )
+    remaining_copies = [copy for copy in volume.copies if copy.node.name not in wipe.leaving_nodes]
+    return any(_has_current_data(copy, volume, wipe) for copy in remaining_copies)
 
 
 def _has_current_data(copy: Replica, volume: Volume, wipe: Wipe) -> bool:
@@ -46,7 +47,7 @@ def _has_current_data(copy: Replica, volume: Volume, wipe: Wipe) -> bool:
     The state alone is no proof. A replica that is cut off from its peers stays UpToDate, and a new replica in a thin
     pool is UpToDate before it has any data.
     """
-    if wipe.node in copy.refused_peers:
+    if wipe.node in copy.refused_peers:  # after a split brain, the host may have writes that the copy lacks
         return False
 
     older_peers = [peer for peer in volume.replicas if peer is not copy and not _may_be_new(peer, wipe)]

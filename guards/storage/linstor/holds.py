@@ -60,9 +60,8 @@ def make_snapshot_hold(state: LinstorState, snapshot: SnapshotRow, node: str) ->
 
 
 def inspect_replicas_remedy(state: LinstorState, volume: Volume) -> Remedy:
-    return inspection_remedy(
-        f"look at the replicas of {volume}", state.cli_command(f"resource list -r {volume.resource}")
-    )
+    list_command = state.cli_command(f"resource list -r {volume.resource}")
+    return inspection_remedy(f"look at the replicas of {volume}", list_command)
 
 
 def replica_count_remedy(state: LinstorState, volume: Volume, count: int) -> Remedy:
@@ -72,9 +71,8 @@ def replica_count_remedy(state: LinstorState, volume: Volume, count: int) -> Rem
         # The metrics omit the group's count, so a run takes it from the StorageClass, whose parameters are immutable.
         first_steps.append(Step(f"create the StorageClass of {volume} again, with placementCount {count}"))
     modify_command = state.cli_command(f"resource-group modify {volume.group} --place-count {count}")
-    return safe_remedy(
-        f"give the volumes of resource group {volume.group} {count} replicas", modify_command, *first_steps
-    )
+    advice = f"give the volumes of resource group {volume.group} {count} replicas"
+    return safe_remedy(advice, modify_command, *first_steps)
 
 
 def _has_another_copy(volume: Volume, replica: Replica) -> bool:

@@ -1,4 +1,8 @@
-"""The check, steps and permissions of `kind: linstor`."""
+"""The check, steps and permissions of `kind: linstor`.
+
+Piraeus and LINSTOR rebuild lost replicas by themselves, so a run needs only read access. It reaches LINSTOR's REST API
+through the API server's service proxy.
+"""
 
 from guards.shared.check_specs import LINSTOR_SERVICE, Check, LinstorCheck
 from guards.shared.hooks import Phase

@@ -29,13 +29,16 @@ SLOW_BALANCING_SECONDS = 1800
 """The delay of balancing, in seconds, above which there is a warning."""
 _CONFIGURATION = "the LinstorSatelliteConfiguration"
 
+_PoolKey = tuple[str, str]
+"""The name of a node, and the name of a storage pool on it."""
+
 
 def find_setup_holds(state: LinstorState, disks: Disks) -> Iterator[LastCopy]:
     """Yield a hold for each Node whose replacement could not finish under its deletion policy."""
     for node in state.nodes.values():
         yield from _check_node(node, disks)
 
-    reserved_kib: dict[str, Counter[tuple[str, str]]] = defaultdict(Counter)  # by the node that is evacuated
+    reserved_kib: dict[str, Counter[_PoolKey]] = defaultdict(Counter)  # by the node that is evacuated
     for volume in state.volumes:
         for replica in volume.disks:
             if volume.count_unknown:
@@ -47,7 +50,7 @@ def find_setup_holds(state: LinstorState, disks: Disks) -> Iterator[LastCopy]:
 
 
 def find_warnings(state: LinstorState, disks: Disks, *, has_snapshots: bool) -> Iterator[tuple[str, str]]:
-    """Yield the name and the text of each risk that holds nothing."""
+    """Yield the name and the text of each risk that is reported, but holds no machine."""
     if state.from_metrics:
         unseen = "DRBD's connections, settings made in LINSTOR itself, and snapshots, which a wipe can destroy"
         yield "linstor/api-tls", f"with apiTLS, only LINSTOR's metrics can be read. Not checked: {unseen}"
@@ -183,15 +186,17 @@ def _check_rebuild(state: LinstorState, volume: Volume, replica: Replica) -> Ite
             fix = safe_remedy(fix.text, enable, declare)
         yield _setup_hold(replica.node, volume.name, text, fix)
     elif disk_count > volume.desired_copies:  # manual placement does not set the count
-        text = f"{volume} has {disk_count} replicas, but LINSTOR would rebuild only the {volume.desired_copies} of its group"
-        fix = replica_count_remedy(state, volume, disk_count)
-        yield _setup_hold(
-            replica.node, volume.name, text, fix, safe_remedy(f"wait until balancing has trimmed {volume}")
+        text = (
+            f"{volume} has {disk_count} replicas, "
+            f"but LINSTOR would rebuild only the {volume.desired_copies} of its group"
         )
+        fix = replica_count_remedy(state, volume, disk_count)
+        wait = safe_remedy(f"wait until balancing has trimmed {volume}")
+        yield _setup_hold(replica.node, volume.name, text, fix, wait)
 
 
 def _check_evacuation(
-    state: LinstorState, volume: Volume, replica: Replica, reserved_kib: Counter[tuple[str, str]]
+    state: LinstorState, volume: Volume, replica: Replica, reserved_kib: Counter[_PoolKey]
 ) -> Iterator[LastCopy]:
     """Yield a hold if the policy `Evacuate` could not move this replica to another node.
 
@@ -202,12 +207,12 @@ def _check_evacuation(
     never_ends = f"so the deletion of {replica.node.name} would never end"
     if not volume.replicated:
         text = f"an evacuation does not move {volume}, which does not use DRBD, {never_ends}"
-        yield _setup_hold(
-            replica.node, volume.name, text, safe_remedy(f"move the data of {volume}, and delete its claim")
-        )
+        move_data = safe_remedy(f"move the data of {volume}, and delete its claim")
+        yield _setup_hold(replica.node, volume.name, text, move_data)
         return
 
-    if len([copy for copy in volume.copies if copy is not replica]) >= volume.desired_copies:  # it needs no replacement
+    other_copies = [copy for copy in volume.copies if copy is not replica]
+    if len(other_copies) >= volume.desired_copies:  # the volume has enough copies without this replica
         return
 
     free_kib = _free_kib_by_pool(state, volume, reserved_kib)
@@ -221,9 +226,7 @@ def _check_evacuation(
         yield _setup_hold(replica.node, volume.name, text, add_node, change_policy)
 
 
-def _free_kib_by_pool(
-    state: LinstorState, volume: Volume, reserved_kib: Counter[tuple[str, str]]
-) -> dict[tuple[str, str], int]:
+def _free_kib_by_pool(state: LinstorState, volume: Volume, reserved_kib: Counter[_PoolKey]) -> dict[_PoolKey, int]:
     """Return the free KiB of each node and pool that may take the volume. `replicasOnDifferent` is not evaluated."""
     free_kib = {}
     for node in state.nodes.values():

@@ -1,4 +1,4 @@
-"""What runs around each machine: `guards.storage.steps.System` for LINSTOR. No function returns an action.
+"""The hooks around each machine: `guards.storage.steps.StorageSystem` for LINSTOR.
 
 Piraeus and LINSTOR rebuild the replicas by themselves. The steps only record the names of the Node's storage pools, and
 afterwards wait until the successor has the same pools.
@@ -21,6 +21,7 @@ def describe(record: StorageRecord) -> str:
 
 
 def prepare(call: Call, record: StorageRecord) -> list[Action]:
+    """Return no actions, because LINSTOR needs no preparation for a machine's removal."""
     return []
 
 
@@ -47,10 +48,12 @@ def capacity(call: Call, record: StorageRecord) -> list[Capacity]:
 
 
 def prompt(call: Call, record: StorageRecord) -> list[Action]:
+    """Return no actions, because Piraeus sets up the successor's storage pools without being asked."""
     return []
 
 
 def release(call: Call, record: StorageRecord | None) -> list[Action]:
+    """Return no actions, because `prepare` leaves nothing to undo."""
     return []
 
 

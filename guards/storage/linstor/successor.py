@@ -1,4 +1,8 @@
-"""Whether LINSTOR has let go of a replaced machine, and has its storage pools on the successor. No I/O."""
+"""Whether LINSTOR has let go of a replaced machine, and has its storage pools on the successor. No I/O.
+
+After a machine is replaced, its volumes can regain their copies only if LINSTOR no longer expects the old Node back,
+and if the new Node has storage pools to put replicas in. The step after the machine waits for both.
+"""
 
 from collections.abc import Iterator
 
@@ -70,15 +74,13 @@ def _shortage_remedies(state: LinstorState, node: Node | None, name: str, missin
     """Yield how to find out why the Node `name` lacks the `missing` storage pools."""
     describe = f"kubectl describe {LINSTOR_SATELLITES} {name}"
     if node is None or not node.is_live:
-        yield inspection_remedy(
-            f"find out why the satellite of {name} is not online, such as a missing DRBD module", describe
-        )
+        advice = f"find out why the satellite of {name} is not online, such as a missing DRBD module"
+        yield inspection_remedy(advice, describe)
         return
 
     if broken := [pool for pool in missing if pool in node.pools]:
         pools = state.cli_command(f"storage-pool list -n {name}")
         yield inspection_remedy(f"create or repair the volume group or zpool of {', '.join(broken)}", pools)
     if absent := [pool for pool in missing if pool not in node.pools]:
-        yield inspection_remedy(
-            f"check that the hostDevices of {', '.join(absent)} exist on {name} and are empty", describe
-        )
+        advice = f"check that the hostDevices of {', '.join(absent)} exist on {name} and are empty"
+        yield inspection_remedy(advice, describe)

@@ -41,9 +41,8 @@ def kubectl_command(namespace: str, verb: str, plural: str, *words: str) -> str:
 
 
 def merge_command(namespace: str, plural: str, name: str, patch: Object) -> str:
-    return kubectl_command(
-        namespace, "patch", plural, name, "--type=merge", "-p", json.dumps(patch, separators=(",", ":"))
-    )
+    patch_json = json.dumps(patch, separators=(",", ":"))
+    return kubectl_command(namespace, "patch", plural, name, "--type=merge", "-p", patch_json)
 
 
 def format_change(namespace: str, change: Change) -> str:
@@ -122,9 +121,9 @@ def inherit_disks(node: Node, old: Recorded) -> Patch:
 def _guarded_patch(text: str, node: Node, disks: Iterable[Disk], operations: list[Object]) -> Patch:
     """Return a patch that fails if the Node, or one of `disks`, has been replaced by another of the same name."""
     tests = [require_value_op("/metadata/uid", node.uid)]
-    tests += [
-        require_value_op(f"/status/diskStatus/{_escape_pointer(disk.name)}/diskUUID", disk.uuid) for disk in disks
-    ]
+    for disk in disks:
+        uuid_pointer = f"/status/diskStatus/{_escape_pointer(disk.name)}/diskUUID"
+        tests.append(require_value_op(uuid_pointer, disk.uuid))
     return Patch(text, node, (*tests, *operations))
 
 

@@ -52,9 +52,8 @@ def _check_last_replica(
 
     if policy in (_DEFAULT_POLICY, _EVICTS_ALL, _EVICTS_LAST):
         text = "has its last replica here, which blocks the drain"
-        last_copy = make_volume_hold(
-            node, volume, text, add_replica_remedy(state, volume), _accept_outage_remedy(state, volume)
-        )
+        remedies = (add_replica_remedy(state, volume), _accept_outage_remedy(state, volume))
+        last_copy = make_volume_hold(node, volume, text, *remedies)
         if kept and policy == _DEFAULT_POLICY:
             # Users may have waived this case under the rule `last-copy`, so it must keep that rule.
             yield last_copy

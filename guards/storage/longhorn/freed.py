@@ -14,7 +14,7 @@ from guards.storage.longhorn import holds
 from guards.storage.longhorn.reading import read_state
 
 
-def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
+def find_wipe_losses(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
     """Yield each volume that has no healthy replica on a remaining Node, and may have data on the host."""
     state = read_state(reader, entry.namespace)
     had_disks = wipe.node in state.nodes and bool(state.nodes[wipe.node].disks)

@@ -23,9 +23,8 @@ def find_wipe_holds(state: LonghornState, offline_rebuilding: str) -> Iterator[L
         if volume.sharded:  # its shards are not read, so any Node with a disk may have one
             for name in sorted(state.nodes):
                 if state.nodes[name].disks:
-                    yield make_volume_hold(
-                        name, volume, "is erasure-coded, which is not supported", safe_remedy(f"back {volume} up")
-                    )
+                    back_up = safe_remedy(f"back {volume} up")
+                    yield make_volume_hold(name, volume, "is erasure-coded, which is not supported", back_up)
 
 
 def _check_replicas(
@@ -47,9 +46,8 @@ def _check_replicas(
             fix = safe_remedy(f"let Longhorn rebuild {volume} while it is detached", enable)
             yield make_volume_hold(node, volume, "is detached, so Longhorn would not rebuild its replica", fix)
         elif node in nodes_with_copy and len(copies) < volume.replicas:
-            yield make_volume_hold(
-                node, volume, "is detached and lacks a replica", _await_rebuild_remedy(state, volume)
-            )
+            wait = _await_rebuild_remedy(state, volume)
+            yield make_volume_hold(node, volume, "is detached and lacks a replica", wait)
 
 
 def _rebuilds_offline(volume: Volume, global_setting: str) -> bool:
@@ -68,9 +66,8 @@ def find_shortages(state: LonghornState) -> Iterator[Shortage]:
         if healthy_count < volume.replicas:
             name = volume.claim or volume.name
             text = f"Longhorn volume {name} has {healthy_count} of {volume.replicas} healthy replicas"
-            yield Shortage(
-                text, add_replica_remedy(state, volume) if volume.faulted else _await_rebuild_remedy(state, volume)
-            )
+            remedy = add_replica_remedy(state, volume) if volume.faulted else _await_rebuild_remedy(state, volume)
+            yield Shortage(text, remedy)
 
 
 def volumes_with_replicas(state: LonghornState) -> list[tuple[Volume, list[Replica]]]:

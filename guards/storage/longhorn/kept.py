@@ -77,9 +77,8 @@ def _lost_disks_advice(state: LonghornState, old: Recorded, missing_uuids: list[
         else:
             removals += [changes.disable_disks(node, disks), changes.swap_disks(node, disks, old)]
 
-    steps = [
-        kubectl_command(state.namespace, "delete", "replicas", "-l", f"longhorndiskuuid in ({','.join(missing_uuids)})")
-    ]
+    selector = f"longhorndiskuuid in ({','.join(missing_uuids)})"
+    steps = [kubectl_command(state.namespace, "delete", "replicas", "-l", selector)]
     steps += [format_change(state.namespace, change) for change in removals]
     return f"If they are lost, have Longhorn rebuild their replicas{_formatting_warning(old)}: {' && '.join(steps)}"
 

@@ -1,4 +1,8 @@
-"""The checks, waivers and permissions of `kind: longhorn`."""
+"""The checks, waivers and permissions of `kind: longhorn`.
+
+Three health checks hold a rollout until all volumes are healthy, all disks are Ready, and Longhorn's manager runs on
+every Node. Write access is needed only with `disks: wiped`, to remove the erased disks and their replicas.
+"""
 
 from collections.abc import Iterator
 

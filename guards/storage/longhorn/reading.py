@@ -9,7 +9,7 @@ from guards.kube.errors import NotFound
 from guards.kube.fields import creation_time, get_list, get_str, get_time, require_str
 from guards.kube.ports import Object
 from guards.shared.workload_access import HEARTBEAT_ACCESS
-from guards.storage import volumes as core
+from guards.storage import volumes
 from guards.storage.conditions import ready_condition
 from guards.storage.longhorn.objects import parse_node, parse_replica, parse_volume
 from guards.storage.longhorn.profile import GROUP, MANAGER_NAME, VERSION
@@ -25,8 +25,8 @@ _RENEWAL_WAIT_SECONDS = 15
 
 def read_state(reader: Client, namespace: str) -> LonghornState:
     """Read Longhorn's objects, and the Nodes and managers that show whose status is current. Raises KubeError."""
-    kubernetes_nodes = dict(reader.list(core.NODE, CLUSTER_WIDE, ANY_LABELS, _parse_kubernetes_node))
-    managers = reader.list(core.POD, namespace, f"app={MANAGER_NAME}", _parse_manager_pod)
+    kubernetes_nodes = dict(reader.list(volumes.NODE, CLUSTER_WIDE, ANY_LABELS, _parse_kubernetes_node))
+    managers = reader.list(volumes.POD, namespace, f"app={MANAGER_NAME}", _parse_manager_pod)
     ready_nodes = {name: created_at for name, created_at in kubernetes_nodes.items() if created_at}
     ready_managers = {node: ready_since for node, ready_since in managers if ready_since}
 
@@ -49,7 +49,10 @@ def read_setting(reader: Client, namespace: str, name: str) -> str:
 
 
 def nodes_with_heartbeat(reader: Client, sleep: Callable[[float], None]) -> frozenset[str]:
-    """Return the Nodes whose kubelet renews its Lease while this waits. It compares no clocks."""
+    """Return the Nodes whose kubelet renews its Lease within a short wait.
+
+    The renewal times are only compared for equality, so a Node with a wrong clock does not affect the result.
+    """
     before = dict(reader.list(LEASE, HEARTBEAT_ACCESS[0].namespace, ANY_LABELS, _parse_renewal))
     sleep(_RENEWAL_WAIT_SECONDS)
     after = reader.list(LEASE, HEARTBEAT_ACCESS[0].namespace, ANY_LABELS, _parse_renewal)
@@ -62,10 +65,14 @@ def _parse_renewal(lease: Object) -> tuple[str, str]:
 
 def _parse_kubernetes_node(node: Object) -> tuple[str, datetime | None]:
     """Return the Node's name and its creation time. The time is None unless the Node is Ready."""
-    return require_str(node, "metadata", "name"), creation_time(node) if core.is_ready(node) else None
+    name = require_str(node, "metadata", "name")
+    created_at = creation_time(node) if volumes.is_ready(node) else None
+    return name, created_at
 
 
 def _parse_manager_pod(pod: Object) -> tuple[str, datetime | None]:
     """Return the name of the pod's Node, and since when the pod is Ready. The time is None if it is not Ready."""
     ready = ready_condition(get_list(pod, "status", "conditions"))
-    return get_str(pod, "spec", "nodeName"), get_time(ready, "lastTransitionTime") if core.is_ready(pod) else None
+    node_name = get_str(pod, "spec", "nodeName")
+    ready_since = get_time(ready, "lastTransitionTime") if volumes.is_ready(pod) else None
+    return node_name, ready_since

@@ -69,6 +69,5 @@ def parse_record(record: StorageRecord) -> Recorded:
         return Recorded.model_validate(record)
     except ValidationError as error:
         field = ".".join(map(str, error.errors()[0]["loc"]))
-        raise Refused(
-            f"The record of the Longhorn Node is invalid at {field}. Next: replace its disks by hand", final=True
-        ) from None
+        message = f"The record of the Longhorn Node is invalid at {field}. Next: replace its disks by hand"
+        raise Refused(message, final=True) from None

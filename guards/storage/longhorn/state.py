@@ -185,9 +185,12 @@ def find_reporting_nodes(
 
     A manager's pod can outlive its Node, and so look Ready on a successor with the same name.
     """
-    return frozenset(
-        name for name in nodes.keys() & managers.keys() if max(nodes[name], managers[name]) + MANAGER_SETTLE_TIME <= now
-    )
+    reporting = set()
+    for name in nodes.keys() & managers.keys():
+        running_since = max(nodes[name], managers[name])
+        if running_since + MANAGER_SETTLE_TIME <= now:
+            reporting.add(name)
+    return frozenset(reporting)
 
 
 def resolve_setting(volume: Volume, value: str) -> str:

@@ -1,4 +1,4 @@
-"""What runs around each machine: `guards.storage.steps.System` for Longhorn.
+"""What runs around each machine: `guards.storage.steps.StorageSystem` for Longhorn.
 
 Before a machine goes, its Longhorn disks and tags are recorded. Afterwards, `wiped` decides how to replace erased
 disks, or `kept` waits for the disks to return. This module reads the state for both, and applies the changes.
@@ -54,9 +54,8 @@ def discard(call: Call, record: StorageRecord) -> list[Action]:
         # decide again, trusting only the Nodes that are seen to send a heartbeat.
         live_nodes = nodes_with_heartbeat(call.reader, call.sleep)
         state = read_state(call.reader, namespace)
-        changes = plan_next_changes(
-            replace(state, reporting_nodes=state.reporting_nodes & live_nodes), recorded, successor
-        )
+        confirmed_state = replace(state, reporting_nodes=state.reporting_nodes & live_nodes)
+        changes = plan_next_changes(confirmed_state, recorded, successor)
 
     return [Action(change.text, partial(_apply_change, call, change)) for change in changes]
 
@@ -74,10 +73,12 @@ def capacity(call: Call, record: StorageRecord) -> list[Capacity]:
 
 
 def prompt(call: Call, record: StorageRecord) -> list[Action]:
-    return []  # its controllers keep reconciling
+    """Return no actions, because Longhorn reads the successor's disks without being asked."""
+    return []
 
 
 def release(call: Call, record: StorageRecord | None) -> list[Action]:
+    """Return no actions, because `prepare` leaves nothing to undo."""
     return []
 
 

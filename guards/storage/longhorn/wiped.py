@@ -110,9 +110,8 @@ def _plan_replica_deletions(state: LonghornState, dead_disks: set[str]) -> list[
 
     if volumes := state.volumes_without_copy(to_delete):
         cause = f"No healthy replica on a Ready disk is left of the Longhorn volumes {', '.join(volumes)}"
-        rescue = inspection_remedy(
-            "bring back a Node or disk that has one", kubectl_command(state.namespace, "get", "replicas")
-        )
+        list_replicas = kubectl_command(state.namespace, "get", "replicas")
+        rescue = inspection_remedy("bring back a Node or disk that has one", list_replicas)
         restore = Remedy(f"if none comes back, delete {', '.join(volumes)}, and restore their backups")
         raise Refused(cause, remedies=(rescue, *_recreate_database_remedies(state, to_delete), restore))
 

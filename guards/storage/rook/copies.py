@@ -1,6 +1,10 @@
-"""The claims that Rook looks after, and the Nodes that hold something of which Ceph has no other copy.
+"""Report to the preconditions where Ceph keeps its data, and which Nodes must not be removed.
 
-Only Rook's objects are read. The step before each machine asks Ceph itself, and so also sees pools made by hand.
+A Node is held if Ceph's monitors would lose their quorum without it, if its OSDs (disk daemons) may have the only copy
+of some data, or if Rook is set up so that the replacement could not finish.
+
+Only Rook's Kubernetes objects are read here, so a Ceph pool that was created by hand is not seen. The step before each
+machine asks Ceph itself, and covers such pools.
 """
 
 from collections import Counter
@@ -46,18 +50,21 @@ def copies(entry: Entry, reader: Client) -> Copies:
             for owner in reader.list(kind, namespace, ANY_LABELS, dict):
                 node_holds += holds.find_pool_holds(kind.name, owner, osds_per_node)
 
+    health_reports = reader.list(CEPH_CLUSTER, namespace, ANY_LABELS, parse_health)
     obstacles: list[setup.Obstacle] = []
     shortages: list[Shortage] = []
-    for cluster_health in reader.list(CEPH_CLUSTER, namespace, ANY_LABELS, parse_health):
-        obstacles += setup.find_permanent_warnings(namespace, cluster_health)
-        shortages += holds.find_shortages(namespace, cluster_health)
+    for health in health_reports:
+        obstacles += setup.find_permanent_warnings(namespace, health)
+        shortages += holds.find_shortages(namespace, health)
     obstacles += setup.find_stranded_monitors(namespace, monitors)
+
     for obstacle in obstacles:
         node_holds += holds.hold_osd_nodes(namespace, obstacle, osds)
 
     has_toolbox = any(reader.list(POD, namespace, TOOLBOX_SELECTOR, is_ready))
     if not has_toolbox:
-        pinned_osds = [osd for osd in osds if osd.pinned]  # a portable OSD needs no step, and so no toolbox
+        # The steps run `ceph` in the toolbox pod, but only for OSDs that cannot move to another Node.
+        pinned_osds = [osd for osd in osds if osd.pinned]
         node_holds += holds.hold_osd_nodes(namespace, setup.missing_toolbox_obstacle(namespace), pinned_osds)
 
     data_nodes = frozenset(osd.node for osd in osds if osd.pinned)
@@ -66,13 +73,13 @@ def copies(entry: Entry, reader: Client) -> Copies:
 
 def _covered_claims(entry: Entry, reader: Client) -> frozenset[str]:
     """Return the claims, as `NAMESPACE/NAME`, of the Ceph daemons that a rollout can handle by itself."""
-    apps = [MONITOR_SELECTOR]
+    selectors = [MONITOR_SELECTOR]
     if entry.disks is not Disks.WIPED:  # the claim of a wiped OSD would have to go, and the step deletes none
-        apps.append(OSD_SELECTOR)
+        selectors.append(OSD_SELECTOR)
 
     names = []
-    for app in apps:
-        for claims in reader.list(DEPLOYMENT, entry.namespace, app, _claim_names):
+    for selector in selectors:
+        for claims in reader.list(DEPLOYMENT, entry.namespace, selector, _claim_names):
             names += claims
     return frozenset(f"{entry.namespace}/{name}" for name in names)
 
@@ -87,13 +94,13 @@ def count_monitors(reader: Client, namespace: str) -> int:
     return len(reader.list(DEPLOYMENT, namespace, f"{MONITOR_SELECTOR},!mon_canary", _claim_names))
 
 
-def read_daemons(reader: Client, namespace: str, app: str) -> list[Daemon]:
-    """Return each daemon of an app that has a Node, without the canaries that Rook schedules before a monitor.
+def read_daemons(reader: Client, namespace: str, selector: str) -> list[Daemon]:
+    """Return the scheduled pods that match the selector, except the canaries with which Rook tests a placement.
 
     A graceful shutdown leaves finished pods behind. One of them counts only if its daemon runs nowhere, because the
     data is then still on its Node.
     """
-    pods = [pod for pod in reader.list(POD, namespace, f"{app},!mon_canary", parse_daemon) if pod.node]
+    pods = [pod for pod in reader.list(POD, namespace, f"{selector},!mon_canary", parse_daemon) if pod.node]
     running = [pod for pod in pods if not pod.finished]
     running_names = {pod.name for pod in running}
     stopped = {(pod.name, pod.node): pod for pod in pods if pod.name not in running_names}

@@ -1,8 +1,10 @@
-"""What the wipe of a freed host could cost Ceph. Only Rook's objects are read, because a run may not use the toolbox.
+"""Find the reasons why Ceph may still need the disks of a freed host.
 
-A host is *freed* when its Machine is gone, but its disks are still intact.
+A host is *freed* when its Machine is gone, but its disks are still intact. Another Node may have failed since the
+permit, so Ceph's monitors and OSDs (disk daemons) are examined again before the host is rebooted to be wiped.
 
-The host's pods have gone with its Node, so any daemon without a pod on another Node may have its data there.
+Only Rook's Kubernetes objects are read, because the supervising step has no permission to run `ceph`. The host's pods
+were deleted with its Node, so any daemon without a pod on another Node may have its data on the host.
 """
 
 from collections.abc import Iterator, Sequence
@@ -36,7 +38,7 @@ _ALARMING_CODES = ("OBJECT_UNFOUND", "PG_DAMAGED", "PG_AVAILABILITY", "MGR_DOWN"
 """The health codes that one missing host does not explain. Rook reports `error` if it cannot reach Ceph."""
 
 
-def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
+def find_wipe_losses(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
     """Yield each reason why Ceph may still need a monitor or an OSD on the host."""
     namespace = entry.namespace
     inspect = inspection_remedy("see what Ceph lacks", ceph_command(namespace, "health detail"))

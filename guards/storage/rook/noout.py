@@ -3,10 +3,13 @@
 When an OSD stays down, Ceph marks it `out` and copies its data to other OSDs. With `disks: kept` that work is wasted,
 so the flag `noout` prevents it during the replacement.
 
-The flag is set on each OSD, because Rook clears it from any CRUSH host that it does not see draining. A key in the
-monitors' store marks it as ours: written before the flag, and removed after it.
+The flag is set on each OSD and not on their host, because Rook clears it from any host that it does not see draining.
 
-The flag's warning is muted. Ceph drops that mute when anybody sets a further flag, and when ours is gone.
+An administrator may have set `noout` too, and a run must not clear such a flag. So a run *marks* each of its own flags
+with a key in Ceph's key-value store. The key is written before the flag is set, and removed after it is cleared.
+
+The flag raises the warning OSD_FLAGS, which would fail the health check, so the run mutes that warning. Ceph ends the
+mute when anybody sets a further flag, or when the last flag is cleared.
 """
 
 from collections.abc import Collection

@@ -1,8 +1,9 @@
 """Make Rook's operator prepare a successor's disks again, and read what its prepare job said.
 
-The operator prepares disks only in a reconcile, and the deletion of a purged OSD's Deployment may be the only event
-that starts one. That reconcile can skip the Node, or queue behind one that waits for the prepare job of a Node that
-is gone. A restart, which Rook documents for this purpose, ends both.
+Rook turns a Node's empty disks into OSDs (disk daemons) with a *prepare job*, which the operator starts only when it
+reconciles the CephCluster. After a replacement, there may be just one such reconcile, caused by deleting the old OSD's
+Deployment. It can skip the new Node, or be stuck behind an earlier reconcile that still waits for the old Node.
+Restarting the operator, as Rook's documentation advises, solves both cases.
 """
 
 from dataclasses import dataclass

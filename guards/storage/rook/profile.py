@@ -27,7 +27,8 @@ MAX_STATUS_AGE_SECONDS = 120
 HEALTHY_CEL = (
     "object.status.ceph.health == 'HEALTH_OK' && "
     f"now - timestamp(object.status.ceph.lastChecked) < duration('{MAX_STATUS_AGE_SECONDS}s') && "
-    f"!(has(object.status.ceph.details) && object.status.ceph.details.exists(code, code in {json.dumps(UNSAFE_HEALTH_CODES)}))"
+    "!(has(object.status.ceph.details) && "
+    f"object.status.ceph.details.exists(code, code in {json.dumps(UNSAFE_HEALTH_CODES)}))"
 )
 STABLE_SECONDS = 180
 """How long Ceph must stay healthy before a permit.

@@ -28,7 +28,7 @@ def leaving_osd_uuids(call: Call, recorded: RecordedOsds) -> list[str]:
 def plan_purges(
     call: Call, toolbox: Toolbox, current_map: OsdMap, recorded: RecordedOsds, deployments: Sequence[OsdDeployment]
 ) -> list[Action]:
-    """Return what purges the recorded OSDs that Ceph still has. Raise Refused if one may be alive or needed."""
+    """Return actions to purge the recorded OSDs that Ceph still has. Raise Refused if one may be needed."""
     osds = current_map.find_osds(recorded.osds)
     not_purged = f"{format_osds(osds)} in {toolbox.namespace} not purged"
 
@@ -55,9 +55,12 @@ def plan_purges(
 
 
 def _purge(call: Call, toolbox: Toolbox, recorded: RecordedOsds, osd: Osd) -> None:
-    """Archive an OSD's crash reports while its number is still its own, and purge it.
+    """Archive an OSD's crash reports, and purge it.
 
-    `osd purge` waits for a manager, which forwards it as `purge-actual`. The monitors refuse that if the OSD is up.
+    The reports go first, because they name the OSD by its number, which a new OSD can get after the purge.
+
+    The usual `osd purge` waits for a manager, which forwards it to the monitors as `purge-actual`. This function sends
+    that command directly. The monitors still refuse it if the OSD is up.
     """
     crashes = [crash["crash_id"] for crash in toolbox.read("crash", "ls-new") if crash["entity_name"] == str(osd)]
     current_map = read_osd_map(toolbox, recorded.fsid)
@@ -105,7 +108,7 @@ def _plan_host_cleanup(toolbox: Toolbox, current_map: OsdMap, unused_hosts: set[
 
 
 def plan_key_removals(toolbox: Toolbox, current_map: OsdMap, recorded: RecordedOsds) -> Iterator[Action]:
-    """Yield what removes the keys of the numbers that the successor's OSDs will get.
+    """Yield the actions that remove the keys of the numbers that the successor's OSDs will get.
 
     A purged OSD's pod recreates its key whenever it restarts, and Ceph then refuses a new OSD with the same number.
     """

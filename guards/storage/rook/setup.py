@@ -1,4 +1,7 @@
-"""What in an installation of Rook would stop a step, or keep Ceph from ever becoming healthy. No I/O."""
+"""Find the faults in Rook's setup that would stop a storage step, or keep Ceph from ever becoming healthy. No I/O.
+
+Waiting would not fix any of them, so each is reported as a failed precondition, with the commands that do.
+"""
 
 import shlex
 from collections.abc import Iterable, Iterator
@@ -20,9 +23,8 @@ class Obstacle(NamedTuple):
 def missing_toolbox_obstacle(namespace: str) -> Obstacle:
     """Return the obstacle that there is no toolbox pod in which to run `ceph`. Rook's chart has none by default."""
     enable = safe_remedy("set toolbox.enabled to true in the chart rook-ceph-cluster, or apply Rook's toolbox.yaml")
-    inspect = inspection_remedy(
-        "see why the toolbox does not run", f"kubectl -n {namespace} describe pods -l {TOOLBOX_SELECTOR}"
-    )
+    describe_pods = f"kubectl -n {namespace} describe pods -l {TOOLBOX_SELECTOR}"
+    inspect = inspection_remedy("see why the toolbox does not run", describe_pods)
     cause = f"no toolbox pod ({TOOLBOX_SELECTOR}) is Ready in {namespace}, and the storage steps run `ceph` there"
     return Obstacle("rook-ceph-tools", cause, (enable, inspect))
 
@@ -42,10 +44,8 @@ def find_permanent_warnings(namespace: str, health: Health) -> Iterator[Obstacle
     detail = ceph_command(namespace, "health detail")
     remedies = [inspection_remedy("see which keys or settings Ceph objects to, and replace them", detail)]
     if health.status == "HEALTH_WARN":
-        mute = " && ".join(
-            ceph_command(namespace, f"health mute {shlex.quote(code)} --sticky") for code in health.codes
-        )
-        remedies.append(Remedy("mute these warnings", mute, Risk.SAFEGUARDS))
+        commands = [ceph_command(namespace, f"health mute {shlex.quote(code)} --sticky") for code in health.codes]
+        remedies.append(Remedy("mute these warnings", " && ".join(commands), Risk.SAFEGUARDS))
 
     cause = f"Ceph in {namespace} reports {', '.join(health.codes)}, which holds the rollout and does not end"
     yield Obstacle(health.cluster, cause, tuple(remedies))

@@ -1,4 +1,4 @@
-"""What runs around each machine that has OSDs: `guards.storage.steps.System` for Ceph under Rook.
+"""What runs around each machine that has OSDs: `guards.storage.steps.StorageSystem` for Ceph under Rook.
 
 - With wiped disks, the step before the machine proves that Ceph can do without its OSDs. The step after it purges them,
   and waits until Rook has created as many new ones.
@@ -72,8 +72,8 @@ def prepare(call: Call, record: StorageRecord) -> list[Action]:
         return noout.plan_set_flags(toolbox, current_map, recorded.osds)
     if cause := find_removal_risk(toolbox, current_map, purge.leaving_osd_uuids(call, recorded), call.sleep):
         raise Refused(
-            f"Node {call.values['node']} must not be wiped: {cause}. Next: run {toolbox.format_command('health detail')}; "
-            "every pool needs min_size copies on other hosts"
+            f"Node {call.values['node']} must not be wiped: {cause}. "
+            f"Next: run {toolbox.format_command('health detail')}; every pool needs min_size copies on other hosts"
         )
     return []
 
@@ -148,12 +148,15 @@ def _read_node_labels(call: Call, name: str) -> dict[str, str]:
 def _read_successor(call: Call) -> successor.SuccessorNode:
     namespace = call.entry.namespace
     node = call.values.get("successor_node", "")
+    labels = _read_node_labels(call, node) if node else {}
+    deployments = _list_osd_deployments(call)
+    node_lists = call.reader.list(CEPH_CLUSTER, namespace, ANY_LABELS, parse_storage_nodes)
     return successor.SuccessorNode(
         namespace=namespace,
         node=node,
-        labels=_read_node_labels(call, node) if node else {},
-        deployments=_list_osd_deployments(call),
-        storage_nodes=next(iter(call.reader.list(CEPH_CLUSTER, namespace, ANY_LABELS, parse_storage_nodes)), None),
+        labels=labels,
+        deployments=deployments,
+        storage_nodes=node_lists[0] if node_lists else None,
         discarded=not expects_disks_back(call.entry, call.values),
     )
 

@@ -57,10 +57,24 @@ def _shortage_remedies(
     successor: SuccessorNode, current_map: OsdMap, recorded: RecordedOsds, running: set[str]
 ) -> Iterator[Remedy]:
     """Yield what to do about each likely cause of a missing OSD, the likeliest first."""
+    yield from _unlisted_node_remedies(successor)
+    yield from _disk_remedies(successor, current_map, recorded, running)
+
+    describe = f"kubectl describe node {successor.node}"
+    yield inspection_remedy("see whether the Node's labels and taints fit the CephCluster's placement", describe)
+    yield _restart_operator_remedy(successor)
+
+
+def _disk_remedies(
+    successor: SuccessorNode, current_map: OsdMap, recorded: RecordedOsds, running: set[str]
+) -> Iterator[Remedy]:
+    """Yield the advice for a disk that has no running OSD. `running` has the UUIDs of the OSDs that work.
+
+    The disk may have the Deployment of a purged OSD, that of a new OSD that does not start, or no Deployment at all.
+    """
     idle = [deployment for deployment in successor.local_deployments if deployment.uuid not in running]
     purged_uuids = set(recorded.osds) - {osd.uuid for osd in current_map.osds}
     purged = [deployment for deployment in idle if deployment.uuid in purged_uuids]
-    yield from _unlisted_node_remedies(successor)
 
     names = _join_names(purged)
     delete = successor.kubectl(f"delete deployment {names}")
@@ -73,8 +87,8 @@ def _shortage_remedies(
         yield inspection_remedy(cause, successor.kubectl(f"describe deployment {names}"))
         # The user may read this advice much later, when the device path and the Deployment's name can belong to
         # another OSD. So the disk is identified by its UUID.
-        wipe = f"wipe only that disk on Node {successor.node} whose label has {_describe_uuids(purged)} ({DISK_WIPING_DOCS})"
-        yield Remedy(f"{wipe}, and delete its Deployment", delete)
+        wipe = f"wipe only that disk on Node {successor.node} whose label has {_describe_uuids(purged)}"
+        yield Remedy(f"{wipe} ({DISK_WIPING_DOCS}), and delete its Deployment", delete)
     elif purged:
         yield safe_remedy("delete the Deployment of the purged OSD, so that Rook looks at the disks again", delete)
         yield inspection_remedy(skip_advice, _prepare_log_command(successor))
@@ -83,10 +97,6 @@ def _shortage_remedies(
         yield inspection_remedy("find out why a new OSD is not up and in", describe)
     else:
         yield inspection_remedy(skip_advice, _prepare_log_command(successor))
-
-    describe = f"kubectl describe node {successor.node}"
-    yield inspection_remedy("see whether the Node's labels and taints fit the CephCluster's placement", describe)
-    yield _restart_operator_remedy(successor)
 
 
 def missing_osds_refusal(successor: SuccessorNode, missing: Sequence[Osd], old_node: str) -> Refused:

@@ -1,7 +1,8 @@
 """Run `ceph` in Rook's toolbox, so that no command takes effect after we have stopped waiting for it.
 
-Closing an exec does not end its process, and an exec may start late. So each command carries a deadline on the pod's
-own clock: it is killed then, and does not start afterwards.
+Closing an exec connection does not end its process, and an exec may start late. A delayed `ceph osd purge` could then
+act on a state that was checked minutes ago. So each command carries a deadline on the pod's own clock: it is killed at
+that time, and does not start after it.
 """
 
 import json
@@ -19,14 +20,14 @@ from guards.storage.volumes import POD, is_ready
 
 COMMAND_TIMEOUT_SECONDS = 30
 SESSION_SECONDS = 60
-"""For how many seconds one Toolbox works."""
+"""How long after a Toolbox was opened its commands may still run."""
 
 DEADLINE_SCRIPT = (
     'left=$(($1 - $(date +%s) - 1)); shift; [ "$left" -gt 0 ] || exit 124; exec timeout -s KILL "$left" "$@"'
 )
 """A shell script whose arguments are a deadline, in seconds since 1970, and a command."""
 _TIMEOUT_EXIT_CODES = (124, 137)
-"""The exit codes of `DEADLINE_SCRIPT` if the command would have started after its deadline, and if it was killed at it."""
+"""The exit codes of `DEADLINE_SCRIPT` for a command that was too late to start, and for one that was killed."""
 
 CommandRunner = Callable[[Sequence[str], float], CommandResult]
 """Runs a command in the toolbox, and waits for up to that many seconds."""
@@ -54,9 +55,10 @@ class Toolbox:
             raise Refused(f"`ceph {' '.join(arguments)}` in {self.namespace} printed no JSON: {error}") from error
 
     def run(self, *arguments: str, partial: bool = False, within: int = SESSION_SECONDS) -> str:
-        """Return a command's output. Raise Refused if it fails; with `partial`, only if it is late.
+        """Run `ceph` with these arguments, and return its output. Raise Refused if it fails or times out.
 
-        It ends at the latest `within` seconds after the Toolbox was opened.
+        With `partial`, the output of a failed command is returned too, as when only some OSDs answer. The command is
+        killed at the latest `within` seconds after the Toolbox was opened.
         """
         elapsed = int(self._monotonic() - self._opened_at)
         deadline = self._opened_on_pod_clock + min(elapsed + COMMAND_TIMEOUT_SECONDS, within)

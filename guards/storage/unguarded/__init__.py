@@ -1,5 +1,8 @@
 """Find the bound volumes that nothing accounts for. Runs, `install`, `plan`, `drill` and `doctor` all use it.
 
-`drivers` knows where a driver keeps its data, `decision` sorts the volumes, `systems` adds the storage systems that
-have other data, and `advice` words the result. Only `reading` and `signs` do I/O.
+- `reading` and `signs` read the volumes and the storage systems. No other module does I/O.
+- `drivers` knows where each volume driver keeps its data.
+- `decision` compares the volumes with what rollout.yaml says about them.
+- `systems` does the same for data that has no volume, such as Ceph's buckets.
+- `advice` turns the result into messages and remedies.
 """

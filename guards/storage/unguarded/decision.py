@@ -14,6 +14,7 @@ either holds the whole run or is a warning. Apart from that, a node-local volume
 
 from collections.abc import Iterable, Mapping, Set
 from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from guards.parameters import Parameters
 from guards.shared.check_specs import Check, decode_checks
@@ -72,11 +73,8 @@ class VolumePolicy:
 
         Other waivers are ignored, so that a pattern for drivers or classes, such as `c*`, cannot match `claim/...`.
         """
-        return is_waived(
-            (waiver for waiver in self.waivers if waiver.startswith(CLAIM_WAIVER_PREFIX)),
-            UNGUARDED_RULE,
-            f"claim/{claim}",
-        )
+        claim_waivers = [waiver for waiver in self.waivers if waiver.startswith(CLAIM_WAIVER_PREFIX)]
+        return is_waived(claim_waivers, UNGUARDED_RULE, f"claim/{claim}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +116,7 @@ class Question:
     selected: tuple[BoundVolume, ...] = ()
     """All volumes that the line would decide. It can select more than the question is about."""
     is_single_replica: bool = False
-    """Whether their driver has a check, which cannot guard them."""
+    """Whether the volumes have one replica each, so that the check declared for their driver cannot protect them."""
 
     @property
     def name(self) -> str:
@@ -162,10 +160,22 @@ class UnguardedVolumes:
         return [bound for bound in self.local if bound.volume.name not in held_volume_names]
 
 
+class _QuestionKey(NamedTuple):
+    """The properties that volumes must share to belong to the same question."""
+
+    selector: Selector
+    namespace: str
+    is_located: bool
+    is_single_replica: bool
+
+
 def classify_volumes(volumes: Iterable[BoundVolume], policy: VolumePolicy, covered: Set[str]) -> UnguardedVolumes:
-    """Sort the volumes. `covered` has the claims whose node-local volumes a `storage` entry looks after."""
+    """Group the unguarded volumes into questions, and list the node-local ones that hold their machine.
+
+    `covered` has the claims whose node-local volumes a `storage` entry looks after.
+    """
     declarations = {(line.driver, line.storage_class): line for line in policy.declarations}
-    groups: dict[tuple[Selector, str, bool, bool], list[BoundVolume]] = {}
+    groups: dict[_QuestionKey, list[BoundVolume]] = {}
     selected: dict[Selector, list[BoundVolume]] = {}
     local = []
     disposable = []
@@ -185,24 +195,29 @@ def classify_volumes(volumes: Iterable[BoundVolume], policy: VolumePolicy, cover
             disposable.append(bound)
 
         if _needs_an_answer(bound, declaration, policy):
-            is_single_replica = _escapes_the_check(bound, declaration)
+            is_single_replica = _is_unprotected_single_replica(bound, declaration)
             selector = bound.class_selector if is_single_replica else _proposed_selector(bound)
-            group_key = (selector, bound.backend.namespace, bound.is_located, is_single_replica)
+            group_key = _QuestionKey(selector, bound.backend.namespace, bound.is_located, is_single_replica)
             groups.setdefault(group_key, []).append(bound)
 
+    return UnguardedVolumes(_build_questions(groups, selected), tuple(local), tuple(disposable))
+
+
+def _build_questions(
+    groups: Mapping[_QuestionKey, list[BoundVolume]], selected: Mapping[Selector, list[BoundVolume]]
+) -> tuple[Question, ...]:
+    """Return a question for each group, sorted by name. `selected` has the volumes that each line would affect."""
     questions = []
-    for (selector, _, _, is_single_replica), members in groups.items():
-        selected_volumes = tuple(selected.get(selector, members))
+    for key, members in groups.items():
         question = Question(
-            selector=selector,
+            selector=key.selector,
             backend=_group_backend(members),
             volumes=tuple(members),
-            selected=selected_volumes,
-            is_single_replica=is_single_replica,
+            selected=tuple(selected.get(key.selector, members)),
+            is_single_replica=key.is_single_replica,
         )
         questions.append(question)
-    questions.sort(key=lambda question: question.name)
-    return UnguardedVolumes(tuple(questions), tuple(local), tuple(disposable))
+    return tuple(sorted(questions, key=lambda question: question.name))
 
 
 def may_be_lost(bound: BoundVolume, policy: VolumePolicy) -> bool:
@@ -239,10 +254,12 @@ def _needs_an_answer(bound: BoundVolume, declaration: VolumeDeclaration | None, 
             return False  # it holds only its machine
         if is_waived(policy.waivers, "local-volume", bound.volume.claim):
             return False  # it may be lost
-    return declaration is None or (_escapes_the_check(bound, declaration) and not bound.is_located)
+    if declaration is None:
+        return True
+    return _is_unprotected_single_replica(bound, declaration) and not bound.is_located
 
 
-def _escapes_the_check(bound: BoundVolume, declaration: VolumeDeclaration | None) -> bool:
+def _is_unprotected_single_replica(bound: BoundVolume, declaration: VolumeDeclaration | None) -> bool:
     """Return whether the volume has a single replica, and only a check for its whole driver to protect it.
 
     Such a check passes until the replica is wiped. A line for the volume's StorageClass is trusted, because with it the
@@ -296,10 +313,10 @@ def _declaration_for(
 
 def _releases_its_machine(bound: BoundVolume, declaration: VolumeDeclaration | None) -> bool:
     """Return whether this line of `volumes` allows the machine that has a node-local volume to be removed."""
-    if declaration is None or _escapes_the_check(bound, declaration):
+    if declaration is None or _is_unprotected_single_replica(bound, declaration):
         return False
     if declaration.data is Data.DISPOSABLE or declaration.storage_class is not None:
         return True
     # A storage system may pin a volume that has one replica. It is healthy until its machine is wiped, so a line about
-    # the whole system does not speak for it.
+    # the whole system does not cover that volume.
     return not bound.backend.replicates

@@ -78,9 +78,8 @@ class Backend:
             return not is_pinned  # it can be a client of hosts elsewhere, but pins a volume to its replica
         if self.driver in _PATH_DRIVERS:
             return False
-        return (
-            self.place is not DataLocation.MACHINES or self.kind is StorageKind.ROOK or self.driver in _HYBRID_DRIVERS
-        )
+        supports_external_data = self.kind is StorageKind.ROOK or self.driver in _HYBRID_DRIVERS
+        return self.place is not DataLocation.MACHINES or supports_external_data
 
 
 @dataclass(frozen=True, slots=True)

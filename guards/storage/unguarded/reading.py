@@ -2,7 +2,7 @@
 
 A volume is *accounted for* if rollout.yaml says what protects it: a `storage` entry, or a line under `volumes` that
 names a check or calls the data external or disposable. Any other volume that may be on the machines is *unguarded*.
-This module collects the facts in an `StorageInventory`, and `decision` and `systems` classify them.
+This module collects the facts in a `StorageInventory`, and `decision` and `systems` classify them.
 
 In all functions, `policy` is what rollout.yaml states, and `covered` has the claims, as `NAMESPACE/NAME`, whose
 node-local volumes a `storage` entry looks after.
@@ -121,7 +121,8 @@ def _locate_cephs(reader: Client) -> CephLocations:
     except Forbidden:  # an account from an earlier release may not list CephClusters, so judge by the pods
         return CephLocations(default_location=DataLocation.UNKNOWN) if _rook_runs_no_ceph(reader) else CephLocations()
 
-    external, internal = set[str](), set[str]()
+    external: set[str] = set()
+    internal: set[str] = set()
     for cluster in clusters:
         namespaces = external if get_bool(cluster, "spec", "external", "enable") else internal
         namespaces.add(get_str(cluster, "metadata", "namespace"))

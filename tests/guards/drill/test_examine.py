@@ -103,7 +103,7 @@ def test_precondition_is_evaluated_for_pools_that_are_up_to_date(
         return [outcomes.Outcome("missing-template", outcomes.Status[status], "p", "t", f"cause {n}") for n in own]
 
     monkeypatch.setattr("guards.probes.references.references", probe)
-    monkeypatch.setattr("guards.probes.successors.evident", lambda *_: ())
+    monkeypatch.setattr("guards.probes.successors.check_templates", lambda *_: ())
     row = drill(cluster, preconditions="references", waive=waive)[0]["precondition references"]
     assert row.result == result, row
     assert said in row.seen, row

@@ -13,7 +13,7 @@ from guards.kube.access import BOOTSTRAP_GROUP, Kind
 from guards.kube.errors import Forbidden
 from guards.parameters import Scope
 from guards.probes.context import ProbeContext
-from guards.probes.successors import evident, read_successor
+from guards.probes.successors import check_templates, read_successor
 from tests.guards.judge.kubeadm_pools import arguments, joining, kubeadm, planned, repository
 from tests.guards.judge.pools import found, levels, part, successor, talos
 from tests.support.core.builders import old, parameters, pool, snapshot
@@ -223,7 +223,7 @@ def test_a_run_reads_the_kubeadm_template_of_workers(cluster: Any, version: str,
     )
     own = pool(Scope.WORKERS, version=version)
     assert (read_successor(context, own, Capabilities()).kubeadm_config is None) == (cluster is Denying)
-    assert [each.status for each in evident(context, own)] == statuses
+    assert [each.status for each in check_templates(context, own)] == statuses
 
 
 @pytest.mark.parametrize("form", FORMS)

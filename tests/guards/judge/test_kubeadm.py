@@ -10,7 +10,7 @@ from guards.kube.access import Kind
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes.context import ProbeContext
-from guards.probes.successors import evident
+from guards.probes.successors import check_templates
 from tests.guards.judge.kubeadm_pools import kubeadm, manifest, planned, repository
 from tests.guards.judge.pools import found, levels
 from tests.support.core.builders import old, parameters, pool, snapshot
@@ -115,4 +115,4 @@ def test_the_installed_provider_is_read_only_with_the_right_to_list_it(may_list:
     objects[1]["metadata"] |= {"uid": own.uid, "generation": own.generation}
     state = replace(snapshot(replace(old("cp-1"), version="v1.35.4")), pools=(own,))
     context = ProbeContext(Live(objects, may_list), parameters(enforce="true", preconditions="references"), state)  # type: ignore[arg-type]
-    assert ["v1.12.8" in each.text for each in evident(context, own) if each.is_warning] == [True] * may_list
+    assert ["v1.12.8" in each.text for each in check_templates(context, own) if each.is_warning] == [True] * may_list

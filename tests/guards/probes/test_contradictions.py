@@ -35,7 +35,9 @@ def probed(monkeypatch):
     """Return a function that evaluates an entry whose system has data on one machine."""
 
     def probed(entry=KEPT, kind="MetalMachine", *, on="w-2", modes=("", ""), health_checks=(), **state) -> Poll:
-        monkeypatch.setattr("guards.probes.volumes.systems", lambda _: [Copies(data_nodes=frozenset({f"node-{on}"}))])
+        monkeypatch.setattr(
+            "guards.probes.volumes.read_storage_reports", lambda _: [Copies(data_nodes=frozenset({f"node-{on}"}))]
+        )
         poll = make_poll(**{"w": OLD, "preconditions": "storage", "storage": encode_storage([entry])} | state)
         objects = []
         for machine in poll.snapshot.machines:

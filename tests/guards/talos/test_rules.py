@@ -202,7 +202,7 @@ def test_other_providers_need_no_disk_but_dropping_it_is_a_warning() -> None:
 
 @pytest.mark.thorough
 def test_talosctl_validates_a_limited_number_of_servers(real: Capabilities, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(validation, "MOST_SERVERS", 2)
+    monkeypatch.setattr(validation, "MAX_SERVER_PATCH_SETS", 2)
     bad = [strategic(f"machine: {{install: {{wipe: {SECRET}{number}}}}}") for number in (0, 0, 1, 2)]
     successor = machine(strategic(DISK), SIDERO, {}, bad, capabilities=real)
     assert said(successor) == [("rejected_by_talosctl", f"Server s{number}") for number in range(3)]

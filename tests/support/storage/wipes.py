@@ -4,11 +4,13 @@ from datetime import UTC, datetime
 
 from guards.kube.api.client import Client
 from guards.shared.storage import Entry
-from guards.storage.copies import Wipe, lost_by
+from guards.storage.copies import Wipe, find_wipe_losses
 
 DEPARTED_AT = datetime(2026, 6, 1, tzinfo=UTC)
 
 
 def lost(entry: Entry, reader: Client, node: str, *also_leaving: str) -> list[str]:
     """Return the names under which the losses are waived."""
-    return [copy.name for copy in lost_by(Wipe(node, frozenset({node, *also_leaving}), DEPARTED_AT), entry, reader)]
+    return [
+        copy.name for copy in find_wipe_losses(Wipe(node, frozenset({node, *also_leaving}), DEPARTED_AT), entry, reader)
+    ]

@@ -3,7 +3,7 @@
 import pytest
 
 from guards.shared.storage import Disks
-from guards.storage.copies import Wipe, lost_by
+from guards.storage.copies import Wipe, find_wipe_losses
 from guards.storage.longhorn import changes, steps
 from guards.storage.longhorn.objects import parse_replica
 from guards.storage.longhorn.reading import SETTING
@@ -38,7 +38,7 @@ def test_volume_without_a_claim_whose_replica_is_down(robustness) -> None:
     world.volume("shards", dataLayout={"type": "sharded"})
     world.volumes["data"]["status"] |= {"robustness": robustness, "kubernetesStatus": {}}
     world.remove("w1")
-    losses = lost_by(Wipe("w1", frozenset({"w1"}), world.time), world.entry, world.call().reader)
+    losses = find_wipe_losses(Wipe("w1", frozenset({"w1"}), world.time), world.entry, world.call().reader)
     assert_golden("longhorn", f"replica down, {robustness}", [losses, world.copies().missing])
 
 
