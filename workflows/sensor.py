@@ -69,7 +69,7 @@ WORKFLOW_NAME_TEMPLATE = (
     "-{{ .Input.body.metadata.uid | trunc 8 }}"
     "-g{{ .Input.body.metadata.generation | int64 }}"
 )
-"""The Go template with which the Sensor names a Workflow. It must match guards.shared.naming.triggered_workflow.
+"""The Go template with which the Sensor names a Workflow. It must match `naming.triggered_workflow_name`.
 
 Without `int64`, Go would print a large generation as 1.234567e+06.
 """
@@ -245,12 +245,8 @@ def _build_dependency(event: str, source: str, adapter: Adapter, untriggered: Se
 
 def _build_trigger(site: Site, event: str, adapter: Adapter) -> events.Trigger:
     """Return the Sensor's trigger that creates a run's Workflow for one event."""
-    run = build_triggered_run(
-        PLACEHOLDER_VALUE,
-        site.argo.namespace,
-        dict.fromkeys(TRIGGER_ARGUMENTS, PLACEHOLDER_VALUE),
-        site.argo.instance_id,
-    )
+    arguments = dict.fromkeys(TRIGGER_ARGUMENTS, PLACEHOLDER_VALUE)
+    run = build_triggered_run(PLACEHOLDER_VALUE, site.argo.namespace, arguments, site.argo.instance_id)
     return events.Trigger(
         retry_strategy=events.RetryStrategy(steps=3, duration="2s", factor=2),
         template=events.TriggerTemplate(
@@ -282,10 +278,9 @@ def _trigger_parameters(event: str, adapter: Adapter) -> list[events.TriggerPara
         for key, template in entries.items():
             if "{{" in template:  # the Workflow has the constant ones already
                 parameters.append(_template_parameter(event, template, "metadata", section, key))
-    for place, argument in enumerate(TRIGGER_ARGUMENTS):
-        parameters.append(
-            events.TriggerParameter(src=origins[argument], dest=f"spec.arguments.parameters.{place}.value")
-        )
+    for index, argument in enumerate(TRIGGER_ARGUMENTS):
+        destination = f"spec.arguments.parameters.{index}.value"
+        parameters.append(events.TriggerParameter(src=origins[argument], dest=destination))
     return parameters
 
 

@@ -1,7 +1,7 @@
 """The WorkflowTemplate `capi-rollout-orchestrator`: preflight, control plane, workers, and a report at the end.
 
-`build_run_template` reads from top to bottom in the order of a run. Every pod runs `python -m guards STEP`, and the comment above
-it names the function that does the work. `build_drill_template` is the WorkflowTemplate of a drill.
+`build_run_template` reads from top to bottom in the order of a run. Every pod runs `python -m guards STEP`, and the
+comment above it names the function that does the work. `build_drill_template` does the same for a drill.
 """
 
 import os
@@ -86,15 +86,15 @@ def build_run_template(site: Site, hook_templates: list[Manifest]) -> Manifest:
         labels=PART_OF_LABELS | instance_labels(site.argo.instance_id),
         annotations=captions.run_annotations(site),
         entrypoint=ENTRYPOINT,
-        # The parameters, such as clusterName, scope and maxConcurrentUnavailable: guards.parameters.ASKED
+        # The parameters, such as clusterName and scope: guards.parameters.USER_PARAMETER_SPECS
         arguments=build_run_arguments(site),
         # The mutex: one run per cluster at a time. Further runs queue.
         synchronization=models.Synchronization(mutexes=[models.Mutex(namespace=LOCK_NAMESPACE, name=MUTEX_NAME)]),
         hooks=ending.lifecycle_hooks(site),
         active_deadline_seconds=int(deadline.total_seconds()),
         workflow_metadata=models.WorkflowMetadata(**run_metadata(CLUSTER_NAME_TAG, CLUSTER_NAMESPACE_TAG, SCOPE_TAG)),
-        # `assemble_manifest` copies this account to each of our steps. If there are hooks, it then puts their weaker account
-        # here, so that a referenced template inherits no right to write permits.
+        # `assemble_manifest` copies this account to each of our steps. If there are hooks, it then puts their
+        # weaker account here, so that a referenced template inherits no right to write permits.
         service_account_name=RUNNER_ACCOUNT,
         **steps.shared_pod_settings(site),
     ) as template:
@@ -102,7 +102,7 @@ def build_run_template(site: Site, hook_templates: list[Manifest]) -> Manifest:
         control_plane, workers = scopes.build_scope_templates(site, preflight)
         last_step = ending.last_step_template(site)
 
-        # The Workflow continues after a failed step, so that its final message comes from `report_template`. The `when`
+        # The Workflow continues after a failed step, so that its final message comes from `report`. The `when`
         # condition of each step must therefore check the steps before it.
         with Steps(name=ENTRYPOINT):
             if has_sidecar:

@@ -91,30 +91,24 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
     request = replace(request, may_lack_hooks=was_exported_by_a_program(path.parent))
 
     if print_only:
-        print_warnings(
-            unused_flag_warnings(
-                "with --print",
-                workload_kubeconfig=workload_kubeconfig,
-                workload_context=workload_context,
-                server=server,
-            )
+        warnings = unused_flag_warnings(
+            "with --print", workload_kubeconfig=workload_kubeconfig, workload_context=workload_context, server=server
         )
+        print_warnings(warnings)
         _print_manifests(request.accounts, output)
         return
 
     access = resolve_workload_access(kubeconfig, workload_kubeconfig, workload_context)
     with connect_management_cluster(kubeconfig, context) as client:
-        result = request.run(
-            client, access, server, store_only=store_only, agree=partial(_confirm_warnings, yes=yes), tell=print_message
-        )
+        confirm_warnings = partial(_confirm_warnings, yes=yes)
+        result = request.run(client, access, server, store_only=store_only, agree=confirm_warnings, tell=print_message)
 
     names = "\n".join(account.name for account in request.accounts)
     print_output(result, output, table="\n".join(_table_lines(result)), name=names)
 
 
 def _confirm_warnings(warnings: list[str], *, yes: bool) -> None:
-    for warning in warnings:
-        print_message(f"warning: {warning}")
+    print_warnings(warnings)
     confirm(yes=yes)
 
 
@@ -122,8 +116,7 @@ def _print_manifests(accounts: tuple["Account", ...], output: OutputFormat) -> N
     from workflows.connect import objects
     from workflows.yamls import plain as yamls
 
-    for warning in objects.admin_warnings(accounts, {}):
-        print_message(f"warning: {warning}")
+    print_warnings(objects.admin_warnings(accounts, live={}))
 
     manifests = objects.build_account_objects(accounts)
     names = "\n".join(str(objects.object_ref(manifest)) for manifest in manifests)

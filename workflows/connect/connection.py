@@ -31,7 +31,9 @@ class Preview:
 
     store: KubeconfigStore
     desired: list[Object]
+    """The objects that the accounts need in the workload cluster."""
     live: dict[ObjectRef, Object] = field(repr=False)
+    """The accounts' objects that exist there now."""
     warnings: list[str]
     """What the operator must agree to."""
 
@@ -55,10 +57,9 @@ class Connector:
     changes: list[str] = field(default_factory=list, init=False)
 
     def preview_changes(self, client: Client, accounts: tuple[Account, ...], *, store_only: bool) -> Preview:
-        """Read what `connect` would change. Raises Problem if it would refuse."""
-        _require_namespaces(
-            self.workload.management, {self.runs_namespace}, "the management cluster, for argo.namespace"
-        )
+        """Read what `connect` would change. Raises `CommandError` if it would refuse."""
+        management = self.workload.management
+        _require_namespaces(management, {self.runs_namespace}, where="the management cluster, for argo.namespace")
         secrets = [account.secret for account in accounts]
         store = self._read_store(secrets)
 
@@ -71,7 +72,7 @@ class Connector:
 
         desired = objects.build_account_objects(accounts)
         live = _read_account_objects(client, desired)
-        _require_ours(desired, live)
+        _reject_unmanaged(desired, live)
         warnings = list(objects.admin_warnings(accounts, live))
         if self.may_lack_hooks:
             warnings += _removal_warnings(desired, live)
@@ -122,7 +123,7 @@ class Connector:
 
     def _read_store(self, names: Iterable[str]) -> KubeconfigStore:
         refs = [ObjectRef("Secret", self.runs_namespace, name) for name in names]
-        live = _read(self.workload.management, [SECRET], self.runs_namespace, STORE_LABEL, refs)
+        live = _read_objects(self.workload.management, [SECRET], self.runs_namespace, label=STORE_LABEL, refs=refs)
         secrets = {ref.name: secret for ref, secret in live.items()}
         return KubeconfigStore(self.runs_namespace, self.workload.namespace, self.workload.name, secrets)
 
@@ -175,10 +176,11 @@ def _explain_failure(write: Write) -> Iterator[None]:
 
 
 def _read_account_objects(client: Client, desired: Iterable[Object]) -> dict[ObjectRef, Object]:
-    return _read(client, ACCOUNT_KINDS.values(), ACCOUNT_NAMESPACE, ACCESS_LABEL, map(objects.object_ref, desired))
+    refs = map(objects.object_ref, desired)
+    return _read_objects(client, ACCOUNT_KINDS.values(), namespace=ACCOUNT_NAMESPACE, label=ACCESS_LABEL, refs=refs)
 
 
-def _read(
+def _read_objects(
     client: Client, kinds: Iterable[Kind], namespace: str, label: str, refs: Iterable[ObjectRef]
 ) -> dict[ObjectRef, Object]:
     """Return the objects that have the label, and those at `refs`.
@@ -214,7 +216,7 @@ def _require_namespaces(client: Client, names: Iterable[str], where: str) -> Non
             pass  # if the namespace is missing, the first write into it reports that
 
 
-def _require_ours(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> None:
+def _reject_unmanaged(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> None:
     if conflicts := objects.find_unmanaged(desired, live):
         raise CommandError(
             Exit.REFUSED,

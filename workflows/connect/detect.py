@@ -1,4 +1,9 @@
-"""Look for storage systems and volumes that the config file does not cover, and propose their entries."""
+"""Look for storage systems and volumes that the config file does not cover, and propose their entries.
+
+For example, a cluster may run Rook although rollout.yaml has no `storage` entry for it. A system is recognized by the
+objects of a kind that only it uses (`MARKER_KINDS`). The result is only advice: nothing is added to the file, because
+only the user knows whether a replacement erases the data disks.
+"""
 
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
@@ -51,6 +56,7 @@ class DetectedStorage:
 
 
 def local_claims_note(claims: Sequence[str], *, held: bool) -> str:
+    """Return the note on claims with node-local volumes. `held` is whether runs refuse to remove their machines."""
     if held:
         effect = "Runs hold their machines until you move the data or waive each claim"
     else:
@@ -86,7 +92,7 @@ def detect(client: Client, policy: VolumePolicy = NEW_CONFIG_POLICY, pools: Coll
 
 
 def _missing_entries(kind: StorageKind, in_use: set[str], configured: Collection[Entry]) -> list[Entry]:
-    """Return the entries that a system lacks. An empty namespace stands for all."""
+    """Propose an entry for each namespace in `in_use` that has none. An entry without a namespace covers them all."""
     covered = {entry.namespace for entry in configured if entry.kind is kind}
     if "" in covered:
         return []

@@ -58,16 +58,16 @@ class KubeconfigStore:
 
     @property
     def key(self) -> str:
+        """The Cluster's key in each Secret, NAMESPACE.CLUSTER. The Secret of the talosconfigs uses the same keys."""
         return talosconfig_key(self.cluster_namespace, self.cluster)
 
     def kubeconfig(self, secret: str) -> bytes:
         return base64.b64decode(self._data(secret).get(self.key) or "")
 
     def stored_server(self) -> str:
-        """Return the address that the operator last chose, or ""."""
-        mark = base64.b64decode(
-            self._data(KUBECONFIGS_SECRET).get(connected_key(self.cluster_namespace, self.cluster)) or ""
-        )
+        """Return the API server URL that the operator last passed with --server, or "" if they never did."""
+        mark_key = connected_key(self.cluster_namespace, self.cluster)
+        mark = base64.b64decode(self._data(KUBECONFIGS_SECRET).get(mark_key) or "")
         return mark.decode(errors="replace") if mark.startswith(b"https://") else ""
 
     def warnings(self, secret_names: Iterable[str]) -> Iterator[str]:
@@ -75,10 +75,11 @@ class KubeconfigStore:
         for name in secret_names:
             if self._has_our_kubeconfig(name):
                 continue
+            subject = f"Secret {self.runs_namespace}/{name}"
             if self.kubeconfig(name):
-                yield f"key {self.key} of Secret {self.runs_namespace}/{name} was not written by connect, and will be replaced"
+                yield f"key {self.key} of {subject} was not written by connect, and will be replaced"
             for owner in get_list(self.secrets.get(name, {}), "metadata", "ownerReferences"):
-                yield f"Secret {self.runs_namespace}/{name} belongs to {owner['kind']} {owner['name']}, which may undo the change"
+                yield f"{subject} belongs to {owner['kind']} {owner['name']}, which may undo the change"
 
     def plan_writes(self, kubeconfigs: Mapping[str, bytes], server: str = "") -> Iterator[Write]:
         """Yield the writes that store `kubeconfigs` (by Secret name), and remove the others that `connect` wrote.
@@ -95,9 +96,10 @@ class KubeconfigStore:
                 if name == KUBECONFIGS_SECRET:
                     data[mark_key] = _encode((server or "true").encode())
             if data != self._data(name):
-                yield self._write(name, data)
+                yield self._plan_secret_write(name, data)
 
-    def _write(self, name: str, data: Object) -> Write:
+    def _plan_secret_write(self, name: str, data: Object) -> Write:
+        """Return the write that gives a Secret this data. A Secret that `connect` created is deleted once empty."""
         secret = self.secrets.get(name)
         if secret is None:
             new = build_manifest("v1", "Secret", build_metadata(name, self.runs_namespace), data=data)

@@ -79,9 +79,8 @@ def build_account_objects(accounts: Iterable[Account]) -> list[Object]:
 
 def _account_objects(account: Account) -> Iterator[Object]:
     name = account.name
-    yield build_manifest(
-        "v1", "ServiceAccount", build_metadata(name, ACCOUNT_NAMESPACE), automountServiceAccountToken=False
-    )
+    metadata = build_metadata(name, ACCOUNT_NAMESPACE)
+    yield build_manifest("v1", "ServiceAccount", metadata, automountServiceAccountToken=False)
     token = build_metadata(name, ACCOUNT_NAMESPACE, annotations={"kubernetes.io/service-account.name": name})
     yield build_manifest("v1", "Secret", token, type="kubernetes.io/service-account-token")
 

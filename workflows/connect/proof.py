@@ -55,9 +55,8 @@ def read_credential(client: Client, account: str) -> Credential:
         )
     except NotFound:
         advice = "apply what the same command prints with --print"
-        raise CommandError(
-            Exit.REFUSED, f"Secret {ACCOUNT_NAMESPACE}/{account} does not exist. Next: {advice}"
-        ) from None
+        cause = f"Secret {ACCOUNT_NAMESPACE}/{account} does not exist"
+        raise CommandError(Exit.REFUSED, f"{cause}. Next: {advice}") from None
 
     token = get_str(secret, "data", "token")
     authority = get_str(secret, "data", "ca.crt")
@@ -71,7 +70,7 @@ def read_credential(client: Client, account: str) -> Credential:
 
 
 def try_kubeconfig(account: Account, kubeconfig: bytes) -> str:
-    """Test an account with its own kubeconfig. Raise Problem if the account does not work.
+    """Test an account with its own kubeconfig. Raise `CommandError` if the account does not work.
 
     Return "" if it works, or the connection error if its address cannot be reached from this machine.
     """
@@ -80,10 +79,10 @@ def try_kubeconfig(account: Account, kubeconfig: bytes) -> str:
             _verify_account(client, account)
         except Unreachable as error:
             if describe_failure_kind(error) == CERTIFICATE_FAILURE:  # it would fail in the pods too
-                raise CommandError(
-                    Exit.REFUSED, f"{error}. No kubeconfig was stored. Next: pass --server URL"
-                ) from error
-            return str(error).rpartition(f"{client.connection.server}: ")[2]
+                message = f"{error}. No kubeconfig was stored. Next: pass --server URL"
+                raise CommandError(Exit.REFUSED, message) from error
+            _, _, reason = str(error).rpartition(f"{client.connection.server}: ")
+            return reason
     return ""
 
 
@@ -96,13 +95,14 @@ def try_at_operator_address(operator: Client, account: Account, credential: Cred
 
 
 def _verify_account(client: Client, account: Account) -> None:
-    """Raise Problem unless the account has all its rights.
+    """Raise `CommandError` unless the account has all its rights.
 
     The read-only account must also be able to list the Nodes' Leases, and must really be read-only.
     """
     rejected = f"is not accepted by {client.connection.server}"
 
     def find_fault() -> str:
+        """Return a phrase such as "may not list nodes", or an empty string if the account has all its rights."""
         try:
             missing = missing_rights(client, account.grants)
         except Unauthenticated:  # another API server may not know the token yet
@@ -113,11 +113,12 @@ def _verify_account(client: Client, account: Account) -> None:
     if fault:
         advice = "apply what the same command prints with --print"
         if fault == rejected:  # such as after a change of the cluster's signing key
-            advice = f"check --server; or, for a new token, delete Secret {ACCOUNT_NAMESPACE}/{account.name} and repeat the command"
+            secret = f"{ACCOUNT_NAMESPACE}/{account.name}"
+            advice = f"check --server; or, for a new token, delete Secret {secret} and repeat the command"
         raise CommandError(Exit.FORBIDDEN, f"{account.name} {fault}. No kubeconfig was stored. Next: {advice}")
 
     if account.name == READER_ACCOUNT:
-        client.list(LEASE, HEARTBEAT_ACCESS[0].namespace, "", lambda _: None)
+        client.list(LEASE, HEARTBEAT_ACCESS[0].namespace, "", lambda _: None)  # raises if that is forbidden
         try:
             require_read_only(client, READER_ACCOUNT)
         except UnusableCredential:

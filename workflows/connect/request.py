@@ -1,4 +1,4 @@
-"""One use of `connect`, from the config file to the result. Shared by the CLI and the Python API."""
+"""Carry out a request to connect or disconnect a workload cluster. Shared by the CLI and the Python API."""
 
 import re
 from collections.abc import Callable
@@ -47,11 +47,11 @@ class ConnectRequest:
     cluster: Cluster | None
     """The Cluster's part of the config file. None to undo, which also works once that part is gone."""
     may_lack_hooks: bool = False
-    """Whether the exported manifests are those of a Python program, and `site` is only its config file."""
+    """Whether a Python program has exported the manifests, and may have added hooks that `site` lacks."""
 
     @classmethod
     def for_target(cls, site: Site, target: Target, *, undo: bool) -> "ConnectRequest":
-        """Return the request for the target cluster. Raise Problem if the config file lacks it, except to `undo`."""
+        """Return the request for the target cluster. Only with `undo` may the config file lack that cluster."""
         namespace = target.parameters.cluster_namespace
         name = target.parameters.cluster_name
         matches = (cluster for cluster in site.clusters if (cluster.namespace, cluster.name) == (namespace, name))
@@ -59,9 +59,8 @@ class ConnectRequest:
         if entry is None and not undo:
             cause = target.warning or f"{namespace}/{name} is not in the config file"
             raise CommandError(Exit.USAGE, f"{cause.rstrip('?')}. Next: add it to `clusters`, or name another cluster")
-        return cls(
-            site, runs_namespace=target.namespace, namespace=namespace, name=name, cluster=None if undo else entry
-        )
+        to_connect = None if undo else entry
+        return cls(site, runs_namespace=target.namespace, namespace=namespace, name=name, cluster=to_connect)
 
     @property
     def accounts(self) -> tuple[Account, ...]:
@@ -92,7 +91,9 @@ class ConnectRequest:
         """
         require_url(server)
         workload = WorkloadCluster(management, self.namespace, self.name)
-        connector = Connector(workload, self.runs_namespace, agree, tell, self.may_lack_hooks)
+        connector = Connector(
+            workload, self.runs_namespace, confirm=agree, report=tell, may_lack_hooks=self.may_lack_hooks
+        )
 
         notes: list[str] = []
         if self.cluster is None:

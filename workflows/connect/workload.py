@@ -67,7 +67,7 @@ class WorkloadCluster:
 
     @contextmanager
     def open_client(self, kubeconfig: str | None = None, context: str | None = None) -> Iterator[Client]:
-        """Yield a client that is proven to speak to this cluster. Raises Problem or KubeError.
+        """Yield a client that is proven to speak to this cluster. Raises `CommandError` or KubeError.
 
         It uses the named kubeconfig or context. Without one, it uses the management cluster if that is this cluster,
         and otherwise Cluster API's kubeconfig.
@@ -80,15 +80,13 @@ class WorkloadCluster:
 
         with ExitStack() as stack:
             if kubeconfig or context:
-                client = stack.enter_context(
-                    closing(Client(_connection_from_flags(kubeconfig, context), WORKLOAD_LIMITS))
-                )
+                connection = _connection_from_flags(kubeconfig, context)
+                client = stack.enter_context(closing(Client(connection, WORKLOAD_LIMITS)))
             elif self._manages_itself(machines):
                 client = self.management
             else:
-                client = stack.enter_context(
-                    open_kubeconfig_client(self._admin_kubeconfig(), admin_secret_name(self.name))
-                )
+                secret_name = admin_secret_name(self.name)
+                client = stack.enter_context(open_kubeconfig_client(self._admin_kubeconfig(), secret_name))
             self._require_identity(client, machines)
             yield client
 

@@ -62,9 +62,9 @@ def drill(
 
     shown_rows = [replace(row, next=program.with_invoked_name(row.next)) for row in rows]
     failed_items = [row.item for row in rows if row.result == "bad"]
-    table = colour_lines(
-        (line, COLOUR_BY_RESULT[result]) for line, result in format_table_lines(shown_rows, readable_width())
-    )
+    lines = format_table_lines(shown_rows, readable_width())
+    table = colour_lines((line, COLOUR_BY_RESULT[result]) for line, result in lines)
+
     document = {"workflow": workflow_name, "rows": [asdict(row) for row in rows]}
     print_output(document, output, table=table, name="\n".join(failed_items))
     print_message(summarize_rows(rows))

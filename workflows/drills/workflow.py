@@ -20,8 +20,8 @@ from guards.kube.ports import Object
 from guards.shared.durations import format_duration
 from guards.shared.naming import DRILL_TEMPLATE, drill_metadata, instance_labels
 from guards.shared.trials import DRILL_STEP, ROWS_OUTPUT, VERDICT_TEMPLATE
-from workflows.submission import workflow as runs
 from workflows.submission.backend import ArgoBackend
+from workflows.submission.workflow import build_submission, submit
 from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target
 
@@ -33,7 +33,7 @@ def submit_and_await_drill(
     backend: ArgoBackend, target: Target, timeout: timedelta | None, on_progress: Callable[[str], object]
 ) -> tuple[str, list[DrillRow]]:
     """Run a drill, and return the name of its Workflow and its rows. Raises `CommandError` and KubeError."""
-    created = runs.submit(backend, target, _build_drill_workflow(target), dry_run=False)
+    created = submit(backend, target, _build_drill_workflow(target), dry_run=False)
     name = get_str(created, "metadata", "name")
     on_progress(f"workflow.argoproj.io/{name} created")
     submitted_at = backend.now()
@@ -54,7 +54,7 @@ def submit_and_await_drill(
 
 def _build_drill_workflow(target: Target) -> Object:
     """Return the Workflow of a drill, which has the arguments of a run."""
-    body = runs.build_submission(target)
+    body = build_submission(target)
     metadata = body["metadata"]
     metadata.update(drill_metadata(target.parameters.cluster_name, target.parameters.cluster_namespace))
     metadata["labels"] = metadata["labels"] | instance_labels(target.instance_id)
@@ -76,9 +76,8 @@ def read_drill_rows(workflow: Object, now: datetime, submitted_at: datetime) -> 
     pods = [node for node in list_argo_nodes(workflow) if _is_step_pod(node)]
     pods.sort(key=lambda node: (node_position(node), get_str(node, "startedAt")))
     last_pod = pods[-1] if pods else {}
-    rows = (
-        parse_rows(get_output(last_pod, ROWS_OUTPUT)) if get_str(last_pod, "templateName") == VERDICT_TEMPLATE else []
-    )
+    has_verdict = get_str(last_pod, "templateName") == VERDICT_TEMPLATE
+    rows = parse_rows(get_output(last_pod, ROWS_OUTPUT)) if has_verdict else []
     if any(row.result == "bad" for row in rows) or (rows and phase == "Succeeded"):
         return rows
 

@@ -6,7 +6,7 @@ from pathlib import Path, PurePosixPath
 from guards.shared.files import read_limited
 from workflows.exporter.changes import Change, normalize_text
 from workflows.exporter.errors import Unreadable, Unwritable, nearest_existing_path
-from workflows.exporter.overlay import GENERATED_HEADER, LEGACY_GENERATED_HEADER
+from workflows.yamls.header import GENERATED_HEADER, LEGACY_GENERATED_HEADER
 
 
 def list_files(root: Path, folder: PurePosixPath) -> list[PurePosixPath]:

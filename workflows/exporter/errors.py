@@ -62,9 +62,6 @@ def _advice_for_keeping(path: PurePosixPath) -> str:
         return ", or keep it and remove `overlay` from the config file"
     if path == TEMPLATE_PATH:
         return ", and make your changes in a `customize` function (docs/python.md#change-the-exported-template)"
-    kustomization = (
-        "a kustomization of yours"
-        if path.parent.name in FULLY_GENERATED_FOLDERS
-        else path.with_name(KUSTOMIZATION_FILE)
-    )
-    return f", and put your changes under `patches` in {kustomization}"
+    if path.parent.name in FULLY_GENERATED_FOLDERS:
+        return ", and put your changes under `patches` in a kustomization of yours"
+    return f", and put your changes under `patches` in {path.with_name(KUSTOMIZATION_FILE)}"

@@ -16,7 +16,7 @@ from guards.shared.text import short_repr
 from workflows.exporter.changes import Change
 from workflows.exporter.disk import has_generated_header, list_files, read_normalized, read_verbatim, write_changes
 from workflows.exporter.errors import HandWritten, OtherImage, Unreadable, Unwritable
-from workflows.exporter.gate_notes import collect_gate_notes as gate_notes
+from workflows.exporter.gate_notes import collect_gate_notes
 from workflows.exporter.hand_written import (
     Kustomizations,
     Todo,
@@ -26,7 +26,7 @@ from workflows.exporter.hand_written import (
     required_edits,
     with_earlier_default_image,
 )
-from workflows.exporter.hook_notes import collect_hook_warnings as hook_notes
+from workflows.exporter.hook_notes import collect_hook_warnings
 from workflows.exporter.overlay import (
     BUNDLE_FOLDER,
     CLUSTER_FILES,
@@ -109,12 +109,12 @@ def export_to(  # noqa: PLR0913 - the flags of the command
 ) -> Exported:
     """Export as `export` does, for both the CLI and the Python API.
 
-    With `is_cli`, raise `OfAProgram` instead of overwriting what a Python program has added to an earlier export.
+    With `is_cli`, raise `ProgramExportConflict` instead of overwriting what a Python program has exported.
     """
     if only is not None and only not in exported_pool_names(site):
-        raise SiteError(
-            f"the config file exports no pool {only}. Next: choose one of {', '.join(exported_pool_names(site))}"
-        )
+        choices = ", ".join(exported_pool_names(site))
+        raise SiteError(f"the config file exports no pool {only}. Next: choose one of {choices}")
+
     patch_report = check_patches(site, partial(_read_exported_patches, root), only)
     if site.bundle:
         _require_generated_bundle(root)
@@ -172,9 +172,8 @@ def _render_files(
     """Return the text of each exported file, except the kustomizations that the user already maintains."""
     texts = render_overlay(site) | render_initial_kustomizations(site)
     if is_from_program:
-        texts[TEMPLATE_PATH] = (
-            GENERATED_HEADER + PROGRAM_EXPORT_NOTICE + texts[TEMPLATE_PATH].removeprefix(GENERATED_HEADER)
-        )
+        body = texts[TEMPLATE_PATH].removeprefix(GENERATED_HEADER)
+        texts[TEMPLATE_PATH] = GENERATED_HEADER + PROGRAM_EXPORT_NOTICE + body
     return {path: text for path, text in texts.items() if path not in user_kustomizations}
 
 
@@ -230,10 +229,10 @@ def _collect_notes(
 ) -> Iterator[str]:
     yield from kustomization_notes(site, user_kustomizations)
     yield from _abandoned_overlay_notes(site, root)
-    yield from gate_notes(site, root, changes)
+    yield from collect_gate_notes(site, root, changes)
     if warning := missing_cel_warning(site):
         yield warning
-    yield from hook_notes(site, templates)
+    yield from collect_hook_warnings(site, templates)
     yield from removed_hook_notes(changes)
 
 

@@ -144,9 +144,7 @@ def _used_values(hook: Hook, function: ast.FunctionDef | None) -> list[str]:
     """Return the values that a hook reads: as parameters, from `**values`, or from a container's variables."""
     if function is None:
         text = hook.container.model_dump_json() if hook.container else ""
-        return [
-            name for name in HOOK_INPUTS if re.search(rf"ROLLOUT_{name.upper()}\b|inputs\.parameters\.{name}\b", text)
-        ]
+        return [name for name in HOOK_INPUTS if _mentions_value(text, name)]
 
     variables = {node.id for node in ast.walk(function) if isinstance(node, ast.Name)}
     parameters = {parameter.arg for parameter in function.args.args + function.args.kwonlyargs}
@@ -155,6 +153,11 @@ def _used_values(hook: Hook, function: ast.FunctionDef | None) -> list[str]:
         lookup = rf"\b{function.args.kwarg.arg}(?:\[|\.get\()['\"](\w+)"  # values["name"] or values.get("name")
         used.update(re.findall(lookup, ast.unparse(function)))
     return [name for name in HOOK_INPUTS if name in used]
+
+
+def _mentions_value(text: str, name: str) -> bool:
+    """Return whether the text refers to a hook value, as `ROLLOUT_MACHINE` and `inputs.parameters.machine` do."""
+    return bool(re.search(rf"ROLLOUT_{name.upper()}\b|inputs\.parameters\.{name}\b", text))
 
 
 def _empty_value_warnings(site: Site, phase: Phase, hook: Hook, function: ast.FunctionDef | None) -> Iterator[str]:
@@ -168,7 +171,8 @@ def _empty_value_warnings(site: Site, phase: Phase, hook: Hook, function: ast.Fu
     for name in dict.fromkeys(required + _used_values(hook, function)):
         phases = [phase] if name in required else find_hook_phases(site, hook)
         if all(is_always_empty(name, candidate) for candidate in phases):
-            yield f"it uses {name}, which is always empty in {phase}. Next: use it only in {format_phases_with_value(name)}"
+            advice = f"use it only in {format_phases_with_value(name)}"
+            yield f"it uses {name}, which is always empty in {phase}. Next: {advice}"
 
 
 def _parameters_without_default(signature: ast.arguments) -> Iterator[str]:

@@ -44,9 +44,9 @@ def find_moved_objects(namespace: str, texts: Iterable[str]) -> tuple[str, ...]:
 
 def format_advice(path: PurePosixPath, namespace: str, moved_objects: Iterable[str]) -> str:
     """Return the message for the user. Its steps are ordered so that the user's own objects keep their namespace."""
-    cause = (
-        f"{path} is yours and sets `namespace: {namespace}`, which moves {join_truncated(list(moved_objects))} there."
-    )
+    names = join_truncated(list(moved_objects))
+    cause = f"{path} is yours and sets `namespace: {namespace}`, which moves {names} there."
+
     steps = REMOVE_NAMESPACE_ADVICE
     is_cluster_overlay = path.parent.name not in RESERVED_OVERLAYS
     if is_cluster_overlay:

@@ -45,4 +45,5 @@ def _unmatched_waiver_notes(site: Site) -> Iterator[str]:
         else:
             unchecked_waivers.append(waiver)
     if unchecked_waivers:
-        yield f"not checked: whether these waivers match anything, which a run logs [{join_truncated(unchecked_waivers)}]"
+        names = join_truncated(unchecked_waivers)
+        yield f"not checked: whether these waivers match anything, which a run logs [{names}]"

@@ -61,9 +61,8 @@ def render_overlay(site: Site) -> dict[PurePosixPath, str]:
     """
     files = {OVERLAY_ROOT / path: documents for path, documents in _build_files(site)}
     if site.bundle:
-        files[BUNDLE_FOLDER / KUSTOMIZATION_FILE] = [
-            kustomize.bundle_kustomization("../management/argo-workflows", "../management/capi-rollout")
-        ]
+        bundle = kustomize.bundle_kustomization("../management/argo-workflows", "../management/capi-rollout")
+        files[BUNDLE_FOLDER / KUSTOMIZATION_FILE] = [bundle]
     return {path: GENERATED_HEADER + "---\n".join(map(_dump, documents)) for path, documents in files.items()}
 
 

@@ -71,6 +71,8 @@ class _PoolPatches:
 
 
 class PatchReport(NamedTuple):
+    """What `export` tells the user about patches that have no error."""
+
     warnings: list[str]
     validation: str
     """A message on whether talosctl has validated the patches. Empty if there are none."""
@@ -209,9 +211,9 @@ def _apply_rules(site: Site, pools: Sequence[_PoolPatches], findings: _Findings)
         try:
             program = stack.enter_context(talosctl.talosctl_session())
             validation = f"Talos patches validated with talosctl {program.version}" if pools else ""
-            means = Capabilities(talosctl=lambda: program, may_have_placeholders=True)
+            capabilities = Capabilities(talosctl=lambda: program, may_have_placeholders=True)
         except talosctl.TalosctlUnavailable as reason:
-            means = Capabilities(may_have_placeholders=True)
+            capabilities = Capabilities(may_have_placeholders=True)
             validation = (
                 f"Talos patches are not validated: {reason}. The built-in checks miss unknown nested keys and "
                 "invalid values (docs/configuration.md)"
@@ -219,11 +221,11 @@ def _apply_rules(site: Site, pools: Sequence[_PoolPatches], findings: _Findings)
 
         for patches in pools:
             waivers = (*site.preconditions.waive, *patches.cluster.preconditions.waive)
-            successor = build_successor(site, patches.cluster, patches.pool, patches.sources, means)
+            successor = build_successor(site, patches.cluster, patches.pool, patches.sources, capabilities)
             for rule, finding in judge(successor):
                 level, text = format_for_offline(rule, finding, waivers)
                 if rule.name == rejected_by_talosctl.__name__:
-                    if means.talosctl is None:
+                    if capabilities.talosctl is None:
                         continue  # `validation` says so once for all pools
                     validation = ""
                 if level is Level.NOT_CHECKED:

@@ -19,11 +19,11 @@ CONFIG_FILE_LOCATION = SourceLocation("", 0)
 
 
 def build_successor(
-    site: Site, cluster: Cluster, pool: Pool, patches: Sequence[PatchSource], means: Capabilities
+    site: Site, cluster: Cluster, pool: Pool, patches: Sequence[PatchSource], capabilities: Capabilities
 ) -> Successor:
     """Describe a pool's next machine, from the manifests that are exported for the pool.
 
-    `means` holds the tools that the rules may use, such as talosctl.
+    `capabilities` holds the tools that the rules may use, such as talosctl.
     """
     adapter = site.adapter_of(cluster)
     talos = adapter if isinstance(adapter, Talos) else TALOS
@@ -58,11 +58,11 @@ def build_successor(
         bootstrap=ConfigObject(config["kind"], config["metadata"]["name"], Node(config_spec, CONFIG_FILE_LOCATION)),
         infrastructure_kind=cluster.infrastructure[0].templates,
         provider=talos.provider,
-        capabilities=replace(means, parse_documents=parse_documents),
+        capabilities=replace(capabilities, parse_documents=parse_documents),
     )
     if is_control_plane or cluster.control_plane is None:
         return successor
 
     # Some rules compare a worker with its control plane, for example their Kubernetes versions.
-    control_plane = build_successor(site, cluster, cluster.control_plane, patches=(), means=means)
+    control_plane = build_successor(site, cluster, cluster.control_plane, patches=(), capabilities=capabilities)
     return replace(successor, control_plane=control_plane)

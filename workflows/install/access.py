@@ -90,7 +90,11 @@ def _preview_request(client: Client, request: ConnectRequest, route: WorkloadRou
     """Return what `connect` would change, and its notes on the cluster's storage."""
     workload = WorkloadCluster(client, request.namespace, request.name)
     connector = Connector(
-        workload, request.runs_namespace, partial(_reject_new_warnings, []), print_message, request.may_lack_hooks
+        workload,
+        request.runs_namespace,
+        confirm=partial(_reject_new_warnings, []),
+        report=print_message,
+        may_lack_hooks=request.may_lack_hooks,
     )
     try:
         with workload.open_client(route.kubeconfig, route.context) as workload_client:

@@ -171,11 +171,8 @@ def uninstall(  # noqa: PLR0913 - a parameter is a flag
     from workflows.install import access, objects, removal, steps
 
     if not connects:
-        print_warnings(
-            unused_flag_warnings(
-                "with --no-connect", workload_kubeconfig=workload_kubeconfig, workload_context=workload_context
-            )
-        )
+        workload_flags = {"workload_kubeconfig": workload_kubeconfig, "workload_context": workload_context}
+        print_warnings(unused_flag_warnings("with --no-connect", **workload_flags))
 
     config = load_site(site)
     route = access.WorkloadRoute(*resolve_workload_access(kubeconfig, workload_kubeconfig, workload_context))

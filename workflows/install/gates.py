@@ -50,15 +50,17 @@ def list_admission_objects(client: Client, site: Site, kind: Kind) -> list[Objec
 
 def _find_run_namespace(client: Client, namespace: str) -> str:
     """Return the namespace of the runs that have access to this cluster namespace, or "" if none have."""
-    binding = objects.get_if_exists(
-        client, ObjectReference("rbac.authorization.k8s.io/v1", "RoleBinding", namespace, RUNNER_ACCOUNT)
-    )
+    reference = ObjectReference("rbac.authorization.k8s.io/v1", "RoleBinding", namespace, RUNNER_ACCOUNT)
+    binding = objects.get_if_exists(client, reference)
     subjects = get_list(binding or {}, "subjects")
     return get_str(subjects[0], "namespace") if subjects else ""
 
 
 def find_gated_clusters(client: Client, site: Site) -> set[ClusterKey]:
-    """Return the Clusters that exist and have a gate of this installation. Raise `CommandError` unless `site` lists them."""
+    """Return the Clusters that exist and have a gate of this installation.
+
+    Raise `CommandError` if the config file does not list one of them.
+    """
     gated_clusters = set()
     for binding in list_admission_objects(client, site, BINDING):
         parts = binding.name.split(".", 2)
@@ -96,7 +98,10 @@ def require_no_pending_changes(client: Client, site: Site, cluster: Cluster) -> 
 
 
 def require_safe_apply(client: Client, facts: DoctorFacts) -> list[str]:
-    """Raise `CommandError` if the config file could release a held machine. Return a warning for each gate that it ends."""
+    """Raise `CommandError` if the config file could release a held machine.
+
+    Otherwise, return a warning for each cluster that it switches from enforce mode to watch mode.
+    """
     site = facts.site
     gated_clusters = find_gated_clusters(client, site)
     warnings = []
@@ -134,6 +139,5 @@ def _require_held_control_plane(client: Client, facts: DoctorFacts, cluster: Clu
 
 
 def cluster_target(site: Site, cluster: Cluster) -> Target:
-    return build_target(
-        site, None, {"clusterName": cluster.name, "clusterNamespace": cluster.namespace, "scope": "all"}
-    )
+    arguments = {"clusterName": cluster.name, "clusterNamespace": cluster.namespace, "scope": "all"}
+    return build_target(site, namespace=None, arguments=arguments)

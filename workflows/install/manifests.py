@@ -31,7 +31,7 @@ KUBECTL_TIMEOUT_SECONDS = 300
 def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[InstallStep], list[str]]:
     """Return the step that writes the files, unless they are up to date, and the notes of `export`.
 
-    `applies` is whether `install_permit_crd` will also apply the files.
+    `applies` is whether `install` will also apply the files.
     """
     export = export_files(site, path.parent, check=True)
     if not export.has_image:
@@ -60,21 +60,20 @@ def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[Install
 
 
 def apply_step(client: Client, facts: DoctorFacts, root: Path, kubeconfig: str | None) -> InstallStep:
-    """Return the step that applies the export with kubectl. Raise `CommandError` if kubectl or a permission is missing."""
+    """Return the step that applies the export. Raise `CommandError` if kubectl or a permission is missing."""
     if not shutil.which("kubectl"):
-        raise CommandError(
-            Exit.USAGE, "kubectl is not on PATH. Nothing was changed. Next: install it, or pass --no-apply"
-        )
+        advice = "install it, or pass --no-apply"
+        raise CommandError(Exit.USAGE, f"kubectl is not on PATH. Nothing was changed. Next: {advice}")
 
     references = objects.list_exported(facts.site)
     missing = [reference for reference in references if not _exists(client, reference)]
     _require_permissions(client, missing)
 
     details = [f"create {line}" for line in objects.summarize_by_kind(missing)]
-    if len(missing) < len(references):
-        details.append(
-            f"bring {format_count(len(references) - len(missing), 'existing object')} in line with the files"
-        )
+    existing_count = len(references) - len(missing)
+    if existing_count:
+        details.append(f"bring {format_count(existing_count, 'existing object')} in line with the files")
+
     run = partial(_apply, client, facts, root / BUNDLE_FOLDER, kubeconfig)
     return InstallStep(f"Apply {root / BUNDLE_FOLDER} to the management cluster", run, tuple(details))
 
@@ -99,10 +98,8 @@ def _require_permissions(client: Client, missing: list[objects.ObjectReference])
             denied_resources.append(f"{kind.resource} in {namespace}" if namespace else kind.resource)
     if denied_resources:
         advice = "use an administrator's --context, or pass --no-apply"
-        raise CommandError(
-            Exit.FORBIDDEN,
-            f"you may not create {join_truncated(denied_resources)}. Nothing was changed. Next: {advice}",
-        )
+        cause = f"you may not create {join_truncated(denied_resources)}"
+        raise CommandError(Exit.FORBIDDEN, f"{cause}. Nothing was changed. Next: {advice}")
 
 
 def _exists(client: Client, reference: objects.ObjectReference) -> bool:
@@ -143,9 +140,8 @@ def _run_kubectl(arguments: list[str], stdin: str = "") -> str:
             check=False,
         )
     except subprocess.TimeoutExpired as error:
-        raise CommandError(
-            Exit.TIMED_OUT, f"{shlex.join(command)} has not finished after {KUBECTL_TIMEOUT_SECONDS} s"
-        ) from error
+        message = f"{shlex.join(command)} has not finished after {KUBECTL_TIMEOUT_SECONDS} s"
+        raise CommandError(Exit.TIMED_OUT, message) from error
 
     if process.stderr:
         print_message(process.stderr.rstrip())

@@ -45,9 +45,8 @@ def plan_uninstall(client: Client, site: Site, route: access.WorkloadRoute | Non
 
     steps = []
     if backstop := _list_backstop_objects(client, site):
-        steps.append(
-            InstallStep("Stop the backstop", partial(_stop_backstop, client, site), _describe_deletions(backstop))
-        )
+        stop = partial(_stop_backstop, client, site)
+        steps.append(InstallStep("Stop the backstop", stop, _describe_deletions(backstop)))
 
     permits, foreign_permits = _partition_permits(client, site)
     if gate := _list_gate_objects(client, site, permits):
@@ -57,16 +56,14 @@ def plan_uninstall(client: Client, site: Site, route: access.WorkloadRoute | Non
     other_objects = [reference for reference in _list_other_objects(client, site) if reference not in backstop]
     if other_objects:
         title = "Delete the orchestrator's other objects, with the records of its runs"
-        steps.append(
-            InstallStep(title, partial(_delete_other_objects, client, site), _describe_deletions(other_objects))
-        )
+        delete = partial(_delete_other_objects, client, site)
+        steps.append(InstallStep(title, delete, _describe_deletions(other_objects)))
 
     for cluster in site.clusters:
         has_accounts = site.enforces(cluster) and gates.cluster_exists(client, cluster.namespace, cluster.name)
         store_only = route is None or not has_accounts
-        steps.append(
-            access.disconnect_step(client, site, cluster, route or access.WorkloadRoute(), store_only=store_only)
-        )
+        workload_route = route or access.WorkloadRoute()
+        steps.append(access.disconnect_step(client, site, cluster, workload_route, store_only=store_only))
 
     if not foreign_permits:  # installations share the CRD and the controllers
         steps += sync_period.plan_restoration(client, management.list_deployments(client))
@@ -81,9 +78,8 @@ def _require_idle(client: Client, site: Site) -> None:
     for cluster in site.clusters:
         target = gates.cluster_target(site, cluster)
         name = f"{cluster.namespace}/{cluster.name}"
-        runs = objects.list_by_label(
-            client, WORKFLOW, target.namespace, f"{run_label_selector(target.parameters)},{ACTIVE_SELECTOR}"
-        )
+        selector = f"{run_label_selector(target.parameters)},{ACTIVE_SELECTOR}"
+        runs = objects.list_by_label(client, WORKFLOW, target.namespace, selector)
         if runs:
             stop = cli_hint("stop", cluster.name, cluster.namespace)
             raise CommandError(Exit.REFUSED, f"{name} has the active run {runs[0].name}. Next: wait for it, or {stop}")
@@ -101,10 +97,10 @@ def _list_backstop_objects(client: Client, site: Site) -> list[ObjectReference]:
     references = objects.list_by_label(client, CRON_WORKFLOW, run_namespace, gates.PART_OF_SELECTOR)
     for namespace in dict.fromkeys((run_namespace, *site.namespaces)):
         references += objects.list_by_label(client, ROLE_BINDING, namespace, gates.PART_OF_SELECTOR)
-    passes = objects.list_by_label(
-        client, WORKFLOW, run_namespace, f"workflows.argoproj.io/cron-workflow={BACKSTOP_NAME}"
-    )
-    return [*(reference for reference in references if reference.name.startswith(BACKSTOP_NAME)), *passes]
+    backstop_objects = [reference for reference in references if reference.name.startswith(BACKSTOP_NAME)]
+
+    pass_selector = f"workflows.argoproj.io/cron-workflow={BACKSTOP_NAME}"
+    return backstop_objects + objects.list_by_label(client, WORKFLOW, run_namespace, pass_selector)
 
 
 def _stop_backstop(client: Client, site: Site) -> None:
@@ -166,9 +162,8 @@ def _list_other_objects(client: Client, site: Site) -> list[ObjectReference]:
 
 def _runs_and_drills(client: Client, site: Site, cluster: Cluster) -> list[ObjectReference]:
     namespace = site.argo.namespace
-    workflows = objects.list_by_label(
-        client, WORKFLOW, namespace, run_label_selector(gates.cluster_target(site, cluster).parameters)
-    )
+    target = gates.cluster_target(site, cluster)
+    workflows = objects.list_by_label(client, WORKFLOW, namespace, run_label_selector(target.parameters))
     for key, value in drill_metadata(cluster.name, cluster.namespace)["labels"].items():
         workflows += objects.list_by_label(client, WORKFLOW, namespace, f"{key}={value}")
     return workflows
@@ -202,8 +197,8 @@ def _delete_once(client: Client, reference: ObjectReference) -> None:
 
 
 def _delete_crd(client: Client) -> None:
-    if permits := objects.list_by_label(
-        client, ROLLOUT_PERMIT, ALL_NAMESPACES, labels=""
-    ):  # deleting the CRD would delete them
+    """Delete the CRD, unless a RolloutPermit exists: Kubernetes would delete that together with it."""
+    permits = objects.list_by_label(client, ROLLOUT_PERMIT, ALL_NAMESPACES, labels="")
+    if permits:
         raise CommandError(Exit.REFUSED, f"the CRD is in use by RolloutPermit {permits[0]}, and stays")
     _delete_all(client, [PERMIT_CRD])

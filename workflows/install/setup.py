@@ -136,15 +136,13 @@ def _require_supported_versions(facts: DoctorFacts, path: Path) -> list[str]:
     unmet = prerequisites.find_unmet_prerequisites(facts)
     if unmet.is_unsupported:
         steps = prerequisites.format_upgrade_steps(site, unmet.upgrades, "Repeat this command.")
-        raise CommandError(
-            Exit.REFUSED, f"the management cluster's controllers are too old. Nothing was changed. Next, {steps}"
-        )
+        cause = "the management cluster's controllers are too old"
+        raise CommandError(Exit.REFUSED, f"{cause}. Nothing was changed. Next, {steps}")
 
     if not unmet.upgrades:
         return list(unmet.warnings)
-    steps = prerequisites.format_upgrade_steps(
-        site, unmet.upgrades, f"Enable `enforce` in {path}, and repeat this command."
-    )
+    last_step = f"Enable `enforce` in {path}, and repeat this command."
+    steps = prerequisites.format_upgrade_steps(site, unmet.upgrades, last_step)
     return [*unmet.warnings, f"To gate the clusters, {steps}"]
 
 
@@ -187,19 +185,20 @@ def check_installation(
     """Return the results of `doctor`. Checks that fail while an installation starts are repeated for a while."""
     deadline = client.now() + STARTUP_TIMEOUT
     while True:
-        findings = list(run_checks(unconnected.postpone_access_checks(collect_facts(client, site), to_connect)))
-        is_starting = any(check.may_need_time and row.mark is Severity.BAD for check, row in findings)
+        facts = unconnected.postpone_access_checks(collect_facts(client, site), to_connect)
+        results = list(run_checks(facts))
+        is_starting = any(check.may_need_time and row.mark is Severity.BAD for check, row in results)
         if not is_starting or client.now() > deadline:
-            return findings
+            return results
         client.wait(POLL_INTERVAL_SECONDS)
 
 
 def select_rows_to_show(
-    findings: list[tuple[DoctorCheck, ResultRow]], notes: Sequence[Note]
+    results: list[tuple[DoctorCheck, ResultRow]], notes: Sequence[Note]
 ) -> list[tuple[DoctorCheck, ResultRow]]:
     """Return the failures, and the warnings that were not among the notes before the installation."""
     rows = []
-    for doctor_check, row in merge_across_clusters(findings):
+    for doctor_check, row in merge_across_clusters(results):
         if row.mark is Severity.GOOD:
             continue
         if row.mark is Severity.BAD or prerequisites.format_warning(doctor_check, row) not in notes:

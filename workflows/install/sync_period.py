@@ -37,6 +37,8 @@ from workflows.site import Site
 PREVIOUS_PERIOD_ANNOTATION = f"{KEY_PREFIX}previous-sync-period"
 """The annotation that marks a changed holder. It has a provider object's earlier period, and is otherwise empty."""
 SHORT_PERIOD_FLAG = f"{SYNC_PERIOD_FLAG}={RECOMMENDED_PERIOD}"
+_SHORT_PERIOD_SPELLINGS = (RECOMMENDED_PERIOD, f"{RECOMMENDED_PERIOD}0s")
+"""Go writes the duration `1m` as `1m0s`, so a provider object can have either."""
 OPERATOR_WAIT_SECONDS = 30
 PeriodEdit = Callable[[Object, str], Object]
 """A function that takes a holder and the controller's image name, and returns the edited holder."""
@@ -57,11 +59,8 @@ def plan_shortening(client: Client, controllers: list[Object], site: Site) -> li
             kind, namespace, name = _find_holder(client, deployment)
             run = partial(_shorten, client, deployment, image)
             details = (effect, describe_how_to_persist(deployment, image))
-            steps.append(
-                InstallStep(
-                    f"Set the sync period of {kind.name} {namespace}/{name} to {RECOMMENDED_PERIOD}", run, details
-                )
-            )
+            title = f"Set the sync period of {kind.name} {namespace}/{name} to {RECOMMENDED_PERIOD}"
+            steps.append(InstallStep(title, run, details))
     return steps
 
 
@@ -131,10 +130,7 @@ def with_previous_period(holder: Object, image: str) -> Object:
     manager = updated.get("spec", {}).get("manager", {})
     if container := find_container(updated, image):
         container["args"] = [argument for argument in container.get("args", []) if argument != SHORT_PERIOD_FLAG]
-    elif manager.get("syncPeriod") in (
-        RECOMMENDED_PERIOD,
-        f"{RECOMMENDED_PERIOD}0s",
-    ):  # Go writes a duration in the second form
+    elif manager.get("syncPeriod") in _SHORT_PERIOD_SPELLINGS:
         del manager["syncPeriod"]
         if previous:
             manager["syncPeriod"] = previous

@@ -42,12 +42,13 @@ def _call_customize(files: UserFiles, location: str, generated: Manifest) -> Man
     known_attributes = set(vars(template))
     return_value = files.call(location, template)
     if return_value is not None and return_value is not template:
-        raise UserCodeError(
-            f"it returns {short_repr(return_value)}", "change the template that it is given, and return nothing"
-        )
+        advice = "change the template that it is given, and return nothing"
+        raise UserCodeError(f"it returns {short_repr(return_value)}", advice)
 
     # A misspelt assignment, such as `template.lables = ...`, adds an attribute that Hera would silently ignore.
-    for name in vars(template).keys() - known_attributes:
+    unknown_attributes = list(vars(template).keys() - known_attributes)
+    if unknown_attributes:
+        name = unknown_attributes[0]
         cause = f"a WorkflowTemplate has no {name}{did_you_mean(name, known_attributes)}".rstrip("?")
         raise UserCodeError(cause, "correct it")
     return _to_valid_manifest(template)
@@ -64,7 +65,8 @@ def _to_valid_manifest(template: WorkflowTemplate) -> Manifest:
     except Exception as error:
         raise UserCodeError(f"the template is invalid ({printable(str(error), 400)})", advice) from error
 
-    for path in find_differing_paths(manifest, reloaded):
+    path = next(find_differing_paths(manifest, reloaded), None)
+    if path is not None:
         raise UserCodeError(f"Argo has no such field or value: {path}", advice)
     return reloaded  # without the nulls that Hera writes for its own Step
 

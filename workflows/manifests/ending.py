@@ -2,7 +2,7 @@
 
 The hooks must also run after a failure or `argo stop`, so the Workflow's exit handler would be their natural place. But
 the exit handler's message becomes the message of the run, and a handler with several steps always fails with "child
-failed", which hides the cause. The Workflow's exit handler is therefore the single pod `report_template`. The hooks are the exit
+failed", which hides the cause. The Workflow's exit handler is therefore the single pod `report`. The hooks are the exit
 handler of an empty step, `ended`, which Argo also runs after `argo stop`.
 """
 

@@ -32,13 +32,11 @@ def with_kubeconfig(phase: Phase, hook: Hook, template: Manifest) -> Manifest:
         if kind in template:
             container_fields[kind] = _mount_kubeconfig(template[kind])
     if container_set := template.get("containerSet"):
-        container_fields["containerSet"] = container_set | {
-            "containers": list(map(_mount_kubeconfig, container_set["containers"]))
-        }
+        containers = [_mount_kubeconfig(container) for container in container_set["containers"]]
+        container_fields["containerSet"] = container_set | {"containers": containers}
     if not container_fields:
-        raise UserCodeError(
-            "it has workloadRules, but no container of its own", "use a Script, Container or ContainerSet"
-        )
+        advice = "use a Script, Container or ContainerSet"
+        raise UserCodeError("it has workloadRules, but no container of its own", advice)
 
     secret = {"secretName": hook_kubeconfig_secret(phase, hook), "items": [{"key": _CLUSTER_KEY, "path": "kubeconfig"}]}
     volumes = [*template.get("volumes", []), {"name": KUBECONFIG_VOLUME, "secret": secret}]

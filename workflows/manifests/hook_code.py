@@ -78,7 +78,7 @@ class PythonHookLoader:
 
 
 def _as_inline_script(definition: Script, function: Callable[..., Any], hook: Hook) -> Script:
-    """Return a copy of a Script whose source is a standalone program that calls the function. Raises `UserCodeError`."""
+    """Return a copy of a Script whose source is a standalone program that calls the function."""
     script = copy(definition)
     is_for_runner = isinstance(script.constructor, RunnerScriptConstructor)
     try:
@@ -109,7 +109,7 @@ def _unwrap_script(definition: Any) -> Any:
 
 
 def _require_plain_signature(function: Callable[..., Any]) -> None:
-    """Raise `UserCodeError` for an annotation that only Hera's runner would act on, and that would silently do nothing."""
+    """Raise `UserCodeError` for an annotation that only Hera's runner acts on. A hook would silently ignore it."""
     advice = "use plain `str` parameters that are named after the run's values, and return the result"
     function = inspect.unwrap(function)
     for name, raw_annotation in inspect.get_annotations(function).items():
@@ -121,20 +121,17 @@ def _require_plain_signature(function: Callable[..., Any]) -> None:
         markers = get_args(annotation)[1:] if get_origin(annotation) is Annotated else ()
         for marker in markers:
             if isinstance(marker, Artifact):
-                raise UserCodeError(
-                    f"{subject} is annotated as an Artifact, which would not be read or written", advice
-                )
+                cause = f"{subject} is annotated as an Artifact, which would not be read or written"
+                raise UserCodeError(cause, advice)
             if not isinstance(marker, Parameter):
                 continue
             is_renamed = marker.name not in (None, name)
             if name != "return" and (marker.output or is_renamed):
-                raise UserCodeError(
-                    f"{subject} is annotated as the Parameter {marker.name}, which it would not get", advice
-                )
+                cause = f"{subject} is annotated as the Parameter {marker.name}, which it would not get"
+                raise UserCodeError(cause, advice)
             if marker.loads or marker.dumps:
-                raise UserCodeError(
-                    f"{subject} has a Parameter with `loads` or `dumps`, which would not be called", advice
-                )
+                cause = f"{subject} has a Parameter with `loads` or `dumps`, which would not be called"
+                raise UserCodeError(cause, advice)
 
 
 def _has_default_image(script: Script) -> bool:
@@ -161,7 +158,7 @@ def _is_hera_template(definition: Any) -> bool:
 
 
 def _build_manifest(definition: Any) -> Manifest:
-    """Return the manifest of a Hera template. Raise `UserCodeError` if the object is no template, or cannot be a hook."""
+    """Return the manifest of a Hera template. Raise `UserCodeError` if the object cannot be a hook."""
     if not _is_hera_template(definition):
         advice = "decorate a function with @script(), or name an object such as hera.workflows.Container"
         raise UserCodeError(f"it is of type {type(definition).__name__}, not a Hera template", advice)

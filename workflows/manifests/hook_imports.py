@@ -1,7 +1,7 @@
 """Find the modules that a hook's program imports, or forgets to, without running it.
 
 A missing module would fail the hook in the middle of a rollout, so `export` looks for it in the syntax tree. Each
-import gets a `ImportNeed` from its place in the code: an import in a branch is needed only sometimes, and an import under
+import gets an `ImportNeed` from its place in the code: an import in a branch is needed only sometimes, and one under
 `try ... except ImportError: pass` is optional. Only a certain failure stops the export.
 """
 
@@ -150,9 +150,9 @@ def _imported_modules(node: ast.AST) -> list[str]:
             return [alias.name for alias in names]
         case ast.ImportFrom(module, names, level):
             package = "." * level + (module or "")
-            return (
-                [f"{package}.{alias.name}" for alias in names] if package in step_image.PARTIAL_PACKAGES else [package]
-            )
+            if package in step_image.PARTIAL_PACKAGES:  # the image has `google.protobuf`, but not `google.cloud`
+                return [f"{package}.{alias.name}" for alias in names]
+            return [package]
         case ast.Call(ast.Name(called) | ast.Attribute(attr=called), arguments, keywords):
             if called not in ("import_module", "__import__", "run_module"):
                 return []

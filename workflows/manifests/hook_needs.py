@@ -60,6 +60,6 @@ def _secret_dependencies(source: Object) -> Iterator[PodDependency]:
     if get_bool(source, "optional"):
         return
     name = get_str(source, "secretName") or get_str(source, "name")
-    # A volume lists its keys under `get_list`, whereas a `secretKeyRef` has a single `key` itself.
+    # A volume lists its keys under `items`, whereas a `secretKeyRef` has a single `key` itself.
     for selection in get_list(source, "items") or [source]:
         yield PodDependency(SECRET, name, get_str(selection, "key"))

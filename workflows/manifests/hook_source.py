@@ -171,17 +171,25 @@ def _read_definition(function: Callable[..., Any]) -> tuple[str, ast.FunctionDef
 def _find_external_names(function: Callable[..., Any], code: CodeType) -> set[str]:
     """Return the names that the compiled code takes from the function's module or from an enclosing function."""
     outer_names = {*function.__globals__, *function.__code__.co_freevars} - {"__name__"}
-    instructions = list(dis.get_instructions(code))
-    used = {instruction.argval for instruction in instructions if instruction.opname in ("LOAD_GLOBAL", "LOAD_NAME")}
-    used -= {instruction.argval for instruction in instructions if instruction.opname == "STORE_NAME"}
-    nested = (_find_external_names(function, constant) for constant in code.co_consts if isinstance(constant, CodeType))
-    return (used & outer_names).union(*nested)
+    loaded_names: set[str] = set()
+    stored_names: set[str] = set()
+    for instruction in dis.get_instructions(code):
+        if instruction.opname in ("LOAD_GLOBAL", "LOAD_NAME"):
+            loaded_names.add(instruction.argval)
+        elif instruction.opname == "STORE_NAME":
+            stored_names.add(instruction.argval)
+
+    external_names = (loaded_names - stored_names) & outer_names
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):  # the body of a nested function or class
+            external_names |= _find_external_names(function, constant)
+    return external_names
 
 
 def _format_arguments(
     function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str]
 ) -> Iterator[str]:
-    """Yield the source text of each keyword argument with which the program calls the function. Raises `UserCodeError`."""
+    """Yield the source text of each keyword argument in the call of the function. Raises `UserCodeError`."""
     parameters = inspect.signature(function).parameters
     for name, parameter in parameters.items():
         if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):

@@ -45,6 +45,8 @@ ENCODED_VALUES_INPUT = "rollout-values"
 The values are encoded as base64, so that Argo and Kubernetes do not substitute variables in them.
 """
 
+_PATCHED_ACCOUNT = re.compile(r"""serviceAccount(?:Name)?["']?\s*:\s*["']?([^\s"',}]+)""")
+"""Matches the name of a ServiceAccount in the YAML or JSON text of a `podSpecPatch`."""
 _POD_KINDS = ("script", "container", "containerSet", "resource", "data")
 
 
@@ -124,14 +126,12 @@ def _reference_template(phase: Phase, hook: Hook) -> Manifest:
     if names:
         step["arguments"] = {"parameters": name_value_pairs({name: input_tag(name) for name in names})}
 
-    outputs = {"parameters": [result_output("result", TEMPLATE_REF_STEP)]}
-    return {
-        **({"inputs": inputs_section(names)} if names else {}),
-        **({"outputs": outputs} if phase is Phase.BEFORE_MACHINE else {}),
-        "failFast": False,
-        "retryStrategy": _retry_strategy(hook),
-        "steps": [[step]],
-    }
+    template: Manifest = {}
+    if names:
+        template["inputs"] = inputs_section(names)
+    if phase is Phase.BEFORE_MACHINE:
+        template["outputs"] = {"parameters": [result_output("result", TEMPLATE_REF_STEP)]}
+    return template | {"failFast": False, "retryStrategy": _retry_strategy(hook), "steps": [[step]]}
 
 
 def _container_template(hook: Hook) -> Manifest:
@@ -161,9 +161,8 @@ def _python_template(hook: Hook, loader: PythonHookLoader) -> tuple[Manifest, li
 
     if hook.drill and DRY_RUN_INPUT not in is_required_by_name:
         advice = f"add the parameter {DRY_RUN_INPUT} and change nothing unless it is empty, or remove the key"
-        raise UserCodeError(
-            f"it has `drill: true` but no parameter {DRY_RUN_INPUT}, so a drill would do its real work", advice
-        )
+        cause = f"it has `drill: true` but no parameter {DRY_RUN_INPUT}, so a drill would do its real work"
+        raise UserCodeError(cause, advice)
     if is_required_by_name.get(DRY_RUN_INPUT) and DRY_RUN_INPUT not in (*hook.values, *hook.with_):
         raise UserCodeError(f"it requires {DRY_RUN_INPUT}, which only a hook with `drill: true` gets", "set that key")
     require_matching_parameters(is_required_by_name, hook.with_, hook.values)
@@ -197,7 +196,7 @@ def find_service_accounts(template: Manifest) -> Iterator[str]:
     for owner in (template, template.get("executor") or {}):
         if account := owner.get("serviceAccountName"):
             yield account
-    yield from re.findall(r"""serviceAccount(?:Name)?["']?\s*:\s*["']?([^\s"',}]+)""", template.get("podSpecPatch", ""))
+    yield from _PATCHED_ACCOUNT.findall(template.get("podSpecPatch", ""))
 
 
 def find_container_images(template: Manifest) -> Iterator[str]:
@@ -206,7 +205,7 @@ def find_container_images(template: Manifest) -> Iterator[str]:
 
 
 def _require_account(hook: Hook, template: Manifest) -> None:
-    """Raise `UserCodeError` if a hook's template names a different ServiceAccount than the config file sets for that hook.
+    """Raise `UserCodeError` if a hook's template and the config file name different ServiceAccounts.
 
     The exported RBAC and the `doctor` command consider only the ServiceAccount in the config file.
     """

@@ -15,11 +15,12 @@ _MACHINE_VALUES = _RUN_VALUES | {
     "old_version": "v1.35.4",
     "new_version": "v1.36.1",
 }
+_AFTER_MACHINE_VALUES = {"successor": "homelab-workers-new", "successor_node": "worker-1", "prepared": ""}
+
 SAMPLE_VALUES_BY_PHASE = {
     Phase.BEFORE_ROLLOUT: _MACHINE_VALUES,  # the first machine
     Phase.BEFORE_MACHINE: _MACHINE_VALUES,
-    Phase.AFTER_MACHINE: _MACHINE_VALUES
-    | {"successor": "homelab-workers-new", "successor_node": "worker-1", "prepared": ""},
+    Phase.AFTER_MACHINE: _MACHINE_VALUES | _AFTER_MACHINE_VALUES,
     Phase.AFTER_ROLLOUT: _RUN_VALUES | {"outcome": "succeeded"},
 }
 """The values that a run gives to the hooks of each phase. All others are empty there."""

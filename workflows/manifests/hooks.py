@@ -15,6 +15,7 @@ from itertools import chain
 
 from guards.shared.hooks import CALL_PARAMETER, Phase
 from guards.shared.trials import TRIALS_TEMPLATE, TRY_TEMPLATE, VERDICT_TEMPLATE
+from workflows.manifests.expressions import expression_tag
 from workflows.manifests.hook_code import PythonHookLoader
 from workflows.manifests.hook_template import ENCODED_VALUES_INPUT, build_hook_template
 from workflows.manifests.key_order import move_name_keys_first
@@ -36,7 +37,7 @@ def build_templates(site: Site) -> list[Manifest]:
     This imports the user's Python hook files, unless `site` disables that. Raises SiteError if a hook cannot be
     imported or used.
 
-    Add the templates to the WorkflowTemplate after `pinned()` has overridden Argo's `workflowDefaults` in it.
+    Add the templates to the WorkflowTemplate only after `pin_workflow_defaults`, so that they keep their timeouts.
     """
     loader = PythonHookLoader(site.hook_files.folder, site.image.reference) if site.hook_files.importable else None
     manifests = []
@@ -123,12 +124,14 @@ def build_hook_step(hook: Hook, template: Manifest, key: str, values: str = "") 
     be valid even if the hook is skipped, because Argo substitutes them before it evaluates `when`.
     """
     values_expression = values or f"{DECODED_CALL}['{key}']"
-    argument_values = {name: f"{{{{={values_expression}?.{name} ?? ''}}}}" for name in hook.values}
-    argument_values |= {ENCODED_VALUES_INPUT: f"{{{{=toBase64(toJson({values_expression}))}}}}"} | hook.with_
+    argument_values = {name: expression_tag(f"{values_expression}?.{name} ?? ''") for name in hook.values}
+    argument_values[ENCODED_VALUES_INPUT] = expression_tag(f"toBase64(toJson({values_expression}))")
+    argument_values |= hook.with_
+
     declared = [parameter["name"] for parameter in input_parameters(template)]
     arguments = {name: argument_values[name] for name in declared if name in argument_values}
 
-    step = {"name": key, "template": template["name"], "when": f"{{{{='{key}' in {DECODED_CALL}}}}}"}
+    step = {"name": key, "template": template["name"], "when": expression_tag(f"'{key}' in {DECODED_CALL}")}
     if arguments:
         step["arguments"] = {"parameters": name_value_pairs(arguments)}
     return step

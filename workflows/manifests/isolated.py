@@ -1,8 +1,8 @@
 """Build Hera objects that are unaffected by how the calling program uses Hera.
 
-The caller's open `with Workflow(...)` blocks live in context variables, which `isolate_hera_context` hides. Defaults and pre-build
-hooks in Hera's `global_config` apply only to an exact class, so this module uses subclasses. Nothing global is
-modified, so other threads are unaffected.
+The caller's open `with Workflow(...)` blocks live in context variables, which `isolate_hera_context` hides. Defaults
+and pre-build hooks in Hera's `global_config` apply only to an exact class, so this module uses subclasses. Nothing
+global is modified, so other threads are unaffected.
 """
 
 from collections.abc import Callable

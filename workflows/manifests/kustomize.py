@@ -38,10 +38,10 @@ def transformer_config(site: Site) -> Manifest:
         container_keys.append("sidecars[]")
     if any(cluster_storage_entries(site, cluster) for cluster in site.clusters):
         container_keys.append("container")
-    extra_paths = (
-        BASE_TRANSFORMER_CONFIG["images"][0] | {"path": f"spec/templates[]/{key}/image"} for key in container_keys
-    )
-    return {"images": [*BASE_TRANSFORMER_CONFIG["images"], *extra_paths]}
+
+    script_field = BASE_TRANSFORMER_CONFIG["images"][0]
+    extra_fields = [script_field | {"path": f"spec/templates[]/{key}/image"} for key in container_keys]
+    return {"images": [script_field, *extra_fields]}
 
 
 def kustomization(*resources: str, **extra_fields: object) -> Manifest:
@@ -72,9 +72,8 @@ def patch_component(patch: str) -> Manifest:
 def template_kustomization(site: Site, *resources: str) -> Manifest:
     """Return the WorkflowTemplate's kustomization, which pins the image and decrypts any configured secrets."""
     generators = {"generators": [SECRET_GENERATOR_FILE]} if site.secrets else {}
-    return kustomization(
-        *resources, **generators, configurations=[CONFIGURATION_FILE], images=[build_image_entry(site.image)]
-    )
+    images = [build_image_entry(site.image)]
+    return kustomization(*resources, **generators, configurations=[CONFIGURATION_FILE], images=images)
 
 
 def secret_generator(site: Site) -> Manifest:
@@ -145,9 +144,8 @@ def dangling_entries(actual: Manifest, files: Collection[str]) -> Manifest:
         is_local_yaml = name.endswith((".yaml", ".yml")) and "/" not in name
         return bool(is_local_yaml) and name not in files
 
-    return _without_empty(
-        {key: list(filter(is_missing_file, entries)) for key, entries in _list_fields(actual).items()}
-    )
+    dangling = {key: list(filter(is_missing_file, entries)) for key, entries in _list_fields(actual).items()}
+    return _without_empty(dangling)
 
 
 def find_image_entries(actual: Manifest, name: str) -> list[Manifest]:

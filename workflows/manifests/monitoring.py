@@ -63,9 +63,8 @@ def build(site: Site) -> Iterator[Manifest]:
     alert_batches = split_by_size(((alert, alert) for alert in alerts), MAX_OBJECT_BYTES)
     for name, rules in name_batches(MONITORING_OBJECT_NAME, alert_batches):
         spec = {"groups": [{"name": NAME, "rules": rules}]}
-        yield build_manifest(
-            "monitoring.coreos.com/v1", "PrometheusRule", build_metadata(name, site.argo.namespace), spec=spec
-        )
+        metadata = build_metadata(name, site.argo.namespace)
+        yield build_manifest("monitoring.coreos.com/v1", "PrometheusRule", metadata, spec=spec)
 
     dashboard = {f"{NAME}.json": json.dumps(_dashboard(), indent=1) + "\n"}
     yield build_manifest("v1", "ConfigMap", _metadata(site, grafana_dashboard="1"), data=dashboard)
@@ -77,12 +76,13 @@ def _metadata(site: Site, **labels: str) -> Manifest:
 
 
 def _general_alerts() -> Iterator[Manifest]:
+    """Yield the alerts that apply in both watch mode and enforce mode."""
+    notice_seconds = int(CERTIFICATE_NOTICE_PERIOD.total_seconds())
+    changing_clusters = f"count by (namespace, cluster_name) ({MACHINES_IN_TRANSITION})"
     active_runs = f'label_replace({LEASE_AGE} < 300, "cluster_name", "$1", "lease", "{lease_name("(.+)")}")'
     yield _alert(
         "CapiRolloutUnwatched",
-        expression=(
-            f"count by (namespace, cluster_name) ({MACHINES_IN_TRANSITION})\nunless on (namespace, cluster_name)\n{active_runs}"
-        ),
+        expression=f"{changing_clusters}\nunless on (namespace, cluster_name)\n{active_runs}",
         pending_for="10m",
         summary=(
             "Machines of {{ $labels.namespace }}/{{ $labels.cluster_name }} are being replaced and nobody watches"
@@ -100,9 +100,7 @@ def _general_alerts() -> Iterator[Manifest]:
     # or a queued run, and the metrics would show no hold then.
     yield _alert(
         "CapiCertificatesExpiring",
-        expression=(
-            f"min by (namespace, cluster_name) ({EXPIRY_METRIC} > 0) < time() + {int(CERTIFICATE_NOTICE_PERIOD.total_seconds())}"
-        ),
+        expression=f"min by (namespace, cluster_name) ({EXPIRY_METRIC} > 0) < time() + {notice_seconds}",
         pending_for="10m",
         summary=(
             "Certificates of {{ $labels.namespace }}/{{ $labels.cluster_name }} "
@@ -140,13 +138,12 @@ def _recent_failures_query() -> str:
     recent = f"last_over_time({FAILED_RUNS}[1h])"
     earlier = f"last_over_time({FAILED_RUNS}[7d] offset 1h)"
     reset = f"(last_over_time({FAILED_RUNS}[7d]) unless {FAILED_RUNS}) and on (job, instance) up == 1"
-    return "\nor\n".join(
-        (
-            f"increase({FAILED_RUNS}[1h]) > 0",
-            f"({recent} unless {recent} == {earlier})",  # new, or changed during a gap
-            f"({FAILED_RUNS} and count_over_time(({reset})[1h:1m]))",  # back at its old value after a controller restart
-        )
-    )
+
+    has_increased = f"increase({FAILED_RUNS}[1h]) > 0"
+    is_new_or_changed_in_gap = f"({recent} unless {recent} == {earlier})"
+    # A restart of the controller resets the counter, and a further failure can bring it back to its old value.
+    is_back_after_restart = f"({FAILED_RUNS} and count_over_time(({reset})[1h:1m]))"
+    return "\nor\n".join((has_increased, is_new_or_changed_in_gap, is_back_after_restart))
 
 
 def _attention_alert() -> Manifest:

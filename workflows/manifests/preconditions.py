@@ -52,10 +52,8 @@ def _cluster_rules(site: Site, cluster: Cluster) -> Iterator[tuple[str, RbacRule
     adapter = site.adapter_of(cluster)
     if site.preconditions.talosctl and adapter and adapter.uses_talos:
         # The rule is cluster-wide, because the Talos provider's namespace differs between installations.
-        yield (
-            CLUSTER_WIDE,
-            RbacRule(TALOS_PROVIDER.group, (TALOS_PROVIDER.plural,), verbs=("get",), names=(TALOS_PROVIDER_NAME,)),
-        )
+        rule = RbacRule(TALOS_PROVIDER.group, (TALOS_PROVIDER.plural,), verbs=("get",), names=(TALOS_PROVIDER_NAME,))
+        yield CLUSTER_WIDE, rule
 
 
 def template_rules(site: Site, cluster: Cluster) -> Iterator[RbacRule]:
@@ -65,9 +63,9 @@ def template_rules(site: Site, cluster: Cluster) -> Iterator[RbacRule]:
     For a control-plane kind that this tool does not support, the workers are assumed to use KubeadmConfigTemplates.
     """
     adapter = site.adapter_of(cluster)
-    yield RbacRule(
-        BOOTSTRAP_GROUP, (adapter.bootstrap_template.plural if adapter else "kubeadmconfigtemplates",), _LIST
-    )
+    bootstrap_resource = adapter.bootstrap_template.plural if adapter else "kubeadmconfigtemplates"
+    yield RbacRule(BOOTSTRAP_GROUP, (bootstrap_resource,), _LIST)
+
     for provider in cluster.infrastructure:
         kinds = [provider.templates]
         if provider.machines == "Metal3Machine":

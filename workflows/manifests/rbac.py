@@ -117,9 +117,8 @@ def list_bound_roles(site: Site) -> Iterator[BoundRole]:
         run_rules += POD_EVENT_RULES
     yield BoundRole(RUN_ROLE, site.argo.namespace, run_rules, accounts=step_accounts)
     if site.has_hooks:
-        yield BoundRole(
-            HOOK_ACCOUNT, site.argo.namespace, HOOK_RULES, accounts=(HOOK_ACCOUNT, *user_managed_accounts(site))
-        )
+        hook_accounts = (HOOK_ACCOUNT, *user_managed_accounts(site))
+        yield BoundRole(HOOK_ACCOUNT, site.argo.namespace, HOOK_RULES, accounts=hook_accounts)
 
     readers = (*step_accounts, DRILL_ACCOUNT)
     for namespace, rules in checks.rbac_rules_by_namespace(site).items():
@@ -163,12 +162,8 @@ def _trigger_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
     """Yield the Roles with which the triggers read the control planes of a namespace."""
     control_planes = tuple(adapter.kind for adapter in site.adapters_in(namespace))
     if control_planes and site.events.enabled:
-        yield BoundRole(
-            EVENT_SOURCE_ACCOUNT,
-            namespace,
-            rules_for(control_planes, EVENT_SOURCE_VERBS),
-            accounts=(EVENT_SOURCE_ACCOUNT,),
-        )
+        rules = rules_for(control_planes, EVENT_SOURCE_VERBS)
+        yield BoundRole(EVENT_SOURCE_ACCOUNT, namespace, rules, accounts=(EVENT_SOURCE_ACCOUNT,))
     if site.backstop:
         yield from _backstop_roles(site, namespace)
 
@@ -183,9 +178,8 @@ def _backstop_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
     for name, clusters in name_batches(BACKSTOP_NAME, split_by_count(site.clusters_in(namespace), CLUSTERS_PER_ROLE)):
         leases = tuple(lease_name(cluster.name) for cluster in clusters)
         permits = tuple(permit_name(cluster.name) for cluster in clusters if site.enforces(cluster))
-        yield BoundRole(
-            name, namespace, backstop_rules(tuple(provider_kinds), leases, permits), accounts=(BACKSTOP_NAME,)
-        )
+        rules = backstop_rules(tuple(provider_kinds), leases, permits)
+        yield BoundRole(name, namespace, rules, accounts=(BACKSTOP_NAME,))
 
 
 def _optional_account_roles(site: Site) -> Iterator[BoundRole]:
@@ -206,25 +200,22 @@ def _settings_roles(site: Site, account: str) -> Iterator[BoundRole]:
     if settings.needs_config_maps(site):
         for name, clusters in name_batches(f"{account}-settings", split_by_count(site.clusters, CLUSTERS_PER_ROLE)):
             names = tuple(settings_name(cluster.namespace, cluster.name) for cluster in clusters)
-            yield BoundRole(
-                name, site.argo.namespace, (RbacRule("", (CONFIG_MAP.plural,), ("get",), names),), accounts=(account,)
-            )
+            rule = RbacRule("", (CONFIG_MAP.plural,), verbs=("get",), names=names)
+            yield BoundRole(name, site.argo.namespace, (rule,), accounts=(account,))
 
 
 def _guard_roles(site: Site) -> Iterator[BoundRole]:
-    """Yield the Roles of the account for the public guards. Its only write is the task result that every pod needs."""
+    """Yield the Roles for users' scripts that call the `guards` API. They may write only Argo's task results."""
     yield BoundRole(f"{GUARDS_ACCOUNT}-run", site.argo.namespace, GUARDS_RULES, accounts=(GUARDS_ACCOUNT,))
     yield from _settings_roles(site, GUARDS_ACCOUNT)
     for namespace in site.namespaces:
-        machine_resources = tuple(
-            dict.fromkeys((kind.group, kind.plural) for kind in site.infrastructure_in(namespace))
-        )
+        machine_kinds = site.infrastructure_in(namespace)
+        machine_resources = tuple(dict.fromkeys((kind.group, kind.plural) for kind in machine_kinds))
         provider_kinds = tuple(chain.from_iterable(adapter.granted for adapter in site.adapters_in(namespace)))
         read_rules = select_read_only_rules(cluster_rules(machine_resources, (), providers=provider_kinds))
 
-        for name, clusters in name_batches(
-            GUARDS_ACCOUNT, split_by_count(site.clusters_in(namespace), CLUSTERS_PER_ROLE)
-        ):
+        batches = split_by_count(site.clusters_in(namespace), CLUSTERS_PER_ROLE)
+        for name, clusters in name_batches(GUARDS_ACCOUNT, batches):
             rules = list(read_rules)
             leases = tuple(lease_name(cluster.name) for cluster in clusters)
             rules.append(RbacRule(LEASE.group, (LEASE.plural,), ("get",), leases))
@@ -244,9 +235,8 @@ def _role_and_binding(site: Site, bound_role: BoundRole) -> tuple[Manifest, Mani
         # Several installations can share a management cluster, so a ClusterRole's name includes the run namespace.
         name = f"{name}.{site.argo.namespace}"
 
-    role = build_manifest(
-        f"{_RBAC_GROUP}/v1", kind, build_metadata(name, namespace), rules=[_rule_manifest(rule) for rule in rules]
-    )
+    rule_manifests = [_rule_manifest(rule) for rule in rules]
+    role = build_manifest(f"{_RBAC_GROUP}/v1", kind, build_metadata(name, namespace), rules=rule_manifests)
     binding = build_manifest(
         f"{_RBAC_GROUP}/v1",
         f"{kind}Binding",

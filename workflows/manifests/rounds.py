@@ -64,6 +64,7 @@ _REST_STEP = "rest"
 _HAS_BEGUN = f"steps['{_ROUND_STEPS[0]}'].status != 'Skipped'"
 """False if `next` found no round, or failed. No further batch may follow then, or the loop would spin."""
 _HAS_NOT_ENDED = f"all({_ROUND_STEPS}, steps[#].outputs?.parameters?.{ROUND} != '{NO_ROUND}')"
+"""True unless a round of this batch has reported that none follows. In Argo's `all`, `#` is the current list item."""
 _LAST_OUTPUT = (
     f"let ran = findLast({[*_ROUND_STEPS, _MORE_STEP, _REST_STEP]}, steps[#].status != 'Skipped');\n"
     f"ran == nil ? '{NO_ROUND}' : "
@@ -82,9 +83,8 @@ def build_rounds_template(site: Site) -> Steps:
     It runs in parallel with the step that supervises the rollout, and stops when that step ends. That step decides what
     a failure means, so a batch never fails. After a failed round, the next batch starts with a `next` pod.
     """
-    next_pod = _relay_pod(
-        site, NEXT_ROUND_TEMPLATE, [name for name in ROUND_FIELDS if name not in _call_fields(*_BEFORE_PHASES)]
-    )
+    output_fields = [name for name in ROUND_FIELDS if name not in _call_fields(*_BEFORE_PHASES)]
+    next_pod = _relay_pod(site, NEXT_ROUND_TEMPLATE, output_fields)
     single_round = _build_round_template(site)
     optional_inputs = [Parameter(name=ROUND, default=""), Parameter(name="levels", default=str(MAX_BATCH_DEPTH))]
 
@@ -213,10 +213,13 @@ def _pod_arguments(round_number: str) -> dict[str, str]:
 def _relay_pod(site: Site, name: str, results: list[str], title: str = "") -> Script:
     """Return the template of a pod that polls the Lease, and outputs `results` and the following round."""
     cluster = {key: f"{{{{workflow.parameters.{key}}}}}" for key in ("clusterName", "clusterNamespace")}
-    fixed_inputs = [
-        Parameter(name=key, value=value) for key, value in (cluster | FIXED_STEP_INPUTS | {"chained": "true"}).items()
-    ]
-    caller_inputs = required_inputs("round", "sequence", "scope", *(["stage"] if name == STAGE_TEMPLATE else []))
+    fixed_values = cluster | FIXED_STEP_INPUTS | {"chained": "true"}
+    fixed_inputs = [Parameter(name=key, value=value) for key, value in fixed_values.items()]
+
+    caller_inputs = required_inputs("round", "sequence", "scope")
+    if name == STAGE_TEMPLATE:
+        caller_inputs += required_inputs("stage")
+
     pod_outputs = [file_output(result, default="") for result in (*results, ROUND)]
     return build_guards_script(
         site,

@@ -46,9 +46,8 @@ def format_site_values(site: Site) -> str:
 
 def site_wide_values(site: Site) -> dict[str, str]:
     """Return the run parameter values that apply unless a cluster has its own."""
-    fallbacks = {
-        spec.name: parameter_default(site, spec) or "" for spec in USER_PARAMETER_SPECS if varies_by_cluster(site, spec)
-    }
+    varying_specs = [spec for spec in USER_PARAMETER_SPECS if varies_by_cluster(site, spec)]
+    fallbacks = {spec.name: parameter_default(site, spec) or "" for spec in varying_specs}
     defaults = fallbacks | _notify_parameters(site.notify) | site.windows_of_runs
     if site.waits:  # the steps then apply the deadline, because Argo would also count deliberate waits
         defaults["deadline"] = site.argo.deadline

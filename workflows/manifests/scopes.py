@@ -3,6 +3,16 @@
 In enforce mode, one step grants the permits to remove machines. In parallel, other steps run each machine's hooks and
 display its progress in the Argo UI. Further steps make the run wait, such as for an approval or for the
 `maxConcurrentClusters` semaphore.
+
+For the workers of a site with approvals, the templates call each other like this:
+
+    roll-workers
+      supervise-workers  named queue-workers if it holds the semaphore
+        preflight        checks the cluster again after a wait
+        workers          the supervisor, which grants the permits, and ends early to ask for a wait
+        rounds           in parallel with the supervisor: each machine's hooks
+      waiting            only if the supervisor has asked for a wait
+      roll-workers       starts over after the wait
 """
 
 from collections.abc import Sequence
@@ -72,9 +82,8 @@ def build_preflight(site: Site, *, tries_hooks: bool) -> Script:
     if tries_hooks:
         # If the step image does not write this output, the non-empty default fails the trials instead of skipping them.
         results.append(file_output(CALL_PARAMETER, default="e30="))  # base64 of {}
-    return build_step_template(
-        site, "preflight", *results, summary_output(), timeline_output(), notifies=False, **INITIAL_PROGRESS
-    )
+    results += [summary_output(), timeline_output()]
+    return build_step_template(site, "preflight", *results, notifies=False, **INITIAL_PROGRESS)
 
 
 def build_scope_templates(site: Site, preflight_template: Script) -> Sequence[Script | Steps]:
@@ -85,9 +94,8 @@ def build_scope_templates(site: Site, preflight_template: Script) -> Sequence[Sc
 
     def build_supervisor(name: str) -> Script:
         wait_outputs = [file_output(key, default="") for key in suspension.SUSPENSION_OUTPUTS if site.suspends]
-        return build_step_template(
-            site, name, summary_output(), timeline_output(), *wait_outputs, may_remediate=True, **INITIAL_PROGRESS
-        )
+        outputs = [summary_output(), timeline_output(), *wait_outputs]
+        return build_step_template(site, name, *outputs, may_remediate=True, **INITIAL_PROGRESS)
 
     supervisors = [build_supervisor(name) for name in SCOPES]
     if not site.enforced:
@@ -113,9 +121,8 @@ def _build_scope_template(site: Site, supervisor: Script, shared: SharedTemplate
 
     name = f"roll-{supervisor.name}"
     work_step = QUEUE_TEMPLATE if site.max_concurrent_clusters else "roll"
-    decision = (
-        _decision_expression(CONTINUE_STEP, WAIT_STEP, work_step) if shared.waiting else _decision_expression(work_step)
-    )
+    deciding_steps = [CONTINUE_STEP, WAIT_STEP, work_step] if shared.waiting else [work_step]
+    decision = _decision_expression(*deciding_steps)
 
     with Steps(
         name=name,
@@ -141,13 +148,13 @@ def _build_scope_template(site: Site, supervisor: Script, shared: SharedTemplate
                 arguments=request | {"id": f"{{{{steps.{work_step}.id}}}}"},
                 when=expression_tag(f"({step_output(work_step, SUSPEND_OUTPUT)}) != ''"),
             )
+
+            wait_decision = step_output(WAIT_STEP, DECISION_OUTPUT)
             Step(
                 name=CONTINUE_STEP,
                 template=name,
                 arguments=forward_inputs(ENFORCED_OUTPUT) | {RESTARTED_INPUT: "true"},
-                when=expression_tag(
-                    f"steps.{WAIT_STEP}.status == 'Succeeded' && ({step_output(WAIT_STEP, DECISION_OUTPUT)}) == 'roll'"
-                ),
+                when=expression_tag(f"steps.{WAIT_STEP}.status == 'Succeeded' && ({wait_decision}) == 'roll'"),
             )
     return roll
 
@@ -203,7 +210,7 @@ def _build_supervision_template(site: Site, supervisor: Script, shared: SharedTe
             )
 
         with supervision.parallel():
-            Step(name="supervise", template=supervisor, when=may_roll and expression_tag(may_roll))
+            Step(name="supervise", template=supervisor, when=expression_tag(may_roll) if may_roll else None)
             Step(
                 name=ROUNDS_TEMPLATE,
                 template=shared.rounds,

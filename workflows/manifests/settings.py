@@ -35,21 +35,18 @@ def needs_config_maps(site: Site) -> bool:
     if len(site.notify_secrets) > MAX_MOUNTED_SECRETS:
         return True
     # Earlier releases measured only the JSON. It still counts, so that an upgrade does not remove a site's ConfigMaps.
-    return (
-        len(json.dumps(values_by_cluster(site))) > MAX_INLINE_BYTES
-        or json_size(format_site_values(site)) > MAX_INLINE_BYTES
-    )
+    if len(json.dumps(values_by_cluster(site))) > MAX_INLINE_BYTES:
+        return True
+    return json_size(format_site_values(site)) > MAX_INLINE_BYTES
 
 
 def semaphore_manifests(site: Site) -> list[Manifest]:
     """Return the semaphore's ConfigMap in a list, which is empty if `maxConcurrentClusters` is not set."""
     limit = site.max_concurrent_clusters
-    data = {SEMAPHORE_KEY: str(limit)}
-    return (
-        [build_manifest("v1", "ConfigMap", build_metadata(SEMAPHORE_CONFIG_MAP, site.argo.namespace), data=data)]
-        if limit
-        else []
-    )
+    if not limit:
+        return []
+    metadata = build_metadata(SEMAPHORE_CONFIG_MAP, site.argo.namespace)
+    return [build_manifest("v1", "ConfigMap", metadata, data={SEMAPHORE_KEY: str(limit)})]
 
 
 def config_maps(site: Site) -> list[Manifest]:

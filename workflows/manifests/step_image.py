@@ -92,10 +92,11 @@ def may_have_module(module: str) -> bool:
     """Return whether some build of the step image has a module, judged by the package that it is in."""
     if _is_in_package(module, OMITTED_PACKAGE):
         return False
-    is_shipped = any(
-        _is_in_package(module, package) or _is_in_package(package, module) for package in _INSTALLED_PACKAGES
-    )
-    return is_shipped or is_standard_module(module) or module.partition(".")[0] in BUILD_DEPENDENT_MODULES
+    for package in _INSTALLED_PACKAGES:
+        # The second case is a parent of an installed package, such as `google` for `google.protobuf`.
+        if _is_in_package(module, package) or _is_in_package(package, module):
+            return True
+    return is_standard_module(module) or module.partition(".")[0] in BUILD_DEPENDENT_MODULES
 
 
 def _is_private_standard_module(name: str) -> bool:

@@ -181,7 +181,7 @@ def summary_output() -> Parameter:
 
 
 def timeline_output() -> Parameter:
-    """Return the `timeline_output` output parameter, which holds a shortened copy of the step's log.
+    """Return the `timeline` output parameter, which holds a shortened copy of the step's log.
 
     It is stored in the Workflow, so it survives the replacement of the machine that ran the pod.
     """

@@ -65,9 +65,8 @@ def step_template(site: Site, phase: Phase, hook: StorageHook, values_input: str
     }
 
     if verifies_changer:
-        manifest["initContainers"] = [
-            {"name": ACCESS_ARGUMENT, **build_container(ACCESS_ARGUMENT, "reader", "changer")}
-        ]
+        access_check = build_container(ACCESS_ARGUMENT, "reader", "changer")
+        manifest["initContainers"] = [{"name": ACCESS_ARGUMENT, **access_check}]
     if phase is Phase.BEFORE_MACHINE:
         manifest["outputs"] = _outputs_section("result")
     if phase is Phase.AFTER_MACHINE:

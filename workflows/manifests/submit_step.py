@@ -24,9 +24,9 @@ CLUSTER_PARAMETERS = ("clusterName", "clusterNamespace")
 def build_submit_template(site: Site) -> Script:
     """Return the template that all rollout steps of a Workflow share."""
     inputs = [Parameter(name="cluster"), Parameter(name="clusters")]
-    inputs += [
-        Parameter(name=spec.name, default="") for spec in USER_PARAMETER_SPECS if spec.name not in CLUSTER_PARAMETERS
-    ]
+    for spec in USER_PARAMETER_SPECS:
+        if spec.name not in CLUSTER_PARAMETERS:
+            inputs.append(Parameter(name=spec.name, default=""))
     fixed_inputs = steps.FIXED_STEP_INPUTS | {"node": "{{node.name}}"}
     inputs += [Parameter(name=name, value=value) for name, value in fixed_inputs.items()]
 

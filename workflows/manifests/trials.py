@@ -39,6 +39,7 @@ from workflows.manifests.steps import (
     build_guards_script,
     file_output,
 )
+from workflows.manifests.template_fields import inputs_section, name_value_pairs
 from workflows.manifests.trial_pods import build_trial_template, required_secret_keys
 from workflows.site import Site
 from workflows.site.hooks import Hook
@@ -76,28 +77,16 @@ def build_templates(site: Site, hook_templates: list[Manifest], *, drill: bool) 
         sidecar = Trial(SIDECAR_TRIAL, "talosctl sidecar", TrialMethod.SIDECAR, TRIAL_TIMEOUT_SECONDS)
         trials.append(sidecar)
         pods.append(_with_name_and_timeout(sidecar, _sidecar_trial(site, talosctl_image, account)))
-        tasks.append(
-            {
-                "name": SIDECAR_TRIAL,
-                "template": sidecar.template,
-                "when": expression_tag(f"'{SIDECAR_TRIAL}' in {DECODED_CALL}"),
-            }
-        )
+        is_selected = expression_tag(f"'{SIDECAR_TRIAL}' in {DECODED_CALL}")
+        tasks.append({"name": SIDECAR_TRIAL, "template": sidecar.template, "when": is_selected})
 
-    call_input = {"parameters": [{"name": CALL_PARAMETER}]}
-    call_argument = {
-        "arguments": {"parameters": [{"name": CALL_PARAMETER, "value": forward_inputs(CALL_PARAMETER)[CALL_PARAMETER]}]}
-    }
-    steps = [{"name": VERDICT_TEMPLATE, "template": VERDICT_TEMPLATE, **call_argument}]
+    call_input = inputs_section([CALL_PARAMETER])
+    arguments = {"parameters": name_value_pairs(forward_inputs(CALL_PARAMETER))}
+    steps: list[Manifest] = [{"name": VERDICT_TEMPLATE, "template": VERDICT_TEMPLATE, "arguments": arguments}]
     if tasks:
-        steps.append(
-            {
-                "name": TRY_TEMPLATE,
-                "template": TRY_TEMPLATE,
-                **call_argument,
-                "continueOn": {"failed": True, "error": True},
-            }
-        )
+        # A failed trial does not fail the template itself. The verdict step does, with an explanation.
+        try_step = {"name": TRY_TEMPLATE, "template": TRY_TEMPLATE, "arguments": arguments}
+        steps.append(try_step | {"continueOn": {"failed": True, "error": True}})
         pods.insert(0, {"name": TRY_TEMPLATE, "inputs": call_input, "dag": {"failFast": False, "tasks": tasks}})
 
     root = {"name": TRIALS_TEMPLATE, "inputs": call_input, "failFast": False, "steps": [steps]}
@@ -183,9 +172,9 @@ def _build_task(hook_trial: _HookTrial, trials: list[Trial]) -> Manifest:
         result = f"{task}.outputs?.parameters?.result ?? {task}.outputs.result ?? ''"
         prepared += f"{task}.status == 'Succeeded' && {call}?.{PREPARED_BY_INPUT} == '{name}' ? ({result}) : "
     values = f"sprig.set({call} ?? sprig.dict(), 'prepared', {prepared}'')"
-    return build_hook_step(hook, template, trial.name, values) | {
-        "depends": " && ".join(map(_ended_condition, dependencies))
-    }
+
+    depends = " && ".join(map(_ended_condition, dependencies))
+    return build_hook_step(hook, template, trial.name, values) | {"depends": depends}
 
 
 def _ended_condition(task: str) -> str:
@@ -205,21 +194,17 @@ def _sidecar_trial(site: Site, talosctl_image: str, account: str) -> Manifest:
 @isolate_hera_context
 def _build_verdict_template(site: Site, trials: list[Trial], drill: bool) -> Manifest:
     """Return the template of the pod that waits for these trials and reports their results."""
-    fixed_inputs = {
-        key: f"{{{{workflow.parameters.{key}}}}}" for key in ("clusterName", "clusterNamespace")
-    } | FIXED_STEP_INPUTS
-    fixed_inputs |= {"trials": encode_trials(trials), "drill": str(drill).lower()}
-    parameters = [
-        *required_inputs(CALL_PARAMETER),
-        *(Parameter(name=name, value=value) for name, value in fixed_inputs.items()),
-    ]
+    cluster_inputs = {key: f"{{{{workflow.parameters.{key}}}}}" for key in ("clusterName", "clusterNamespace")}
+    fixed_inputs = cluster_inputs | FIXED_STEP_INPUTS | {"trials": encode_trials(trials), "drill": str(drill).lower()}
+    parameters = required_inputs(CALL_PARAMETER)
+    parameters += [Parameter(name=name, value=value) for name, value in fixed_inputs.items()]
+
     progress = {} if drill else INITIAL_PROGRESS
     rows = file_output(ROWS_OUTPUT, default="[]")
-    return _to_manifest(
-        build_guards_script(
-            site, VERDICT_TEMPLATE, parameters, outputs=[rows], retry_strategy=STEP_RETRY_STRATEGY, **progress
-        )
+    script = build_guards_script(
+        site, VERDICT_TEMPLATE, parameters, outputs=[rows], retry_strategy=STEP_RETRY_STRATEGY, **progress
     )
+    return _to_manifest(script)
 
 
 def _to_manifest(step: object) -> Manifest:

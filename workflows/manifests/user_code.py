@@ -40,7 +40,7 @@ class UserFiles:
         return attributes[name]
 
     def call(self, location: str, argument: object) -> object:
-        """Call the function `FILE:ATTRIBUTE` in the surroundings in which its file is imported. Raises `UserCodeError`."""
+        """Call the function `FILE:ATTRIBUTE` in the same environment as its file's import. Raises `UserCodeError`."""
         function = self.load_attribute(location)
         module = self._load_module(location.rpartition(":")[0])
         try:
@@ -48,9 +48,8 @@ class UserFiles:
                 return function(argument)
         except (Exception, SystemExit) as error:
             where = _error_location(error, Path(str(module.__file__)))
-            raise UserCodeError(
-                f"{where} raised {type(error).__name__}: {printable(str(error), 400)}", "fix the function"
-            ) from error
+            cause = f"{where} raised {type(error).__name__}: {printable(str(error), 400)}"
+            raise UserCodeError(cause, "fix the function") from error
 
     def _load_module(self, file: str) -> ModuleType:
         path = (self._folder / file).absolute()

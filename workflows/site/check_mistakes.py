@@ -156,9 +156,8 @@ def _expression_mistakes(check: ObjectCheck) -> Iterator[_Mistake]:
     for literal in _TIME_LITERAL.findall(text):
         # A valid literal equals itself. An invalid one, such as duration('1d'), makes the comparison fail.
         if Expression(f"{literal} == {literal}").is_never_true():
-            yield _Mistake(
-                "expression", f"{literal} is invalid", "write duration('24h') or timestamp('2030-01-31T12:00:00Z')"
-            )
+            fix = "write duration('24h') or timestamp('2030-01-31T12:00:00Z')"
+            yield _Mistake("expression", f"{literal} is invalid", fix)
             return
 
     if check.allow_empty:
@@ -166,6 +165,5 @@ def _expression_mistakes(check: ObjectCheck) -> Iterator[_Mistake]:
     if _NEVER_BOOLEAN.fullmatch(text):
         yield _Mistake("expression", f"{text.strip()} is not a boolean", "compare it with a value")
     elif Expression(text).is_never_true():
-        yield _Mistake(
-            "expression", "the expression is never true", "to require that no object exists, set allowEmpty: true"
-        )
+        fix = "to require that no object exists, set allowEmpty: true"
+        yield _Mistake("expression", "the expression is never true", fix)

@@ -17,7 +17,7 @@ from pydantic.alias_generators import to_camel
 from pydantic_core import InitErrorDetails
 
 from guards.kube.capi.control_planes.registry import PROVIDERS
-from guards.parameters import Notify as _Notify
+from guards.parameters import Notify
 from guards.shared.check_specs import TENANT_PATTERN
 from guards.shared.storage import Disks, StorageKind
 from guards.shared.volumes import Data
@@ -36,7 +36,7 @@ SOPS_FILE_NAME = r"^[A-Za-z0-9._-]+\.sops\.yaml$"
 QUANTITY = r"^[0-9]+(\.[0-9]+)?(m|Ki|Mi|Gi)?$"
 TOLERATION_OPERATOR = r"^(Exists|Equal)$"
 TAINT_EFFECT = r"^(NoSchedule|PreferNoSchedule|NoExecute)$"
-NOTIFY_RECEIVER = rf"^({'|'.join(_Notify)})$"
+NOTIFY_RECEIVER = rf"^({'|'.join(Notify)})$"
 OBJECT_NAME = r"^[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?$"
 LABEL_VALUE = r"^[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$"
 PROVIDER = rf"^({'|'.join(PROVIDERS)})$"
@@ -58,7 +58,9 @@ PATTERN_DESCRIPTIONS = {
     DRIVER: "one driver's whole name, like driver.longhorn.io or nfs",
     STORAGE_CLASS: 'the name of one StorageClass, or "" for the volumes without one',
     STORAGE_KIND: f"one of {', '.join(StorageKind)}",
-    DISKS_PATTERN: "wiped if a replacement erases the data disks or leaves them behind, or kept if they return with their data",
+    DISKS_PATTERN: (
+        "wiped if a replacement erases the data disks or leaves them behind, or kept if they return with their data"
+    ),
     PYTHON_REFERENCE: "FILE:ATTRIBUTE, such as hooks/rook.py:record",
     CHECKED_CLUSTER: "workload or management",
     GROUP_VERSION: "an API version like ceph.rook.io/v1 or v1",
@@ -83,7 +85,7 @@ PATTERN_DESCRIPTIONS = {
     QUANTITY: "a quantity like 250m or 256Mi",
     TOLERATION_OPERATOR: "Exists or Equal",
     TAINT_EFFECT: "NoSchedule, PreferNoSchedule or NoExecute",
-    NOTIFY_RECEIVER: f"one of {', '.join(_Notify)}",
+    NOTIFY_RECEIVER: f"one of {', '.join(Notify)}",
     OBJECT_NAME: "an object name: lowercase letters, digits, hyphens and dots",
     SOPS_FILE_NAME: "a file name that ends with .sops.yaml",
 }

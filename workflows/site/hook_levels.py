@@ -94,7 +94,7 @@ def _pool_hooks(site: SiteKeys, cluster: Cluster, pool: Pool) -> dict[Phase, lis
     """Return the names of a pool's own hooks, by phase.
 
     Each list repeats the cluster's storage steps and `afterStorage` hooks. A run merges it into the cluster's list
-    (`guards.shared.hooks.hooks_of`), and the repeated names show where the pool's hooks belong.
+    (`guards.shared.hooks.select_hook_names`), and the repeated names show where the pool's hooks belong.
     """
     by_phase = {}
     for phase in Phase:
@@ -124,9 +124,7 @@ def pools_without_prepared(site: SiteKeys, name: str) -> Iterator[tuple[str, lis
 
 def _gated_pools(site: SiteKeys, cluster: Cluster) -> dict[str, Hooks]:
     """Return the pool-level hooks of each pool that needs permits, by the pool's description for a message."""
-    gated_pools = [
-        pool_entry.pool for pool_entry in iter_pool_entries(cluster) if pool_entry.key not in cluster.exempt.keys
-    ]
+    gated_pools = [entry.pool for entry in iter_pool_entries(cluster) if entry.key not in cluster.exempt.keys]
     pools = {f"pool {pool.name}": pool.hooks for pool in gated_pools}
 
     # A pool that the config file does not list still runs the hooks of the upper levels.

@@ -133,9 +133,8 @@ class Site(SiteKeys):
             if not isinstance(pool, str | None):
                 raise ValueError(f"pool is {short_repr(pool)}, expected a name")
 
-            hooks = Hooks.model_validate(
-                {phase.value: tuple(map(as_hook, entries)) for phase, entries in by_phase.items()}
-            )
+            hook_lists = {phase.value: tuple(map(as_hook, entries)) for phase, entries in by_phase.items()}
+            hooks = Hooks.model_validate(hook_lists)
             site = self.model_copy(update=fields_with_added_hooks(self, hooks, cluster, pool))
             validate_enforce_only_keys(site)
             require_valid_hooks(site)
@@ -291,9 +290,8 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
     try:
         site = SiteFile.model_validate(root.to_python(), context=EXPORT_CONTEXT if for_export else None)
     except ValidationError as error:
-        errors += format_validation_errors(
-            root, SiteFile, error, PATTERN_DESCRIPTIONS, dict.fromkeys(CONFIGURABLE_PARAMETERS, "parameters")
-        )
+        parent_keys = dict.fromkeys(CONFIGURABLE_PARAMETERS, "parameters")
+        errors += format_validation_errors(root, SiteFile, error, PATTERN_DESCRIPTIONS, parent_keys)
 
     negation_errors = list(find_lost_negations(root))
     if errors:

@@ -15,9 +15,8 @@ CONFIGURABLE_PARAMETERS = tuple(spec.name for spec in USER_PARAMETER_SPECS if sp
 def _validate_parameters(parameters: dict[str, str]) -> dict[str, str]:
     for name in parameters:
         if name not in CONFIGURABLE_PARAMETERS:
-            hint = (
-                did_you_mean(name, CONFIGURABLE_PARAMETERS) or f", expected one of {', '.join(CONFIGURABLE_PARAMETERS)}"
-            )
+            choices = ", ".join(CONFIGURABLE_PARAMETERS)
+            hint = did_you_mean(name, CONFIGURABLE_PARAMETERS) or f", expected one of {choices}"
             raise ValueError(f"{name}: not a configurable run parameter{hint}")
 
     # The steps' parser validates the values. It requires a cluster name, so it gets a dummy.

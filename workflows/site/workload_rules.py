@@ -28,7 +28,7 @@ def _validate_group(text: str) -> str:
 
 def _validate_resource(text: str) -> str:
     parts = _reject_wildcard(text).split("/")
-    names = [part.lower().partition(".")[0] for part in parts]  # `RESOURCE_NAME.GROUP` counts as RESOURCE_NAME
+    names = [part.lower().partition(".")[0] for part in parts]  # without the group, as in `deployments.apps`
     if any(_CREDENTIAL_RESOURCE.fullmatch(name) for name in names):
         raise ValueError(f"{text} is refused: Secrets and tokens give the rights of other accounts. {_OWN_KUBECONFIG}")
     if len(parts) > 2 or not all(re.fullmatch(RESOURCE_NAME, part) for part in parts):

@@ -59,7 +59,7 @@ class _Address:
 
 
 class ArgoServer:
-    """A `Backend` that calls Argo Server through Hera's `WorkflowsService`.
+    """An `ArgoBackend` that calls Argo Server through Hera's `WorkflowsService`.
 
     If `owned` is true, `close` also closes that client's HTTP session.
     """
@@ -145,9 +145,8 @@ class ArgoServer:
 
         def send() -> None:
             try:
-                results.put(
-                    self._service.session.request(**request, timeout=REQUEST_TIMEOUT_SECONDS, allow_redirects=False)
-                )
+                session = self._service.session
+                results.put(session.request(**request, timeout=REQUEST_TIMEOUT_SECONDS, allow_redirects=False))
             except Exception as error:
                 results.put(error)
 

@@ -25,7 +25,8 @@ from workflows.terminal.console import (
     print_warnings,
 )
 from workflows.terminal.layout import terminal_width
-from workflows.terminal.options import ClusterOptions, Target, parameter_flags, parse_timeout
+from workflows.terminal.options import ClusterOptions, parameter_flags, parse_timeout
+from workflows.terminal.target import Target
 
 if TYPE_CHECKING:
     from guards.kube.ports import Object
@@ -106,9 +107,8 @@ def _check_flags(
     if has_timeout and not (waits or waits_for_each):
         raise CommandError(Exit.USAGE, "--timeout needs --wait or --watch")
     if all_clusters and options.arguments.get("repair") == "true":
-        raise CommandError(
-            Exit.USAGE, "--repair is a decision about one cluster. Next: pass --cluster instead of --all"
-        )
+        advice = "pass --cluster instead of --all"
+        raise CommandError(Exit.USAGE, f"--repair is a decision about one cluster. Next: {advice}")
 
 
 @contextmanager
@@ -176,13 +176,11 @@ def _submit_all(options: ClusterOptions, output: OutputFormat, watch: bool, max_
             return result
 
     cluster_runs = fleet.roll_out_sequentially(options.resolve_all_targets(), roll_out_cluster)
-    names = "\n".join(
-        f"workflow.argoproj.io/{cluster_run.run_name}" for cluster_run in cluster_runs if cluster_run.run_name
-    )
+
+    document = {"clusters": [run.to_document() for run in cluster_runs]}
+    names = "\n".join(f"workflow.argoproj.io/{run.run_name}" for run in cluster_runs if run.run_name)
     table = "\n".join(fleet.format_results(cluster_runs, terminal_width()))
-    print_output(
-        {"clusters": [cluster_run.to_document() for cluster_run in cluster_runs]}, output, table=table, name=names
-    )
+    print_output(document, output, table=table, name=names)
     exit_with_run_result(fleet.overall_result(cluster_runs), failure_lines)
 
 

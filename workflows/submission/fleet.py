@@ -71,9 +71,8 @@ def roll_out_sequentially(targets: Sequence[Target], roll_out: Callable[[Cluster
             cluster_run.result = UnfinishedResult(Exit.CTRL_C, "interrupted; a run that was submitted continues")
 
         if cluster_run.result.exit is not Exit.DONE:
-            may_still_run = (
-                isinstance(cluster_run.result, UnfinishedResult) or cluster_run.result.exit is Exit.CLI_TIMEOUT
-            )
+            has_timed_out = cluster_run.result.exit is Exit.CLI_TIMEOUT
+            may_still_run = has_timed_out or isinstance(cluster_run.result, UnfinishedResult)
             cluster_run.state = ClusterRunState.UNFINISHED if may_still_run else ClusterRunState.FAILED
             break
         cluster_run.state = ClusterRunState.DONE

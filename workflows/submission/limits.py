@@ -16,7 +16,7 @@ from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError
 from guards.kube.lease.lock import LeaseLock
 from workflows.live.mode import read_template_mode
-from workflows.terminal.options import Target
+from workflows.terminal.target import Target
 
 
 def forecast_run_limits(client: Client, target: Target) -> list[Finding]:

@@ -99,7 +99,7 @@ def queued_run_notice(client: ArgoBackend, target: Target) -> str:
 def wait(
     client: ArgoBackend, workflow: Object, timeout: timedelta | None, tell: Callable[[str], object] | None = None
 ) -> Result:
-    """Wait for a Workflow to finish and return its result, or Unfinished if waiting stops first.
+    """Wait for a Workflow to finish and return its result, or an `UnfinishedResult` if waiting stops first.
 
     `tell` receives a message whenever the run is suspended or queued.
     """
@@ -134,8 +134,8 @@ def _get_template(client: ArgoBackend, namespace: str, name: str) -> Object:
         raise CommandError(error.exit, text) from error
     except NotFound as error:
         export_advice = "" if name == WORKFLOW_TEMPLATE else "capi-rollout export, add the file that it names, and "
-        text = f"there is no WorkflowTemplate {name} in namespace {namespace}. Next: {export_advice}{APPLY_COMMAND}, or pass -n"
-        raise CommandError(Exit.CONTRACT, text) from error
+        cause = f"there is no WorkflowTemplate {name} in namespace {namespace}"
+        raise CommandError(Exit.CONTRACT, f"{cause}. Next: {export_advice}{APPLY_COMMAND}, or pass -n") from error
     except Invalid as error:  # Argo Server rejects a template of another controller instance
         raise CommandError(Exit.CONTRACT, f"{error}. Next: compare argo.instanceID with the server's") from error
     except Unauthenticated:

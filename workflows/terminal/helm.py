@@ -17,7 +17,6 @@ def find_helm(is_enabled: bool) -> str | None:
         return None
     path = shutil.which("helm")
     if path is None:
-        raise CommandError(
-            Exit.USAGE, "--helm: helm is not on PATH. Next: install it, or run the command without --helm"
-        )
+        advice = "install it, or run the command without --helm"
+        raise CommandError(Exit.USAGE, f"--helm: helm is not on PATH. Next: {advice}")
     return path

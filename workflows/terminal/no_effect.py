@@ -38,9 +38,8 @@ def unused_parameter_warnings(
         yield from warn_if_passed("on a run of only the workers", "allow_two_control_planes")
 
     if parameters.acknowledges:
-        yield from unused_flag_warnings(
-            "beside --repair or --machine", no_acknowledge=arguments.get("acknowledge") == "false"
-        )
+        passed_no_acknowledge = arguments.get("acknowledge") == "false"
+        yield from unused_flag_warnings("beside --repair or --machine", no_acknowledge=passed_no_acknowledge)
     if not parameters.repair_machines:
         yield from unused_flag_warnings("without a name", machine=is_passed["repair_machines"])
 

@@ -110,8 +110,8 @@ class ClusterOptions:
 def parameter_flags(*, without: tuple[str, ...] = ()) -> Callable[[Callable[..., None]], Callable[..., None]]:
     """Return a decorator that gives a command the shared flags, and one flag for each run parameter.
 
-    The command receives their values in its first argument, a `ClusterOptions` object. The run parameters in `without` get no
-    flag.
+    The command receives their values in its first argument, a `ClusterOptions` object. The run parameters in
+    `without` get no flag.
     """
     specs = tuple(spec for spec in USER_PARAMETER_SPECS if spec.name not in without)
     _, *shared_options = inspect.signature(ClusterOptions).parameters.values()  # the first field is not a flag
@@ -184,10 +184,8 @@ def load_target(site_file: Path | None, namespace: str | None, arguments: dict[s
     """Return the cluster and run parameters that the config file and the flags select. Raises `CommandError`."""
     site = _load_optional_site(site_file)
     if site is None and not arguments.get("clusterName"):
-        raise CommandError(
-            Exit.USAGE,
-            f"no cluster given and no {DEFAULT_SITE_FILE} found. Next: capi-rollout init, or add --cluster NAME or --site FILE",
-        )
+        advice = "capi-rollout init, or add --cluster NAME or --site FILE"
+        raise CommandError(Exit.USAGE, f"no cluster given and no {DEFAULT_SITE_FILE} found. Next: {advice}")
     return build_target(site, namespace, arguments)
 
 

@@ -55,11 +55,11 @@ def policy_spec(namespace: str, clusters: Sequence[str]) -> Manifest:
 
     # A condition selects the Clusters, because `resourceNames` would miss a request that deletes a whole collection.
     is_protected = f"oldObject.metadata.name in {list(clusters)} && !has(oldObject.metadata.deletionTimestamp)"
+    constraints = policy.match_constraints(namespace, clusters=())
     rules = [policy.resource_rule("DELETE", CAPI_GROUP, CLUSTER.plural)]
     return {
         "failurePolicy": "Fail",
-        "matchConstraints": policy.match_constraints(namespace, clusters=())
-        | {"objectSelector": {}, "resourceRules": rules},
+        "matchConstraints": constraints | {"objectSelector": {}, "resourceRules": rules},
         "matchConditions": [{"name": "protected", "expression": is_protected}],
         "variables": [{"name": "empty", "expression": _HAS_NO_MACHINES}],
         "validations": [{"expression": _MAY_BE_DELETED, "messageExpression": message, "reason": "Forbidden"}],

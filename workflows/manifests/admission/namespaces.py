@@ -31,12 +31,13 @@ def policy_spec(namespace: str) -> Manifest:
         "them all at once. To tear the cluster down, delete it first and wait until its machines are gone: "
         f"kubectl -n {namespace} delete {CLUSTER.resource} {cluster}'"
     )
+
+    constraints = policy.match_constraints(namespace, clusters=())
     rule = policy.resource_rule("DELETE", "", "namespaces") | {"scope": "Cluster"}
     return {
         "failurePolicy": "Fail",
         "paramKind": {"apiVersion": f"{MACHINE.group}/{MACHINE.versions[0]}", "kind": MACHINE.name},
-        "matchConstraints": policy.match_constraints(namespace, clusters=())
-        | {"objectSelector": {}, "resourceRules": [rule]},
+        "matchConstraints": constraints | {"objectSelector": {}, "resourceRules": [rule]},
         "validations": [{"expression": _TERMINATING, "messageExpression": message, "reason": "Forbidden"}],
     }
 

@@ -72,9 +72,10 @@ def _build_variables(
 ) -> dict[str, str]:
     """Return the policy's CEL variables by name, in the order in which they must be declared."""
     cel_variables = variables.REQUEST | variables.CLOCK | variables.PERMISSION
-    cel_variables["startsUpdate"] = (
-        by_cluster.in_place_update_condition(control_planes, clusters) if control_planes else "false"
-    )
+    if control_planes:
+        cel_variables["startsUpdate"] = by_cluster.in_place_update_condition(control_planes, clusters)
+    else:
+        cel_variables["startsUpdate"] = "false"
 
     if holds_scale_downs:
         # A variable can refer only to earlier ones, so `removesWorker` must move behind `held`.

@@ -54,6 +54,8 @@ _SAME_CLUSTER = {
     "expression": f"('{CLUSTER_LABEL}=' + {_CLUSTER_NAME}) in oldObject.?status.?selector.orValue('').split(',')",
 }
 
+# The CEL variables that the rules below read as `variables.NAME`. `before` and `after` are the pool's desired replicas
+# before and after the request. `open` is true if an override or an exemption lifts the pool's protection.
 _POOL_VARIABLES = {
     "cluster": _CLUSTER_NAME,
     "budget": f"int(params.metadata.labels['{BUDGET_LABEL}'])",
@@ -82,6 +84,9 @@ _STRICT_VARIABLES = {
     "held": IS_SCALE_DOWN_HELD,
     "step": f"int(params.metadata.labels['{SCALE_DOWN_STEP_LABEL}'])",
 }
+
+# With a ClusterClass, a user deletes a pool by removing its entry from the Cluster's `spec.topology`. `dropped` lists
+# the protected entries that the request removes although they may still have machines.
 _TOPOLOGY_VARIABLES = {
     "entries": "oldObject.?spec.?topology.?workers.?machineDeployments.orValue([])",
     "settled": """\
@@ -99,6 +104,7 @@ variables.entries
   .filter(e, !(('{Scope.WORKERS}/' + variables.cluster + '-' + e.name) in variables.openNames))""",
 }
 
+# A request is admitted only if each of these rules is true.
 _SCALE_DOWN_RULE = """\
 // A scale-down removes no more machines than the budget allows.
 request.operation != 'UPDATE' || variables.after >= variables.before
@@ -115,7 +121,9 @@ _TOPOLOGY_RULE = """\
 // The topology controller deletes with the identity that tears a Cluster down, so it is stopped at the Cluster.
 request.kind.kind != 'Cluster' || variables.clusterOpen || size(variables.dropped) == 0"""
 _REJECT_PROBE = {
-    "expression": f"request.kind.kind != '{ROLLOUT_PERMIT.name}' || object.?status.?message.orValue('') != '{PROBE_MESSAGE}'",
+    "expression": (
+        f"request.kind.kind != '{ROLLOUT_PERMIT.name}' || object.?status.?message.orValue('') != '{PROBE_MESSAGE}'"
+    ),
     "message": f"{PROBE_MESSAGE} rejected.{EXPIRING_OVERRIDE_NOTE}",
     "reason": "Invalid",
 }
@@ -145,7 +153,7 @@ def deployment_name_lookup(namespace: str, cluster: str, entry: str) -> str:
     """Return a shell expression, `$(kubectl ...)`, that gives the name of a MachineDeployment generated from a
     Cluster's topology.
 
-    `entry` is the name that the deployment has in the Cluster's `policy_spec.topology`.
+    `entry` is the name that the deployment has in the Cluster's `spec.topology`.
     """
     labels = f"{CLUSTER_LABEL}={cluster},{TOPOLOGY_NAME_LABEL}={entry}"
     return f"$(kubectl -n {namespace} get {MACHINE_DEPLOYMENTS} -l {labels} -o name | cut -d/ -f2)"
@@ -177,17 +185,12 @@ def policy_spec(
         "machine(s), and deleting it removes them all at once"
     )
     entry = _embed("variables.dropped[0].name")
+    topology_pool = deployment_name_lookup(namespace, _CLUSTER_TEXT, entry)
     topology_cause = f"removing {entry} from the topology of Cluster {_CLUSTER_TEXT} deletes all its machines at once"
     validations = [
         *_scale_down_validations(run_namespace, namespace, holds_scale_downs=holds_scale_downs),
         _validation(_DELETE_RULE, deletion_cause, run_namespace, namespace, pool=_POOL_TEXT),
-        _validation(
-            _TOPOLOGY_RULE,
-            topology_cause,
-            run_namespace,
-            namespace,
-            pool=deployment_name_lookup(namespace, _CLUSTER_TEXT, entry),
-        ),
+        _validation(_TOPOLOGY_RULE, topology_cause, run_namespace, namespace, pool=topology_pool),
         _REJECT_PROBE,
     ]
 

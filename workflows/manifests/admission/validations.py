@@ -39,7 +39,8 @@ run has not checked. `status.currentSets` ties each MachineDeployment to the Mac
 NO_LATE_RENEWAL = {
     "expression": f"""\
 // An expired permit stays expired, even if its renewal was sent in time: the pool may have another spec by now.
-request.kind.kind != '{ROLLOUT_PERMIT.name}' || oldObject.?status.?permits.orValue([]).all(old, {unexpired_condition("old")}
+request.kind.kind != '{ROLLOUT_PERMIT.name}' || oldObject.?status.?permits.orValue([]).all(old, \
+{unexpired_condition("old")}
   || !object.?status.?permits.orValue([]).exists(p, p.uid == old.uid && p.?grantedAt == old.?grantedAt
     && !has(p.revokedAt) && p.?expiresAt != old.?expiresAt))""",
     "message": "an expired permit cannot be renewed",
@@ -54,8 +55,10 @@ REJECT_PROBE = {
     "expression": """\
 // Before it grants a permit, a run sends a dry-run probe. The rejection proves that the policy is in effect.
 request.operation != 'UPDATE' || !object.?status.?probe.hasValue()""",
-    "messageExpression": f"'{GATE_LIVE_PREFIX}' + params.metadata.resourceVersion + '.{GATES_SPEC_MARKER}'"
-    " + (has(object.status.currentSetsExpireAt) && size(variables.clock) > 0"
-    f" ? '{GATE_CLOCK_PREFIX}' + string(variables.clock[0]) + '.' : '')",
+    "messageExpression": (
+        f"'{GATE_LIVE_PREFIX}' + params.metadata.resourceVersion + '.{GATES_SPEC_MARKER}'"
+        " + (has(object.status.currentSetsExpireAt) && size(variables.clock) > 0"
+        f" ? '{GATE_CLOCK_PREFIX}' + string(variables.clock[0]) + '.' : '')"
+    ),
     "reason": "Invalid",
 }

@@ -1,7 +1,12 @@
 """The CEL variables of the gate's admission policy: what a request does, when it is made, and what permits it.
 
 The API server evaluates a variable when it is first used, and a variable can refer only to earlier ones. `params` is
-the cluster's RolloutPermit. `machines.removals` names the controllers' functions that make these writes.
+the cluster's RolloutPermit. `oldObject` and `object` are the written object before and after the request.
+
+In CEL, `a.?b.orValue(x)` is the field `b`, or `x` if that field is missing. CEL has no local variables, so
+`[value].exists(name, ...)` serves to give a value a name.
+
+`guards.core.gate.machines.removals` names the functions of Cluster API's controllers that make these writes.
 """
 
 from guards.shared.naming import ETCD_LEAVING, permit_name
