@@ -1,8 +1,9 @@
 """Find the volumes of a workload cluster that the config file does not account for.
 
 Before a run removes a machine, it must know what protects the data on each volume. Where rollout.yaml does not say, the
-run asks a question, whose answers are lines to add to that file. This module finds those questions in advance, as if
-every machine were to be replaced.
+run reports a *question*, whose *answers* are lines to add to that file. For example, the question about the volumes
+of an unknown CSI driver can be answered with `{driver: NAME, data: external}`. This module finds those questions in
+advance, as if every machine were to be replaced.
 """
 
 from collections.abc import Collection
@@ -40,7 +41,7 @@ class VolumeSurvey:
 
     questions: tuple[VolumeQuestion, ...] = ()
     claims: tuple[str, ...] = ()
-    """The claims with a node-local volume that no question covers. Each holds only the machine that it is on."""
+    """The other claims with a node-local volume. Such a claim blocks the removal of only the machine that it is on."""
 
 
 def volume_policy(site: Site, cluster: Cluster) -> VolumePolicy:
@@ -56,7 +57,7 @@ def list_pool_keys(cluster: Cluster) -> list[str]:
 
 
 def survey_volumes(workload: Client, policy: VolumePolicy, pools: Collection[str]) -> VolumeSurvey:
-    """Return what is neither accounted for nor waived. Raises KubeError."""
+    """Return the volumes that the config file neither accounts for nor waives. Raises KubeError."""
     inventory = read_inventory(workload, policy)
     unguarded = inventory.find_unguarded(policy)
     if unguarded.local and policy.entries:

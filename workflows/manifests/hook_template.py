@@ -159,12 +159,7 @@ def _python_template(hook: Hook, loader: PythonHookLoader) -> tuple[Manifest, li
         is_required_by_name |= {name: False for name in hook.with_ if accepts_keyword(function, name)}
         is_required_by_name |= inspect_parameters(function)
 
-    if hook.drill and DRY_RUN_INPUT not in is_required_by_name:
-        advice = f"add the parameter {DRY_RUN_INPUT} and change nothing unless it is empty, or remove the key"
-        cause = f"it has `drill: true` but no parameter {DRY_RUN_INPUT}, so a drill would do its real work"
-        raise UserCodeError(cause, advice)
-    if is_required_by_name.get(DRY_RUN_INPUT) and DRY_RUN_INPUT not in (*hook.values, *hook.with_):
-        raise UserCodeError(f"it requires {DRY_RUN_INPUT}, which only a hook with `drill: true` gets", "set that key")
+    _require_consistent_dry_run(hook, is_required_by_name)
     require_matching_parameters(is_required_by_name, hook.with_, hook.values)
 
     if function:
@@ -176,6 +171,16 @@ def _python_template(hook: Hook, loader: PythonHookLoader) -> tuple[Manifest, li
             *template["script"].get("env", []),
         ]
     return template, [name for name, required in is_required_by_name.items() if required]
+
+
+def _require_consistent_dry_run(hook: Hook, is_required_by_name: dict[str, bool]) -> None:
+    """Raise `UserCodeError` if the hook's parameter `dry_run` does not fit its config key `drill`."""
+    if hook.drill and DRY_RUN_INPUT not in is_required_by_name:
+        cause = f"it has `drill: true` but no parameter {DRY_RUN_INPUT}, so a drill would do its real work"
+        advice = f"add the parameter {DRY_RUN_INPUT} and change nothing unless it is empty, or remove the key"
+        raise UserCodeError(cause, advice)
+    if is_required_by_name.get(DRY_RUN_INPUT) and DRY_RUN_INPUT not in (*hook.values, *hook.with_):
+        raise UserCodeError(f"it requires {DRY_RUN_INPUT}, which only a hook with `drill: true` gets", "set that key")
 
 
 def _require_pod(template: Manifest) -> None:

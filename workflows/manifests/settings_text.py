@@ -3,6 +3,12 @@
 The text is ASCII without trailing spaces, so that the exported file can hold it as a literal block. `{{` and `$` are
 escaped, because Argo, kubelet and Flux would treat them as variables. PyYAML cannot escape them, so this module writes
 the YAML itself.
+
+The document has one entry with the defaults, and one for each cluster that has settings of its own:
+
+    default/homelab:
+      enforce: "true"
+      workerOrder: storage,gpu
 """
 
 import json
@@ -42,16 +48,21 @@ def format_settings(values: Mapping[str, Mapping[str, str]], same_soak: Collecti
         if cluster in same_soak and "canary" in settings:
             sharing_soak.append(settings["canary"][DEFAULTS_KEY])
 
-    if len(sharing_soak) > 1:
-        first, *remaining = sharing_soak
-        first["soak"] = _Verbatim(f"&soak {_format_scalar(first['soak'])}")
-        for canary in remaining:
-            canary["soak"] = _Verbatim("*soak")
+    _share_soak_time(sharing_soak)
 
     text = "".join(f"{line}\n" for line in _format_block(document))
     if any("canary" in settings for settings in document.values()):
         return _CANARY_COMMENT + text
     return text
+
+
+def _share_soak_time(canary_settings: list[dict[str, Any]]) -> None:
+    """Give the first soak time a YAML anchor, and replace the others with aliases of it."""
+    if len(canary_settings) > 1:
+        first, *remaining = canary_settings
+        first["soak"] = _Verbatim(f"&soak {_format_scalar(first['soak'])}")
+        for canary in remaining:
+            canary["soak"] = _Verbatim("*soak")
 
 
 def _parse_parameter(name: str, text: str) -> Any:
@@ -99,12 +110,16 @@ def _format_block(collection: dict[str, Any] | list[Any]) -> Iterator[str]:
             yield f"{prefix} |" if value.endswith("\n") else f"{prefix} |-"
         else:
             nested_lines = []
-            yield f"{prefix} {_format_scalar(value) if type(value) is str else _unquoted(value)}"
+            yield f"{prefix} {_format_inline_value(value)}"
         yield from (f"  {line}" if line else "" for line in nested_lines)
 
 
-def _unquoted(value: object) -> str:
-    return value if isinstance(value, _Verbatim) else json.dumps(value)
+def _format_inline_value(value: object) -> str:
+    if isinstance(value, _Verbatim):
+        return value
+    if type(value) is str:
+        return _format_scalar(value)
+    return json.dumps(value)  # a number, a boolean, null or an empty collection
 
 
 def _can_be_literal_block(text: str) -> bool:

@@ -2,6 +2,18 @@
 
 Each template has a comment, short collections take one line, and what templates have in common is written once and
 then aliased. PyYAML can do none of this. There are no merge keys, which kubectl's strict parser can reject.
+
+For example, two templates with the same image are written as:
+
+    # Changes nothing. ...
+    - name: preflight
+      script:
+        image: &preflight-image registry.example.org/guards:1.0.0
+        command: [python, "-m", guards, preflight]
+    # The exit handler ...
+    - name: report
+      script:
+        image: *preflight-image
 """
 
 import json
@@ -23,6 +35,8 @@ _ALWAYS_ALIASED_KEYS = frozenset({"image", "resources"})
 """Keys that are aliased however short they are, so that a change in the config file changes one line."""
 _BLOCK_STYLE_KEYS = _ALWAYS_ALIASED_KEYS | {"description", "template", "templateRef"}
 """Keys whose mapping never shares one line: containers, the parameters of a run, and steps."""
+_FRAGILE_WHITESPACE = re.compile(r"\A\s|[ \t]\n|[ \t]\Z|\n\n\Z")
+"""Matches whitespace at the start of a text or at the end of a line, and a blank last line."""
 _NEVER_ALIASED_KEYS = frozenset({"steps", "dag"})
 """Keys below which nothing is aliased, so that the order of a run can be read in place."""
 
@@ -36,7 +50,8 @@ class _Line:
     anchor: str = ""
 
     def __str__(self) -> str:
-        return " ".join(filter(None, (self.head, self.anchor and f"&{self.anchor}", self.value)))
+        anchor = f"&{self.anchor}" if self.anchor else ""
+        return " ".join(part for part in (self.head, anchor, self.value) if part)
 
 
 def format_workflow_template(manifest: Manifest) -> str:
@@ -72,7 +87,8 @@ class _Writer:
         """Return the lines of a mapping or a list in block style."""
         lines = []
         if isinstance(collection, dict):
-            owner = owner and str(collection.get("name") or owner)
+            if owner and collection.get("name"):
+                owner = str(collection["name"])
             for key, value in collection.items():
                 lines += self._write_entry(key, value, indent, owner)
         else:
@@ -108,16 +124,18 @@ class _Writer:
         """Put the value, or its start, on `line`. Return that line and those below it."""
         if isinstance(value, str) and _can_be_literal_block(value):
             line.value = "|" if value.endswith("\n") else "|-"
-            return [line, *(_Line(text and f"{indent}  {text}") for text in value.splitlines())]
+            return [line, *(_Line(f"{indent}  {text}" if text else "") for text in value.splitlines())]
 
         line.value = _try_one_line(value, line.head) if _is_collection(value) else _format_scalar(value, in_flow=False)
         if line.value:
             return [line]
 
-        if isinstance(value, list) and all(0 < len(_try_flow_style(item)) <= _SHORT_ITEM_WIDTH for item in value):
+        if isinstance(value, list) and all(_is_short_item(item) for item in value):
             line.value = "["
             return [line, *_wrap_flow_items(value, f"{indent}  ")]
-        return [line, *self.block(value, indent if isinstance(value, list) else f"{indent}  ", owner)]
+
+        child_indent = indent if isinstance(value, list) else f"{indent}  "  # a list's dashes align with its key
+        return [line, *self.block(value, child_indent, owner)]
 
     def _ensure_anchor(self, line: _Line, name: str) -> str:
         """Return the anchor of an earlier line. If it has none yet, give it `name`, with a number if that is taken."""
@@ -132,6 +150,11 @@ def _as_item(lines: list[_Line], indent: str) -> list[_Line]:
     """Turn the lines of a block into a list item, by putting a dash on the first line."""
     lines[0].head = f"{indent}- {lines[0].head.lstrip()}"
     return lines
+
+
+def _is_short_item(item: Any) -> bool:
+    """Return whether a list item can share a line with others."""
+    return 0 < len(_try_flow_style(item)) <= _SHORT_ITEM_WIDTH
 
 
 def _wrap_flow_items(items: list[Any], indent: str) -> Iterator[_Line]:
@@ -182,7 +205,7 @@ def _try_flow_style(value: Any) -> str:
 def _can_be_literal_block(text: str) -> bool:
     """Return whether a text of several lines survives as a literal block, also if an editor trims trailing spaces."""
     is_printable = re.sub(r"[\n\t]", "", text).isprintable()
-    return "\n" in text and is_printable and not re.search(r"\A\s|[ \t]\n|[ \t]\Z|\n\n\Z", text)
+    return "\n" in text and is_printable and not _FRAGILE_WHITESPACE.search(text)
 
 
 def _format_scalar(value: Any, *, in_flow: bool) -> str:

@@ -86,13 +86,16 @@ def build_trial_template(site: Site, hook: Manifest, *, calls_hook: bool) -> tup
 
 
 def _build_trial(site: Site, hook: Manifest, calls_hook: bool) -> tuple[TrialMethod, Manifest]:
+    # Going through JSON copies the template, and lets `{{retries}}` be replaced everywhere. A trial is never retried.
     text = json.dumps({key: value for key, value in hook.items() if key not in _DROPPED_KEYS})
     text = re.sub(r"\{\{ *retries *\}\}", "0", text)
     trial: Manifest = json.loads(text)
 
     if calls_hook:
         results = [output for output in hook.get("outputs", {}).get("parameters", []) if output["name"] == "result"]
-        return TrialMethod.CALLED, trial | ({"outputs": {"parameters": deepcopy(results)}} if results else {})
+        if results:
+            trial["outputs"] = {"parameters": deepcopy(results)}
+        return TrialMethod.CALLED, trial
 
     has_container = trial.keys() & {"script", "container", "containerSet"}
     if not has_container or _PATCHES_CODE.search(hook.get("podSpecPatch", "")):
@@ -134,9 +137,11 @@ def _drop_unused_values(trial: Manifest) -> None:
     used_inputs = _INPUT_TAG.findall(json.dumps(trial))
     # An empty name stands for an expression that may read any input, so all inputs must stay then.
     if all(used_inputs) and (declared := trial.get("inputs", {}).get("parameters")):
-        remaining_inputs = [
-            parameter for parameter in declared if parameter.keys() != {"name"} or parameter["name"] in used_inputs
-        ]
+        remaining_inputs = []
+        for parameter in declared:
+            has_only_a_name = parameter.keys() == {"name"}
+            if parameter["name"] in used_inputs or not has_only_a_name:
+                remaining_inputs.append(parameter)
         trial["inputs"]["parameters"] = remaining_inputs
 
     # Remove the sections that are now empty.

@@ -1,4 +1,9 @@
-"""Expansion of the config file's shorthands: pool `defaults`, and patches given as mappings or files."""
+"""Expansion of the config file's shorthands: pool `defaults`, and patches given as mappings or files.
+
+For example, `defaults: {version: v1.36.1}` is copied into each pool that has no version, and the patch
+`{file: disks.yaml}` is replaced with the text of that file. This happens before pydantic validates the config, on YAML
+nodes that know their file and line, so that an error points to where the user has written the value.
+"""
 
 from collections.abc import Callable
 from functools import partial
@@ -73,6 +78,7 @@ class _PatchReader:
     def __init__(self, folder: Path, mistakes: list[str]) -> None:
         self._folder = folder
         self._mistakes = mistakes
+        # The key is the identity of the patch's node, and the Talos version for which the patch was validated.
         self._cache: dict[tuple[int, str], PatchSource] = {}
 
     def expand_patches(self, pool: Node, sources: list[PatchSource]) -> Node:

@@ -22,7 +22,7 @@ from hera.workflows import WorkflowsService, models
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW, Kind
 from guards.kube.api.clock import ServerClock
-from guards.kube.errors import Forbidden, Invalid, NotFound, Unauthenticated, Unreachable
+from guards.kube.errors import Forbidden, Invalid, KubeError, NotFound, Unauthenticated, Unreachable
 from guards.kube.ports import Object
 from workflows.terminal.problem import CommandError
 
@@ -119,21 +119,8 @@ class ArgoServer:
         if status == 200 and is_object:
             return document | {"apiVersion": f"{kind.group}/{kind.versions[0]}", "kind": kind.name}
 
-        failure = f"{action}: HTTP {status}"
-        if message:
-            failure += f": {message}"
-        if status == 401:
-            raise Unauthenticated(f"{failure}. Next: set a valid ARGO_TOKEN, or pass --context to use a kubeconfig")
-        if status == 403:
-            raise Forbidden(failure)
-        reports_missing_object = name and document.get("code") == _GRPC_NOT_FOUND and name in message
-        if status == 404 and reports_missing_object:
-            raise NotFound(failure)  # any other 404 comes from a proxy or a wrong path
-        if status in (400, 409, 422) and message:
-            raise Invalid(failure)
-        if status >= 500 or status == 429:
-            raise Unreachable(failure)
-        raise Unreachable(f"{failure}, which is not a response of Argo's API. {_CHECK_ADDRESS}")
+        is_missing = bool(name) and document.get("code") == _GRPC_NOT_FOUND and name in message
+        raise _error_for_status(action, status, message, reports_missing_object=is_missing)
 
     def _send(self, action: str, request: dict[str, Any]) -> Any:
         """Send one HTTP request, with a limit on its total time.
@@ -171,6 +158,25 @@ class ArgoServer:
         if words := (self._service.token or "").split():  # such as "Bearer SECRET"
             text = text.replace(words[-1], "<token>")
         return " ".join(text.split())[:500]
+
+
+def _error_for_status(action: str, status: int, message: str, *, reports_missing_object: bool) -> KubeError:
+    """Return the KubeError for a response that does not contain the requested object."""
+    failure = f"{action}: HTTP {status}"
+    if message:
+        failure += f": {message}"
+
+    if status == 401:
+        return Unauthenticated(f"{failure}. Next: set a valid ARGO_TOKEN, or pass --context to use a kubeconfig")
+    if status == 403:
+        return Forbidden(failure)
+    if status == 404 and reports_missing_object:
+        return NotFound(failure)  # any other 404 comes from a proxy or a wrong path
+    if status in (400, 409, 422) and message:
+        return Invalid(failure)
+    if status >= 500 or status == 429:
+        return Unreachable(failure)
+    return Unreachable(f"{failure}, which is not a response of Argo's API. {_CHECK_ADDRESS}")
 
 
 class _CreateRequest(models.WorkflowCreateRequest):

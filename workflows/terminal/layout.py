@@ -45,7 +45,11 @@ def wrap_command(command: str, width: int) -> str:
 def format_table_rows(rows: Sequence[tuple[str, ...]], width: int) -> Iterator[list[str]]:
     """Yield the lines of each row, heading first.
 
-    Empty columns are omitted, and those that do not fit go below their row.
+    Empty columns are omitted. The cells of the columns that do not fit into `width` go below their row:
+
+        NAME   PHASE
+        cp-1   Running
+          version: v1.36.1; age: 3d
     """
     used_columns = [column for column in zip(*rows, strict=True) if any(column[1:])]
     widths = [max(map(len, column)) + len(COLUMN_GAP) for column in used_columns]

@@ -2,6 +2,10 @@
 
 The gate's state appears in an object's health message but does not change its health status. A rollout that waits at
 the gate therefore never blocks a sync wave.
+
+A health check is a Lua script that gets one object as `obj`. This module wraps the checks of `manifests.argocd`, so
+that the message of a pool with machines left to remove ends with a *hint*: "Each machine is held until a run permits
+its removal ...", followed by the command that starts a run.
 """
 
 import json
@@ -71,6 +75,7 @@ local function is_held(pools, name)
   return pools and (pools[name] or pools["*"] and not pools["!" .. name])
 end
 """
+"""Lua that tests whether a pool's scale-down is held. The key `*` stands for all pools, and `!NAME` excludes one."""
 
 MAX_CLUSTER_HINTS = 50
 """The maximum number of enforce-mode clusters that get their own message in the Lua of an Argo CD health check.
