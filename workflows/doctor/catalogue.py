@@ -120,7 +120,9 @@ CHECKS = (
     DoctorCheck(
         name="clusters",
         expected="each Cluster in rollout.yaml exists, and its control plane is that of controlPlaneProvider",
-        inspect_command=f"kubectl get {CLUSTERS} -A -o custom-columns=NAME:.metadata.name,KIND:.spec.controlPlaneRef.kind",
+        inspect_command=(
+            f"kubectl get {CLUSTERS} -A -o custom-columns=NAME:.metadata.name,KIND:.spec.controlPlaneRef.kind"
+        ),
         evaluate=providers.check_clusters,
         is_prerequisite=True,
     ),

@@ -72,9 +72,9 @@ def _get_ignoring_case(settings: Object, name: str) -> object:
 
 def config_map_of(deployment: Object) -> tuple[str, str]:
     """Return the namespace and name of the Argo workflow controller's ConfigMap."""
-    return _controller_namespace(deployment), read_flag(
-        deployment, "configmap", image=CONTROLLER_IMAGE
-    ) or DEFAULT_CONFIG_MAP_NAME
+    namespace = _controller_namespace(deployment)
+    name = read_flag(deployment, "configmap", image=CONTROLLER_IMAGE) or DEFAULT_CONFIG_MAP_NAME
+    return namespace, name
 
 
 def managed_namespace(deployment: Object) -> str:

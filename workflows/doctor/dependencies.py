@@ -1,4 +1,8 @@
-"""The controllers that a rollout depends on, and the settings and volumes of their pods."""
+"""The controllers that a rollout depends on, and the settings and volumes of their pods.
+
+In a cluster that manages itself, these controllers run on the Nodes that a rollout wipes. `doctor` reads their
+ConfigMaps and claims to find out whether one of them is tied to a single Node.
+"""
 
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
@@ -44,9 +48,9 @@ def _is_dependency(deployment: Object) -> bool:
     if find_container(deployment, "argo-events"):
         # Every Sensor and EventSource runs this image too. Only the Argo Events controller's Deployment has no owner.
         return get_controller_ref(deployment) is None
-    return bool(get_label(deployment, PROVIDER_LABEL)) or any(
-        find_container(deployment, image) for image in _IMAGE_PATTERNS
-    )
+    if get_label(deployment, PROVIDER_LABEL):
+        return True
+    return any(find_container(deployment, image) for image in _IMAGE_PATTERNS)
 
 
 def pod_spec(deployment: Object) -> Object:
@@ -56,9 +60,8 @@ def pod_spec(deployment: Object) -> Object:
 def claims_of(deployment: Object) -> list[str]:
     """Return the claims that the Deployment mounts, each as NAMESPACE/NAME."""
     namespace = get_str(deployment, "metadata", "namespace")
-    names = [
-        get_str(volume, "persistentVolumeClaim", "claimName") for volume in get_list(pod_spec(deployment), "volumes")
-    ]
+    volumes = get_list(pod_spec(deployment), "volumes")
+    names = [get_str(volume, "persistentVolumeClaim", "claimName") for volume in volumes]
     return [f"{namespace}/{name}" for name in names if name]
 
 

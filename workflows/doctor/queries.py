@@ -48,7 +48,7 @@ from workflows.site import Site, strict
 
 
 class ListRequest(NamedTuple):
-    """A list request."""
+    """A request for all objects of one kind in a namespace. `labels` is an optional label selector."""
 
     kind: Kind
     namespace: str

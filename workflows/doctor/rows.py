@@ -28,7 +28,7 @@ class ResultRow:
     upgrade: str = ""
     """If a controller is too old: to which release to upgrade it, and how."""
     cluster: str = ""
-    """The cluster that the row concerns, which is also the prefix of `seen`. Empty unless `for_cluster` has set it."""
+    """The cluster that the row concerns, which is also the prefix of `message`. Only `for_cluster` sets it."""
 
     def for_cluster(self, cluster: str) -> "ResultRow":
         """Return this row for one cluster. The table merges the warnings that differ only in their cluster."""
@@ -38,24 +38,25 @@ class ResultRow:
         return replace(self, message=self.message.removeprefix(f"{self.cluster}: "), cluster="")
 
 
-def good(seen: str) -> ResultRow:
+def good(message: str) -> ResultRow:
     """Return a passing row that says what the check observed."""
-    return ResultRow(Severity.GOOD, seen)
+    return ResultRow(Severity.GOOD, message)
 
 
-def failure_row(seen: str, next: str = "") -> ResultRow:
-    """Return a row that makes `doctor` fail. `next` is the command that fixes or shows the problem."""
-    return ResultRow(Severity.BAD, seen, next)
+def failure_row(message: str, next_command: str = "") -> ResultRow:
+    """Return a row that makes `doctor` fail. `next_command` fixes or shows the problem."""
+    return ResultRow(Severity.BAD, message, next_command)
 
 
-def warning_row(seen: str, next: str = "") -> ResultRow:
+def warning_row(message: str, next_command: str = "") -> ResultRow:
     """Return a row that is shown as a warning, and does not change the exit code."""
-    return ResultRow(Severity.UNKNOWN, seen, next)
+    return ResultRow(Severity.UNKNOWN, message, next_command)
 
 
-def upgrade_row(seen: str, upgrade: str) -> ResultRow:
+def upgrade_row(message: str, upgrade: str) -> ResultRow:
     """Return the failure for a controller that must be upgraded.
 
     An upgrade can set off a pending rollout, so the row points to the documented procedure and not to a bare command.
     """
-    return ResultRow(Severity.BAD, seen, "follow docs/migrating.md#upgrade-the-controllers", upgrade)
+    next_step = "follow docs/migrating.md#upgrade-the-controllers"
+    return ResultRow(Severity.BAD, message, next_command=next_step, upgrade=upgrade)

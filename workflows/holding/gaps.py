@@ -111,9 +111,8 @@ def _control_plane_gaps(pool: GatedPool, evidence: GateEvidence) -> Iterator[Gap
     for provider in evidence.configured_providers:
         if provider in candidates:
             continue
-        if (
-            evidence.configured_providers[0] in candidates
-        ):  # the config file is right, but the WorkflowTemplate is older
+        is_config_file_right = evidence.configured_providers[0] in candidates
+        if is_config_file_right:  # only the WorkflowTemplate is out of date
             yield Gap(pool, f"the manifests were exported for {provider}", "run capi-rollout export, and apply")
         else:
             cause = f"its provider is {' or '.join(candidates)}, but controlPlaneProvider is {provider}"
@@ -122,22 +121,24 @@ def _control_plane_gaps(pool: GatedPool, evidence: GateEvidence) -> Iterator[Gap
     if not pool.providers:
         yield Gap(pool, "its kind is not supported")
 
-    adapters = filter(None, map(registry.adapter_for_provider, evidence.configured_providers[:1] or candidates))
+    # Assume the configured provider. If none is known, there is a gap only if every candidate would have one.
+    providers = evidence.configured_providers[:1] or candidates
+    adapters = filter(None, map(registry.adapter_for_provider, providers))
     gaps = [next(_provider_gaps(pool, adapter, evidence), None) for adapter in adapters]
-    if all(gaps):  # otherwise it may be run by a provider that the gate holds
+    if all(gaps):
         yield from filter(None, gaps)
 
 
 def _provider_gaps(pool: GatedPool, adapter: Adapter, evidence: GateEvidence) -> Iterator[Gap]:
+    """Yield the gaps that the control plane has if the adapter's provider runs it."""
     hook = adapter.gate.hook if isinstance(adapter.gate, DeleteGate) else ""
     if adapter.gate is None:
         yield Gap(pool, f"the provider {adapter.provider} cannot be gated", f"set enforce: false {_APPLY_HINT}")
     elif evidence.policy and evidence.policy.hook != hook:
-        fix = (
-            EXPORT_AGAIN_HINT
-            if evidence.configured_providers
-            else f"set controlPlaneProvider: {adapter.provider} {_APPLY_HINT}"
-        )
+        if evidence.configured_providers:
+            fix = EXPORT_AGAIN_HINT
+        else:
+            fix = f"set controlPlaneProvider: {adapter.provider} {_APPLY_HINT}"
         yield Gap(pool, f"the admission policy was not exported for its provider, {adapter.provider}", fix)
     elif isinstance(adapter.gate, DeleteGate):
         yield from _delete_gate_gaps(pool, hook, evidence)
@@ -177,22 +178,26 @@ def _annotation_gate_gaps(pool: GatedPool, gate: AnnotationGate, evidence: GateE
         if version is None:
             continue
         if version < oldest:
-            command = f"clusterctl upgrade apply --control-plane talos:v{format_version(oldest)}"
-            upgrade = f"Upgrade the Talos control-plane provider from {format_version(version)} to {format_version(oldest)}: {command}"
-            cause = (
-                f"provider {format_version(version)} removes the etcd member before any API write and cannot be gated"
-            )
-            yield Gap(pool, f"{cause}; {format_version(oldest)} can", UPGRADE_HINT, upgrade)
+            yield _outdated_provider_gap(pool, installed=format_version(version), required=format_version(oldest))
         elif version >= first_unknown:
             yield Gap(pool, f"provider {format_version(version)} is not known to set etcd-leaving first", fix)
+
+
+def _outdated_provider_gap(pool: GatedPool, *, installed: str, required: str) -> Gap:
+    command = f"clusterctl upgrade apply --control-plane talos:v{required}"
+    return Gap(
+        pool,
+        cause=f"provider {installed} removes the etcd member before any API write and cannot be gated; {required} can",
+        fix=UPGRADE_HINT,
+        upgrade=f"Upgrade the Talos control-plane provider from {installed} to {required}: {command}",
+    )
 
 
 def collect_annotation_keys(machines: Iterable[Object]) -> dict[str, frozenset[str]]:
     """Return `GateEvidence.annotations` for the Machines of one Cluster."""
     annotations = {}
     for machine in machines:
-        if get_label(machine, CONTROL_PLANE_LABEL) is not None and not get_str(
-            machine, "metadata", "deletionTimestamp"
-        ):
+        is_control_plane = get_label(machine, CONTROL_PLANE_LABEL) is not None
+        if is_control_plane and not get_str(machine, "metadata", "deletionTimestamp"):
             annotations[get_str(machine, "metadata", "name")] = frozenset(get_dict(machine, "metadata", "annotations"))
     return annotations

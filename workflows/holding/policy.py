@@ -51,7 +51,8 @@ def read_policy(policy: Object, cluster: str) -> GatePolicy:
 
     for clause in _GATED_DELETE.finditer(expressions):
         is_listed = clause["clusters"] is None or f"'{cluster}'" in clause["clusters"]
-        if is_listed != bool(clause["negated"]):
+        applies_to_cluster = not is_listed if clause["negated"] else is_listed
+        if applies_to_cluster:
             account = clause["account"].replace(":", "/")
             return GatePolicy(selects_cluster, account=account, hook=clause["hook"], exempt=exempt)
     return GatePolicy(selects_cluster, exempt=exempt)

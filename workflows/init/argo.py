@@ -47,6 +47,7 @@ def detect_settings(client: Client, deployments: list[Object], namespace: str | 
 
 
 def _choose_namespace(client: Client, instance: _Instance) -> str:
+    """Return the only namespace that the controller watches, else the default if it exists, else the controller's."""
     if instance.watched_namespace:
         return instance.watched_namespace
     if instance.controller_namespace and is_namespace_missing(client, DEFAULT_NAMESPACE):
@@ -68,7 +69,9 @@ def _read_instances(client: Client, deployments: list[Object]) -> set[_Instance]
 
 def _instance_of(controller: ArgoController) -> _Instance:
     return _Instance(
-        controller.namespace, controller.instance_id, get_str(controller.deployment, "metadata", "namespace")
+        watched_namespace=controller.namespace,
+        instance_id=controller.instance_id,
+        controller_namespace=get_str(controller.deployment, "metadata", "namespace"),
     )
 
 

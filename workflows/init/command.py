@@ -102,13 +102,8 @@ def init(  # noqa: PLR0913 - a parameter is a flag
         result = config_file.create_offline(draft, entry, namespace or ARGO_NAMESPACE)
 
     cluster_notes = merge_notes(found.collect_notes(result.clusters))
-    for note in (
-        *cluster_notes,
-        *result.argo.notes,
-        text.BACKSTOP_NOTE,
-        text.NO_NOTIFY_WARNING,
-        draft.image.placeholder_warning,
-    ):
+    general_notes = (text.BACKSTOP_NOTE, text.NO_NOTIFY_WARNING, draft.image.placeholder_warning)
+    for note in (*cluster_notes, *result.argo.notes, *general_notes):
         if note:
             print_message(note)
     names = ", ".join(entry.name for entry in result.clusters)
@@ -116,6 +111,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
 
 
 def _next_steps(path: Path, result: "CreatedConfig") -> str:
+    """Return the closing advice: the controller upgrades if any are needed, or else the commands that install."""
     if result.upgrade_steps:
         return f"Next, before you apply anything, {result.upgrade_steps}"
 
@@ -145,6 +141,7 @@ def _choose_image(reference: str | None) -> "Image":
 
 
 def _cluster_from_flags(cluster: str | None, namespace: str, machines: str, provider: str | None) -> "Cluster":
+    """Return the config file's only cluster for an offline `init`. Raises CommandError for an invalid flag."""
     from guards.kube.capi.control_planes import registry
     from workflows.init.found import Cluster
 

@@ -42,6 +42,7 @@ class CreatedConfig:
 
 
 def create_offline(draft: Draft, cluster: Cluster, runs_namespace: str) -> CreatedConfig:
+    """Write the file for one cluster with default Argo settings, without contacting the management cluster."""
     runs = Runs(runs_namespace)
     write_config(draft.path, text.site(runs, [cluster], draft.image, bundle=False, pull_secrets=draft.pull_secrets))
     return CreatedConfig(runs, [cluster])
@@ -63,6 +64,7 @@ def create_from_cluster(
 
 
 def _upgrade_steps(client: Client, path: Path) -> str:
+    """Return instructions for upgrading the controllers that are too old for the new config file, or ""."""
     site = load_site(path)
     upgrades = prerequisites.find_unmet_prerequisites(collect.collect_stored_objects(client, site)).upgrades
     if not upgrades:

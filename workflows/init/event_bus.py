@@ -65,6 +65,7 @@ def find_other_installation(client: Client, namespace: str, argo_namespace: str)
 
 
 def _list_bus_names(client: Client, namespace: str) -> dict[str, list[str]]:
+    """Return the names of the EventBuses, grouped by namespace."""
     names: dict[str, list[str]] = {}
     for bus in client.list(EVENT_BUS, namespace, "", dict):
         names.setdefault(get_str(bus, "metadata", "namespace"), []).append(get_str(bus, "metadata", "name"))

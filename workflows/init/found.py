@@ -174,6 +174,7 @@ class _ClusterReader:
         return adapter, {}
 
     def _machine_kinds(self, templates: list[Reference]) -> tuple[Kind, ...]:
+        """Return the distinct machine kinds of the templates, such as MetalMachine for a MetalMachineTemplate."""
         kinds = [(template.group, template.kind.removesuffix("Template")) for template in templates]
         return tuple(self._client.discovered(group, kind) for group, kind in dict.fromkeys(kinds))
 

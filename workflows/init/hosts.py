@@ -28,7 +28,8 @@ def note_hosts_without_bmc(client: ManagementCluster, machines: list[Object]) ->
     unmanaged = [name for name, is_managed in servers if not is_managed and f"sidero://{name}" in provider_ids]
     if unmanaged:
         yield (
-            f"Sidero cannot reboot Server {join_truncated(unmanaged)}, which has no BMC, so runs hold its machine [host-power]. "
+            f"Sidero cannot reboot Server {join_truncated(unmanaged)}, which has no BMC, "
+            "so runs hold its machine [host-power]. "
             "To let them reboot it, set `hosts: {rebootFreed: true}` in the config file, and store a Talos "
             "credential. Or waive host-power, and reboot it by hand when a run asks (docs/hosts.md)"
         )

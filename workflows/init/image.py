@@ -23,7 +23,7 @@ def read_released_image() -> Image | None:
 
 
 def parse(reference: str) -> Image:
-    """Parse NAME:TAG[@DIGEST]. Raise Problem if the reference is invalid."""
+    """Parse NAME:TAG[@DIGEST]. Raise CommandError if the reference is invalid."""
     parts = re.fullmatch(r"([^@]+):([^:/@]+)(?:@(.+))?", reference)
     try:
         # If the pattern does not match, the empty name makes `Image` raise, which gives the same message.

@@ -25,6 +25,7 @@ def add_detected_storage(management: Client, clusters: Sequence[Cluster], access
 
 
 def _detect_storage(management: Client, access: WorkloadAccess, cluster: Cluster) -> Cluster:
+    """Add the storage systems of a Cluster in enforce mode. If it cannot be reached, only add a note."""
     if not cluster.enforce:
         return cluster
     try:

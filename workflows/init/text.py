@@ -124,6 +124,7 @@ def _render_bus(bus: EventBus) -> str:
 
 
 def _render_talosctl(clusters: Sequence[Cluster]) -> str:
+    """Return the `talosctl` line with a tag that suits every Talos cluster, or "" if there is none."""
     releases = []
     for cluster in clusters:
         adapter = registry.adapter_for_provider(cluster.provider)

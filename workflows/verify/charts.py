@@ -136,20 +136,16 @@ class Charts:
         return [Build(folders[0], problems=[unread], is_partial=True, is_chart=True)]
 
     def _run_helm(self, helm: str, folder: str, release: Release | None) -> tuple[str, str]:
-        """Return the output of `helm template`, and what else than the tree it depends on. Raises NotRendered."""
+        """Run `helm template`. Raises RenderError.
+
+        Return the manifests, and the name of any input besides the repository that they depend on, such as the cluster.
+        """
         if link := self._find_escaping_symlink(folder):
             raise RenderError(f"{link} is a link out of this tree")
         command = [helm, "template", "--skip-schema-validation"]  # a `$ref` may name any host, or any file
         with tempfile.TemporaryDirectory() as scratch:
             if release:
-                command += ["--namespace", release.namespace or "default"]
-                for number, values in enumerate(release.values):
-                    file = os.path.join(scratch, f"{number}.yaml")
-                    with open(file, "wb") as stream:
-                        stream.write(values.encode())
-                    command += ["--values", file]
-                for setting in release.set_arguments:
-                    command += ["--set", setting]
+                command += _write_release_options(release, scratch)
 
             folder = self._files.materialize(folder, f"{scratch}/chart")
             command += ["--", release.name if release else "release", os.path.abspath(folder)]  # `--` ends the options
@@ -190,6 +186,19 @@ class Charts:
                 if real not in queue:
                     queue.append(real)  # inside the tree, but it may contain more symlinks
         return None
+
+
+def _write_release_options(release: Release, scratch: str) -> list[str]:
+    """Write the release's values to files in `scratch`, and return the helm options for the release."""
+    options = ["--namespace", release.namespace or "default"]
+    for number, values in enumerate(release.values):
+        file = os.path.join(scratch, f"{number}.yaml")
+        with open(file, "wb") as stream:
+            stream.write(values.encode())
+        options += ["--values", file]
+    for setting in release.set_arguments:
+        options += ["--set", setting]
+    return options
 
 
 def _find_external_input(folder: str, release: Release | None) -> str:

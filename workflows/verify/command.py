@@ -78,7 +78,7 @@ def _usage_error(text: str) -> CommandError:
 def _folder_and_files(paths: list[Path]) -> tuple[str, frozenset[str]]:
     """Return the folder to verify and the files to report on. An empty set of files means all of them.
 
-    Raise Problem, a usage error, if the paths on the command line are invalid.
+    Raise CommandError, a usage error, if the paths on the command line are invalid.
     """
     for path in paths:
         if not path.exists():
@@ -103,7 +103,10 @@ def _require_files(report: "Report", folder_arg: str, options: "Options") -> Non
     from workflows.verify.settings import SETTINGS_FILE
 
     if not report.files and report.excluded_files:
-        text = f"{folder_arg}: all {report.excluded_files} YAML files are excluded (--exclude, {SETTINGS_FILE}), nothing was verified"
+        text = (
+            f"{folder_arg}: all {report.excluded_files} YAML files are excluded (--exclude, {SETTINGS_FILE}), "
+            "nothing was verified"
+        )
         next_command = f"capi-rollout verify {folder_arg}" if options.exclude else f"cat {folder_arg}/{SETTINGS_FILE}"
         raise _usage_error(f"{text}. Next: {next_command}")
 
@@ -114,7 +117,8 @@ def _require_files(report: "Report", folder_arg: str, options: "Options") -> Non
         )
 
     if report.unverified_paths:
-        message = f"{join_truncated(list(map(shell.escape_unprintable, report.unverified_paths)))}: not a YAML file that this tree uses"
+        paths = [shell.escape_unprintable(path) for path in report.unverified_paths]
+        message = f"{join_truncated(paths)}: not a YAML file that this tree uses"
         if len(report.unverified_paths) == len(options.only):
             raise _usage_error(f"{message}, nothing was verified. Next: capi-rollout verify .")
         print_message(message)
@@ -138,17 +142,14 @@ def _print_and_exit(
     if text := render_report(report, output, comparison_error):
         typer.echo(with_invoked_name(text) if output is ReportFormat.TABLE else text)
 
+    notes = []
     if report.comparison_error:
-        print_message(
-            shell.escape_unprintable(f"changes since {options.since} were not verified ({report.comparison_error})")
-        )
+        notes.append(f"changes since {options.since} were not verified ({report.comparison_error})")
     if report.is_unchanged:
         hint = "" if has_since else "; --since names another commit"
-        print_message(
-            shell.escape_unprintable(f"nothing differs from {options.since}: there was no change to verify{hint}")
-        )
-    for line in (*report.not_checked, *report.unset_safeguards):
-        print_message(shell.escape_unprintable(line))
+        notes.append(f"nothing differs from {options.since}: there was no change to verify{hint}")
+    for note in (*notes, *report.not_checked, *report.unset_safeguards):
+        print_message(shell.escape_unprintable(note))
     print_message(format_summary(report))
 
     if report.count(Level.ERROR):

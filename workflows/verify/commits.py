@@ -37,7 +37,8 @@ class Commit:
         """Files that differ between this commit and the working tree."""
 
         commit = repository.resolve_commit(name)
-        self._index_files(repository, commit if name == tip else repository.find_merge_base(commit, tip), "")
+        base = commit if name == tip else repository.find_merge_base(commit, tip)
+        self._index_files(repository, base, prefix="")
 
     def _index_files(self, repository: Repository, commit: str, prefix: str) -> None:
         """Index the files of a git commit so that they can be read by path.
@@ -56,9 +57,8 @@ class Commit:
                 try:
                     self._index_files(submodule, submodule.resolve_commit(entry.id), f"{prefix}{name}/")
                 except NoCommit as error:
-                    raise NoCommit(
-                        f"submodule {name}: {error}", f"git -C {shell.quote_path(name)} fetch --all"
-                    ) from error
+                    fetch_command = f"git -C {shell.quote_path(name)} fetch --all"
+                    raise NoCommit(f"submodule {name}: {error}", fetch_command) from error
             else:
                 self._absent_submodules[prefix + name] = entry
 

@@ -20,7 +20,7 @@ STATM_PATH = Path("/proc/self/statm")
 
 @contextmanager
 def limit_resources(seconds: int) -> Iterator[None]:
-    """Limit the time (by SIGALRM, where available), memory and recursion of the block. Raises TooMany."""
+    """Limit the time (by SIGALRM, where available), memory and recursion of the block. Raises YamlLimitExceeded."""
 
     def stop(signal_number: int, frame: object) -> None:
         raise YamlLimitExceeded(f"{seconds} seconds of work")

@@ -32,7 +32,7 @@ class FileReader(Protocol):
     """A tree of text files."""
 
     def read_text(self, path: str) -> str | None:
-        """Return the file's text, or None if it does not exist. Raises Unreadable."""
+        """Return the file's text, or None if it does not exist. Raises UnreadableFile."""
 
     def exists(self, path: str) -> bool:
         """Return whether there is, or may be, a file, folder or symlink at the path."""
@@ -126,7 +126,7 @@ class Worktree:
 
 
 def decode_text(content: bytes) -> str:
-    """Return the text without a byte order mark. Raises Unreadable."""
+    """Return the text without a byte order mark. Raises UnreadableFile."""
     if len(content) > MAX_FILE_BYTES:
         raise UnreadableFile(f"too large, at most {MAX_FILE_BYTES:,} bytes are read")
     try:
@@ -191,7 +191,7 @@ class FilteredFiles:
         return self._filter_paths(self._files.list_hidden_files(folder))
 
     def _filter_paths(self, paths: Iterator[str]) -> Iterator[str]:
-        """Yield the paths that are neither excluded nor ignored by git. Raises TooMany."""
+        """Yield the paths that are neither excluded nor ignored by git. Raises YamlLimitExceeded."""
         count = 0
         for path in filter(self._in_git, paths):
             if self._is_excluded(path):

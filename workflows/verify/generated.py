@@ -35,7 +35,8 @@ def is_generated(sources: Sources, path: str) -> bool:
 
 def _edit_and_export(generated_path: str) -> str:
     """Return a command that edits and exports the nearest rollout.yaml above the file, or else the one in `.`."""
-    candidates = (os.path.relpath(folder / CONFIG_FILE) for folder in PurePath(os.path.abspath(generated_path)).parents)
+    parents = PurePath(os.path.abspath(generated_path)).parents
+    candidates = (os.path.relpath(folder / CONFIG_FILE) for folder in parents)
     config_file = next(filter(os.path.isfile, candidates), CONFIG_FILE)
     return f"${{EDITOR:-vi}} {shell.quote_path(config_file)} && {export_command(config_file)}"
 

@@ -14,7 +14,8 @@ from typing import IO
 from workflows.verify import shell
 from workflows.verify.files import RealPathCache, path_prefixes
 
-SYMLINK_MODE, SUBMODULE_MODE = "120000", "160000"
+SYMLINK_MODE = "120000"
+SUBMODULE_MODE = "160000"
 """The git file modes of a symlink and of a submodule."""
 GIT_HOOK_VARIABLES = ("GIT_DIR", "GIT_WORK_TREE", "GIT_COMMON_DIR", "GIT_INDEX_FILE", "GIT_PREFIX")
 """Environment variables that git sets when it runs a hook, such as pre-commit.
@@ -61,10 +62,9 @@ class Repository:
 
     def resolve_commit(self, name: str) -> str:
         """Resolve a revision to its full commit hash. Raises NoCommit."""
+        revision = f"{name}^{{commit}}"
         try:
-            sha = git_output(
-                self.top, "rev-parse", "--verify", "--quiet", "--end-of-options", f"{name}^{{commit}}"
-            ).strip()
+            sha = git_output(self.top, "rev-parse", "--verify", "--quiet", "--end-of-options", revision).strip()
         except NoCommit:
             sha = ""
         if not sha.isalnum():
@@ -140,13 +140,20 @@ class Repository:
     @cached_property
     def _staged(self) -> dict[str, str]:
         """Return the blob id of each file in the git index, by name."""
-        lines = (line.partition("\t") for line in git_output(self.top, "ls-files", "--stage", "-z").split("\0") if line)
-        return {name: header.split()[1] for header, _, name in lines if not header.startswith(SUBMODULE_MODE)}
+        return {name: entry.id for name, entry in self._list_index() if entry.mode != SUBMODULE_MODE}
 
     def submodules(self) -> dict[str, str]:
         """Return the commit at which the git index pins each submodule, by name."""
-        lines = (line.partition("\t") for line in git_output(self.top, "ls-files", "--stage", "-z").split("\0") if line)
-        return {name: header.split()[1] for header, _, name in lines if header.startswith(SUBMODULE_MODE)}
+        return {name: entry.id for name, entry in self._list_index() if entry.mode == SUBMODULE_MODE}
+
+    def _list_index(self) -> list[tuple[str, TreeEntry]]:
+        entries = []
+        for line in git_output(self.top, "ls-files", "--stage", "-z").split("\0"):
+            if line:
+                header, _, name = line.partition("\t")
+                mode, object_id, _stage = header.split()
+                entries.append((name, TreeEntry(mode, object_id)))
+        return entries
 
     def is_trackable(self, path: str) -> bool:
         """Return whether git tracks the file or folder, or would: that is, it is not ignored."""
@@ -254,9 +261,9 @@ def _environment(settings: Mapping[str, str]) -> dict[str, str]:
 
     The settings are passed as variables because these can hold any git config key name.
     """
-    environment = {
-        key: value for key, value in os.environ.items() if key not in GIT_HOOK_VARIABLES
-    } | OFFLINE_ENVIRONMENT
+    environment = {key: value for key, value in os.environ.items() if key not in GIT_HOOK_VARIABLES}
+    environment |= OFFLINE_ENVIRONMENT
+
     first = int(environment.get("GIT_CONFIG_COUNT") or 0)
     for number, (name, value) in enumerate(settings.items(), first):
         environment |= {f"GIT_CONFIG_KEY_{number}": name, f"GIT_CONFIG_VALUE_{number}": value}

@@ -38,7 +38,11 @@ def is_incomplete(applier: Applier) -> bool:
 
 
 def read_applier_inputs(tree: Tree, applier: Applier) -> tuple[Any, dict[str, str | None]]:
-    """Return the inputs of an applier's object, and the text of each file that it may read."""
+    """Return everything in the repository from which an applier's objects may be rendered.
+
+    The first part is the result of `read_object_inputs` for its manifest, or None for a plain folder. The second is the
+    text of each file that it may read, by path.
+    """
     manifest = applier.manifest
     unused_charts = tree.charts.folders - tree.charts.used
     charts = unused_charts if manifest is None else {build.folder for build in applier.builds}

@@ -160,7 +160,7 @@ class Report:
 def verify_folder(folder: str, options: Options | None = None) -> Report:
     """Run all `verify` rules on the GitOps repository in `folder`, and return the report.
 
-    Raises BadSettings for an invalid settings file, and TooMany if the repository exceeds a resource limit.
+    Raises BadSettings for an invalid settings file, and YamlLimitExceeded if the repository exceeds a resource limit.
     """
     options = options or Options()
     repository: Repository | None = None
@@ -197,11 +197,11 @@ def verify_folder(folder: str, options: Options | None = None) -> Report:
     return Report(
         findings=tuple(redirect_to_config_file(_sort_and_deduplicate(reported), sources)),
         files=len(tree.paths),
-        objects=len(_checked_objects(tree, reached=True)),
+        objects=len(_checked_objects(tree, deployed=True)),
         comparison_error=comparison_error,
         fetch_command=fetch_command,
         is_unchanged=is_unchanged,
-        undeployed_objects=len(_checked_objects(tree, reached=False)),
+        undeployed_objects=len(_checked_objects(tree, deployed=False)),
         excluded_files=len(files.excluded_paths),
         omitted_findings=len(set(findings)) - len(set(reported)),
         unverified_paths=tuple(sorted(options.only - {*tree.paths, *tree.used_files, *files.excluded_paths})),
@@ -222,6 +222,7 @@ def _load_repository(sources: Sources, folder: str, repository: Repository | Non
 def _change_findings(
     tree: Tree, commit: Commit, patterns: tuple[str, ...], options: Options
 ) -> Iterator[VerifyFinding]:
+    """Load the repository as it was at the commit, and run the rules that compare it with `tree`."""
     files = FilteredFiles(commit, tree.folder, patterns)
     sources = Sources(files, known=tree.sources, is_same=commit.is_same)
     before = _load_repository(sources, tree.folder, commit.repository, options.helm)
@@ -249,11 +250,11 @@ def _as_warning(finding: VerifyFinding) -> VerifyFinding:
     return replace(finding, level=Level.WARNING, text=f"{finding.text}{NOT_APPLIED_SUFFIX}")
 
 
-def _checked_objects(tree: Tree, *, reached: bool) -> set[tuple[str, ...]]:
+def _checked_objects(tree: Tree, *, deployed: bool) -> set[tuple[str, ...]]:
     return {
         (*item.key, os.path.dirname(item.path))
         for applier, item in tree.applied_objects
-        if item.is_checked_kind and applier.is_deployed is reached
+        if item.is_checked_kind and applier.is_deployed is deployed
     }
 
 
@@ -264,7 +265,6 @@ def _sort_and_deduplicate(findings: list[VerifyFinding]) -> list[VerifyFinding]:
     """
     unique: dict[tuple[object, ...], VerifyFinding] = {}
     for finding in sorted(dict.fromkeys(findings), key=lambda finding: finding.level is Level.WARNING):
-        unique.setdefault(
-            (finding.rule, finding.place, finding.object, finding.text.removesuffix(NOT_APPLIED_SUFFIX)), finding
-        )
+        text = finding.text.removesuffix(NOT_APPLIED_SUFFIX)
+        unique.setdefault((finding.rule, finding.place, finding.object, text), finding)
     return sorted(unique.values(), key=lambda finding: (finding.place, finding.rule, finding.text))

@@ -30,7 +30,7 @@ NO_LOAD_RESTRICTIONS = "LoadRestrictionsNone"
 def load_tree(sources: Sources, folder: str, top: str | None, remotes: set[str], helm: str | None) -> Tree:
     """Load the GitOps repository in `folder`, including the files outside that folder that its kustomizations use.
 
-    Raises TooMany if the repository exceeds a size limit.
+    Raises YamlLimitExceeded if the repository exceeds a size limit.
     """
     files = list(sources.files.list_files(folder))
     charts = Charts(files, helm, top or folder, sources.files)
@@ -42,11 +42,18 @@ def load_tree(sources: Sources, folder: str, top: str | None, remotes: set[str],
     for path in paths:
         documents += sources.documents(path) or []
     kustomized = _kustomization_folders(sources, paths)
-    tree = Tree(folder, paths, documents, sources, kustomized, charts, templates)
-
-    restricted = not any(
-        NO_LOAD_RESTRICTIONS in str(node.value) for node in find_setting_nodes(documents, BUILD_OPTIONS_KEY)
+    tree = Tree(
+        folder=folder,
+        paths=paths,
+        documents=documents,
+        sources=sources,
+        kustomize_folders=kustomized,
+        charts=charts,
+        chart_templates=templates,
     )
+
+    build_options = find_setting_nodes(documents, BUILD_OPTIONS_KEY)
+    restricted = not any(NO_LOAD_RESTRICTIONS in str(node.value) for node in build_options)
     kustomize = program.find_build_command(top or folder)
     context = RenderContext(
         sources=sources,
@@ -117,6 +124,7 @@ def _has_only_flux(tree: Tree) -> bool:
 
 
 def _makes_objects(tree: Tree, chart: str) -> bool:
+    """Return whether the chart can be installed. A library chart only provides templates for other charts."""
     metadata = tree.sources.documents(os.path.normpath(f"{chart}/Chart.yaml")) or []
     return all(document.text("type") != "library" for document in metadata)
 
@@ -159,4 +167,6 @@ def _find_root_kustomizations(tree: Tree, context: RenderContext) -> list[str]:
     included = set()
     for folder in candidates:
         included |= context.builder.build_without_fallback(folder).folders - {folder}
-    return [folder for folder in candidates if folder not in included]  # a cycle yields its first folder
+
+    # If two kustomizations include each other, the one that is built first remains a root and reports the cycle.
+    return [folder for folder in candidates if folder not in included]

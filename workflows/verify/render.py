@@ -57,7 +57,8 @@ def _checked_counts(report: "Report") -> str:
 
 def _format_table_entry(finding: VerifyFinding) -> str:
     where = f"{escape_unprintable(finding.place.path)}:{finding.place.line}"
-    return f"{LEVEL_SYMBOLS[finding.level]} {where}  {finding.rule}\n  {escape_unprintable(finding.sentence)}\n  next: {finding.next}"
+    heading = f"{LEVEL_SYMBOLS[finding.level]} {where}  {finding.rule}"
+    return f"{heading}\n  {escape_unprintable(finding.sentence)}\n  next: {finding.next}"
 
 
 def _format_annotation(finding: VerifyFinding) -> str:

@@ -146,9 +146,8 @@ class Sources:
             level = Level.WARNING if is_template else Level.ERROR
             return parsed, ParseFailure(error.place, f"is not YAML: {error}", level)
         except RecursionError:
-            return parsed, ParseFailure(
-                SourceLocation(path, line_offset + 1), f"is nested too deeply, at most {MAX_YAML_DEPTH} levels are read"
-            )
+            message = f"is nested too deeply, at most {MAX_YAML_DEPTH} levels are read"
+            return parsed, ParseFailure(SourceLocation(path, line_offset + 1), message)
         return parsed, None
 
     def _record_error(self, parsed: list[Node], failure: ParseFailure | None) -> list[Node]:

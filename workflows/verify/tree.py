@@ -12,7 +12,7 @@ from functools import cached_property
 from itertools import chain
 from operator import attrgetter
 
-from guards.judge.findings import RuleFinding as Unchecked
+from guards.judge.findings import RuleFinding
 from workflows.verify.appliers.argo_cds import ArgoCdInstances
 from workflows.verify.appliers.model import Applier, ExternalSource
 from workflows.verify.charts import Charts
@@ -86,7 +86,7 @@ class Tree:
     """A function that returns whether a path can be committed, that is, whether git does not ignore it."""
     is_plaintext: Callable[[str], bool] = lambda path: True
     """A predicate for whether a file is, or may be, committed to git without git-level encryption."""
-    not_checked: list[Unchecked] = field(default_factory=list)
+    not_checked: list[RuleFinding] = field(default_factory=list)
     """What the rules could not check for lack of an input. The copies of a tree share the list."""
     talosctl_cache: dict[object, object] = field(default_factory=dict, repr=False)
     """The cached results of talosctl, keyed by its whole input. Several trees may share the cache."""
@@ -137,13 +137,15 @@ class Tree:
 
     def find_by_name(self, name: str) -> list[AppliedObject]:
         """Return the objects with this name, whether or not the tree shows what deploys them."""
-        return self._index_objects(name_of, reached=False).get(name, [])
+        return self._index_objects(name_of, only_deployed=False).get(name, [])
 
-    def _index_objects(self, key: Callable[[Object], str], reached: bool) -> dict[str, list[AppliedObject]]:
-        if (key, reached) not in self._indexes:
-            visible = [(applier, item) for applier, item in self.applied_objects if applier.is_deployed or not reached]
-            self._indexes[key, reached] = group_pairs((key(item), (applier, item)) for applier, item in visible)
-        return self._indexes[key, reached]
+    def _index_objects(self, key: Callable[[Object], str], only_deployed: bool) -> dict[str, list[AppliedObject]]:
+        if (key, only_deployed) not in self._indexes:
+            visible = self.applied_objects
+            if only_deployed:
+                visible = [(applier, item) for applier, item in visible if applier.is_deployed]
+            self._indexes[key, only_deployed] = group_pairs((key(item), (applier, item)) for applier, item in visible)
+        return self._indexes[key, only_deployed]
 
     def is_substituted(self, item: Object) -> bool:
         """Return whether one of the object's appliers may replace a variable in it."""
@@ -193,13 +195,13 @@ def may_have_unread_appliers(tree: Tree) -> bool:
 
     Helm charts that were not rendered, and the Flux operator's ResourceSets, can create them.
     """
-    if any(
-        item.kind == "ResourceSet" and APPLIER_KIND_PATTERN.search(json.dumps(item.plain)) for item in tree.raw_objects
-    ):
-        return True
-    return not tree.charts.renders and any(
-        APPLIER_KIND_PATTERN.search(tree.sources.text(path) or "") for path in tree.chart_templates
-    )
+    for item in tree.raw_objects:
+        if item.kind == "ResourceSet" and APPLIER_KIND_PATTERN.search(json.dumps(item.plain)):
+            return True
+
+    if tree.charts.renders:
+        return False
+    return any(APPLIER_KIND_PATTERN.search(tree.sources.text(path) or "") for path in tree.chart_templates)
 
 
 def _applied_by(appliers: list[Applier]) -> list[AppliedObject]:

@@ -32,7 +32,7 @@ def read_text(path: Path) -> str:
 
 
 def parse(text: str, path: str, before: int = 0) -> list[Node]:
-    """Parse `text` into YAML documents. Raises NotYaml or OverLimit.
+    """Parse `text` into YAML documents. Raises InvalidYaml or OverLimit.
 
     `before` is the number of lines that precede the text in its file, and is added to the line numbers.
     """

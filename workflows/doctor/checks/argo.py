@@ -74,10 +74,12 @@ def _warn_if_untested(deployment: Object) -> Iterator[ResultRow]:
     version = read_image_version(deployment, CONTROLLER_IMAGE)
     tested = ARGO_RELEASES[-1][:2]
     if version and version[:2] > tested:
-        message = f"{describe_object(deployment)} runs {format_version(version)}, but the newest tested release is {format_version(tested)}"
-        yield warning_row(
-            f"{message}; upgrade capi-rollout, or first roll a cluster that you can spare", "capi-rollout drill"
+        message = (
+            f"{describe_object(deployment)} runs {format_version(version)}, "
+            f"but the newest tested release is {format_version(tested)}; "
+            "upgrade capi-rollout, or first roll a cluster that you can spare"
         )
+        yield warning_row(message, "capi-rollout drill")
 
 
 def find_responsible_controllers(facts: DoctorFacts) -> list[ArgoController]:

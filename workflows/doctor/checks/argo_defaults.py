@@ -225,12 +225,11 @@ def _check_name_clashes(spec: Object, template: Object) -> Iterator[SettingEffec
     """
     for name in sorted(_names_at(spec, "templates") & _names_at(template, "spec", "templates")):
         yield SettingEffect(Severity.BAD, f"templates[{name}]", "is merged into the step of the same name")
-    for name in sorted(
-        _names_at(spec, "arguments", "parameters") & {knob.name for knob in KNOBS if knob.is_set_by_template}
-    ):
-        yield SettingEffect(
-            Severity.BAD, f"arguments.parameters[{name}]", "overrides the report's input of the same name"
-        )
+
+    reserved_names = {knob.name for knob in KNOBS if knob.is_set_by_template}
+    for name in sorted(_names_at(spec, "arguments", "parameters") & reserved_names):
+        path = f"arguments.parameters[{name}]"
+        yield SettingEffect(Severity.BAD, path, "overrides the report's input of the same name")
 
 
 def _names_at(owner: Object, *path: str) -> set[str]:

@@ -18,9 +18,8 @@ def check_context(facts: DoctorFacts) -> Iterator[ResultRow]:
     If they differ, kubectl follows the first file, but Python's official client follows the last.
     """
     if facts.overridden_contexts:
-        yield failure_row(
-            f"kubectl uses {facts.context}; other programs may use {facts.overridden_contexts[-1]}: $KUBECONFIG has both"
-        )
+        other_context = facts.overridden_contexts[-1]
+        yield failure_row(f"kubectl uses {facts.context}; other programs may use {other_context}: $KUBECONFIG has both")
     else:
         yield good(facts.context)
 

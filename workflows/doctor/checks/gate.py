@@ -194,8 +194,7 @@ def _is_in_effect(facts: DoctorFacts, cluster: Cluster, override: Override) -> b
     if kind is None:
         return True  # an override of a whole pool or Cluster is not used up by a removal
     for target in facts.list_objects(kind, cluster.namespace):
-        if get_str(target, "metadata", "name") == override.name and not get_str(
-            target, "metadata", "deletionTimestamp"
-        ):
+        is_named = get_str(target, "metadata", "name") == override.name
+        if is_named and not get_str(target, "metadata", "deletionTimestamp"):
             return override.generation in (None, get_int(target, "metadata", "generation"))
     return False

@@ -1,4 +1,4 @@
-"""The `doctor` check that reports the current result of each health check configured under `report_health_checks` in rollout.yaml."""
+"""Report the current result of each health check that is configured under `checks` in rollout.yaml."""
 
 import re
 from collections.abc import Iterator

@@ -40,11 +40,9 @@ def check_account(facts: DoctorFacts, name: str) -> ResultRow:
         return failure_row(f"ServiceAccount {namespace}/{name} does not exist", APPLY_MANAGEMENT_OVERLAY)
 
     missing = facts.missing_rights(name)
-    return (
-        failure_row(f"{name} cannot {join_truncated(missing)}", APPLY_MANAGEMENT_OVERLAY)
-        if missing
-        else good(f"{name} has its permissions")
-    )
+    if missing:
+        return failure_row(f"{name} cannot {join_truncated(missing)}", APPLY_MANAGEMENT_OVERLAY)
+    return good(f"{name} has its permissions")
 
 
 def check_template(facts: DoctorFacts, exported: Object) -> Iterator[ResultRow]:
@@ -85,7 +83,8 @@ def check_config_maps(facts: DoctorFacts, exported: list[Object]) -> Iterator[Re
             stale_names.append(config_map["metadata"]["name"])
 
     if stale_names:
-        message = f"ConfigMap {join_truncated(stale_names)} in {facts.site.argo.namespace}: missing, or different from the export"
+        namespace = facts.site.argo.namespace
+        message = f"ConfigMap {join_truncated(stale_names)} in {namespace}: missing, or different from the export"
         yield failure_row(message, f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}")
 
 

@@ -28,9 +28,8 @@ def check_pod_security(facts: DoctorFacts) -> Iterator[ResultRow]:
     if facts.get(NAMESPACE, ALL_NAMESPACES, name) is None:
         yield warning_row(f"namespace {name} does not exist, so its labels are unknown")
     elif mode := _restricting_mode(facts, name):
-        yield from _check_executor(
-            facts, f"namespace {name} has {LABEL_PREFIX}/{mode}=restricted", enforced=mode == "enforce"
-        )
+        label_text = f"namespace {name} has {LABEL_PREFIX}/{mode}=restricted"
+        yield from _check_executor(facts, label_text, enforced=mode == "enforce")
     else:
         yield good(f"not needed: no label of namespace {name} asks for restricted (a cluster's default is not visible)")
     yield from _check_event_bus(facts)
@@ -61,14 +60,16 @@ def _check_event_bus(facts: DoctorFacts) -> Iterator[ResultRow]:
         return
 
     applied = facts.get(EVENT_BUS, namespace, bus.name) or {}
-    if not get_dict(applied, "spec", "jetstream", "securityContext"):
-        message = f"namespace {namespace} has {LABEL_PREFIX}/{mode}=restricted, but EventBus {namespace}/{bus.name} runs as root"
-        fix = f"set events.eventBus.jetstream.restricted: true in rollout.yaml, then {EXPORT_COMMAND}"
-        yield (
-            failure_row(f"{message}, so its next pods are refused", fix)
-            if mode == "enforce"
-            else warning_row(message, fix)
-        )
+    if get_dict(applied, "spec", "jetstream", "securityContext"):
+        return
+
+    label_text = f"namespace {namespace} has {LABEL_PREFIX}/{mode}=restricted"
+    message = f"{label_text}, but EventBus {namespace}/{bus.name} runs as root"
+    fix = f"set events.eventBus.jetstream.restricted: true in rollout.yaml, then {EXPORT_COMMAND}"
+    if mode == "enforce":
+        yield failure_row(f"{message}, so its next pods are refused", fix)
+    else:
+        yield warning_row(message, fix)
 
 
 def _check_executor(facts: DoctorFacts, label_text: str, *, enforced: bool) -> Iterator[ResultRow]:

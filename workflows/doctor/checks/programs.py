@@ -55,16 +55,16 @@ def check_feature_gates(facts: DoctorFacts) -> Iterator[ResultRow]:
         if core_deployments and provider_deployments:
             yield _compare_gates(core_deployments[0], provider_deployments[0])
         else:
-            yield warning_row(
-                f"no Deployment runs {image if core_deployments else CAPI_IMAGE}, so its feature gates are unknown"
-            )
+            missing_image = image if core_deployments else CAPI_IMAGE
+            yield warning_row(f"no Deployment runs {missing_image}, so its feature gates are unknown")
 
     site = facts.site
     with_storage = [
         f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters if cluster_storage_entries(site, cluster)
     ]
     if with_storage and core_deployments and has_feature_gate(core_deployments[0], IN_PLACE_FEATURE):
-        message = f"{IN_PLACE_FEATURE} is on in {describe_object(core_deployments[0])}, and storage is set for {join_truncated(with_storage)}"
+        core_name = describe_object(core_deployments[0])
+        message = f"{IN_PLACE_FEATURE} is on in {core_name}, and storage is set for {join_truncated(with_storage)}"
         yield warning_row(f"{message}. {IN_PLACE_DRAIN_WARNING}")
 
 
@@ -72,11 +72,11 @@ def _compare_gates(core: Object, provider: Object) -> ResultRow:
     """Fail if the provider's Deployment enables in-place updates, but the core's lacks a feature gate for them."""
     if not has_feature_gate(provider, IN_PLACE_FEATURE):
         return good(f"{IN_PLACE_FEATURE} is off in {describe_object(provider)}")
+
+    message = f"{IN_PLACE_FEATURE} is on in {describe_object(provider)}"
     if has_feature_gate(core, IN_PLACE_FEATURE) and has_feature_gate(core, "RuntimeSDK"):
-        return good(f"{IN_PLACE_FEATURE} is on in {describe_object(provider)}")
-    return failure_row(
-        f"{IN_PLACE_FEATURE} is on in {describe_object(provider)}, but it or RuntimeSDK is off in {describe_object(core)}"
-    )
+        return good(message)
+    return failure_row(f"{message}, but it or RuntimeSDK is off in {describe_object(core)}")
 
 
 def check_release(deployments: list[Object], image: str, served: str) -> ResultRow:
@@ -114,8 +114,11 @@ def _upgrade_advice(image: str, version: Version) -> str:
         target = f"{format_version(furthest)}, and no further in one step"
     else:
         target = f"at least {format_version(oldest[:2])}, and in one step to at most {format_version(furthest)}"
-    command = "clusterctl upgrade apply --core cluster-api:VERSION"
-    return f"Upgrade Cluster API from {format_version(version)} to {target}, with the clusterctl of that release: {command}"
+
+    return (
+        f"Upgrade Cluster API from {format_version(version)} to {target}, with the clusterctl of that release: "
+        "clusterctl upgrade apply --core cluster-api:VERSION"
+    )
 
 
 def _is_supported(version: Version, oldest_patches: tuple[Version, ...]) -> bool:
@@ -131,6 +134,5 @@ def _is_supported(version: Version, oldest_patches: tuple[Version, ...]) -> bool
 
 def find_deployments(facts: DoctorFacts, image: str) -> list[Object]:
     """Return the Deployments that run this image."""
-    return [
-        deployment for deployment in facts.list_objects(DEPLOYMENT, ALL_NAMESPACES) if find_container(deployment, image)
-    ]
+    deployments = facts.list_objects(DEPLOYMENT, ALL_NAMESPACES)
+    return [deployment for deployment in deployments if find_container(deployment, image)]

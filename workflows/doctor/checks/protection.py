@@ -105,14 +105,15 @@ def _check_deletion_mark(facts: DoctorFacts, cluster: Cluster) -> Iterator[Resul
     if not facts.site.is_strict(cluster):
         return
     live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name)
-    if live_cluster and get_annotation(live_cluster, deletion.ALLOW_DELETION_ANNOTATION) == get_str(
-        live_cluster, "metadata", "uid"
-    ):
-        undo = f"kubectl -n {cluster.namespace} annotate {CLUSTER.resource} {cluster.name} {deletion.ALLOW_DELETION_ANNOTATION}-"
-        yield failure_row(
-            f"{describe_object(live_cluster)} has the annotation {deletion.ALLOW_DELETION_ANNOTATION}, so it can be deleted",
-            undo,
-        )
+    if not live_cluster:
+        return
+
+    # The annotation takes effect only if its value is the Cluster's UID.
+    annotation = deletion.ALLOW_DELETION_ANNOTATION
+    if get_annotation(live_cluster, annotation) == get_str(live_cluster, "metadata", "uid"):
+        message = f"{describe_object(live_cluster)} has the annotation {annotation}, so it can be deleted"
+        undo = f"kubectl -n {cluster.namespace} annotate {CLUSTER.resource} {cluster.name} {annotation}-"
+        yield failure_row(message, undo)
 
 
 def _check_held_pools(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
@@ -130,11 +131,13 @@ def _check_held_pools(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRo
         if name not in held:
             continue
         if get_annotation(pool, f"{AUTOSCALER_PREFIX}-max-size") is not None:
-            message = f"{describe_object(pool)} is autoscaled, but protect: strict holds each scale-down until a run permits it"
+            subject = describe_object(pool)
+            message = f"{subject} is autoscaled, but protect: strict holds each scale-down until a run permits it"
             yield warning_row(message, f"list {name} under exempt.machineDeployments {EXPORT_HINT}")
 
         for check in _checks_selecting(pool, machines, health_checks):
-            message = f"{describe_object(check)} deletes machines of {name} without a permit, whatever its soak, checks and hooks"
+            subject = describe_object(check)
+            message = f"{subject} deletes machines of {name} without a permit, whatever its soak, checks and hooks"
             yield warning_row(message, f"kubectl -n {cluster.namespace} get {MACHINE_HEALTH_CHECKS}")
 
 

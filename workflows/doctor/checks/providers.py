@@ -130,10 +130,11 @@ def _check_talosctl(facts: DoctorFacts, tag: str) -> ResultRow:
         return warning_row(f"the Talos version of {subject} is unknown, so they are not compared", _LIST_DEPLOYMENTS)
 
     oldest = min(versions)
-    message = f"talosctl {tag}; the bootstrap provider is built on Talos {releases.format_minor(oldest)}"
+    provider_release = releases.format_minor(oldest)
+    message = f"talosctl {tag}; the bootstrap provider is built on Talos {provider_release}"
     if talosctl_version <= oldest:
         return good(message)
-    fix = f"upgrade the provider, or set preconditions.talosctl.tag to a {releases.format_minor(oldest)} release {EXPORT_HINT}"
+    fix = f"upgrade the provider, or set preconditions.talosctl.tag to a {provider_release} release {EXPORT_HINT}"
     return warning_row(f"{message}, and may refuse a patch that talosctl accepts", fix)
 
 

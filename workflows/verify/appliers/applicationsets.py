@@ -40,7 +40,7 @@ def expand_application_set(app_set: Object, context: RenderContext) -> Iterator[
     """Return the Applications that an Argo CD ApplicationSet generates, each with the objects that it applies.
 
     Some template values, and any `templatePatch`, cannot be resolved offline. If they could affect machines, they are
-    reported as errors. If not, they are only listed as unread content in `context.elsewhere`.
+    reported as errors. If not, they are only listed as unread content in `context.external_sources`.
     """
     generated = list(_generate_applications(app_set, context))
     if not any(_has_checked_objects(applier) for applier, _ in generated):
@@ -48,9 +48,9 @@ def expand_application_set(app_set: Object, context: RenderContext) -> Iterator[
         for _, open_options in generated:
             unknown += _unresolved_parts(app_set, open_options)
         for place, text in dict.fromkeys(unknown):
-            context.external_sources.append(
-                ExternalSource(app_set, text, Node(None, place), _generate_command(app_set))
-            )
+            source = ExternalSource(app_set, text, Node(None, place), next_command=_generate_command(app_set))
+            context.external_sources.append(source)
+
     return (_report_unresolved(app_set, open_options, applier) for applier, open_options in generated)
 
 
@@ -77,7 +77,7 @@ def _generate_applications(app_set: Object, context: RenderContext) -> Iterator[
 
 
 def _templates_with_values(app_set: Object, context: RenderContext) -> list[tuple[Node, TemplateValues]]:
-    """Return the template and the parameters of each Application that the set generates. Raises TooMany."""
+    """Return the template and the parameters of each Application that the set generates. Raises YamlLimitExceeded."""
     common_template = app_set.root.at("spec", "template")
     if common_template is None:
         return []
@@ -91,6 +91,7 @@ def _templates_with_values(app_set: Object, context: RenderContext) -> list[tupl
 
 
 def _unresolved_parts(app_set: Object, open_options: list[RenderOption]) -> Iterator[tuple[SourceLocation, str]]:
+    """Yield the location and a description of each part of the set that cannot be evaluated offline."""
     for keys, node in open_options:
         yield node.place, f"{keys[-1]} of its template has values that are not in this tree"
     if patch := app_set.root.at("spec", "templatePatch"):
@@ -108,12 +109,10 @@ def _report_unresolved(app_set: Object, open_options: list[RenderOption], applie
     set, so that they are merged in the report.
     """
     if _has_checked_objects(applier):
-        findings = [
-            make_error(
-                "unread", app_set, place, f"{text}, and verify does not follow it", next=_generate_command(app_set)
-            )
-            for place, text in _unresolved_parts(app_set, open_options)
-        ]
+        findings = []
+        for place, text in _unresolved_parts(app_set, open_options):
+            message = f"{text}, and verify does not follow it"
+            findings.append(make_error("unread", app_set, place, message, next=_generate_command(app_set)))
         applier.builds = [replace(build, problems=[*build.problems, *findings]) for build in applier.builds]
     applier.external_source = next((text for _, text in _unresolved_parts(app_set, open_options)), "")
     return applier
@@ -182,12 +181,13 @@ def _expand_open_path(template: Node, context: RenderContext) -> Iterator[tuple[
     """
     for keys in _source_paths(template):
         path = template.text(*keys, "path")
-        context.may_apply_any_folder |= path.startswith("{{") and context.is_this_repository(
-            template.text(*keys, "repoURL")
-        )
-        if PLACEHOLDER_PATTERN.search(path) and (
-            matches := context.repo_paths.match_folders(PLACEHOLDER_PATTERN.sub("*", path))
-        ):
+        if path.startswith("{{") and context.is_this_repository(template.text(*keys, "repoURL")):
+            context.may_apply_any_folder = True
+        if not PLACEHOLDER_PATTERN.search(path):
+            continue
+
+        matches = context.repo_paths.match_folders(PLACEHOLDER_PATTERN.sub("*", path))
+        if matches:
             for folder, _ in matches:
                 yield folder, _replace_at(template, (*keys, "path"), Node(folder, template.place))
             return

@@ -41,9 +41,8 @@ class RepoLocation:
 
 
 def _locate(applier: Applier, item: Object) -> RepoLocation:
-    return RepoLocation(
-        (applier.root_folder, applier.folder, item.path, applier.manifest.path if applier.manifest else item.path)
-    )
+    applier_path = applier.manifest.path if applier.manifest else item.path
+    return RepoLocation((applier.root_folder, applier.folder, item.path, applier_path))
 
 
 @dataclass(eq=False)

@@ -7,6 +7,7 @@ from dataclasses import replace
 from fnmatch import fnmatchcase
 from itertools import product
 from math import prod
+from typing import NamedTuple
 
 from guards.core.wording import join_truncated
 from workflows.manifests.kustomize import FILE_NAMES
@@ -40,11 +41,21 @@ MAX_GLOB_EXPANSIONS = 1_000
 _BRACES = re.compile(r"(\{[^{}]*\})")
 
 
+class _FileSelection(NamedTuple):
+    """The settings with which a directory source selects its files."""
+
+    folder: str
+    recurse: str
+    """The text "True" if subfolders are read too."""
+    include: str
+    exclude: str
+
+
 def render_application(app: Object, context: RenderContext, instance_id: str = "") -> Applier:
     """Render an Application's sources, and return the objects with their destination cluster and namespace.
 
-    A source in another repository is not rendered. It is only recorded in `context.elsewhere`, so that `verify` can
-    warn about it.
+    A source in another repository is not rendered. It is only recorded in `context.external_sources`, so that `verify`
+    can warn about it.
 
     `instance_id` tells apart the Applications that one ApplicationSet generates.
     """
@@ -106,10 +117,11 @@ def _build_source(app: Object, source: Node, spec: Node, context: RenderContext)
         return None  # a `ref` source, used only for values files
 
     path_node = source.value["path"]
-    if source.text("targetRevision") in DEFAULT_REVISIONS and (
-        failed_build := context.report_missing_path(app, path_node, url)
-    ):
-        return failed_build
+    if source.text("targetRevision") in DEFAULT_REVISIONS:  # another revision may have a path that this one lacks
+        failed_build = context.report_missing_path(app, path_node, url)
+        if failed_build:
+            return failed_build
+
     folder = context.repo_paths.find_folder(path) if context.is_this_repository(url) else None
     if folder is None:
         description = f"{path} of {url or 'another repository'}"
@@ -141,6 +153,7 @@ def _merge_patch(base: Node, patch: Node) -> Node:
 
 
 def _render_source(app: Object, source: Node, spec: Node, folder: str, context: RenderContext) -> Build:
+    """Render the source's local folder as a Helm chart, a kustomization or plain files."""
     kind = _source_type(source, folder, context)
     if kind == "helm" and folder in context.charts.folders:
         context.charts.used.add(folder)
@@ -180,10 +193,16 @@ def _kustomize_overrides(source: Node, folder: str, context: RenderContext) -> O
 
 def _build_directory(app: Object, source: Node, folder: str, context: RenderContext) -> Build:
     """Build a directory source from plain files. For a duplicate object, Argo CD applies the last one and warns."""
-    selection = folder, *(source.text("directory", key) for key in ("recurse", "include", "exclude"))
+    selection = _FileSelection(
+        folder,
+        recurse=source.text("directory", "recurse"),
+        include=source.text("directory", "include"),
+        exclude=source.text("directory", "exclude"),
+    )
     if selection not in context.directory_builds:
         context.directory_builds[selection] = _read_files(selection, context)
-    build = replace(context.directory_builds[selection], problems=list(context.directory_builds[selection].problems))
+    cached = context.directory_builds[selection]
+    build = replace(cached, problems=list(cached.problems))
 
     if jsonnet := source.at("directory", "jsonnet"):
         build.is_partial = True
@@ -214,7 +233,7 @@ def _invalid_manifest_errors(path: str, context: RenderContext) -> Iterator[Veri
         yield from errors
 
 
-def _selected_files(selection: tuple[str, ...], paths: list[str]) -> Iterator[str]:
+def _selected_files(selection: _FileSelection, paths: list[str]) -> Iterator[str]:
     """Yield the paths that a directory source selects with its folder, `recurse`, `include` and `exclude`."""
     folder, recurse, include, exclude = selection
     for path in paths_below(folder, paths):
@@ -225,8 +244,9 @@ def _selected_files(selection: tuple[str, ...], paths: list[str]) -> Iterator[st
             yield path
 
 
-def _read_files(selection: tuple[str, ...], context: RenderContext) -> Build:
-    folder = selection[0]
+def _read_files(selection: _FileSelection, context: RenderContext) -> Build:
+    """Read the objects of a directory source, and report those that are defined twice."""
+    folder = selection.folder
     paths = set()
     objects = []
     for path in _selected_files(selection, context.list_manifests(folder)):
@@ -250,6 +270,7 @@ def _matches_glob(pattern: str, path: str) -> bool:
 
 
 def _helm_release(app: Object, source: Node, spec: Node, folder: str, context: RenderContext) -> Release:
+    """Return the release that Argo CD renders for a Helm source. Inline values override those from files."""
     entries = source.items("helm", "valueFiles")
     files = [(entry, _resolve_values_file(str(entry.value), folder, spec, context)) for entry in entries]
     optional = source.text("helm", "ignoreMissingValueFiles") == "True"
@@ -293,6 +314,7 @@ def _manifests_command(item: Object) -> str:
 
 
 def _unread_findings(build: Build, app: Object, node: Node, text: str) -> list[VerifyFinding]:
+    """Return an error about a feature that `verify` cannot evaluate, if the build has objects that it checks."""
     affected = [str(built) for built in build.objects if built.is_checked_kind]
     message = f"{text} ({join_truncated(affected)}), and verify does not follow it"
     return [make_error("unread", app, node.place, message, next=_verify_command(app))] if affected else []

@@ -57,6 +57,16 @@ AppliersWithChildren = list[tuple[Applier, list[ApplierUse]]]
 """Pairs each rendered Application, Kustomization or HelmRelease with the nested ones that it deploys."""
 
 
+@dataclass(frozen=True)
+class _RenderedUse:
+    """The cached result of rendering one `ApplierUse`."""
+
+    use: ApplierUse
+    """Kept so that Python does not reuse the object IDs in the cache key."""
+    appliers: AppliersWithChildren
+    external_sources: list[ExternalSource]
+
+
 def is_applier(item: Object) -> bool:
     return (item.group, item.kind) in APPLIER_KINDS
 
@@ -69,7 +79,8 @@ def find_gitops_appliers(entry_points: list[Applier], context: RenderContext) ->
     uses = []
     for applier in entry_points:
         for item in filter(is_applier, applier.objects):
-            uses.append(ApplierUse(item, applier.objects, *_locate_root(applier, item)))
+            root_folder, entry_point = _locate_root(applier, item)
+            uses.append(ApplierUse(item, siblings=applier.objects, root_folder=root_folder, entry_point=entry_point))
 
     reader = _Reader(context)
     roots = []
@@ -102,7 +113,7 @@ def _walk_from_roots(uses: list[ApplierUse], reader: "_Reader") -> dict[ApplierU
     walks = {}
     reached: set[SourceLocation] = set()
     for start in sorted(uses, key=lambda use: use.place in nested):
-        # In a cycle all are nested, so the first that no walk has reached stands for the top.
+        # If A applies B and B applies A, both are nested. The first one that no walk has reached becomes the root.
         if start.place not in nested or start.place not in reached:
             walks[start] = list(reader.walk(start))
             reached.update(use.place for _, use in walks[start])
@@ -139,32 +150,38 @@ class _Reader:
 
     def __init__(self, context: RenderContext) -> None:
         self._context = context
-        self._cache: dict[tuple[int, int], tuple[ApplierUse, AppliersWithChildren, list[ExternalSource]]] = {}
+        self._cache: dict[tuple[int, int], _RenderedUse] = {}
 
     def read(self, use: ApplierUse) -> AppliersWithChildren:
         """Render one Application, ApplicationSet, Kustomization or HelmRelease.
 
         Return it paired with the nested objects of these four kinds that it deploys. For an ApplicationSet, return one
-        pair for each Application that it generates. Raises TooMany if the repository has too many such objects.
+        pair for each Application that it generates. Raises YamlLimitExceeded if the repository has too many such
+        objects.
         """
         key = id(use.item.root), id(use.siblings)
         if key not in self._cache:
             if len(self._cache) == MAX_APPLIERS:
                 raise YamlLimitExceeded(f"{MAX_APPLIERS:,} Applications, Kustomizations and HelmReleases")
+            self._cache[key] = self._render(use)
+        return self._cache[key].appliers
 
-            self._context.external_sources = []
-            appliers = list(_render_appliers(use, self._context))
-            first_external = {
-                id(source.owner): source.description for source in reversed(self._context.external_sources)
-            }
+    def _render(self, use: ApplierUse) -> _RenderedUse:
+        # Rendering appends the sources that it cannot read to this list.
+        self._context.external_sources = []
+        appliers = list(_render_appliers(use, self._context))
+        external_sources = self._context.external_sources
 
-            results: AppliersWithChildren = []
-            for applier in appliers:
-                applier.external_source = applier.external_source or first_external.get(id(applier.manifest), "")
-                children = [ApplierUse(item, applier.objects) for item in applier.objects if is_applier(item)]
-                results.append((applier, children))
-            self._cache[key] = use, results, self._context.external_sources
-        return self._cache[key][1]
+        first_source_by_owner: dict[int, str] = {}
+        for source in external_sources:
+            first_source_by_owner.setdefault(id(source.owner), source.description)
+
+        results: AppliersWithChildren = []
+        for applier in appliers:
+            applier.external_source = applier.external_source or first_source_by_owner.get(id(applier.manifest), "")
+            children = [ApplierUse(item, applier.objects) for item in applier.objects if is_applier(item)]
+            results.append((applier, children))
+        return _RenderedUse(use, results, external_sources)
 
     def walk(self, start: ApplierUse) -> Iterator[tuple[Applier, ApplierUse]]:
         """Yield an applier and all that it applies, directly or indirectly, each with its destination cluster set.
@@ -184,10 +201,11 @@ class _Reader:
                         queue.append((child, ancestors | {child.place}, destination))
 
     def external_sources(self, uses: Iterable[ApplierUse]) -> list[ExternalSource]:
+        """Return the distinct sources outside this repository that were met while these uses were rendered."""
         unique = {}
         for use in uses:
-            _, _, sources = self._cache[id(use.item.root), id(use.siblings)]
-            for source in sources:
+            rendered = self._cache[id(use.item.root), id(use.siblings)]
+            for source in rendered.external_sources:
                 unique[source.owner.root.place, source.description] = source
         return list(unique.values())
 

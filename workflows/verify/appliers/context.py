@@ -56,6 +56,7 @@ class RenderContext:
     _indexes: dict[int, tuple[list[Object], dict[tuple[str, ...], list[Object]]]] = field(default_factory=dict)
 
     def _find_by_name(self, items: list[Object], entry: Node) -> list[Object]:
+        """Return the objects with the `kind` and `name` of the entry. Each list is indexed on its first use."""
         if id(items) not in self._indexes:  # the index keeps the list, so its id is not reused
             self._indexes[id(items)] = items, group_pairs(((item.kind, item.name), item) for item in items)
         return self._indexes[id(items)][1].get((entry.text("kind"), entry.text("name")), [])
@@ -89,12 +90,17 @@ class RenderContext:
     @cached_property
     def ignore_patterns(self) -> dict[tuple[str, str], str]:
         """Return each Flux source's `spec.ignore` by (kind, name), unless it differs between clusters."""
-        patched = {item.root.place: item for item in reversed(self.all_objects) if item.group == FLUX_SOURCE_GROUP}
-        by_source = group_pairs(((item.kind, item.name), item.root.text("spec", "ignore")) for item in patched.values())
-        return {source: candidates[0] for source, candidates in by_source.items() if len(set(candidates)) == 1}
+        # `all_objects` lists a source as kustomize has patched it, and later again as it is written. The first counts.
+        sources = {item.root.place: item for item in reversed(self.all_objects) if item.group == FLUX_SOURCE_GROUP}
+
+        variants: dict[tuple[str, str], set[str]] = {}
+        for source in sources.values():
+            variants.setdefault((source.kind, source.name), set()).add(source.root.text("spec", "ignore"))
+        return {key: patterns.pop() for key, patterns in variants.items() if len(patterns) == 1}
 
     @cached_property
     def _addresses(self) -> set[str]:
+        """The normalized URLs of all repositories that Argo CD or Flux manifests use as a source."""
         urls = list(self.source_urls.values())
         for item in self.all_objects:
             urls += _repo_urls(item)
@@ -120,12 +126,11 @@ class RenderContext:
         the path exists, or if the source is another repository.
         """
         path = str(path_node.value)
-        if (
-            normalize_repo_url(url) not in self.remotes
-            or "{{" in path
-            or not self.repo_paths.is_missing(path, self.sources.files.exists)
-        ):
+        if normalize_repo_url(url) not in self.remotes or "{{" in path:
             return None
+        if not self.repo_paths.is_missing(path, self.sources.files.exists):
+            return None
+
         text = f"{path_node.value} is not in this repository, must be: nothing is applied from there"
         return Build(os.path.normpath(path), problems=[make_error("build", item, path_node.place, text)])
 
@@ -135,8 +140,8 @@ class RenderContext:
         """Return the text of each Helm values file.
 
         Each item of `files` is the YAML entry that names a file, and the file's path. A missing file is recorded in
-        `self.elsewhere`, with `next_command` as the suggestion. With `optional`, a file of this repository may be
-        missing.
+        `self.external_sources`, with `next_command` as the suggestion. With `optional`, a file of this repository may
+        be missing.
         """
         texts = []
         for entry, path in files:

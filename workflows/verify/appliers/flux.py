@@ -61,17 +61,16 @@ def _source_ref(manifest: Object) -> tuple[str, str]:
 def _build_path(manifest: Object, path: str, siblings: list[Object], context: RenderContext) -> list[Build]:
     """Build the folder at a Flux Kustomization's `spec.path`.
 
-    A missing path is an error. A path in another repository is not built, but added to `context.elsewhere`.
+    A missing path is an error. A path in another repository is not built, but added to `context.external_sources`.
     """
     source = _source_ref(manifest)
     url = context.source_urls.get(source, "")
     path_node = manifest.root.at("spec", "path")
-    if (
-        path_node
-        and source not in context.pinned_sources
-        and (build := context.report_missing_path(manifest, path_node, url))
-    ):
-        return [build]
+    if path_node and source not in context.pinned_sources:  # a pinned revision may have a path that this one lacks
+        failed_build = context.report_missing_path(manifest, path_node, url)
+        if failed_build:
+            return [failed_build]
+
     if _uses_this_repository(manifest, path, context) and (folder := context.repo_paths.find_folder(path)):
         return [_build_folder(manifest, folder, siblings, context)]
 
@@ -190,7 +189,8 @@ def _substitute(manifest: Object, build: Build, siblings: list[Object], context:
         build.problems.append(report("build", manifest, node.place, text))
 
     if variables.uncertain_names:
-        text = f"{join_truncated(sorted(variables.uncertain_names))} may come from {join_truncated(variables.unreadable_sources)}, which verify does not read"
+        names = join_truncated(sorted(variables.uncertain_names))
+        text = f"{names} may come from {join_truncated(variables.unreadable_sources)}, which verify does not read"
         place = manifest.place("spec", "postBuild", "substituteFrom")
         command = build_and_verify_command(_build_command(manifest, build.folder))
         build.problems.append(make_warning("unread", manifest, place, text, next=command))
@@ -199,7 +199,7 @@ def _substitute(manifest: Object, build: Build, siblings: list[Object], context:
 def render_helm_release(manifest: Object, siblings: list[Object], context: RenderContext) -> Applier:
     """Render a Flux HelmRelease, and return it together with the objects that it would deploy.
 
-    A chart from outside this repository is not rendered, and is only recorded in `context.elsewhere`.
+    A chart from outside this repository is not rendered, and is only recorded in `context.external_sources`.
     """
     namespace = manifest.root.text("spec", "targetNamespace") or manifest.namespace
     chart = manifest.root.at("spec", "chart", "spec") or manifest.root.at("spec", "chartRef") or manifest.root
@@ -265,13 +265,13 @@ def _inspect_command(manifest: Object, kind: str, url: str) -> str:
     if kind == "GitRepository" and url:
         return f'built=$(mktemp -d) && git clone -- {shell.quote_word(url)} "$built" && capi-rollout verify "$built"'
     namespace = shell.name_or_placeholder(manifest.namespace or "flux-system", "NAMESPACE")
-    return (
-        f"flux --namespace {namespace} tree kustomization {shell.name_or_placeholder(manifest.name, 'KUSTOMIZATION')}"
-    )
+    name = shell.name_or_placeholder(manifest.name, "KUSTOMIZATION")
+    return f"flux --namespace {namespace} tree kustomization {name}"
 
 
 def _build_command(manifest: Object, folder: str) -> str:
-    return f"flux build kustomization {shell.name_or_placeholder(manifest.name, 'KUSTOMIZATION')} --path {shell.quote_path(folder)}"
+    name = shell.name_or_placeholder(manifest.name, "KUSTOMIZATION")
+    return f"flux build kustomization {name} --path {shell.quote_path(folder)}"
 
 
 def _verify_command(manifest: Object) -> str:

@@ -18,7 +18,7 @@ from workflows.yamls.reading import YamlLimitExceeded
 TemplateValues = dict[str, Any]
 """The nested parameters of one generated Application."""
 MAX_APPLICATIONS = 5_000
-"""The maximum number of Applications that `verify` generates from one ApplicationSet. More raise TooMany."""
+"""The maximum number of Applications that `verify` generates from one ApplicationSet. More raise YamlLimitExceeded."""
 PLACEHOLDER_PATTERN = re.compile(r"\{\{.*?\}\}", re.DOTALL)
 _FIELD = re.compile(r"\{\{-?\s*\.?([\w.\[\]-]+)\s*-?\}\}")
 """Matches a plain placeholder such as `{{name}}` or `{{ .path.basename }}`."""
@@ -150,6 +150,7 @@ def _path_values(git: Node, path: str, **more: str) -> TemplateValues:
 
 
 def _with_extra_values(values: TemplateValues, generator: Node) -> TemplateValues:
+    """Add the generator's own `values` to a parameter set. They may refer to the other parameters."""
     extra = {
         key: _format_value(fill_placeholders(node, values).value) for key, node in generator.entries("values").items()
     }
@@ -163,15 +164,16 @@ def _matrix_values(generators: list[Node], context: RenderContext) -> list[Templ
     """
     combinations: list[TemplateValues] = [{}]
     for generator in generators:
-        before, combinations = combinations, []
-        for left in before:
-            combinations += [_deep_merge(right, left) for right in evaluate_generator(generator, left, context)]
-            check_application_limit(combinations)
+        extended: list[TemplateValues] = []
+        for inherited in combinations:
+            extended += [_deep_merge(values, inherited) for values in evaluate_generator(generator, inherited, context)]
+            check_application_limit(extended)
+        combinations = extended
     return combinations
 
 
 def check_application_limit(applications: Sized) -> None:
-    """Raise TooMany if an ApplicationSet generates more Applications than the limit."""
+    """Raise YamlLimitExceeded if an ApplicationSet generates more Applications than the limit."""
     if len(applications) > MAX_APPLICATIONS:
         raise YamlLimitExceeded(f"{MAX_APPLICATIONS:,} Applications in one ApplicationSet")
 
@@ -183,10 +185,14 @@ def _merge_values(merge: Node, context: RenderContext) -> list[TemplateValues]:
     `mergeKeys`.
     """
     keys = [str(key.value) for key in merge.items("mergeKeys")]
-    first, *others = [evaluate_generator(generator, {}, context) for generator in merge.items("generators")] or [[]]
-    for other in others:
-        first = [_merge_matching(values, other, keys) for values in first]
-    return first
+    per_generator = [evaluate_generator(generator, {}, context) for generator in merge.items("generators")]
+    if not per_generator:
+        return []
+
+    merged = per_generator[0]
+    for overrides in per_generator[1:]:
+        merged = [_merge_matching(values, overrides, keys) for values in merged]
+    return merged
 
 
 def _merge_matching(values: TemplateValues, others: list[TemplateValues], keys: list[str]) -> TemplateValues:

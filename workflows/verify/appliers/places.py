@@ -31,9 +31,14 @@ class RepoPaths:
         self._by_real_path: dict[str, str] = {}
         """The path of each non-empty folder being verified, as the caller wrote it, keyed by the folder's real path."""
         for parent in {os.path.dirname(path) or "." for path in paths}:
-            while (real := self._real_path(parent)) not in self._by_real_path:
-                self._by_real_path[real] = parent
-                parent = parent if parent == self._folder else os.path.dirname(parent) or "."
+            self._index_folder(parent)
+
+    def _index_folder(self, folder: str) -> None:
+        """Record a folder and its parents, up to the verified folder."""
+        while (real_path := self._real_path(folder)) not in self._by_real_path:
+            self._by_real_path[real_path] = folder
+            if folder != self._folder:
+                folder = os.path.dirname(folder) or "."
 
     def _real_path(self, path: str) -> str:
         return os.path.normpath(f"{self._real_folder}/{os.path.relpath(path, self._folder)}")

@@ -65,7 +65,10 @@ def predict_pruning(item: Object, before: Object | None, after: Object | None) -
     if before.kind == "HelmRelease":
         return PruneOutcome.KEPT if _is_kept_by_helm(item) else PruneOutcome.DELETED
 
-    deletes = (_has_pruning_enabled(before) or _has_pruning_enabled(after)) if after else _deletes_its_objects(before)
+    if after:
+        deletes = any(_has_pruning_enabled(kustomization) for kustomization in (before, after))
+    else:
+        deletes = _deletes_its_objects(before)
     return PruneOutcome.DELETED if deletes and not _is_kept_by_flux(item) else PruneOutcome.KEPT
 
 
@@ -79,23 +82,21 @@ def _deletes_its_objects(kustomization: Object) -> bool:
 def _predict_argo_cd_pruning(item: Object, before: Object, after: Object | None) -> PruneOutcome:
     """Return what Argo CD does with an object that left its Application, or whose Application is deleted."""
     if after is None:
-        cascades = any(
-            node.text().startswith(CASCADE_FINALIZER) for node in before.root.items("metadata", "finalizers")
-        )
+        finalizers = before.root.items("metadata", "finalizers")
+        cascades = any(finalizer.text().startswith(CASCADE_FINALIZER) for finalizer in finalizers)
         if not cascades or _is_kept_by_helm(item) or item.kind == "CustomResourceDefinition":
             return PruneOutcome.KEPT
-        option, automatic = "Delete", True
+        option = "Delete"
+        automatic = True
     else:
         option = "Prune"
         automatic = _prunes_automatically(before) or _prunes_automatically(after)
 
     if f"{option}=false" in _sync_options(item):
         return PruneOutcome.KEPT
-    return (
-        PruneOutcome.DELETED
-        if automatic and f"{option}=confirm" not in _sync_options(item)
-        else PruneOutcome.ON_REQUEST
-    )
+    if automatic and f"{option}=confirm" not in _sync_options(item):
+        return PruneOutcome.DELETED
+    return PruneOutcome.ON_REQUEST
 
 
 def _prunes_automatically(application: Object) -> bool:

@@ -13,11 +13,19 @@ from workflows.yamls.located import Node
 from workflows.yamls.reading import parse_plain_scalar
 
 _ARGUMENT = r"(?:[^$}]|\$(?!\{))"
-_VARIABLE = re.compile(rf"\$\$|\$\{{(\w+)(?:(\^\^?|,,?)|(:[=?+-]|=)({_ARGUMENT}*)|(//?|##?|%%?|:)({_ARGUMENT}+))?\}}")
+_VARIABLE = re.compile(
+    r"\$\$"  # an escaped dollar
+    r"|\$\{(\w+)(?:"  # or a variable's name, with at most one of:
+    r"(\^\^?|,,?)"  # a case operator, as in ${NAME^^}
+    rf"|(:[=?+-]|=)({_ARGUMENT}*)"  # a default, as in ${NAME:=lab}
+    rf"|(//?|##?|%%?|:)({_ARGUMENT}+)"  # a string function, as in ${NAME#v}
+    r")?\}"
+)
 """Matches `$$` or an innermost variable. Groups: name, case operator, default operator, default, function, argument."""
 MAX_NESTING = 5
 """The maximum depth to which variables may be nested in default values, as in `${A:=${B:=x}}`."""
-_LITERAL_DOLLAR, _UNRESOLVED_DOLLAR = "\0", "\1"
+_LITERAL_DOLLAR = "\0"
+_UNRESOLVED_DOLLAR = "\1"
 """Placeholders during substitution for a literal `$` and for the `$` of an unresolved variable."""
 _OPT_OUT_KEY = "kustomize.toolkit.fluxcd.io/substitute"
 
@@ -83,6 +91,7 @@ class Variables:
         return Node(parse_plain_scalar(text), node.place, node.style)
 
     def _expand_variable(self, match: re.Match[str], node: Node) -> str:
+        """Return the text that replaces one match of `_VARIABLE`, and record the variable if it has no known value."""
         name, case, default_operator, default, function, argument = match.groups()
         if name is None:
             return _LITERAL_DOLLAR
@@ -98,7 +107,9 @@ class Variables:
         value = self.values.get(name, "")
         if case:
             return _with_case(value, case)
-        return _apply_function(value, function, argument) if function else value or default or ""
+        if function:
+            return _apply_function(value, function, argument)
+        return value or default or ""
 
 
 def _with_case(value: str, case: str) -> str:
@@ -116,7 +127,7 @@ def _apply_function(value: str, function: str, argument: str) -> str:
         old, _, new = argument.partition("/")
         return value.replace(old, new) if function == "//" else value.replace(old, new, 1)
 
-    ends = [end for end, _ in enumerate(value, 1)]
+    ends = list(range(1, len(value) + 1))
     if len(function) == 2:  # longest match instead of shortest
         ends.reverse()
     if function[0] == "#":

@@ -115,6 +115,7 @@ def _compared_fields(pool: Object) -> Iterator[tuple[FieldPath, str]]:
 
 
 def _rollout_after_effects(item: Object, old: Object) -> Iterator[Consequence]:
+    """Yield the effect of a new `rollout.after`, the time after which all older machines are replaced."""
     path = _rollout_after_path(item)
     value = item.root.text(*path)
     old_value = old.root.text(*_rollout_after_path(old))
@@ -139,7 +140,8 @@ def find_resume_effects(item: Object, old: Object) -> Iterator[Consequence]:
     """Yield the end of a pause or of OnDelete, which starts a rollout if an earlier change is still pending."""
     for find_hold_field in (find_pause_field, _find_on_delete_field):
         if (path := find_hold_field(old)) and not find_hold_field(item):
-            text = f"{short_field_name(path)} no longer holds it back: machines that an earlier change outdated are replaced"
+            field = short_field_name(path)
+            text = f"{field} no longer holds it back: machines that an earlier change outdated are replaced"
             yield Consequence(Effect.MAY_REPLACE, path, text)
 
 
@@ -197,16 +199,16 @@ def _kubeadm_effects(item: Object, old: Object, root: FieldPath) -> Iterator[Con
     join_differences = differences(old_config, first=False)
     init_differences = differences(old_config, first=True)
     # The first machine also stays if its init settings equal the new join settings.
-    replaces_first = bool(
-        init_differences and differences(kubeadm.convert_init_to_join(old_config, config), first=False)
-    )
+    replaces_first = False
+    if init_differences:
+        as_join_config = kubeadm.convert_init_to_join(old_config, config)
+        replaces_first = bool(differences(as_join_config, first=False))
 
     if join_differences:
         exception = "" if replaces_first else " (not the machine that ran kubeadm init, if it still exists)"
         for path in join_differences:
-            fields = [
-                (*root, *field) for field in kubeadm.find_changed_arguments(config, old_config, path[len(root) :])
-            ]
+            arguments = kubeadm.find_changed_arguments(config, old_config, path[len(root) :])
+            fields = [(*root, *argument) for argument in arguments]
             for field in fields:
                 yield Consequence(Effect.REPLACES, field, short_field_name(field) + exception)
             if not fields:
@@ -224,10 +226,8 @@ def _kubeadm_effects(item: Object, old: Object, root: FieldPath) -> Iterator[Con
 
 def _talos_effects(item: Object, old: Object, adapter: Adapter) -> Iterator[Consequence]:
     """Yield the effects of an edited Talos configuration. An edit of the `init` section replaces no machine."""
-    for effect, root in (
-        (Effect.REPLACES, adapter.config_path),
-        (Effect.NOT_APPLIED, (*adapter.config_path[:-1], "init")),
-    ):
+    init_path = (*adapter.config_path[:-1], "init")
+    for effect, root in ((Effect.REPLACES, adapter.config_path), (Effect.NOT_APPLIED, init_path)):
         config = normalize_talos_config(value_at(item.plain, *root) or {})
         old_config = normalize_talos_config(value_at(old.plain, *root) or {})
         for path in find_differences(config, old_config, root):

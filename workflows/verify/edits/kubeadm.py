@@ -74,6 +74,10 @@ def from_v1beta1(config: Any, stored: Any) -> Any:
 
 
 def _convert_fields(value: Any, name: str = "") -> Any:
+    """Recursively convert the v1beta1 fields whose shape differs in v1beta2. `name` is the value's key.
+
+    For example, `extraArgs: {v: "2"}` becomes `[{name: v, value: "2"}]`, and `ttl: 1m` becomes `ttlSeconds: 60`.
+    """
     if isinstance(value, list):
         return [_convert_fields(item) for item in value]
     if not isinstance(value, dict):
@@ -106,6 +110,7 @@ def drop_empty_fields(value: Any, name: str = "") -> Any:
 
 
 def _is_absent(name: str, value: Any) -> bool:
+    """Return whether a field with this value means the same to Cluster API as a missing field."""
     if value == []:
         return name != "taints"  # without the field, kubeadm taints a control-plane Node
     if value == {}:
@@ -159,8 +164,7 @@ def convert_init_to_join(config: Any, desired: Any) -> Any:
 
     Cluster API keeps that machine if the result matches the `desired` configuration.
     """
-    join = {
-        key: value_at(config, INIT_CONFIG, key) for key in ("timeouts", "patches", "skipPhases", "nodeRegistration")
-    }
+    shared_keys = ("timeouts", "patches", "skipPhases", "nodeRegistration")
+    join = {key: value_at(config, INIT_CONFIG, key) for key in shared_keys}
     join["controlPlane"] = {"localAPIEndpoint": value_at(config, INIT_CONFIG, "localAPIEndpoint")}
     return with_value(config, (JOIN_CONFIG,), join | {"caCertPath": value_at(desired, JOIN_CONFIG, "caCertPath")})

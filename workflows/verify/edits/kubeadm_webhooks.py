@@ -138,15 +138,14 @@ def check_kubeadm_update(item: Object, old: Object) -> Iterator[Objection]:
         value = value_at(config, CLUSTER_CONFIG, field)
         old_value = value_at(old_config, CLUSTER_CONFIG, field)
         if value != old_value:
-            is_certain = not has_placeholder(value) and not has_placeholder(
-                old_value
-            )  # a variable may stand for the same value
+            # A variable such as ${ENDPOINT} may stand for the same value.
+            is_certain = not has_placeholder(value) and not has_placeholder(old_value)
             problem = "must not change in a control plane that exists"
             yield Objection((*root, CLUSTER_CONFIG, field), problem, is_certain=is_certain, rule="immutable")
 
-    if bool(value_at(config, CLUSTER_CONFIG, "etcd", "external")) != bool(
-        value_at(old_config, CLUSTER_CONFIG, "etcd", "external")
-    ):
+    has_external_etcd = bool(value_at(config, CLUSTER_CONFIG, "etcd", "external"))
+    had_external_etcd = bool(value_at(old_config, CLUSTER_CONFIG, "etcd", "external"))
+    if has_external_etcd != had_external_etcd:
         yield Objection((*root, CLUSTER_CONFIG, "etcd"), "must not change between local and external", rule="immutable")
     if not item.annotation("controlplane.cluster.x-k8s.io/skip-coredns"):
         yield from _check_coredns_update(config, old_config, root)

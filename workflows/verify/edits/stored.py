@@ -64,16 +64,21 @@ def defaulted_spec(item: Object) -> dict[str, Any]:
 def stored_kubeadm_config(item: Object, old: Object | None = None) -> Any:
     """Return the object's KubeadmConfigSpec in v1beta2, when it is applied over `old`."""
     config = dict_at(defaulted_spec(item), *KUBEADM_CONFIG_PATHS[item.kind])
-    return kubeadm.from_v1beta1(config, old and stored_kubeadm_config(old)) if item.version == "v1beta1" else config
+    if item.version != "v1beta1":
+        return config
+    old_config = stored_kubeadm_config(old) if old else None
+    return kubeadm.from_v1beta1(config, old_config)
 
 
 def comparable_spec(item: Object, old: Object | None = None) -> dict[str, Any]:
-    """Return a template's spec, with its bootstrap configuration in a form that is equal if its meaning is."""
+    """Return a template's spec in a normal form, so that two spellings of one configuration compare as equal.
+
+    `old` is the earlier version of the template, over which `item` is applied.
+    """
     spec = defaulted_spec(item)
     if item.kind in KUBEADM_CONFIG_PATHS:
-        spec = with_value(
-            spec, KUBEADM_CONFIG_PATHS[item.kind], kubeadm.normalize_config(stored_kubeadm_config(item, old))
-        )
+        config = kubeadm.normalize_config(stored_kubeadm_config(item, old))
+        spec = with_value(spec, KUBEADM_CONFIG_PATHS[item.kind], config)
     if (item.kind, item.version) == ("KubeadmControlPlaneTemplate", "v1beta1"):
         # The conversion to v1beta2 adds the strategy type.
         spec = with_defaults(spec, {"template": {"spec": {"rolloutStrategy": _ROLLING_UPDATE}}})

@@ -7,7 +7,7 @@ filled in later, such as `${VERSION}`, is not checked.
 
 import re
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 from guards.kube.capi.rows import deployment_strategy_path
 from guards.shared.labels import meets_expression
@@ -30,22 +30,57 @@ from workflows.verify.objects import Object
 
 DEPLOYMENT_LABEL = "cluster.x-k8s.io/deployment-name"
 _DURATION = r"[-+]?(0|((\d+\.?\d*|\.\d+)(ns|us|µs|ms|s|m|h))+)"
-_STRING_FORMATS = {
-    r"(\.node\w+Timeout|\.retryPeriod|\.minHealthyPeriod|\.timeoutForControlPlane|discovery\.timeout|\.\d+\.ttl)$": (
-        _DURATION,
-        "must be a duration such as 10m",
+
+
+class _StringFormat(NamedTuple):
+    """A format that the API server requires of some string fields, although their schema does not state it."""
+
+    path_pattern: str
+    """Selects the fields by their dotted path."""
+    value_pattern: str
+    problem: str
+
+
+_STRING_FORMATS = (
+    _StringFormat(
+        path_pattern=(
+            r"(\.node\w+Timeout|\.retryPeriod|\.minHealthyPeriod|\.timeoutForControlPlane"
+            r"|discovery\.timeout|\.\d+\.ttl)$"
+        ),
+        value_pattern=_DURATION,
+        problem="must be a duration such as 10m",
     ),
-    r"bootstrapTokens\.\d+\.token$": (r"[a-z0-9]{6}\.[a-z0-9]{16}", "must be a bootstrap token"),
-    r"machineNaming(Strategy)?\.template$": (
-        r"(?=.*\{\{ \.random \}\})([-.a-z0-9]|\{\{[^}]*\}\})*",
-        "must contain {{ .random }}, and give a valid name",
+    _StringFormat(
+        path_pattern=r"bootstrapTokens\.\d+\.token$",
+        value_pattern=r"[a-z0-9]{6}\.[a-z0-9]{16}",
+        problem="must be a bootstrap token",
     ),
-    r"^spec\.template\.spec\.version$": (r"(?!v\d)(?s:.*)|v\d+\.\d+\.\d+([-+].+)?", "must be of the form vX.Y.Z"),
-    r"dns\.imageTag$": (r"|v?\d.*", "must be a version of CoreDNS"),
-    r"(dns|etcd\.local)\.imageTag$": (r"[-\w.]*", "must be an image tag"),
-    r"\.(maxUnavailable|maxInFlight)$": (r"-?\d+%", "must be a whole number or a percentage"),
-}
-"""Strings whose form the schema does not state: a pattern for the path, one for the value, and the problem."""
+    _StringFormat(
+        path_pattern=r"machineNaming(Strategy)?\.template$",
+        value_pattern=r"(?=.*\{\{ \.random \}\})([-.a-z0-9]|\{\{[^}]*\}\})*",
+        problem="must contain {{ .random }}, and give a valid name",
+    ),
+    _StringFormat(
+        path_pattern=r"^spec\.template\.spec\.version$",
+        value_pattern=r"(?!v\d)(?s:.*)|v\d+\.\d+\.\d+([-+].+)?",
+        problem="must be of the form vX.Y.Z",
+    ),
+    _StringFormat(
+        path_pattern=r"dns\.imageTag$",
+        value_pattern=r"|v?\d.*",
+        problem="must be a version of CoreDNS",
+    ),
+    _StringFormat(
+        path_pattern=r"(dns|etcd\.local)\.imageTag$",
+        value_pattern=r"[-\w.]*",
+        problem="must be an image tag",
+    ),
+    _StringFormat(
+        path_pattern=r"\.(maxUnavailable|maxInFlight)$",
+        value_pattern=r"-?\d+%",
+        problem="must be a whole number or a percentage",
+    ),
+)
 _LABEL_NAME = r"[A-Za-z0-9]([-\w.]{0,61}[A-Za-z0-9])?"
 _LABEL_KEY = rf"([a-z0-9]([-.a-z0-9]{{0,251}}[a-z0-9])?/)?{_LABEL_NAME}"
 _SKIP_CHECKS_PATH = ("metadata", "annotations", SKIP_CHECKS)
@@ -77,6 +112,7 @@ def find_objections(item: Object, old: Object | None) -> list[Objection]:
 
 
 def _check_object(item: Object, old: Object | None = None) -> Iterator[Objection]:
+    """Yield the objections to the object's content. `old` only supplies the values that a conversion keeps."""
     spec = defaulted_spec(item)
     if item.is_machine_template:  # of a provider's schema, only Cluster API's own part is known
         if item.version == "v1beta2" and value_at(spec, "template", "metadata") == {}:
@@ -87,14 +123,12 @@ def _check_object(item: Object, old: Object | None = None) -> Iterator[Objection
     yield from _check_strings(spec, ("spec",))
     yield from _check_labels(spec)
     if item.kind != "MachineDeployment":  # its webhook rewrites the object, which drops null fields
-        yield from schema.check_null_fields(
-            schema.get_spec_schema(item.kind, item.version), value_at(item.plain, "spec"), ("spec",)
-        )
+        spec_schema = schema.get_spec_schema(item.kind, item.version)
+        yield from schema.check_null_fields(spec_schema, value_at(item.plain, "spec"), ("spec",))
 
     if item.kind in KUBEADM_CONFIG_PATHS:
-        yield from check_kubeadm_config(
-            item, stored_kubeadm_config(item, old), ("spec", *KUBEADM_CONFIG_PATHS[item.kind])
-        )
+        config_path = ("spec", *KUBEADM_CONFIG_PATHS[item.kind])
+        yield from check_kubeadm_config(item, stored_kubeadm_config(item, old), config_path)
     if item.kind == "KubeadmControlPlane":
         yield from check_kubeadm_control_plane(item)
     elif item.kind == "MachineDeployment":
@@ -113,10 +147,11 @@ def _check_taints(spec: Any) -> Iterator[Objection]:
 
 
 def _check_strings(value: Any, path: FieldPath) -> Iterator[Objection]:
+    """Check every string at or below `path` against the entries of `_STRING_FORMATS` that match its path."""
     if isinstance(value, str) and not has_placeholder(value):
         path_text = ".".join(map(str, path))
-        for field, (pattern, problem) in _STRING_FORMATS.items():
-            if re.search(field, path_text) and not re.fullmatch(pattern, value):
+        for path_pattern, value_pattern, problem in _STRING_FORMATS:
+            if re.search(path_pattern, path_text) and not re.fullmatch(value_pattern, value):
                 yield Objection(path, problem)
     elif path[-1] not in (*kubeadm.ARGUMENT_KEYS, "metadata", "value"):  # their keys are the user's
         children: list[tuple[str | int, Any]] = [*dict_at(value).items(), *enumerate(list_at(value))]
@@ -127,8 +162,10 @@ def _check_strings(value: Any, path: FieldPath) -> Iterator[Objection]:
 def _check_labels(spec: Any) -> Iterator[Objection]:
     for path in (("template", "metadata", "labels"), ("machineTemplate", "metadata", "labels")):
         for key, value in dict_at(spec, *path).items():
-            texts = ((key, _LABEL_KEY), (value if isinstance(value, str) else "", f"({_LABEL_NAME})?"))
-            if not all(has_placeholder(text) or re.fullmatch(form, text, re.ASCII) for text, form in texts):
+            text = value if isinstance(value, str) else ""
+            is_valid_key = has_placeholder(key) or re.fullmatch(_LABEL_KEY, key, re.ASCII)
+            is_valid_value = has_placeholder(text) or re.fullmatch(f"({_LABEL_NAME})?", text, re.ASCII)
+            if not (is_valid_key and is_valid_value):
                 yield Objection(("spec", *path, key), "is not a valid label")
 
 
@@ -150,6 +187,7 @@ def _check_machine_deployment(item: Object) -> Iterator[Objection]:
 
 
 def _check_selector(item: Object) -> Iterator[Objection]:
+    """Check that a MachineDeployment's selector is valid, and matches the labels of its own Machine template."""
     spec = defaulted_spec(item)
     # The webhook adds the labels that name the MachineDeployment and its cluster.
     labels = dict_at(spec, "template", "metadata", "labels") | {DEPLOYMENT_LABEL: item.name}

@@ -51,9 +51,8 @@ class Builder:
         content = content or self.sources.kustomization(folder)
         if self._kustomize_command is not None and content is not None:
             copy = PrivateCopy(self.sources, restricted=self._restricted)
-            build = fallback.rebuild_with_kustomize(
-                build, _with_overlay(content, overlay or {}), copy, self._kustomize_command
-            )
+            kustomization = _with_overlay(content, overlay or {})
+            build = fallback.rebuild_with_kustomize(build, kustomization, copy, self._kustomize_command)
 
         if overlay is None:
             self._final_builds[folder] = build
@@ -72,9 +71,8 @@ class Builder:
         content = content or self._read_kustomization(folder, build, "Kustomization")
         if content is not None:
             self._accumulate(folder, _with_overlay(content, overlay or {}), build)
-            self._try_transform(
-                build, content, transforms.require_unique
-            )  # JSON patches may have produced duplicate names
+            # JSON patches may have produced duplicate names.
+            self._try_transform(build, content, transforms.require_unique)
         self._in_progress.pop()
 
         if is_cacheable:
@@ -134,6 +132,7 @@ class Builder:
         return content
 
     def _load_resource(self, folder: str, entry: Node, build: Build) -> list[Object]:
+        """Return the objects of one `resources` entry, which names a file or another kustomization."""
         path = self._reader.resolve_path(folder, entry, build)
         if path is None:
             return []
@@ -169,6 +168,7 @@ class Builder:
         return True
 
     def _generate(self, folder: str, kind: str, entry: Node, options: Node | None, build: Build) -> None:
+        """Add the object of one `configMapGenerator` or `secretGenerator` entry to the build."""
         if not entry.text("name"):
             build.add_error(entry.place, f"a {kind} to generate has no name")
         for source, _, file in generators.list_source_files(entry):
@@ -212,6 +212,7 @@ class Builder:
             self._reader.require_file(folder, str(path.value), path, build)
 
     def _transform(self, folder: str, content: Node, build: Build) -> None:
+        """Apply the kustomization's patches, metadata and replica counts, in the order in which kustomize does."""
         for entry in content.items("patchesStrategicMerge"):
             self._apply_patch(folder, entry, build, stringify=True)
         for entry in content.items("patches"):
@@ -247,6 +248,7 @@ class Builder:
         return objects
 
     def _try_transform(self, build: Build, node: Node, change: Callable[[list[Object]], list[Object]]) -> None:
+        """Apply `change` to the build's objects. If it fails, keep them and record an error at `node`."""
         try:
             build.objects = change(build.objects)
         except KustomizeError as error:

@@ -1,4 +1,8 @@
-"""Let the real kustomize build what `Builder` cannot, and give its objects the locations that `Builder` found."""
+"""Let the real kustomize build what `Builder` cannot, and give its objects the locations that `Builder` found.
+
+`Builder` is our reimplementation of kustomize. It knows the file and line of each value, but lacks features such as
+`replacements`. The real program has every feature but reports no locations, so the two results are combined.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace

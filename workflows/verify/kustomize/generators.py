@@ -39,7 +39,7 @@ def list_source_files(entry: Node) -> Iterator[tuple[Node, str, str]]:
 def generate_object(
     kind: str, entry: Node, options: Node | None, read: Callable[[str], str] = lambda file: ""
 ) -> Object:
-    """Return the ConfigMap or Secret that one kustomize generator entry produces. Raise NoFit if kustomize would fail.
+    """Return the ConfigMap or Secret that one kustomize generator entry produces. Raises KustomizeError.
 
     `read` returns a file's text. Files are read only for ConfigMaps, because Flux takes variables and Helm values from
     them.
@@ -66,6 +66,7 @@ def _require_unique_keys(kind: str, entry: Node) -> None:
 
 
 def _gets_hash(entry: Node, common_options: Node | None) -> bool:
+    """Return whether kustomize appends a content hash to the generated object's name."""
     for options in (common_options, entry.at("options")):
         if options and options.text("disableNameSuffixHash") == "True":
             return False
@@ -92,7 +93,7 @@ def add_generated_object(items: list[Object], new: Object, behavior: str) -> lis
     """Return the build's objects with a generated ConfigMap or Secret included.
 
     The generator's `behavior` decides whether it is added, is merged into an existing object or replaces one. Raise
-    NoFit if kustomize would fail.
+    KustomizeError if kustomize would fail.
     """
     existing = [item for item in items if all_identities(item) & all_identities(new)]
     if behavior in ("merge", "replace"):
@@ -123,8 +124,8 @@ def encrypted_files(generator: Object) -> Iterator[tuple[Node, str]]:
 def add_unique_objects(by_identity: dict[Identity, Object], items: list[Object]) -> list[tuple[Object, str]]:
     """Add the objects in `items` to the dictionary `by_identity`, and return the duplicates that were already in it.
 
-    Each duplicate comes with a message that gives the file and line of its first definition. Raises TooMany if the
-    build has too many objects.
+    Each duplicate comes with a message that gives the file and line of its first definition. Raises YamlLimitExceeded
+    if the build has too many objects.
     """
     if len(by_identity) + len(items) > MAX_OBJECTS:
         raise YamlLimitExceeded(f"{MAX_OBJECTS:,} objects in one build")

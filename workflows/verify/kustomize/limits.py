@@ -55,9 +55,8 @@ def _report_copied_values(sources: Sources, folder: str, content: Node, build: B
             replaced.append(str(item))
     if replaced:
         place = content.value["replacements"].place
-        build.add_unsupported(
-            place, f"replacements may change {join_truncated(replaced)}: their values are not known here"
-        )
+        message = f"replacements may change {join_truncated(replaced)}: their values are not known here"
+        build.add_unsupported(place, message)
 
     for key in UNSUPPORTED_KEYS:
         node = content.at(key)
@@ -76,9 +75,8 @@ def _report_custom_fields(sources: Sources, folder: str, content: Node, build: B
             build.add_unsupported(fields.place, f"labels are put into fields that may be those of {names}")
     has_patches = content.at("patches") or content.at("patchesStrategicMerge")
     if has_patches and content.at("openapi", "path"):
-        build.add_unsupported(
-            content.value["openapi"].place, f"with a schema of their own, patches may merge lists of {names}"
-        )
+        message = f"with a schema of their own, patches may merge lists of {names}"
+        build.add_unsupported(content.value["openapi"].place, message)
 
 
 def may_rewrite(sources: Sources, build: Build, item: Object) -> bool:
@@ -112,6 +110,7 @@ def _replacement_targets(sources: Sources, folder: str, entry: Node) -> list[Nod
 
 
 def _is_target(target: Node, item: Object) -> bool:
+    """Return whether a replacement's target selects the object. An invalid selector is assumed to select it."""
     try:
         selected = matches_target(target.at("select") or Node({}, target.place), item)
         return selected and not any(matches_target(rejected, item) for rejected in target.items("reject"))

@@ -12,7 +12,7 @@ class MissingTarget(KustomizeError):
 
 
 def strategic_merge(base: Node, patch: Node) -> Node | None:
-    """Apply a strategic merge patch to a value. Return None if the patch deletes it. Raises NoFit."""
+    """Apply a strategic merge patch to a value. Return None if the patch deletes it. Raises KustomizeError."""
     if not isinstance(patch.value, dict):
         if patch.value is not None and base.value is not None and _type_name(patch) != _type_name(base):
             raise KustomizeError(

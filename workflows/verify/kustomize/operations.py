@@ -15,7 +15,7 @@ Without a limit, repeatedly copying a value into itself would double its size ea
 
 
 def apply_operations(target: Node, operations: Node) -> Node:
-    """Apply JSON6902 operations to an object and return the result. Raises NoFit."""
+    """Apply JSON6902 operations to an object and return the result. Raises KustomizeError."""
     for operation in operations.value:
         target = _apply(target, operation)
     return target
@@ -106,6 +106,7 @@ def _set(node: Node, path: list[str], value: Node | None, *, add: bool = False) 
 
 
 def _set_item(node: Node, key: str, rest: list[str], value: Node | None, add: bool) -> Node:
+    """Do what `_set` does, for a list. With `add`, insert the value instead of replacing an item."""
     content = list(node.value)
     if rest:
         index = _parse_index(node, key)
@@ -126,6 +127,9 @@ def _is_json_equal(node: Node, other: Node) -> bool:
 
 
 def _tag_booleans(value: Any) -> Any:
+    """Pair each scalar with whether it is a boolean, because in Python `True == 1`."""
     if isinstance(value, dict):
         return {key: _tag_booleans(child) for key, child in value.items()}
-    return [_tag_booleans(child) for child in value] if isinstance(value, list) else (isinstance(value, bool), value)
+    if isinstance(value, list):
+        return [_tag_booleans(child) for child in value]
+    return isinstance(value, bool), value

@@ -55,7 +55,7 @@ class PrivateCopy:
         self._size = 0
 
     def add_kustomization(self, folder: str, content: Node | None = None) -> str:
-        """Copy a kustomization, or `content` in its place, and return its folder in the copy. Raises NotCopied."""
+        """Copy a kustomization, or `content` in its place, and return its folder in the copy. Raises CopyError."""
         if any(folder_contains(folder, including) for including in self._in_progress):
             raise CopyError(f"{folder} contains itself")
         if folder in self._names:
@@ -126,9 +126,9 @@ class _Folder:
 
     def _copy_resource(self, entry: Node) -> str:
         path = self._resolve_path(entry)
-        return (
-            f"../{self._copy.add_kustomization(path)}" if self._sources.kustomizations(path) else self._copy_file(entry)
-        )
+        if self._sources.kustomizations(path):
+            return f"../{self._copy.add_kustomization(path)}"
+        return self._copy_file(entry)
 
     def _copy_replacements(self, entries: Node) -> list[Any]:
         return _list_rewriter(_mapping_rewriter("source sourceValue targets", path=self._copy_file))(entries)
@@ -137,6 +137,7 @@ class _Folder:
         return self._store(entry.text()) if is_inline(entry) else self._copy_file(entry)
 
     def _copy_transformers(self, entry: Node) -> str:
+        """Copy the transformer configurations of one `transformers` entry, and return the new file's name."""
         text = entry.text() if is_inline(entry) else self._read_if_allowed(self._resolve_path(entry))
         documents, broken = self._sources.try_parse_inline(Node(text, entry.place))
         per_document = [objects_in(document) for document in documents if document.value]

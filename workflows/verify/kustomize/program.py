@@ -44,7 +44,7 @@ def find_build_command(top: str) -> Sequence[str] | None:
 
 
 def run_build(command: Sequence[str], texts: Mapping[str, str], folder: str) -> str:
-    """Write the files to a temporary folder, and return what the command prints for `folder`. Raises Failed.
+    """Write the files to a temporary folder, and return what the command prints for `folder`. Raises BuildFailed.
 
     Its error output is dropped, because it may quote a Secret.
     """

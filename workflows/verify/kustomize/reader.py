@@ -119,9 +119,9 @@ class Reader:
     def _read_patch_file(self, folder: str, entry: Node, path: Node, build: Build) -> list[Node]:
         file = os.path.normpath(f"{folder}/{path.value}")
         level = Level.ERROR if any(item.is_checked_kind for item in build.objects) else Level.WARNING
-        if _report_if_url(str(path.value), path, build, level) or not self.check_load_allowed(
-            folder, file, path, build
-        ):
+        if _report_if_url(str(path.value), path, build, level):
+            return []
+        if not self.check_load_allowed(folder, file, path, build):
             return []
 
         documents = self.sources.documents(file)

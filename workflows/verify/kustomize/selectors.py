@@ -48,7 +48,7 @@ def effective_namespace(item: Object, namespace: str) -> str:
 
 
 def matches_target(target: Node, item: Object) -> bool:
-    """Return whether a patch target selects the object. Raises NoFit for an invalid selector.
+    """Return whether a patch target selects the object. Raises KustomizeError for an invalid selector.
 
     Fields are anchored regular expressions, and an absent field matches everything.
     """

@@ -25,6 +25,7 @@ class NamespaceMove:
 
 
 Identity = tuple[str, str, str, str, str]
+"""What tells objects apart in kustomize: (group, version, kind, namespace, name)."""
 
 
 def all_identities(item: Object) -> set[Identity]:
@@ -43,7 +44,7 @@ def _identity(item: Object, namespace: str, name: str) -> Identity:
 def apply_patch(
     items: list[Object], target: Node | None, patch: Node, options: Node | None = None, *, stringify: bool = False
 ) -> list[Object]:
-    """Apply a kustomize patch, and return all objects except those that `$patch: delete` removes. Raises NoFit.
+    """Apply a patch, and return all objects except those that `$patch: delete` removes. Raises KustomizeError.
 
     Like kustomize, this first converts the patch's label and annotation values (including null) to strings if the patch
     has a target. With `stringify=True`, they are converted even without a target.
@@ -68,7 +69,7 @@ def apply_patch(
 
 
 def require_unique(items: list[Object]) -> list[Object]:
-    """Return the objects unchanged, or raise NoFit if two have the same apiVersion, kind, namespace and name."""
+    """Return the objects unchanged, or raise KustomizeError if two have the same identity."""
     seen = set[Identity]()
     for item in items:
         if object_identity(item) in seen:
@@ -98,16 +99,19 @@ def _format_scalar(value: Any) -> str:
 def _apply_json_patch(items: list[Object], target: Node | None, patch: Node) -> list[Object]:
     if target is None:
         raise KustomizeError("it is a list of operations, and there is no target")
-    return [
-        item.with_root(stringify_metadata(apply_operations(item.root, patch), "annotations"))
-        if matches_target(target, item)
-        else item
-        for item in items
-    ]
+
+    patched = []
+    for item in items:
+        if matches_target(target, item):
+            root = apply_operations(item.root, patch)
+            patched.append(item.with_root(stringify_metadata(root, "annotations")))
+        else:
+            patched.append(item)
+    return patched
 
 
 def _find_patch_target(items: list[Object], patch: Object) -> list[Object]:
-    """Return the one object that a patch without a `target` names by its own kind and name. Raises NoFit."""
+    """Return the one object that a patch without a `target` names by its own kind and name. Raises KustomizeError."""
     matches = [item for item in items if object_identity(patch) in all_identities(item)]
     if len(matches) == 1:
         return matches
@@ -120,6 +124,7 @@ def _find_patch_target(items: list[Object], patch: Object) -> list[Object]:
 
 
 def _apply_merge_patch(item: Object, patch: Node, options: Node | None) -> Object | None:
+    """Return the patched object, or None if the patch deletes it."""
     allowed = () if options is None else tuple(key for key in ("allowNameChange", "allowKindChange") if options.at(key))
     root = strategic_merge(item.root, _without_identity(patch, allowed))
     if root is None or not root.value:
@@ -145,8 +150,9 @@ def _without_identity(patch: Node, allowed: tuple[str, ...]) -> Node:
 def set_namespace(items: list[Object], namespace: Node) -> tuple[list[Object], list[NamespaceMove]]:
     """Apply a kustomization's `namespace` field to the objects.
 
-    Return the updated objects, and a Move for each one that had specified a different namespace. As in kustomize,
-    references inside custom resources are not changed. Raises NoFit if two objects end up with the same identity.
+    Return the updated objects, and a NamespaceMove for each one that had specified a different namespace. As in
+    kustomize, references inside custom resources are not changed. Raises KustomizeError if two objects end up with the
+    same identity.
     """
     result, moves = [], []
     for item in items:
@@ -171,7 +177,8 @@ def add_name_affixes(item: Object, prefix: str, suffix: str) -> Object:
 def set_replicas(items: list[Object], replica: Node) -> list[Object]:
     """Apply one entry of a kustomization's `replicas:` list.
 
-    Raises NoFit if no object that kustomize can scale has the entry's name. kustomize cannot scale MachineDeployments.
+    Raises KustomizeError if no object that kustomize can scale has the entry's name. kustomize cannot scale
+    MachineDeployments.
     """
     name = replica.text("name")
     count = replica.entries().get("count", Node(0, replica.place))

@@ -8,6 +8,7 @@ An object's *applier* is the Argo CD Application, Flux object or plain folder th
 
 import os
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from guards.core.wording import join_truncated
 from guards.kube.access import CLUSTER
@@ -37,14 +38,22 @@ TOOL_NAME = "capi-rollout"
 """The text that occurs in the name of every Kubernetes object that this tool installs, in particular its Roles."""
 
 
+class _Clash(NamedTuple):
+    """An object that two appliers send to the same cluster."""
+
+    first: Applier
+    second: Applier
+    item: Object
+
+
 def check_forced_namespaces(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each `namespace:` that moves a checked object, or one of this tool, to another namespace."""
     relevant = []
     for applier in tree.checked_appliers:
         for build in applier.builds:
-            relevant += [
-                move for move in build.namespace_moves if move.item.is_checked_kind or TOOL_NAME in move.item.name
-            ]
+            for move in build.namespace_moves:
+                if move.item.is_checked_kind or TOOL_NAME in move.item.name:
+                    relevant.append(move)
 
     for moves in group_pairs((move.namespace.place, move) for move in relevant).values():
         yield _namespace_finding(moves[0].namespace, list(dict.fromkeys(str(move.item) for move in moves)))
@@ -52,8 +61,8 @@ def check_forced_namespaces(tree: Tree) -> Iterator[VerifyFinding]:
 
 def _namespace_finding(target: Node, names: list[str]) -> VerifyFinding:
     text = (
-        f"`{target.value}` is forced on {join_truncated(names)}, must not be: permissions and references would point to another "
-        "namespace; write metadata.namespace into each object instead"
+        f"`{target.value}` is forced on {join_truncated(names)}, must not be: "
+        "permissions and references would point to another namespace; write metadata.namespace into each object instead"
     )
     return make_error("namespace", target.place.path, target.place, text)
 
@@ -78,9 +87,8 @@ def check_external_sources(tree: Tree) -> Iterator[VerifyFinding]:
         for item in tree.raw_objects
         if (item.group, item.kind) in UNSUPPORTED_APPLIER_KINDS
     ]
-    for kind, sources in group_pairs(
-        (source.owner.kind, source) for source in (*tree.external_sources, *unsupported)
-    ).items():
+    sources_by_kind = group_pairs((source.owner.kind, source) for source in (*tree.external_sources, *unsupported))
+    for kind, sources in sources_by_kind.items():
         first = sources[0]
         examples = join_truncated([f"{source.owner.name}: {source.description}" for source in sources])
         text = f"{kind} applies what is not in this tree ({examples}), and verify does not read it"
@@ -131,7 +139,8 @@ def check_git_ignored_files(tree: Tree) -> Iterator[VerifyFinding]:
             if ignored_paths:
                 kustomization = tree.sources.kustomization(build.folder)
                 place = kustomization.place if kustomization else SourceLocation(ignored_paths[0], 1)
-                text = f"needs {join_truncated(ignored_paths)}, which git ignores, must be in git: no other clone can build it"
+                names = join_truncated(ignored_paths)
+                text = f"needs {names}, which git ignores, must be in git: no other clone can build it"
                 command = f"git check-ignore -v {shell.quote_path(ignored_paths[0])}"
                 yield make_error("build", applier.label, place, text, next=command)
 
@@ -142,14 +151,15 @@ def check_applied_twice(tree: Tree) -> Iterator[VerifyFinding]:
     Two Applications or Kustomizations would overwrite each other forever.
     """
     seen: dict[tuple[str, ObjectKey], tuple[Applier, Object]] = {}
-    clashes_by_pair: dict[tuple[str, str], list[tuple[Applier, Applier, Object]]] = {}
+    clashes_by_pair: dict[tuple[str, str], list[_Clash]] = {}
     for applier, item in tree.checked_objects:
         if not item.is_checked_kind or applier.is_suspended:
             continue
 
-        first, earlier = seen.setdefault((_destination(applier), applier.object_key(item)), (applier, item))
+        key = _destination(applier), applier.object_key(item)
+        first, earlier = seen.setdefault(key, (applier, item))
         if first is not applier:
-            clashes_by_pair.setdefault((first.identity, applier.identity), []).append((first, applier, item))
+            clashes_by_pair.setdefault((first.identity, applier.identity), []).append(_Clash(first, applier, item))
         elif earlier is not item and applier.label.startswith("folder "):  # in a kustomization, this is a build error
             place = earlier.root.place
             text = f"is also in {place.path}:{place.line}, must be defined once: the last one applied wins"
@@ -167,9 +177,9 @@ def _destination(applier: Applier) -> str:
     return applier.label if applier.manifest is None else applier.destination + applier.guess_id
 
 
-def _clash_finding(clashes: list[tuple[Applier, Applier, Object]]) -> VerifyFinding:
+def _clash_finding(clashes: list[_Clash]) -> VerifyFinding:
     first, second, _ = clashes[0]
     assert second.manifest is not None
-    names = join_truncated([str(item) for *_, item in clashes])
+    names = join_truncated([str(clash.item) for clash in clashes])
     text = f"applies {names}, which {first.label} applies too, must be applied by one of them"
     return make_error("twice", second.manifest, second.manifest.root.place, text)

@@ -51,13 +51,8 @@ def check_worker_triggers(tree: Tree) -> Iterator[VerifyFinding]:
     why = "only the control plane triggers runs; submit a run for a MachineDeployment change"
     for _, item in tree.checked_objects:
         if item.is_a(EVENT_SOURCE) and (event := item.root.at("spec", "resource", LEGACY_WORKER_EVENT)):
-            yield make_error(
-                "md-upsert",
-                item,
-                event.place,
-                f"has the event {LEGACY_WORKER_EVENT}, must not: {why}",
-                next=EXPORT_COMMAND,
-            )
+            text = f"has the event {LEGACY_WORKER_EVENT}, must not: {why}"
+            yield make_error("md-upsert", item, event.place, text, next=EXPORT_COMMAND)
 
     for applier, item in tree.checked_objects:
         if item.is_a(SENSOR) and f'"{WORKFLOW_TEMPLATE}"' in json.dumps(item.plain):

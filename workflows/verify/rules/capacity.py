@@ -58,7 +58,8 @@ class Demand(NamedTuple):
         return sum(pool.size for pool in self.pools)
 
     def __str__(self) -> str:
-        return f"the {format_count(self.machine_count, 'machine')} of {join_truncated(dict.fromkeys(pool.name for pool in self.pools))}"
+        pool_names = dict.fromkeys(pool.name for pool in self.pools)
+        return f"the {format_count(self.machine_count, 'machine')} of {join_truncated(pool_names)}"
 
 
 def find_pools_and_hosts(tree: Tree, applied: AppliedObject) -> tuple[list[Pool], list[Object]]:
@@ -73,18 +74,19 @@ def find_pools_and_hosts(tree: Tree, applied: AppliedObject) -> tuple[list[Pool]
         if not owner.is_deployed or not is_same_cluster(applier, owner):
             continue
         if is_cluster_scoped or may_be_same_namespace(item.namespace or owner.namespace, namespace):
-            pools += [
-                pool
-                for pool in _find_pools(tree, (owner, item), MACHINE_KIND_BY_HOST[host.group, host.kind])
-                if pool.size
-            ]
+            machine_kind = MACHINE_KIND_BY_HOST[host.group, host.kind]
+            pools += [pool for pool in _find_pools(tree, (owner, item), machine_kind) if pool.size]
             if (item.group, item.kind) == (host.group, host.kind):
                 hosts.append(item)
     return pools, hosts
 
 
 def compute_demands(pools: Sequence[Pool], hosts: Sequence[Object]) -> Iterator[Demand]:
-    """Yield the demand on the hosts that each pool selects, and then on all hosts."""
+    """Yield the demand on the hosts that each pool selects, and then on all hosts.
+
+    For example, if pool A selects the hosts 1 to 4 and pool B only 1 and 2, then A's four hosts must hold the machines
+    of both pools, and B's two hosts those of B.
+    """
     selections = []
     for pool in pools:
         selections.append({host.name for host in hosts if pool.can_use_host(host)})
@@ -104,10 +106,11 @@ def _find_pools(tree: Tree, applied: AppliedObject, machine_kind: str) -> Iterat
     applier, item = applied
     if item.is_a(CLUSTER) and (cluster_class := topology.find_cluster_class(tree, applier, item)):
         # A ClusterClass keys its templates by (worker class, role). For the control plane, the class is empty.
-        sizes = [(("", "machineInfrastructure"), item.root.text(*topology.TOPOLOGY_PATH, "controlPlane", "replicas"))]
-        sizes += [
-            ((pool.text("class"), "infrastructure"), pool.text("replicas")) for pool in topology.list_worker_pools(item)
-        ]
+        control_plane_size = item.root.text(*topology.TOPOLOGY_PATH, "controlPlane", "replicas")
+        sizes = [(("", "machineInfrastructure"), control_plane_size)]
+        for pool in topology.list_worker_pools(item):
+            sizes.append(((pool.text("class"), "infrastructure"), pool.text("replicas")))
+
         templates = class_template_refs(cluster_class)
         references = [(templates[role], size) for role, size in sizes if role in templates]
     elif item.is_a(CLUSTER) or item.is_pool or item.is_machine_kind:

@@ -66,13 +66,14 @@ def check_template_edits(tree: Tree, before: Tree, since: str) -> Iterator[Verif
 
 
 def _explain_rejection(item: Object, old: Object, path: FieldPath, since: str) -> str:
-    if item.kind in KUBEADM_CONFIG_PATHS and not find_changed_arguments(
-        comparable_spec(item, old), comparable_spec(old), path[1:]
-    ):
-        return f"{describe_reordering(path, old.version)}, or the API server rejects the template"
+    """Return the message for a forbidden edit. Arguments that were only reordered need no new template."""
+    if item.kind in KUBEADM_CONFIG_PATHS:
+        changed_arguments = find_changed_arguments(comparable_spec(item, old), comparable_spec(old), path[1:])
+        if not changed_arguments:
+            return f"{describe_reordering(path, old.version)}, or the API server rejects the template"
     return (
-        f"{format_field_path(path)} differs from {since}: an edit of a template is rejected, or reaches no existing machine; "
-        "give it a new name"
+        f"{format_field_path(path)} differs from {since}: "
+        "an edit of a template is rejected, or reaches no existing machine; give it a new name"
     )
 
 
@@ -100,10 +101,10 @@ def _is_real_difference(item: Object, old: Object, path: FieldPath) -> bool:
 
     The webhook compares Go values in one API version. To it, `60s` may equal `1m`, and `false` an absent field.
     """
-    if item.kind in KUBEADM_CONFIG_PATHS and format_field_path(path).startswith(
-        format_field_path(("spec", *KUBEADM_CONFIG_PATHS[item.kind]))
-    ):
-        return True
+    if item.kind in KUBEADM_CONFIG_PATHS:
+        config_path = format_field_path(("spec", *KUBEADM_CONFIG_PATHS[item.kind]))
+        if format_field_path(path).startswith(config_path):
+            return True  # a kubeadm configuration was already normalized for the comparison
 
     value = value_at(item.plain, *path)
     old_value = value_at(old.plain, *path)
@@ -118,6 +119,7 @@ def _is_real_difference(item: Object, old: Object, path: FieldPath) -> bool:
 
 
 def _is_zero(value: object) -> bool:
+    """Return whether Go would read this as a zero value, such as `false`, `0s` or a mapping of such values."""
     return all(map(_is_zero, value.values())) if isinstance(value, dict) else not normalize_duration(value)
 
 

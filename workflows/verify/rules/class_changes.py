@@ -34,7 +34,9 @@ class TopologyCluster:
         return self.cluster.root.find_nearest(*topology.TOPOLOGY_PATH, "version")[0]
 
     def failure_domain(self, pool: Node) -> Node:
-        pool_class = topology.find_pool_class(topology.find_cluster_class(self.tree, self.applier, self.cluster), pool)
+        """Return the pool's `failureDomain`, or else that of its class. The node's value is None if neither has one."""
+        cluster_class = topology.find_cluster_class(self.tree, self.applier, self.cluster)
+        pool_class = topology.find_pool_class(cluster_class, pool)
         return pool.at("failureDomain") or (pool_class and pool_class.at("failureDomain")) or Node(None, pool.place)
 
     def find_template(self, pool: Node, role: str) -> tuple[Reference | None, Object | None]:
@@ -49,9 +51,8 @@ class TopologyCluster:
 
 def find_rolling_pools(after: TopologyCluster, before: TopologyCluster) -> Iterator[tuple[Object, SourceLocation]]:
     """Yield each pool that the commit rolls out, with the file and line of the change that causes the rollout."""
-    earlier = {
-        pool.text("name"): pool for pool in topology.list_worker_pools(before.cluster) if pool.text("replicas") != "0"
-    }
+    old_pools = topology.list_worker_pools(before.cluster)
+    earlier = {pool.text("name"): pool for pool in old_pools if pool.text("replicas") != "0"}
     for pool in topology.list_worker_pools(after.cluster):
         old = earlier.get(pool.text("name"))
         if not old or pool.text("replicas") == "0":

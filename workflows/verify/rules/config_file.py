@@ -34,9 +34,8 @@ def check_config_loads(tree: Tree) -> Iterator[VerifyFinding]:
         except SiteError as error:
             reasons = "; ".join(line.strip() for line in str(error).splitlines())
             command = f"${{EDITOR:-vi}} {shell.quote_path(path)}"
-            yield make_error(
-                "malformed", "config file", SourceLocation(path, 1), f"does not load: {reasons}", next=command
-            )
+            first_line = SourceLocation(path, 1)
+            yield make_error("malformed", "config file", first_line, f"does not load: {reasons}", next=command)
 
 
 def _is_config(tree: Tree, path: str) -> bool:
@@ -59,13 +58,11 @@ def _check_patch_files(tree: Tree, config: Node) -> Iterator[VerifyFinding]:
         path = str(folder / entry.text("file"))
         try:
             if "\0" in path or tree.sources.files.read_text(path) is None:
-                yield make_error(
-                    "malformed", "config file", entry.place, f"the patch {path} is not a file of this tree"
-                )
+                text = f"the patch {path} is not a file of this tree"
+                yield make_error("malformed", "config file", entry.place, text)
         except UnreadableFile as error:
-            yield make_warning(
-                "unread", "config file", entry.place, f"is not verified: {path} cannot be read ({error})"
-            )
+            text = f"is not verified: {path} cannot be read ({error})"
+            yield make_warning("unread", "config file", entry.place, text)
 
 
 def _find_patch_entries(node: Node) -> Iterator[Node]:

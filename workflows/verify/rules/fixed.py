@@ -51,11 +51,12 @@ MACHINE_LABELS_PATH = ("spec", "template", "metadata", "labels")
 def check_immutable_fields(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Yield an error for each immutable field that has changed since the commit `since`."""
     for (_, item), (_, old) in pair_with_earlier(tree, before):
-        for place, text in (
+        violations = (
             *_rejected_edits(item, old, since),
             *_changed_template_kinds(item, old, since),
             *_orphaning_selectors(item, old),
-        ):
+        )
+        for place, text in violations:
             yield make_error("immutable", item, place, text, next=git_diff_command(since, place))
 
 

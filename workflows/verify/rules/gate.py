@@ -36,10 +36,9 @@ def check_gate_coverage(tree: Tree) -> Iterator[VerifyFinding]:
     for applier, item in tree.checked_objects:
         for gap in find_gaps(tree, applier, item):
             if gap.is_fault:
-                entry = _find_config_entry(tree, applier, item)
-                command = (
-                    f"{edit_command(entry.node.place)} && {export_command(entry.node.place.path)}" if entry else ""
-                )
+                command = ""
+                if entry := _find_config_entry(tree, applier, item):
+                    command = f"{edit_command(entry.node.place)} && {export_command(entry.node.place.path)}"
                 subject = gap.pool if item.is_a(CLUSTER) else "it"
                 text = f"the gate does not hold {subject}: {gap.cause}; {gap.fix}"
                 yield make_error("gate", item, item.place("kind"), text, next=command)
@@ -70,6 +69,7 @@ def find_gaps(tree: Tree, applier: Applier, item: Object) -> Iterator[Gap]:
 
 
 def _find_pools(tree: Tree, applier: Applier, item: Object) -> Iterator[GatedPool]:
+    """Yield the pools that a manifest defines: the object itself, or those that a Cluster describes."""
     if item.is_control_plane:
         yield _describe_control_plane(item.kind, item.name, item.version)
     elif item.is_machine_kind:
@@ -161,9 +161,8 @@ def _find_binding(tree: Tree, applier: Applier, item: Object) -> Object | None:
     permit = permit_name(find_cluster_name(tree, (applier, item)))
     for owner, binding in tree.index_visible_objects(applier, bound_permit_name).get(permit, []):
         namespace = binding.root.text("spec", "paramRef", "namespace")
-        if owner.destination == applier.destination and may_be_same_namespace(
-            namespace, item.namespace or applier.namespace
-        ):
+        is_same_namespace = may_be_same_namespace(namespace, item.namespace or applier.namespace)
+        if owner.destination == applier.destination and is_same_namespace:
             return binding
     return None
 
@@ -174,9 +173,8 @@ def _find_config_entry(tree: Tree, applier: Applier, item: Object) -> ClusterEnt
     Return None if several entries match, because any of them may belong to another management cluster.
     """
     candidates = tree.cluster_entries.get(find_cluster_name(tree, (applier, item)), [])
-    entries = [
-        entry for entry in candidates if may_be_same_namespace(entry.namespace, item.namespace or applier.namespace)
-    ]
+    namespace = item.namespace or applier.namespace
+    entries = [entry for entry in candidates if may_be_same_namespace(entry.namespace, namespace)]
     return entries[0] if len(entries) == 1 and entries[0].is_enabled("enforce") else None
 
 

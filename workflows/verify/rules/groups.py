@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from difflib import get_close_matches, ndiff
 from functools import lru_cache
+from typing import NamedTuple
 
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, Kind
 from guards.kube.capi.control_planes import registry
@@ -21,17 +22,34 @@ KUBERMATIC_API_VERSION = "cluster.k8s.io/v1alpha1"
 """Kubermatic's API version, which is valid although it looks like a typo of Cluster API's."""
 
 
-def _moved_fields() -> Iterator[tuple[Kind, str, tuple[str, ...], tuple[str, ...]]]:
+class MovedField(NamedTuple):
+    """A required field whose path differs between two API versions of a kind."""
+
+    kind: Kind
+    version: str
+    """The API version that introduced the new path."""
+    old_path: tuple[str, ...]
+    new_path: tuple[str, ...]
+
+
+def _moved_fields() -> Iterator[MovedField]:
     for newest, *older in map(registry.adapters_for_kind, registry.KINDS):
         for adapter in older:
-            yield newest.kind, newest.version, adapter.infrastructure_path, newest.infrastructure_path
-    for path in (BOOTSTRAP_REF_PATH, INFRASTRUCTURE_REF_PATH):
-        yield MACHINE_DEPLOYMENT, "v1beta2", (*path, "apiVersion"), (*path, "apiGroup")
-    yield CLUSTER, "v1beta2", ("spec", "controlPlaneRef", "apiVersion"), ("spec", "controlPlaneRef", "apiGroup")
+            yield MovedField(
+                newest.kind, newest.version, old_path=adapter.infrastructure_path, new_path=newest.infrastructure_path
+            )
+
+    # In v1beta2, a reference has an `apiGroup` in place of an `apiVersion`.
+    references = (
+        (MACHINE_DEPLOYMENT, BOOTSTRAP_REF_PATH),
+        (MACHINE_DEPLOYMENT, INFRASTRUCTURE_REF_PATH),
+        (CLUSTER, ("spec", "controlPlaneRef")),
+    )
+    for kind, path in references:
+        yield MovedField(kind, "v1beta2", old_path=(*path, "apiVersion"), new_path=(*path, "apiGroup"))
 
 
 MOVED_FIELDS = tuple(_moved_fields())
-"""Required fields that moved between API versions, as (kind, API version that moved it, old path, new path)."""
 
 
 def check_spelling(tree: Tree) -> Iterator[VerifyFinding]:

@@ -26,7 +26,10 @@ from workflows.yamls.located import Node
 _HEALTH_PATCH = argocd.health_patch()
 HEALTH_KEY: str = next(key for key in _HEALTH_PATCH["data"] if key.endswith(f"_{MACHINE_DEPLOYMENT.name}"))
 DEADLOCK_REASON = "on a Kubernetes minor upgrade they wait for the control plane, so the sync deadlocks"
-PATCH_COMMAND = f"kubectl -n argocd patch configmap {ARGO_CD_CONFIG_MAP} --patch-file overlay/management/argo-cd/argocd-cm-health.yaml"
+PATCH_COMMAND = (
+    f"kubectl -n argocd patch configmap {ARGO_CD_CONFIG_MAP} "
+    "--patch-file overlay/management/argo-cd/argocd-cm-health.yaml"
+)
 BLOCKING_STATES = ("Progressing", "Suspended", "Degraded")
 LEGACY_HEALTH_KEY = f"{MACHINE_DEPLOYMENT.group}/{MACHINE_DEPLOYMENT.name}"
 
@@ -39,10 +42,11 @@ def check_sync_deadlock(tree: Tree) -> Iterator[VerifyFinding]:
             continue
         if workers_applier.flux_manifest and control_plane_applier.flux_manifest:
             yield from _check_flux_wait(tree, workers_applier, control_plane_applier)
-        elif workers_applier is control_plane_applier and (get_sync_wave(workers) or 0) < (
-            get_sync_wave(control_plane) or 0
-        ):
-            yield from _check_argo_cd_wait(tree, workers_applier, workers, checks)
+        elif workers_applier is control_plane_applier:
+            workers_wave = get_sync_wave(workers) or 0
+            control_plane_wave = get_sync_wave(control_plane) or 0
+            if workers_wave < control_plane_wave:
+                yield from _check_argo_cd_wait(tree, workers_applier, workers, checks)
 
 
 def _check_flux_wait(tree: Tree, workers_applier: Applier, control_plane_applier: Applier) -> Iterator[VerifyFinding]:
@@ -94,6 +98,7 @@ def _check_argo_cd_wait(
 
 
 def _find_health_check(tree: Tree, argo_cd: ArgoCd | None) -> Node | None:
+    """Return the Lua script with which this Argo CD assesses MachineDeployments, or None if it has no custom one."""
     checks = tree.argo_cds.settings(argo_cd, HEALTH_KEY)
     return next(iter(checks or _legacy_checks(tree, argo_cd) or _operator_checks(tree, argo_cd)), None)
 

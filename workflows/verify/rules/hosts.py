@@ -64,7 +64,8 @@ def report_host_loss(loss: HostLoss, since: str) -> VerifyFinding:
     subject = f"{first.kind} {join_truncated(host.name for host in loss.hosts)}"
     text = f"{subject}: {loss.cause}"
     if loss.outcome is not PruneOutcome.KEPT:
-        text += f". {loss.evidence_of_use or 'This tree does not show which hosts are in use'}, and no drain or permit comes first."
+        evidence = loss.evidence_of_use or "This tree does not show which hosts are in use"
+        text += f". {evidence}, and no drain or permit comes first."
         text += " Scale the pool down in an earlier commit, and take only a host that has become free"
 
     report = make_error if loss.outcome is PruneOutcome.DELETED and loss.evidence_of_use else make_warning
@@ -146,12 +147,12 @@ def _relabelling_warnings(tree: Tree, before: Tree, since: str) -> Iterator[Veri
             has_left_pool = host.name not in demand.hosts and any(pool.can_use_host(old) for pool in demand.pools)
             if has_left_pool and len(demand.hosts) < demand.machine_count:
                 text = (
-                    f"its new labels leave {format_count(len(demand.hosts), 'host')} for {demand}. No machine is removed, "
-                    "but a successor may find no host. Keep the labels, or give them to another host"
+                    f"its new labels leave {format_count(len(demand.hosts), 'host')} for {demand}. "
+                    "No machine is removed, but a successor may find no host. "
+                    "Keep the labels, or give them to another host"
                 )
-                yield make_warning(
-                    RULE, host, host.place("metadata", "labels"), text, next=git_diff_command(since, host.place())
-                )
+                command = git_diff_command(since, host.place())
+                yield make_warning(RULE, host, host.place("metadata", "labels"), text, next=command)
                 break
 
 
@@ -175,10 +176,9 @@ def check_node_reuse(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFin
         return
 
     for applier, template, new_manifest in find_removed_objects(tree, before, _reuses_nodes):
-        if (
-            id(template) in pools_by_template
-            and predict_pruning(template, applier.manifest, new_manifest) is not PruneOutcome.KEPT
-        ):
+        if id(template) not in pools_by_template:
+            continue
+        if predict_pruning(template, applier.manifest, new_manifest) is not PruneOutcome.KEPT:
             kinds = [applier.manifest.kind] if applier.manifest else ["Application", "Kustomization"]
             annotations = " or ".join(f"`{KEEP_ANNOTATIONS[kind]}`" for kind in kinds)
             pool_names = join_truncated(pools_by_template[id(template)])
@@ -187,9 +187,8 @@ def check_node_reuse(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFin
                 "ended: once it is pruned, no host is reserved for its pool. Keep it, or give it the annotation "
                 f"{annotations} in an earlier commit"
             )
-            yield make_warning(
-                "reference", template, template.place(), text, next=git_diff_command(since, template.place())
-            )
+            command = git_diff_command(since, template.place())
+            yield make_warning("reference", template, template.place(), text, next=command)
 
 
 def _reuses_nodes(item: Object) -> bool:

@@ -1,4 +1,9 @@
-"""Find the kubeadm configuration in a template, and the release of the kubeadm provider in a repository."""
+"""Find the kubeadm configuration in a template, and the release of the kubeadm provider in a repository.
+
+The rules about kubeadm need both: the configuration shows the components' flags, and the release decides which
+Kubernetes versions the provider can roll out. `applier` is the Argo CD Application, Flux object or folder that applies
+the pool, and so identifies its management cluster.
+"""
 
 from guards.judge.kubeadm import release_from_images
 from guards.kube.capi.control_planes.kubeadm import KUBEADM

@@ -1,4 +1,8 @@
-"""Extract the literal values of Secrets from Helm templates. Templated values are ignored: their source is unknown."""
+"""Extract the literal values of Secrets from Helm templates. Templated values are ignored: their source is unknown.
+
+A template is not valid YAML until it is rendered, yet it can still commit a password to git. Of the two lines
+`password: hunter2` and `token: {{ .Values.token }}`, this module keeps the first, so that it can be reported.
+"""
 
 import re
 from collections.abc import Iterator

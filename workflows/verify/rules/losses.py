@@ -100,22 +100,21 @@ def find_removed_objects(
     An object that moves to another applier counts too, because the old applier prunes it unless the new one happens to
     sync first.
     """
-    appliers_by_name = group_pairs(((applier.label, applier.instance_id), applier) for applier in tree.appliers)
-    old_counts = Counter((applier.label, applier.instance_id) for applier in before.appliers)
+    appliers_by_name = group_pairs((_applier_name(applier), applier) for applier in tree.appliers)
+    old_counts = Counter(_applier_name(applier) for applier in before.appliers)
     broken = find_broken_appliers(tree)
     owners = group_pairs(
         (_identity(applier, item), applier) for applier, item in tree.applied_objects if is_relevant(item)
     )
 
     for applier, item in before.applied_objects:
-        if not is_relevant(item) or applier.is_deployed is not tree.checks_deployed or applier.identity in broken:
+        if not is_relevant(item) or applier.is_deployed is not tree.checks_deployed:
             continue
+        if applier.identity in broken:
+            continue  # a failed build prunes nothing
 
-        same_name = appliers_by_name.get((applier.label, applier.instance_id), [])
-        new_appliers = [candidate for candidate in same_name if candidate.identity == applier.identity]
-        if not new_appliers and len(same_name) >= old_counts[applier.label, applier.instance_id]:
-            new_appliers = same_name  # no applier of this name was removed, so its manifest has only moved
-
+        name = _applier_name(applier)
+        new_appliers = _find_new_versions(applier, appliers_by_name.get(name, []), old_count=old_counts[name])
         new_owners = owners.get(_identity(applier, item), [])
         if applier.manifest:
             is_still_applied = any(owner in new_appliers for owner in new_owners)
@@ -123,6 +122,21 @@ def find_removed_objects(
             is_still_applied = any(is_same_cluster(applier, owner) for owner in new_owners)
         if not is_still_applied and item.path not in tree.sources.problems:
             yield applier, item, new_appliers[0].manifest if new_appliers else None
+
+
+def _applier_name(applier: Applier) -> tuple[str, str]:
+    return applier.label, applier.instance_id
+
+
+def _find_new_versions(old: Applier, same_name: list[Applier], *, old_count: int) -> list[Applier]:
+    """Return what an applier has become after the change. The result is empty if it was removed.
+
+    `same_name` are the appliers that now have its name, and `old_count` is how many had that name before.
+    """
+    unmoved = [candidate for candidate in same_name if candidate.identity == old.identity]
+    if not unmoved and len(same_name) >= old_count:
+        return same_name  # no applier of this name was removed, so its manifest has only moved
+    return unmoved
 
 
 def _can_tear_down(item: Object) -> bool:

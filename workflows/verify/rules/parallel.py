@@ -49,9 +49,9 @@ def check_parallel_rollouts(tree: Tree, before: Tree, since: str) -> Iterator[Ve
                 rolling_pools.setdefault(cluster, []).append((item, item.place(*fields[0])))
         else:
             cluster = applier.destination, namespace, item.name
-            changes = find_rolling_pools(
-                TopologyCluster(tree, applier, item), TopologyCluster(before, old_applier, old)
-            )
+            new_cluster = TopologyCluster(tree, applier, item)
+            old_cluster = TopologyCluster(before, old_applier, old)
+            changes = find_rolling_pools(new_cluster, old_cluster)
             pools = [(pool, place) for pool, place in changes if not is_exempt(tree, applier, item, pool)]
             rolling_pools.setdefault(cluster, []).extend(pools)
             if item.root.at("spec", "topology"):
@@ -64,6 +64,11 @@ def check_parallel_rollouts(tree: Tree, before: Tree, since: str) -> Iterator[Ve
 def _cluster_findings(
     pools: list[tuple[Object, SourceLocation]], since: str, *, has_class: bool
 ) -> Iterator[VerifyFinding]:
+    """Yield an error for each of one cluster's rolling pools, if there are several.
+
+    Each pool comes with the location of the edit that rolls it out. `has_class` is whether the cluster is based on a
+    ClusterClass.
+    """
     names = list(dict.fromkeys(pool.name for pool, _ in pools))
     if len(names) < 2:
         return

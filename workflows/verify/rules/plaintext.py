@@ -154,10 +154,9 @@ def _is_secret(key: str, text: str, argo_cd_type: str) -> bool:
 
 def is_safe_to_commit(text: str) -> bool:
     """Return whether a value is safe to commit: empty, a placeholder, encrypted, or a certificate or public key."""
-    match = (
-        SECRET_PLACEHOLDER.fullmatch(text.strip()) or ENCRYPTED_VALUE.match(text) or PUBLIC_KEY_MATERIAL.fullmatch(text)
-    )
-    return not text.strip() or match is not None
+    if not text.strip() or SECRET_PLACEHOLDER.fullmatch(text.strip()):
+        return True
+    return bool(ENCRYPTED_VALUE.match(text) or PUBLIC_KEY_MATERIAL.fullmatch(text))
 
 
 def _decode_base64(text: str) -> str:

@@ -30,12 +30,9 @@ def check_pools(tree: Tree) -> Iterator[VerifyFinding]:
     for applier, item in tree.checked_objects:
         if item.is_pool:
             yield from _pool_findings(tree, applier, item, item)
-        elif (
-            item.group == CONTROL_PLANE_GROUP
-            and not item.is_checked_kind
-            and re.search("ControlPlane(Template)?$", item.kind)
-        ):
-            text = f"{registry.unsupported_kind_message(item.kind.removesuffix('Template'))}; only the workers are verified"
+        elif _is_unsupported_control_plane(item):
+            reason = registry.unsupported_kind_message(item.kind.removesuffix("Template"))
+            text = f"{reason}; only the workers are verified"
             yield make_warning("unread", item, item.place("kind"), text, next="capi-rollout submit --scope workers")
         elif item.is_machine_kind:
             text = "belongs to no MachineDeployment or control plane, so no run gates or verifies its replacement"
@@ -45,11 +42,19 @@ def check_pools(tree: Tree) -> Iterator[VerifyFinding]:
                 yield from _pool_findings(tree, applier, item, pool)
 
 
+def _is_unsupported_control_plane(item: Object) -> bool:
+    if item.group != CONTROL_PLANE_GROUP or item.is_checked_kind:
+        return False
+    return bool(re.search("ControlPlane(Template)?$", item.kind))
+
+
 def _pool_findings(tree: Tree, applier: Applier, item: Object, pool: Object) -> Iterator[VerifyFinding]:
     """Yield findings about a pool's rollout strategy and size.
 
     Pools that are exempt from the gate are checked only for malformed fields. A MachineDeployment's OnDelete strategy
     is a warning in enforce mode, and an error otherwise.
+
+    `item` is the manifest that defines the pool: the pool's own, or a Cluster with a `spec.topology`.
     """
     for problem in _check_manifest(pool):
         if problem.rule != "malformed" and is_exempt(tree, applier, item, pool):
@@ -63,6 +68,7 @@ def _pool_findings(tree: Tree, applier: Applier, item: Object, pool: Object) -> 
 
 
 def _check_manifest(item: Object) -> Iterator[VerifyFinding]:
+    """Check one pool's API version, strategy and size. A pool with 0 replicas gets only warnings for its strategy."""
     versions = registry.POOL_KINDS[item.kind].versions
     if item.version not in versions:
         expected = " or ".join(versions)

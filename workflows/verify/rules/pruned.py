@@ -23,10 +23,10 @@ PRUNING_UNKNOWN_CLAUSE = "which this tree does not show"
 def check_pruned_pools(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Warn about each Cluster or pool that the change drops from an applier that prunes automatically."""
     for applier, item, new_manifest in find_dropped_pools(tree, before):
-        if (
-            applier.is_deployed is not tree.checks_deployed
-            or predict_pruning(item, applier.manifest, new_manifest) is not PruneOutcome.DELETED
-        ):
+        # The rules run twice: for the deployed manifests, and for the others.
+        if applier.is_deployed is not tree.checks_deployed:
+            continue
+        if predict_pruning(item, applier.manifest, new_manifest) is not PruneOutcome.DELETED:
             continue
 
         command = git_diff_command(since, item.place())
@@ -36,9 +36,8 @@ def check_pruned_pools(tree: Tree, before: Tree, since: str) -> Iterator[VerifyF
             place = new_manifest.place(*PRUNE_FIELDS[new_manifest.kind])
             yield make_warning("parallel-deployments", new_manifest, place, text, next=command)
         else:
-            yield make_warning(
-                "parallel-deployments", item, item.place(), describe_removal(applier, item), next=command
-            )
+            text = describe_removal(applier, item)
+            yield make_warning("parallel-deployments", item, item.place(), text, next=command)
 
 
 def describe_removal(applier: Applier, item: Object) -> str:
@@ -70,9 +69,10 @@ def find_dropped_pools(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Obje
 
         # A cluster's identifier can change between commits, so the object must also reach fewer clusters than before.
         destinations = _find_destinations(tree, applier, item)
-        if applier.destination not in destinations and len(destinations) < len(
-            _find_destinations(before, applier, item)
-        ):
+        if applier.destination in destinations:
+            continue
+        old_destinations = _find_destinations(before, applier, item)
+        if len(destinations) < len(old_destinations):
             yield applier, item, manifests.get(applier.identity)
 
 

@@ -69,9 +69,10 @@ def resolve_references(tree: Tree, applier: Applier, item: Object) -> list[Appli
 
 
 def class_template_refs(cluster_class: Object) -> dict[tuple[str, str], Reference]:
-    """Return a ClusterClass's template references, by (pool class or "", role of the template).
+    """Return a ClusterClass's template references, keyed by worker class and role.
 
-    v1beta1 uses `ref` instead of `templateRef`.
+    For example, ("gpu", "bootstrap") is the bootstrap template of the worker class `gpu`. Templates that belong to no
+    worker class have an empty one, as in ("", "controlPlane"). v1beta1 uses `ref` instead of `templateRef`.
     """
     templates = {}
     for role, path in _template_paths(cluster_class).items():
@@ -185,7 +186,9 @@ def _dangling_finding(tree: Tree, reference: Reference) -> VerifyFinding:
 
 
 def report_unchecked_reference(reference: Reference, why: str) -> VerifyFinding:
+    """Return a warning that the reference cannot be checked offline, with a command that looks for its target."""
     kind = shell.name_or_placeholder(f"{reference.kind.lower()}.{reference.group}".removesuffix("."), "KIND")
-    command = f"kubectl -n {shell.name_or_placeholder(reference.namespace, 'NAMESPACE')} get {kind} {shell.name_or_placeholder(reference.name)}"
+    namespace = shell.name_or_placeholder(reference.namespace, "NAMESPACE")
+    command = f"kubectl -n {namespace} get {kind} {shell.name_or_placeholder(reference.name)}"
     text = f"refers to {reference}, which cannot be checked: {why}"
     return make_warning("reference", reference.referrer, reference.place, text, next=command)

@@ -16,10 +16,11 @@ def check_admission(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFind
     """Yield a finding for each reason why a CRD's schema or a webhook would reject a new or edited object."""
     earlier = {(id(applier), id(item)): old for (applier, item), (_, old) in pair_with_earlier(tree, before)}
     for applier, item in tree.checked_objects:
-        if not item.is_checked_kind or any(
-            check_moved_fields(item)
-        ):  # a separate rule reports a field of another API version
+        if not item.is_checked_kind:
             continue
+        if any(check_moved_fields(item)):
+            continue  # a separate rule reports a field of another API version
+
         old = earlier.get((id(applier), id(item)))
         for objection in find_objections(item, old):
             yield report_objection(item, objection)

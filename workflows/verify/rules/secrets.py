@@ -128,8 +128,12 @@ def _check_build_options(tree: Tree, applier: Applier, generator: Object, folder
     for argo_cd in tree.argo_cds.find_instances(applier, generator):
         options = tree.argo_cds.settings(argo_cd, BUILD_OPTIONS_KEY)
         if not options:
-            text = f"Argo CD must build with {flags}, and no {BUILD_OPTIONS_KEY} is in this tree to see it: {MISSING_FLAGS_EFFECT}"
+            text = (
+                f"Argo CD must build with {flags}, and no {BUILD_OPTIONS_KEY} is in this tree to see it: "
+                f"{MISSING_FLAGS_EFFECT}"
+            )
             yield make_warning("secret-build", generator, generator.root.place, text, next=command)
         elif not all(flag in str(options[0].value).split() for flag in PLUGIN_FLAGS):
-            text = f"{BUILD_OPTIONS_KEY} is {options[0].value!r}, must hold {flags}, for {generator}: {MISSING_FLAGS_EFFECT}"
+            actual = options[0].value
+            text = f"{BUILD_OPTIONS_KEY} is {actual!r}, must hold {flags}, for {generator}: {MISSING_FLAGS_EFFECT}"
             yield make_error("secret-build", ARGO_CD_CONFIG_MAP, options[0].place, text, next=command)

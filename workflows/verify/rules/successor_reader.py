@@ -1,7 +1,7 @@
 """Describe the next machine of each pool from a repository's manifests, as input for the rules of `guards.judge`.
 
-Such a description is a `Successor`. It consists of `ConfigObject`s: the specs of the pool, of its templates, and of the Sidero
-Servers that the machine may be given.
+Such a description is a `Successor`. Its *parts* are `ConfigObject`s: the specs of the pool, of its templates, and of
+the Sidero Servers that the machine may be given. A rule blames a part, and `owner_of` leads back to that manifest.
 """
 
 from collections.abc import Iterable, Iterator
@@ -32,11 +32,12 @@ class SuccessorReader:
     """Builds the successors of a tree's pools, and remembers which object each of their parts came from."""
 
     tree: Tree
-    means: Capabilities
+    capabilities: Capabilities
     """The tools that the rules may use, such as talosctl."""
     _owners: dict[int, tuple[ConfigObject, Object]] = field(default_factory=dict)
-    """The object of each Part, by the Part's identity."""
+    """Each part with the manifest that it came from, by the part's `id()`."""
     _used_objects: set[int] = field(default_factory=set)
+    """The `id()` of each manifest from which a part was taken."""
 
     def owner_of(self, part: ConfigObject) -> Object:
         """Return the manifest from which this reader took the part."""
@@ -47,22 +48,31 @@ class SuccessorReader:
         if item.is_a(CLUSTER):
             yield from self._topology_successors(applier, item)
         elif item.is_a(MACHINE_DEPLOYMENT):
-            machine = self._make_successor(
-                applier, item, (*TEMPLATE_SPEC_PATH, "version"), list_references(item), is_control_plane=False
-            )
-            skipped = parse_skipped_checks(item.plain) if item.root.text("metadata", "annotations", SKIP_CHECKS) else ()
-            control_plane = None if item.is_scaled_to_zero else self._find_control_plane(applier, item)
-            yield replace(machine, skipped_checks=skipped, control_plane=control_plane)
+            yield self._worker_successor(applier, item)
         elif item.is_control_plane:
-            path = item.adapter.version_path if item.adapter else ("spec", "version")
-            machine = self._make_successor(applier, item, path, list_references(item), is_control_plane=True)
-            if item.adapter is None:
-                yield machine
-                return
-            for spec in find_talos_configs(item) or [_node_at(item, *item.adapter.config_path)]:
-                bootstrap = self._make_part(item, spec)
-                kind = item.adapter.bootstrap.name
-                yield replace(machine, bootstrap=bootstrap, bootstrap_kind=kind, provider=item.adapter.provider)
+            yield from self._control_plane_successors(applier, item)
+
+    def _worker_successor(self, applier: Applier, pool: Object) -> Successor:
+        """Return a MachineDeployment's next machine, with the control plane that it would join."""
+        version_path = (*TEMPLATE_SPEC_PATH, "version")
+        machine = self._make_successor(applier, pool, version_path, list_references(pool), is_control_plane=False)
+
+        skipped = parse_skipped_checks(pool.plain) if pool.root.text("metadata", "annotations", SKIP_CHECKS) else ()
+        control_plane = None if pool.is_scaled_to_zero else self._find_control_plane(applier, pool)
+        return replace(machine, skipped_checks=skipped, control_plane=control_plane)
+
+    def _control_plane_successors(self, applier: Applier, pool: Object) -> Iterator[Successor]:
+        """Yield a machine for each bootstrap configuration. Talos can have two: `controlplane` and `init`."""
+        adapter = pool.adapter
+        version_path = adapter.version_path if adapter else ("spec", "version")
+        machine = self._make_successor(applier, pool, version_path, list_references(pool), is_control_plane=True)
+        if adapter is None:  # the configuration of an unsupported provider cannot be read
+            yield machine
+            return
+
+        for spec in find_talos_configs(pool) or [_node_at(pool, *adapter.config_path)]:
+            config = self._make_part(pool, spec)
+            yield replace(machine, bootstrap=config, bootstrap_kind=adapter.bootstrap.name, provider=adapter.provider)
 
     def unused_successors(self, item: Object) -> Iterator[Successor]:
         """Yield a machine without a version for a template, ServerClass or Server that no pool was seen to use."""
@@ -77,12 +87,16 @@ class SuccessorReader:
                 version=no_version,
                 bootstrap_kind="TalosConfig",
                 bootstrap=part,
-                capabilities=self.means,
+                capabilities=self.capabilities,
             )
         if item.group == SIDERO_GROUP and item.kind in ("ServerClass", "Server"):
             part = self._make_part(item, _node_at(item, "spec"))
             machine = Successor(
-                part, is_control_plane=False, version=no_version, bootstrap_kind="TalosConfig", capabilities=self.means
+                part,
+                is_control_plane=False,
+                version=no_version,
+                bootstrap_kind="TalosConfig",
+                capabilities=self.capabilities,
             )
             yield replace(machine, servers=(part,)) if item.kind == "Server" else replace(machine, server_class=part)
 
@@ -121,18 +135,16 @@ class SuccessorReader:
         `certain` is false if the templates may differ in the cluster, as when a ClusterClass patches them.
         """
         pool = self._make_part(item, _node_at(item, "spec"))
-        machine = Successor(pool, is_control_plane, _node_at(item, *version_path), capabilities=self.means)
+        machine = Successor(pool, is_control_plane, _node_at(item, *version_path), capabilities=self.capabilities)
 
         for reference in references:
             if reference.kind == CLUSTER.name:
                 continue
             template = topology.find_target(self.tree, applier, reference)
             if reference.kind.endswith("MachineTemplate"):
-                part = (
-                    self._make_part(template, _node_at(template, *TEMPLATE_SPEC_PATH), certain=certain)
-                    if template
-                    else None
-                )
+                part = None
+                if template:
+                    part = self._make_part(template, _node_at(template, *TEMPLATE_SPEC_PATH), certain=certain)
                 machine = replace(machine, infrastructure_kind=reference.kind, infrastructure=part)
             else:
                 kind, spec = _find_bootstrap_config(template) or (reference.kind.removesuffix("Template"), None)
@@ -152,9 +164,8 @@ class SuccessorReader:
         server_class = self._find_server_class(applier, machine.infrastructure)
         servers = []
         if machine.infrastructure and machine.infrastructure_kind == "MetalMachineTemplate":
-            for server, certain in talos_inputs.find_candidate_servers(
-                self.tree, applier, machine.infrastructure, server_class
-            ):
+            candidates = talos_inputs.find_candidate_servers(self.tree, applier, machine.infrastructure, server_class)
+            for server, certain in candidates:
                 servers.append(self._make_part(server, _node_at(server, "spec"), certain=certain))
 
         environments = {}
@@ -188,10 +199,10 @@ class SuccessorReader:
         cluster = self._find_cluster(applier, workers)
         name = cluster.root.text("spec", "controlPlaneRef", "name") if cluster else ""
         candidates = self.tree.resolve_reference(applier, name, lambda item: item.adapter is not None) if name else []
-        # Fall back on the cluster label. "\0" matches nothing, whereas "" would match every unlabelled object.
-        candidates = candidates or self.tree.index_visible_objects(applier, _cluster_label).get(
-            declared_cluster_name(workers) or "\0", []
-        )
+        cluster_name = declared_cluster_name(workers)
+        if not candidates and cluster_name:  # fall back on the control planes' cluster label
+            candidates = self.tree.index_visible_objects(applier, _cluster_label).get(cluster_name, [])
+
         candidates = [
             (owner, item) for owner, item in candidates if may_be_same_namespace(item.namespace, workers.namespace)
         ]
@@ -206,6 +217,7 @@ class SuccessorReader:
         return Successor(pool, is_control_plane=True, version=_node_at(item, *item.adapter.version_path))
 
     def _make_part(self, item: Object, spec: Node, *, certain: bool = True) -> ConfigObject:
+        """Wrap one spec of a manifest for the rules, and remember the manifest for `owner_of`."""
         configs = item.root.at("spec", "controlPlaneConfig")
         # `init` configures only the first machine, unless a YAML alias gives `controlplane` the same spec.
         is_init_only = configs is not None and spec is configs.at("init") and spec is not configs.at("controlplane")

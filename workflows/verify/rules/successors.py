@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from guards.judge import findings
 from guards.judge.rules import COMPARISON_RULES, RULES, VERSION_STEP_RULES, judge
 from guards.judge.successor import Capabilities, NotYaml, Successor
-from guards.judge.talos import rules as talos
+from guards.judge.talos import rules as talos_rules
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
 from guards.talos import talosctl
 from workflows.verify.appliers.model import Applier
@@ -22,7 +22,7 @@ from workflows.verify.rules import parallel, topology
 from workflows.verify.rules.changes import pair_with_earlier
 from workflows.verify.rules.exempt import find_run_parameters
 from workflows.verify.rules.successor_reader import SuccessorReader
-from workflows.verify.tree import Tree
+from workflows.verify.tree import ObjectChange, Tree
 from workflows.yamls.located import Node
 
 TALOSCTL_BUDGET_SECONDS = 120
@@ -33,8 +33,8 @@ def check_successors(tree: Tree) -> Iterator[VerifyFinding]:
     """Return the findings about each pool's next machine, and about the Talos patches that no pool uses."""
     selected_rules = [rule for rule in RULES if rule not in VERSION_STEP_RULES]
     results: list[VerifyFinding] = []
-    with _open_tools(tree) as means:
-        reader = SuccessorReader(tree, means)
+    with _open_tools(tree) as capabilities:
+        reader = SuccessorReader(tree, capabilities)
         evaluator = _Evaluator(reader)
         pools = [(applier, item, list(reader.successors(applier, item))) for applier, item in tree.checked_objects]
 
@@ -56,16 +56,26 @@ def check_version_steps(tree: Tree, before: Tree, since: str) -> Iterator[Verify
     evaluator = _Evaluator(reader)
 
     for pair in pair_with_earlier(tree, before):
-        (applier, item), (old_applier, old) = pair
-        if item.is_a(MACHINE_DEPLOYMENT):
-            machines = reader.successors(applier, item)
-            changed = [replace(machine, is_rolling=True) for machine in machines if parallel.find_rollout_fields(pair)]
-        elif item.is_a(CLUSTER) and _chains_upgrades(topology.find_cluster_class(tree, applier, item)):
-            changed = []
-        else:
-            pairs = zip(reader.successors(applier, item), old_reader.successors(old_applier, old), strict=False)
-            changed = [replace(new, before_change=earlier) for new, earlier in pairs if new.is_control_plane][:1]
-        yield from evaluator.evaluate(applier, item, changed, COMPARISON_RULES)
+        applier, item = pair.after
+        successors = _changed_successors(pair, reader, old_reader)
+        yield from evaluator.evaluate(applier, item, successors, COMPARISON_RULES)
+
+
+def _changed_successors(change: ObjectChange, reader: SuccessorReader, old_reader: SuccessorReader) -> list[Successor]:
+    """Return the successors of a changed object whose version has to be checked.
+
+    Workers are checked only if the change rolls them out. A control plane is paired with its earlier version.
+    """
+    applier, item = change.after
+    if item.is_a(MACHINE_DEPLOYMENT):
+        machines = reader.successors(applier, item)
+        return [replace(machine, is_rolling=True) for machine in machines if parallel.find_rollout_fields(change)]
+    if item.is_a(CLUSTER) and _chains_upgrades(topology.find_cluster_class(reader.tree, applier, item)):
+        return []
+
+    pairs = zip(reader.successors(applier, item), old_reader.successors(*change.before), strict=False)
+    control_planes = [replace(new, before_change=old) for new, old in pairs if new.is_control_plane]
+    return control_planes[:1]  # a Talos control plane can have two configurations, but they share its version
 
 
 def _chains_upgrades(cluster_class: Object | None) -> bool:
@@ -93,6 +103,7 @@ def _open_tools(tree: Tree) -> Iterator[Capabilities]:
 
 
 def _with_deadline(program: talosctl.Talosctl) -> Callable[[], talosctl.Talosctl]:
+    """Return a function that provides talosctl, and raises TalosctlUnavailable once the time budget is spent."""
     deadline = time.monotonic() + TALOSCTL_BUDGET_SECONDS
 
     def get() -> talosctl.Talosctl:
@@ -118,7 +129,7 @@ class _Evaluator:
         for successor in successors:
             if not successor.servers:
                 continue
-            problems = judge(successor, talos.RULES)
+            problems = judge(successor, talos_rules.RULES)
             broken = {id(problem.part) for _, problem in problems if problem.level is findings.Level.ERROR}
             usable = [server for server in successor.servers if id(server) not in broken]
             self._usable_servers |= {id(self.reader.owner_of(server)) for server in usable}
@@ -148,6 +159,7 @@ class _Evaluator:
                     self.reader.tree.not_checked.append(problem)
 
     def _waivers(self, applier: Applier, item: Object) -> list[str]:
+        """Return the preconditions that the cluster's `waive` parameter turns off."""
         namespace = item.namespace or applier.namespace
         cluster = self.reader.cluster_name(applier, item)
         parameters = find_run_parameters(self.reader.tree, applier, namespace, cluster)

@@ -27,9 +27,11 @@ def find_candidate_servers(
         return
 
     labels = server_class.spec.entries("selector", "matchLabels") if server_class else {}
-    has_other_criteria = server_class and (
-        server_class.spec.at("selector", "matchExpressions") or server_class.spec.entries("qualifiers")
-    )
+    has_other_criteria = False
+    if server_class:
+        spec = server_class.spec
+        has_other_criteria = bool(spec.at("selector", "matchExpressions") or spec.entries("qualifiers"))
+
     for server in filter(_is_allocatable, all_servers):
         may_match = all(server.label(key) in ("", value.text()) for key, value in labels.items())
         if may_match:

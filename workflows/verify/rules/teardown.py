@@ -29,15 +29,15 @@ def check_teardowns(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFind
                 continue
             reported.add(cluster)
 
-        place = (
-            removal.new_manifest.place(*PRUNE_FIELDS.get(removal.new_manifest.kind, ()))
-            if removal.new_manifest
-            else removal.item.place()
-        )
+        if removal.new_manifest:  # point to the setting that turns pruning on
+            prune_field = PRUNE_FIELDS.get(removal.new_manifest.kind, ())
+            place = removal.new_manifest.place(*prune_field)
+        else:
+            place = removal.item.place()
+
         cause = _describe_cause(removal)
-        text = (
-            f"{cause} would delete the machines of Cluster {join_truncated(names)} at once. {_describe_remedy(removal)}"
-        )
+        remedy = _describe_remedy(removal)
+        text = f"{cause} would delete the machines of Cluster {join_truncated(names)} at once. {remedy}"
         report = make_error if removal.outcome is PruneOutcome.DELETED else make_warning
         yield report(RULE, removal.item, place, text, next=git_diff_command(since, removal.item.place()))
 

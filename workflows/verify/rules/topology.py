@@ -32,10 +32,13 @@ def list_worker_pools(cluster: Object) -> list[Node]:
 
 
 def find_cluster_class(tree: Tree, applier: Applier, cluster: Object) -> Object | None:
+    """Return the ClusterClass that a Cluster names in either API version, or None if the tree does not have it."""
     topology = cluster.root.at(*TOPOLOGY_PATH) or cluster.root
     name = topology.text("classRef", "name") or topology.text("class")
     namespace = topology.text("classRef", "namespace") or topology.text("classNamespace") or cluster.namespace
-    reference = Reference(cluster, topology.place, CLUSTER.group, CLUSTER_CLASS.name, namespace, name)
+    reference = Reference(
+        cluster, topology.place, group=CLUSTER.group, kind=CLUSTER_CLASS.name, namespace=namespace, name=name
+    )
     return find_target(tree, applier, reference)
 
 
@@ -157,9 +160,8 @@ def derive_health_checks(tree: Tree, applier: Applier, cluster: Object) -> Itera
 
         if source and check:
             version = source.root.text("apiVersion")
-            yield _make_derived_object(
-                cluster, MACHINE_HEALTH_CHECK, name, version, Node(content or check.entries(), check.place)
-            )
+            spec = Node(content or check.entries(), check.place)
+            yield _make_derived_object(cluster, MACHINE_HEALTH_CHECK, name, version, spec)
 
 
 def _health_check(part: Node | None) -> Node | None:

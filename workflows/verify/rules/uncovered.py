@@ -40,9 +40,10 @@ def check_cluster_names(tree: Tree) -> Iterator[VerifyFinding]:
     if not entries:
         return
 
-    # If a cluster occurs both applied and unapplied, True sorts last and so stays in the dict.
-    clusters = dict(sorted(_find_clusters(tree)))
-    uncovered = [cluster for cluster, applied in clusters.items() if applied and not any(map(cluster.matches, entries))]
+    occurrences = list(_find_clusters(tree))
+    clusters = {cluster for cluster, _ in occurrences}
+    applied = {cluster for cluster, is_applied in occurrences if is_applied}
+    uncovered = [cluster for cluster in sorted(applied) if not any(map(cluster.matches, entries))]
     if not uncovered:
         return
 
@@ -52,8 +53,9 @@ def check_cluster_names(tree: Tree) -> Iterator[VerifyFinding]:
 
         key = "namespace" if any(cluster.name == configured.name for cluster in uncovered) else "name"
         place = entry.find_nearest(key)[0].place
+        uncovered_names = join_truncated([str(cluster) for cluster in uncovered])
         text = (
-            f"is not in this tree, and no entry names {join_truncated(list(map(str, uncovered)))}, which therefore has no gate; "
+            f"is not in this tree, and no entry names {uncovered_names}, which therefore has no gate; "
             f"correct the {key}, or add an entry"
         )
 
@@ -104,9 +106,13 @@ def _may_be_in_unread_source(tree: Tree, name: str) -> bool:
 
 
 def _may_create_cluster(tree: Tree, applier: Applier, name: str) -> bool:
+    """Return whether the part of an Application or Kustomization that was not rendered may define this cluster."""
     has_error = any(problem.level is Level.ERROR for problem in applier.problems)
     if has_error or any(build.has_remote_source for build in applier.builds):
         return True
     if not is_incomplete(applier):
         return False
-    return bool(applier.manifest and applier.manifest.name in name) or name in repr(read_applier_inputs(tree, applier))
+    if applier.manifest and applier.manifest.name in name:
+        return True
+    inputs_text = repr(read_applier_inputs(tree, applier))
+    return name in inputs_text
