@@ -29,7 +29,7 @@ def read_node_baseline(view: WorkloadView, node_name: str) -> Baseline:
         if _is_reliably_ready(pod):
             pods_by_owner.setdefault((pod.namespace, pod.owner_kind, pod.owner_name), []).append(pod)
 
-    # During an update, a Deployment has pods of two ReplicaSets.
+    # During an update, a Deployment has pods of two ReplicaSets, but it must be recorded only once.
     by_name: dict[str, Workload] = {}
     for pods in pods_by_owner.values():
         if workload := _build_workload(view, node, pods):
@@ -46,7 +46,7 @@ def read_node_baseline(view: WorkloadView, node_name: str) -> Baseline:
 
 
 def _is_reliably_ready(pod: Pod) -> bool:
-    # A time far in the future shows only that the Node's clock is wrong.
+    # If the Node's clock is ahead, `ready_for` is negative. Such a pod must not be left out of the baseline.
     return pod.works and (pod.ready_for is None or abs(pod.ready_for) >= MIN_READY_TIME)
 
 
@@ -60,6 +60,7 @@ def _build_workload(view: WorkloadView, node: NodeCapabilities, pods: list[Pod])
     owner = Workload(kind=pod.owner_kind, namespace=pod.namespace, name=pod.owner_name)
     owner = _with_needs(owner, needs, node)
     if not pod.is_recreated:
+        # A pod such as a Job's need not come back, but its next run needs the same labels and resources.
         return owner if owner.labels or owner.resources else None
 
     kind, name = controller_of(pod)
@@ -81,7 +82,8 @@ def _build_controller_workload(
 ) -> Workload:
     """Return the baseline entry for a DaemonSet, Deployment or StatefulSet."""
     if controller.kind == DAEMON_SET:
-        needs |= controller.needs  # in its pods, the name of the Node has replaced the template's node affinity
+        # Kubernetes replaces the node affinity of a DaemonSet's pod, so only the template has the original.
+        needs |= controller.needs
         is_for_this_node_only = controller.needs.names_node(node.name) or _is_tied_to_node(node, needs)
         ready = 0 if is_for_this_node_only else 1
         broken = 0
@@ -122,7 +124,8 @@ def _count_working_replicas(view: WorkloadView, node: NodeCapabilities, controll
 def _is_tied_to_node(node: NodeCapabilities, needs: NodeRequirements) -> bool:
     """Return whether these needs select the Node by a value that its successor is not expected to have."""
     for requirement in needs.labels:
-        if "=" in requirement and node.has_label(requirement) and node.is_volatile(label_key(requirement)):
+        requires_value = "=" in requirement
+        if requires_value and node.has_label(requirement) and node.is_volatile(label_key(requirement)):
             return True
     return False
 
@@ -137,7 +140,9 @@ def _with_needs(workload: Workload, needs: NodeRequirements, node: NodeCapabilit
         key = label_key(requirement)
         if key != HOSTNAME_LABEL and node.has_label(requirement):
             labels.add(key if node.is_volatile(key) else requirement)
-    return replace(workload, labels=tuple(sorted(labels)), resources=tuple(sorted(needs.resources & node.resources)))
+
+    resources = needs.resources & node.resources
+    return replace(workload, labels=tuple(sorted(labels)), resources=tuple(sorted(resources)))
 
 
 def _owner_selector(pod: Pod) -> str:

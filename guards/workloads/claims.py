@@ -35,7 +35,7 @@ def find_stranded_claims(
     if not pod.awaits_volumes:
         return []
 
-    # The scheduler places a pod only on a Node that its volumes select.
+    # If the pod is scheduled, its Node matches the volumes' affinity, and so may still have their data.
     may_be_intact = successor.name == baseline.node or bool(pod.node)
     stranded = []
     for claim in pod.claims:
@@ -47,15 +47,14 @@ def find_stranded_claims(
             continue
         if not pod.node and successor.matches_any_term(volume.terms):
             continue  # the volume fits the successor, so the pod is unscheduled for another reason
+
         backend = identify_backend(volume.source, set(), CephLocations())
         if backend.place is DataLocation.EXTERNAL:
             continue  # the data is on external storage, in a zone that happens to have the Node's name
+
         bound = BoundVolume(volume, backend, frozenset({baseline.node}), is_located=True)
-        stranded.append(
-            StrandedClaim(
-                name=claim, node=baseline.node, may_be_deleted=may_be_lost(bound, policy), may_be_intact=may_be_intact
-            )
-        )
+        may_be_deleted = may_be_lost(bound, policy)
+        stranded.append(StrandedClaim(claim, baseline.node, may_be_deleted=may_be_deleted, may_be_intact=may_be_intact))
     return stranded
 
 

@@ -99,12 +99,12 @@ def _check_daemon_set(context: _Context, workload: Workload, daemon_set: Control
     if daemon_set.template != workload.template and daemon_set.has_all_pods:
         return  # an update has taken it off this Node
     if any(_lacks_a_waived_label(context, label) for label in workload.labels):
-        return
+        return  # the user has accepted the loss of a label without which it cannot run here
     yield messages.missing_daemon(daemon_set, context.successor)
 
 
 def _daemon_pods(context: _Context, daemon_set: Controller) -> list[Pod]:
-    """Return its pods on the successor, or else those that wait to be scheduled there."""
+    """Return the DaemonSet's pods on the successor, or else those that wait to be scheduled there."""
     pods = [pod for pod in context.view.pods_on(context.successor.name) if daemon_set.owns(pod)]
     if pods:
         return pods
@@ -141,7 +141,7 @@ def _check_replicas(context: _Context, workload: Workload, controller: Controlle
 def _check_other_owner(context: _Context, workload: Workload) -> Iterator[Regression]:
     """Yield the regressions of an owner that the run knows only by its pods, such as a Job or a custom resource."""
     if not workload.ready:
-        # A Job may have finished, but its next run needs the same.
+        # A Job may have finished, but its next run needs the same labels and resources.
         recorded = NodeRequirements(
             mandatory_labels=frozenset(workload.labels), resources=frozenset(workload.resources)
         )
@@ -166,7 +166,7 @@ def _report_broken_pod(context: _Context, owner: Workload | Controller, problem:
 
 
 def _current_needs(context: _Context, controller: Controller) -> Iterator[NodeRequirements]:
-    """Yield the needs of the template, and those of the pods, to which a webhook can have added."""
+    """Yield the requirements of the pod template, and then of each pod, since an admission webhook may add some."""
     yield controller.needs
     # A DaemonSet can have too many pods to list, and its pod on the successor is checked anyway.
     if controller.kind != DAEMON_SET:
@@ -177,10 +177,10 @@ def _current_needs(context: _Context, controller: Controller) -> Iterator[NodeRe
 def _check_node_requirements(
     context: _Context, workload: Workload, current_needs: Iterable[NodeRequirements]
 ) -> Iterator[Regression]:
-    """Yield what the workload had on the old Node, still needs, and does not find on the successor."""
-    labels = [label for label in workload.labels if not context.successor.has_label(label)]
-    resources = [resource for resource in workload.resources if resource not in context.successor.resources]
-    if not labels and not resources:
+    """Yield a regression for each recorded label or resource that the successor lacks and the workload still needs."""
+    lost_labels = [label for label in workload.labels if not context.successor.has_label(label)]
+    lost_resources = [resource for resource in workload.resources if resource not in context.successor.resources]
+    if not lost_labels and not lost_resources:
         return  # this saves the request for the current needs
 
     unmet_keys: set[str] = set()
@@ -189,9 +189,9 @@ def _check_node_requirements(
         unmet_keys |= needs.unmet_keys(context.successor)
         requested |= needs.resources
 
-    for label in labels:
+    for label in lost_labels:
         if label_key(label) in unmet_keys:
             yield messages.lost_label(workload, context.successor, label)
-    for resource in resources:
+    for resource in lost_resources:
         if resource in requested:
             yield messages.lost_resource(workload, context.successor, resource)

@@ -1,4 +1,8 @@
-"""Answer the gate's queries about workloads in the background, so that no read delays a poll or a revocation."""
+"""Answer the gate's queries about workloads in the background, so that no read delays a poll or a revocation.
+
+The gate asks for the baseline of a Node that is about to go, and later for a comparison of that baseline with the
+cluster. A thread repeats each read for as long as the gate asks for it, and the gate uses the latest result.
+"""
 
 import threading
 from collections.abc import Callable
@@ -45,7 +49,7 @@ SLOW_DOWN_AFTER = timedelta(minutes=2)
 
 
 def make_session_factory(parameters: Parameters, secrets: SecretReader) -> SessionFactory:
-    """Return the source of sessions with the kubeconfig that `connect` has stored."""
+    """Return a function that opens a session to the workload cluster, with the kubeconfig that `connect` has stored."""
     cluster = WorkloadCluster(parameters.cluster_namespace, parameters.cluster_name, secrets)
     return partial(cluster.session, KUBECONFIGS_SECRET, READ_TIMEOUT.total_seconds())
 
@@ -87,9 +91,9 @@ class WorkloadMonitor:
         queries = self._queries
         for comparison in self._comparisons.keys() - set(queries.comparisons):
             del self._comparisons[comparison]
-
         for node in self._baselines.keys() - set(queries.nodes):
             del self._baselines[node]
+
         for comparison in queries.comparisons:
             self._refresh_comparison(comparison)
         for node in queries.nodes:
@@ -101,9 +105,8 @@ class WorkloadMonitor:
         if previous and self.clock.now() < _next_read_time(previous):
             return
 
-        result = self._read(
-            partial(find_regressions, comparison=comparison, policy=VolumePolicy.from_parameters(self.parameters))
-        )
+        policy = VolumePolicy.from_parameters(self.parameters)
+        result = self._read(partial(find_regressions, comparison=comparison, policy=policy))
         now = self.clock.now()
         if isinstance(result, str):
             reading = ComparisonReading(read_at=now, since=now, error=result)
@@ -116,7 +119,7 @@ class WorkloadMonitor:
             self.wake()
 
     def _refresh_baseline(self, node: str) -> None:
-        """Read the Node's baseline if that is due. Wake the step unless it has a recent result of the same kind."""
+        """Read the Node's baseline if that is due. A failed read is repeated sooner than a successful one."""
         previous = self._baselines.get(node)
         if previous and self.clock.now() < previous.read_at + (SHORT_PAUSE if previous.error else LONG_PAUSE):
             return
@@ -129,14 +132,15 @@ class WorkloadMonitor:
             reading = BaselineReading(read_at=now, baseline=result)
 
         self._baselines[node] = reading
-        if previous is None or bool(previous.error) != bool(reading.error) or now - previous.read_at > MAX_READING_AGE:
+        if previous is None or _has_usability_changed(previous, reading):
             self.wake()
 
     def _read(self, evaluate: Callable[[WorkloadView], T]) -> T | str:
         """Call `evaluate` with a fresh view of the cluster. Return its result, or an error message."""
         try:
             with self.sessions() as client:
-                return evaluate(WorkloadReader(client, self.clock.now() + self.clock.server_ahead()))
+                server_time = self.clock.now() + self.clock.server_ahead()
+                return evaluate(WorkloadReader(client, server_time))
         except Exception as error:  # a bug must hold the rollout, not end the thread unnoticed
             cause = str(error) if isinstance(error, LEASE_READ_ERRORS) else ""
             return printable(cause or f"internal error: {error!r}", MAX_OUTCOME_LENGTH)
@@ -149,6 +153,12 @@ def _next_read_time(reading: ComparisonReading) -> datetime:
     if reading.passes and not reading.is_stable:
         return min(reading.read_at + SHORT_PAUSE, reading.since + COMPARISON_STABLE_FOR)
     return reading.read_at + SHORT_PAUSE
+
+
+def _has_usability_changed(previous: BaselineReading, current: BaselineReading) -> bool:
+    """Return whether the reads have started or stopped failing, or the previous one was too old for the gate to use."""
+    had_expired = current.read_at - previous.read_at > MAX_READING_AGE
+    return had_expired or bool(previous.error) != bool(current.error)
 
 
 def _decision_inputs(reading: ComparisonReading) -> object:

@@ -39,7 +39,8 @@ class NodeCapabilities:
 
     def is_volatile(self, key: str) -> bool:
         """Return whether a successor is expected to have another value for this label of the Node."""
-        return self.labels[key] in (self.name, self.labels.get(HOSTNAME_LABEL)) or bool(_VOLATILE_KEY.search(key))
+        is_node_name = self.labels[key] in (self.name, self.labels.get(HOSTNAME_LABEL))
+        return is_node_name or bool(_VOLATILE_KEY.search(key))
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,9 +55,8 @@ class NodeRequirements:
     """The names of the extended resources and huge pages that the pod requests."""
 
     def __or__(self, other: "NodeRequirements") -> "NodeRequirements":
-        mandatory_labels = self.mandatory_labels | other.mandatory_labels
         return NodeRequirements(
-            mandatory_labels=mandatory_labels,
+            mandatory_labels=self.mandatory_labels | other.mandatory_labels,
             terms=self.terms + other.terms,
             resources=self.resources | other.resources,
         )
@@ -102,6 +102,7 @@ def read_node_requirements(pod_spec: Object) -> NodeRequirements:
     for container in (*get_list(pod_spec, "initContainers"), *get_list(pod_spec, "containers")):
         resources |= _special_resources(get_dict(container, "resources", "requests"))
         resources |= _special_resources(get_dict(container, "resources", "limits"))
+
     terms = get_list(pod_spec, "affinity", "nodeAffinity", _REQUIRED_AFFINITY, "nodeSelectorTerms")
     return NodeRequirements(
         mandatory_labels=frozenset(_mandatory_labels(pod_spec)),
@@ -113,10 +114,10 @@ def read_node_requirements(pod_spec: Object) -> NodeRequirements:
 def _mandatory_labels(pod_spec: Object) -> set[str]:
     """Return the labels that the pod's `nodeSelector` and topology rules require."""
     labels = {f"{key}={value}" for key, value in get_str_dict(pod_spec, "nodeSelector").items()}
+
     # The scheduler passes over a Node that lacks one of these topology keys.
     for term in get_list(pod_spec, "affinity", "podAffinity", _REQUIRED_AFFINITY):
         labels.add(get_str(term, "topologyKey"))
-
     for constraint in get_list(pod_spec, "topologySpreadConstraints"):
         if get_str(constraint, "whenUnsatisfiable") == "DoNotSchedule":
             labels.add(get_str(constraint, "topologyKey"))

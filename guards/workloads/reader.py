@@ -26,7 +26,7 @@ KINDS = {name: Kind(name, "apps", f"{name.lower()}s", ("v1",)) for name in CONTR
 
 @dataclass
 class WorkloadReader:
-    """A `View` that queries the API. It caches its pod lists, so use a new instance for each baseline or comparison."""
+    """A `WorkloadView` that queries the API. It caches pod lists, so use a new one for each baseline or comparison."""
 
     client: Client
     now: datetime

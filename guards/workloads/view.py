@@ -46,7 +46,7 @@ def pods_of_controller_on(view: WorkloadView, controller: Controller, node: str)
 
 
 def pods_of_owner(view: WorkloadView, kind: str, namespace: str, name: str, selector: str) -> list[Pod]:
-    """Return the long-running pods of an owner that is no `Controller`, such as an operator's custom resource."""
+    """Return the long-running pods of an owner that is not a `Controller`, such as an operator's custom resource."""
     pods = []
     for pod in view.pods_in(namespace, selector):
         is_owned = (pod.owner_kind, pod.owner_name) == (kind, name)
