@@ -3,7 +3,21 @@
 import pytest
 
 from guards.core.workloads import Baseline
-from tests.support.applications import BEFORE, OLD, OTHER, app, baseline, down, finished, restarted, unready, up
+from tests.support.applications import (
+    BEFORE,
+    OLD,
+    OTHER,
+    affinity,
+    app,
+    baseline,
+    down,
+    finished,
+    requesting,
+    restarted,
+    term,
+    unready,
+    up,
+)
 from tests.support.workloads import HOSTNAME, node
 
 IGNORED = {
@@ -98,3 +112,62 @@ def test_pod_of_a_deleted_controller_is_not_recorded():
 def test_operator_is_recorded_with_its_label_and_without_its_jobs():
     (workload,) = baseline(app("Cluster", up(OLD), restartPolicy="Never") + app("Cluster", up(OLD))).workloads
     assert (workload.ready, workload.selector) == (1, "cnpg.io/cluster=web")
+
+
+def test_entries_do_not_depend_on_the_order_of_the_pods():
+    objects = app("Deployment", up(OLD), name="b") + app("Deployment", up(OLD), name="a")
+    assert [workload.name for workload in baseline(objects).workloads] == ["a", "b"]
+
+
+def test_node_without_a_hostname_label_has_no_hostname():
+    assert baseline([], node(OLD) | {"metadata": {"name": OLD}}).hostname == ""
+
+
+def test_owner_that_no_label_names_has_no_selector():
+    (pod,) = app("Cluster", up(OLD))
+    pod["metadata"]["labels"] = {"role": "primary"}
+    (workload,) = baseline([pod]).workloads
+    assert (workload.ready, workload.selector) == (1, "")
+
+
+GPU = "nvidia.com/gpu"
+KERNEL = "example.org/kernel-version"
+EQUIPPED = node(OLD, {"disk": "ssd", KERNEL: "6.12"}, {GPU: "1", "example.org/unused": "1"})
+NEEDS_SSD = {"nodeSelector": {"disk": "ssd"}}
+NEEDS_GPU = {"containers": requesting(GPU)}
+
+
+def recorded_needs(objects):
+    (workload,) = baseline(objects, EQUIPPED).workloads
+    return [*workload.labels, *workload.resources]
+
+
+def test_needs_of_all_pods_of_an_owner_are_recorded():
+    objects = app("Cluster", up(OLD), **NEEDS_SSD) + app("Cluster", up(OLD), **NEEDS_GPU)
+    assert recorded_needs(objects) == ["disk=ssd", GPU]
+
+
+@pytest.mark.parametrize(("spec", "need"), [(NEEDS_SSD, "disk=ssd"), (NEEDS_GPU, GPU)])
+def test_job_with_a_single_need_is_recorded(spec, need):
+    assert recorded_needs(app("Job", up(OLD), **spec)) == [need]
+
+
+@pytest.mark.parametrize("field", ["requests", "limits"])
+def test_request_or_limit_alone_is_a_need(field):
+    containers = [{"name": "main", "resources": {field: {GPU: "1"}}}]
+    assert recorded_needs(app("Deployment", up(OLD), containers=containers)) == [GPU]
+
+
+def test_need_that_a_webhook_adds_to_a_daemon_is_recorded():
+    daemon_set, pod = app("DaemonSet", up(OLD))
+    pod["spec"] |= NEEDS_GPU
+    assert recorded_needs([daemon_set, pod]) == [GPU]
+
+
+@pytest.mark.parametrize(
+    ("expression", "ready"),
+    [(term("disk", "In", "ssd"), 1), (term(KERNEL, "Exists"), 1), (term(KERNEL, "In", "6.12"), 0)],
+)
+def test_daemonset_owes_one_pod_unless_it_selects_a_changing_value(expression, ready):
+    (workload,) = baseline(app("DaemonSet", up(OLD), affinity=affinity([expression])), EQUIPPED).workloads
+    assert (workload.ready, workload.broken) == (ready, 0)

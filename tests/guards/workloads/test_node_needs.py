@@ -180,7 +180,8 @@ TAINTED = {"spec": {"taints": [{"key": "node.cilium.io/agent-not-ready", "effect
 @pytest.mark.parametrize("version", [1, 2])
 def test_new_taint_that_keeps_a_daemonset_away_holds(version):
     (regression,) = compare(app("DaemonSet", up(OLD)), app("DaemonSet", version=version), new=node(NEW) | TAINTED)
-    assert "node.cilium.io/agent-not-ready" in regression.text
+    assert f"shop/web has no pod on Node {NEW}" in regression.text
+    assert "node.cilium.io/agent-not-ready:NoSchedule" in regression.text
 
 
 def test_daemonset_that_was_updated_to_respect_an_old_taint_holds_nothing():
@@ -235,3 +236,25 @@ def test_need_of_two_applications_is_reported_once():
         "Node new-node lacks the label disk=ssd, which Job shop/a required",
         "Node new-node offers no nvidia.com/gpu, which Job shop/a used",
     ]
+
+
+def test_waiver_of_a_label_that_is_present_excuses_no_missing_daemon():
+    before, after = app("DaemonSet", up(OLD), **SSD), app("DaemonSet", **SSD)
+    successor = node(NEW, {"disk": "ssd"})
+    assert losses(before, after, EQUIPPED, successor, waivers=("workload/label/disk",)) == ["shop/web"]
+
+
+def test_need_holds_although_another_pod_of_the_owner_lacks_it():
+    after = app("Cluster", up(OTHER), **NEEDY) + app("Cluster", up(OTHER))
+    assert losses(app("Cluster", up(OLD), **NEEDY), after, EQUIPPED) == BOTH
+
+
+def test_needs_of_a_daemonset_for_the_old_node_alone_are_owed():
+    before = app("DaemonSet", up(OLD), affinity=pinned_to(OLD), **NEEDY)
+    assert losses(before, before[:1], EQUIPPED) == BOTH
+
+
+def test_order_of_keys_is_no_update_of_a_daemonset():
+    before = app("DaemonSet", up(OLD), tolerations=[{"key": "gpu", "operator": "Exists"}])
+    after = app("DaemonSet", tolerations=[{"operator": "Exists", "key": "gpu"}])
+    assert losses(before, after) == ["shop/web"]

@@ -233,3 +233,19 @@ def test_satellite_that_returns_to_a_reused_name_is_not_renamed():
     satellite = app("DaemonSet", up(OLD), affinity=pinned_to(OLD))
     junk = app("DaemonSet", down(OLD), name="junk", created=MEANWHILE)
     assert losses(satellite, satellite + junk, new=node(OLD)) == []
+
+
+def test_rename_in_the_second_of_the_baseline_is_followed():
+    after = app("Deployment", down(NEW), name="store", created=BEFORE)
+    assert losses(app("Deployment", up(OLD)), after) == ["shop/store"]
+
+
+def test_pod_that_crashes_as_it_did_before_is_subtracted_once():
+    before = app("Deployment", up(OLD), down(OLD))
+    assert losses(before, app("Deployment", up(NEW), restarted(NEW, AFTER))) == []
+
+
+def test_pod_outside_the_selector_does_not_stand_in():
+    daemon_set, pod = app("DaemonSet", up(NEW))
+    pod["metadata"]["labels"] = {"app": "debug"}
+    assert losses(app("DaemonSet", up(OLD)), [daemon_set, pod]) == WEB

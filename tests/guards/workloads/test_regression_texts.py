@@ -2,9 +2,11 @@
 
 import pytest
 
+from guards.shared.remedies import Risk
 from guards.shared.volumes import Data, VolumeDeclaration
 from tests.support.applications import (
     AFTER,
+    BEFORE,
     MEANWHILE,
     NEW,
     OLD,
@@ -15,6 +17,7 @@ from tests.support.applications import (
     finished,
     pending,
     pinned_to,
+    requesting,
     restarted,
     stamp,
     term,
@@ -72,22 +75,22 @@ MOUNT = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "da
 DISPOSABLE = VolumeDeclaration(storage_class="local", data=Data.DISPOSABLE)
 
 
-def bound_claim(*hostnames, key=HOSTNAME):
-    reference = {"namespace": "shop", "name": "data-web-0"}
+def bound_claim(*hostnames, key=HOSTNAME, name="data-web-0", driver="topolvm.io"):
+    reference = {"namespace": "shop", "name": name}
     common = {"apiVersion": "v1", "status": {"phase": "Bound"}}
     claim = {
         "kind": "PersistentVolumeClaim",
         "metadata": reference,
-        "spec": {"volumeName": "pv-1", "storageClassName": "local"},
+        "spec": {"volumeName": f"pv-{name}", "storageClassName": "local"},
     }
-    spec = {"storageClassName": "local", "claimRef": reference, "csi": {"driver": "topolvm.io", "volumeHandle": "1"}}
+    spec = {"storageClassName": "local", "claimRef": reference, "csi": {"driver": driver, "volumeHandle": "1"}}
     if hostnames:
         spec["nodeAffinity"] = {
             "required": {"nodeSelectorTerms": [{"matchExpressions": [term(key, "In", *hostnames)]}]}
         }
     return [
         common | claim,
-        common | {"kind": "PersistentVolume", "metadata": {"name": "pv-1", "uid": "1"}, "spec": spec},
+        common | {"kind": "PersistentVolume", "metadata": {"name": f"pv-{name}", "uid": "1"}, "spec": spec},
     ]
 
 
@@ -143,7 +146,8 @@ def test_claim_is_stranded_only_if_no_node_is_left_for_it(case):
 
 
 @pytest.mark.parametrize(
-    ("reason", "offered"), [("ContainerCreating", True), ("ImagePullBackOff", False), ("CrashLoopBackOff", False)]
+    ("reason", "offered"),
+    [("PodInitializing", True), ("ContainerCreating", True), ("ImagePullBackOff", False), ("CrashLoopBackOff", False)],
 )
 def test_claim_on_a_reused_name_is_stranded_if_it_does_not_mount(reason, offered):
     after = app("StatefulSet", down(OLD, reason), **MOUNT) + bound_claim(OLD)
@@ -169,3 +173,68 @@ def test_claim_is_deleted_before_its_pod():
 def test_text_describes_a_container_that_is_not_waiting(state, reason):
     (regression,) = compare(app("DaemonSet", up(OLD)), app("DaemonSet", state))
     assert f"container main: {reason}" in regression.text
+
+
+@pytest.mark.parametrize(
+    ("pods", "command"),
+    [([down(NEW)], "kubectl -n shop describe pod web-0"), ([], "kubectl -n shop describe deployment web")],
+)
+def test_remedy_describes_the_pod_or_else_its_controller(pods, command):
+    (regression,) = compare(app("Deployment", up(OLD)), app("Deployment", *pods, replicas=1))
+    assert [remedy.commands for remedy in regression.remedies] == [(command,)]
+
+
+@pytest.mark.parametrize("spec", [{"nodeSelector": {"disk": "ssd"}}, {"containers": requesting("example.org/gpu")}])
+def test_remedy_for_a_lost_label_or_resource_describes_the_node(spec):
+    (regression,) = compare(app("Job", up(OLD), **spec), [], node(OLD, {"disk": "ssd"}, {"example.org/gpu": "1"}))
+    assert [remedy.commands for remedy in regression.remedies] == [(f"kubectl describe node {NEW}",)]
+
+
+def test_text_for_a_missing_pod_without_a_known_cause():
+    (regression,) = compare(app("Deployment", up(OLD)), app("Deployment", replicas=1))
+    assert regression.text == "Deployment shop/web has 0 of 1 pods Ready: no further pod has been created"
+
+
+@pytest.mark.parametrize(("kind", "must_create"), [("StatefulSet", False), ("Deployment", True)])
+def test_user_creates_the_claim_again_except_for_a_statefulset(kind, must_create):
+    after = app(kind, pending(), **MOUNT) + bound_claim(OLD)
+    (regression,) = compare(app(kind, up(OLD)), after, declarations=(DISPOSABLE,))
+    instruction = regression.remedies[-1].text
+    assert regression.text.startswith(f"{kind} shop/web")
+    assert instruction.startswith("delete pod web-0")
+    assert ("create the claim again" in instruction) == must_create
+
+
+@pytest.mark.parametrize(
+    ("state", "successor"),
+    [(down(NEW, "ContainerCreating"), node(NEW, {HOSTNAME: OLD})), (pending(), node(OLD, {HOSTNAME: "rack-1"}))],
+    ids=["same hostname", "same name"],
+)
+def test_deleting_risks_data_if_the_successor_may_have_the_volume(state, successor):
+    after = app("StatefulSet", state, **MOUNT) + bound_claim(OLD)
+    (regression,) = compare(app("StatefulSet", up(OLD)), after, new=successor, declarations=(DISPOSABLE,))
+    assert regression.remedies[-1].loss is Risk.DATA
+
+
+INTACT_CLAIMS = {
+    "on the network": bound_claim(name="intact"),
+    "on another Node": bound_claim(OTHER, name="intact"),
+    "fits the successor": bound_claim(OLD, key="rack", name="intact"),
+    "external, in a zone with the Node's name": bound_claim(OLD, key="zone", name="intact", driver="ebs.csi.aws.com"),
+}
+
+
+@pytest.mark.parametrize("case", INTACT_CLAIMS)
+def test_only_the_stranded_one_of_two_claims_is_offered(case):
+    volumes = [{"name": "intact", "persistentVolumeClaim": {"claimName": "intact"}}, *MOUNT["volumes"]]
+    after = app("StatefulSet", pending(), volumes=volumes) + INTACT_CLAIMS[case] + bound_claim(OLD)
+    successor = node(NEW, {"rack": OLD})
+    (regression,) = compare(app("StatefulSet", up(OLD)), after, new=successor, declarations=(DISPOSABLE,))
+    assert offers_deletion(regression)
+    assert "intact" not in regression.text
+
+
+def test_claim_from_the_second_of_the_baseline_is_offered():
+    storage = bound_claim(OLD)
+    storage[0]["metadata"]["creationTimestamp"] = stamp(BEFORE)
+    assert offers_deletion(stranded(storage, declarations=(DISPOSABLE,)))

@@ -20,3 +20,9 @@ def test_baseline_survives_the_rollout_permit():
 
     record = Replacement(name="a", pool="workers/w", cause=Cause.PERMIT, opened_at=NOW, baseline=baseline, checked=True)
     assert parse_records({"status": serialize_records(Records((record,)))}).replacements == (record,)
+
+
+def test_digest_of_a_template_matches_the_one_in_stored_baselines():
+    """With another digest, a DaemonSet would seem to have been updated, which excuses its missing pod."""
+    baseline = read_node_baseline(WorkloadReader(Listing([node("a"), DRIVER, pod(DRIVER, "a")]), NOW), "a")
+    assert baseline.workloads[0].template == "f9413961"

@@ -1,14 +1,16 @@
 """The background reader: the 30 seconds, and clusters that cannot be read."""
 
+import threading
 from contextlib import nullcontext
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
 from guards.core.workloads import Comparison, WorkloadQueries, WorkloadReadings
 from guards.kube.errors import Forbidden, Malformed, Unreachable
 from guards.parameters import Parameters
-from guards.workloads.monitor import WorkloadMonitor
+from guards.workloads.monitor import WorkloadMonitor, make_session_factory
 from tests.support.applications import (
     AFTER,
     NEW,
@@ -170,3 +172,69 @@ def test_failed_baseline_is_retried_sooner_and_forgotten_when_withdrawn(error, r
     watched.monitor.ask(WorkloadQueries())
     watched.run(0)
     assert watched.monitor.readings() == WorkloadReadings()
+
+
+def test_missing_kubeconfig_is_reported_with_the_command_that_stores_it():
+    watched = Watched(WORKING)
+    watched.monitor.sessions = make_session_factory(watched.monitor.parameters, lambda secret, key: None)
+    assert watched.run(0).error.endswith("is missing; `capi-rollout connect` stores it")
+
+
+def test_message_of_a_bug_is_marked_as_an_internal_error():
+    watched = Watched(WORKING)
+    watched.error = KeyError("spec")
+    assert watched.run(0).error == "internal error: KeyError('spec')"
+
+
+def test_daemon_thread_refreshes_every_second_until_it_is_stopped(monkeypatch):
+    watched = Watched(WORKING)
+    stop = threading.Event()
+    waits = []
+
+    def stop_at_the_second_wait(seconds):
+        thread = threading.current_thread()
+        waits.append((thread.name, thread.daemon, seconds))
+        return len(waits) > 1
+
+    monkeypatch.setattr(stop, "wait", stop_at_the_second_wait)
+    earlier_threads = set(threading.enumerate())
+    watched.monitor.start(stop)
+    for thread in set(threading.enumerate()) - earlier_threads:
+        thread.join(30)
+    assert waits == [("workloads", True, 1)] * 2
+    assert watched.reads == 1
+
+
+@pytest.mark.parametrize(
+    ("gap", "error", "wakes"), [(50, None, False), (51, None, True), (15, Unreachable("refused"), True)]
+)
+def test_baseline_wakes_the_run_if_it_fails_or_had_expired(gap, error, wakes):
+    watched = Watched(WORKING)
+    watched.monitor.ask(WorkloadQueries((NEW,)))
+    watched.run(0)
+    watched.wakes.clear()
+    watched.clock.wait(gap)
+    watched.error = error
+    watched.run(0)
+    assert bool(watched.wakes) == wakes
+
+
+def test_baseline_has_the_time_of_the_api_server():
+    watched = Watched(WORKING)
+    watched.clock.ahead = timedelta(hours=1)
+    watched.monitor.ask(WorkloadQueries((NEW,)))
+    watched.run(0)
+    assert watched.monitor.readings().baselines[NEW].baseline.read_at == AFTER + timedelta(hours=1)
+
+
+def test_late_read_does_not_prolong_the_30_seconds():
+    watched = Watched(WORKING)
+    watched.run(0)
+    watched.clock.wait(27)
+    assert watched.run(3).is_stable
+    assert watched.reads == 3
+
+
+def test_long_pause_begins_after_two_minutes():
+    watched = Watched(WORKING)
+    assert watched.run(134).read_at == AFTER + timedelta(minutes=2)
