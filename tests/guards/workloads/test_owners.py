@@ -249,3 +249,13 @@ def test_pod_outside_the_selector_does_not_stand_in():
     daemon_set, pod = app("DaemonSet", up(NEW))
     pod["metadata"]["labels"] = {"app": "debug"}
     assert losses(app("DaemonSet", up(OLD)), [daemon_set, pod]) == WEB
+
+
+def test_crashing_neighbour_on_the_successor_holds_nothing():
+    after = app("Deployment", up(NEW)) + app("Deployment", restarted(NEW, AFTER), name="junk")
+    assert losses(app("Deployment", up(OLD)), after) == []
+
+
+def test_terminating_pod_does_not_lower_what_is_owed():
+    before = app("Deployment", up(OLD), up(OTHER), terminating(up(OTHER)), replicas=2)
+    assert losses(before, app("Deployment", down(NEW), up(OTHER))) == WEB

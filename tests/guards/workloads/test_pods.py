@@ -3,7 +3,7 @@
 import pytest
 
 from guards.workloads.pods import read_pod
-from tests.support.applications import AFTER, NEW, NO_ROOM, app, pending, up
+from tests.support.applications import AFTER, NEW, NO_ROOM, app, down, pending, up
 
 
 def with_container(**status):
@@ -42,3 +42,9 @@ def test_owner_of_a_pod(kind, owner, is_recreated):
     pod = read_pod(app(kind, up(NEW))[0], AFTER)
     assert (pod.owner_kind, pod.owner_name) == owner
     assert pod.is_recreated == is_recreated
+
+
+def test_pod_may_await_a_volume_while_no_container_has_started():
+    (pod,) = app("", down(NEW, "PodInitializing"))
+    pod["status"]["initContainerStatuses"] = [{"name": "setup", "state": {"waiting": {"reason": "ContainerCreating"}}}]
+    assert read_pod(pod, AFTER).awaits_volumes

@@ -129,7 +129,9 @@ def test_unreadable_cluster_never_passes_and_has_no_baseline(error):
 
 
 def test_missing_successor_never_passes():
-    assert not Watched(app("DaemonSet", up(NEW))).run(0).passes
+    reading = Watched(app("DaemonSet", up(NEW))).run(0)
+    assert not reading.passes
+    assert reading.error == f"Node {NEW} does not exist"
 
 
 def test_baseline_is_kept_current_while_it_is_asked_for():
