@@ -33,7 +33,8 @@ def read_node_baseline(view: WorkloadView, node_name: str) -> Baseline:
     by_name: dict[str, Workload] = {}
     for pods in pods_by_owner.values():
         if workload := _build_workload(view, node, pods):
-            by_name[str(workload)] = workload
+            earlier = by_name.get(str(workload))
+            by_name[str(workload)] = _merge_needs(workload, earlier) if earlier else workload
 
     workloads = sorted(by_name.values(), key=lambda workload: (workload.kind != DAEMON_SET, str(workload)))
     return Baseline(
@@ -143,6 +144,13 @@ def _with_needs(workload: Workload, needs: NodeRequirements, node: NodeCapabilit
 
     resources = needs.resources & node.resources
     return replace(workload, labels=tuple(sorted(labels)), resources=tuple(sorted(resources)))
+
+
+def _merge_needs(workload: Workload, other: Workload) -> Workload:
+    """Return the workload with the labels and resources of both entries."""
+    labels = sorted({*workload.labels, *other.labels})
+    resources = sorted({*workload.resources, *other.resources})
+    return replace(workload, labels=tuple(labels), resources=tuple(resources))
 
 
 def _owner_selector(pod: Pod) -> str:

@@ -171,3 +171,9 @@ def test_need_that_a_webhook_adds_to_a_daemon_is_recorded():
 def test_daemonset_owes_one_pod_unless_it_selects_a_changing_value(expression, ready):
     (workload,) = baseline(app("DaemonSet", up(OLD), affinity=affinity([expression])), EQUIPPED).workloads
     assert (workload.ready, workload.broken) == (ready, 0)
+
+
+@pytest.mark.parametrize(("first", "second"), [(NEEDS_SSD, NEEDS_GPU), (NEEDS_GPU, NEEDS_SSD)])
+def test_needs_of_both_replica_sets_of_an_update_are_recorded(first, second):
+    objects = app("Deployment", up(OLD), version=2, **first) + app("Deployment", up(OLD), **second)[1:]
+    assert recorded_needs(objects) == ["disk=ssd", GPU]
