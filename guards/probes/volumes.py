@@ -21,7 +21,7 @@ from guards.kube.fields import get_annotation
 from guards.kube.ports import Object
 from guards.probes.circumstances import deletes_nodes_at_once, read_circumstances
 from guards.probes.context import ProbeContext
-from guards.probes.workload_reads import connect_hint, failed_read_remedies, from_workload
+from guards.probes.workload_reads import connect_hint, failed_read_remedies, read_workload_cluster
 from guards.shared.naming import CLUSTER_LABEL
 from guards.shared.preconditions import is_waived
 from guards.shared.remedies import in_workload_cluster, safe_remedy
@@ -30,7 +30,7 @@ from guards.shared.storage import parse_storage
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.contradictions import Contradiction, find_contradictions
-from guards.storage.copies import Copies, LastCopy, copies_of
+from guards.storage.copies import NodeHold, StorageReport, copies_of
 from guards.storage.unguarded import advice
 from guards.storage.unguarded.decision import UNGUARDED_RULE, Question, UnguardedVolumes, VolumePolicy, holds_rollout
 from guards.storage.unguarded.reading import read_unguarded
@@ -125,7 +125,7 @@ def last_copies(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
         yield from _setup_warnings(context, pool, copies)
 
 
-def _setup_warnings(context: ProbeContext, pool: Pool, copies: list[Copies]) -> Iterator[Outcome]:
+def _setup_warnings(context: ProbeContext, pool: Pool, copies: list[StorageReport]) -> Iterator[Outcome]:
     warning = partial(Outcome, "storage-setup", Status.SKIPPED, pool.reference, is_warning=True)
     for system in copies:
         for name, text in system.warnings:
@@ -152,12 +152,14 @@ def _nodes_by_contradiction(context: ProbeContext) -> Mapping[Contradiction, set
     return nodes_of
 
 
-def read_storage_reports(context: ProbeContext) -> list[Copies] | str:
+def read_storage_reports(context: ProbeContext) -> list[StorageReport] | str:
     """Return what each storage system knows about its copies, or why that cannot be read."""
     entries = parse_storage(context.parameters.storage)
     if not entries:
         return []
-    return from_workload(context, KUBECONFIGS_SECRET, lambda client: [copies_of(entry, client) for entry in entries])
+    return read_workload_cluster(
+        context, KUBECONFIGS_SECRET, lambda client: [copies_of(entry, client) for entry in entries]
+    )
 
 
 def drains_without_limit(context: ProbeContext, machine: Machine) -> bool:
@@ -174,7 +176,7 @@ def _machine_object(context: ProbeContext, machine: Machine) -> Object | None:
     return listed.get(machine.name)
 
 
-def _hold_applies(context: ProbeContext, pool: Pool, machine: Machine, hold: LastCopy) -> bool:
+def _hold_applies(context: ProbeContext, pool: Pool, machine: Machine, hold: NodeHold) -> bool:
     """Return whether a hold applies to this machine. Some holds depend on how the machine would be removed."""
     if hold.only_blocks_drain:
         return drains_without_limit(context, machine)
@@ -203,7 +205,7 @@ def _read_unguarded(context: ProbeContext) -> UnguardedVolumes | str:
         return copies
     covered = frozenset[str]().union(*(system.covered for system in copies))
     policy = VolumePolicy.from_parameters(context.parameters)
-    return from_workload(context, KUBECONFIGS_SECRET, lambda client: read_unguarded(client, policy, covered))
+    return read_workload_cluster(context, KUBECONFIGS_SECRET, lambda client: read_unguarded(client, policy, covered))
 
 
 def _relevant_questions(context: ProbeContext) -> list[Question]:
@@ -228,7 +230,7 @@ def _relevant_questions(context: ProbeContext) -> list[Question]:
     return questions
 
 
-def _local_volume_holds(context: ProbeContext) -> Mapping[str | None, list[LastCopy]]:
+def _local_volume_holds(context: ProbeContext) -> Mapping[str | None, list[NodeHold]]:
     """Return the node-local volumes for which no question holds the run. For all that is known, each is a last copy."""
     policy = VolumePolicy.from_parameters(context.parameters)
     result = context.read_once(_read_unguarded)
@@ -239,11 +241,11 @@ def _local_volume_holds(context: ProbeContext) -> Mapping[str | None, list[LastC
         for node in sorted(bound.nodes):
             text = advice.describe_local_volume(bound, node)
             fixes = advice.local_volume_remedies(bound, policy)
-            node_holds.append(LastCopy(node, bound.volume.claim, text, remedies=fixes, rule="local-volume"))
+            node_holds.append(NodeHold(node, bound.volume.claim, text, remedies=fixes, rule="local-volume"))
     return _group_by_node(node_holds)
 
 
-def _last_copies_by_node(context: ProbeContext) -> Mapping[str | None, list[LastCopy]]:
+def _last_copies_by_node(context: ProbeContext) -> Mapping[str | None, list[NodeHold]]:
     """Return all holds of the storage systems, by the name of the Node that they hold."""
     copies = context.read_once(read_storage_reports)
     assert not isinstance(copies, str)
@@ -255,15 +257,15 @@ def _last_copies_by_node(context: ProbeContext) -> Mapping[str | None, list[Last
             continue
         for node in nodes:
             text = f"Node {node} has data, and {contradiction.text}"
-            hold = LastCopy(node, contradiction.name, text, remedies=contradiction.remedies, rule="storage-setup")
+            hold = NodeHold(node, contradiction.name, text, remedies=contradiction.remedies, rule="storage-setup")
             node_holds.append(hold)
     for system in copies:
         node_holds += system.last
     return _group_by_node(node_holds)
 
 
-def _group_by_node(node_holds: Iterable[LastCopy]) -> Mapping[str | None, list[LastCopy]]:
-    by_node: dict[str | None, list[LastCopy]] = {}
+def _group_by_node(node_holds: Iterable[NodeHold]) -> Mapping[str | None, list[NodeHold]]:
+    by_node: dict[str | None, list[NodeHold]] = {}
     for hold in node_holds:
         by_node.setdefault(hold.node, []).append(hold)
     return by_node
@@ -276,7 +278,7 @@ def _failed_read_outcome(context: ProbeContext, pool: Pool, rule: RuleId, cause:
 
 
 def _hold_outcomes(
-    context: ProbeContext, pool: Pool, by_node: Mapping[str | None, list[LastCopy]]
+    context: ProbeContext, pool: Pool, by_node: Mapping[str | None, list[NodeHold]]
 ) -> Iterator[Outcome]:
     """Yield a failed outcome for each hold that applies to one of the pool's machines."""
     for machine in exclude_deleting(context.snapshot.machines_in(pool)):

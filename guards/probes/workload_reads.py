@@ -27,7 +27,7 @@ class TimedOut(str):
     """Why a read failed, if it ran out of time. Renewing the access would not help."""
 
 
-def from_workload(context: ProbeContext, secret: str, read: Callable[[Client], T]) -> T | str:
+def read_workload_cluster(context: ProbeContext, secret: str, read: Callable[[Client], T]) -> T | str:
     """Call `read` with a client for the kubeconfig in `secret`. Return its result, or the cause of a failure."""
     new_workload = WorkloadCluster(context.namespace, context.snapshot.cluster.name, context.tools.secrets)
     workload: WorkloadCluster = context.process_cache.setdefault("workload-cluster", new_workload)
@@ -45,7 +45,7 @@ def from_workload(context: ProbeContext, secret: str, read: Callable[[Client], T
 
 
 def timeout_remedies(cause: str) -> tuple[Remedy, ...]:
-    """Return the remedy if this cause from `from_workload` is a timeout."""
+    """Return the remedy if this cause from `read_workload_cluster` is a timeout."""
     if not isinstance(cause, TimedOut):
         return ()
     suspects = "the load of the workload cluster's API server, the network to it, and the CPU of the run's pod"

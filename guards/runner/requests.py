@@ -20,7 +20,7 @@ from guards.kube.argo.submissions import read_submission
 from guards.kube.argo.workflow import derive_run_result
 from guards.kube.errors import Forbidden, KubeError, NotFound
 from guards.kube.fields import creation_time, get_str, get_time
-from guards.kube.lease.holder import FINISHED
+from guards.kube.lease.holder import FINISHED_PHASES
 from guards.kube.lease.lock import UnreadableLease
 from guards.kube.lease.requests import RecordUpdate, update_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
@@ -80,7 +80,7 @@ def with_missed_ending(
 
 
 def _has_ended(workflow: Object) -> bool:
-    return get_str(workflow, "status", "phase") in FINISHED or bool(get_str(workflow, "spec", "shutdown"))
+    return get_str(workflow, "status", "phase") in FINISHED_PHASES or bool(get_str(workflow, "spec", "shutdown"))
 
 
 def record_ending(

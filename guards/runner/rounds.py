@@ -27,7 +27,7 @@ from guards.kube.argo.rounds import find_supervisor_node, latest_round_number
 from guards.kube.errors import KubeError, Malformed, NotFound, Unreachable
 from guards.kube.fields import get_str
 from guards.kube.lease.annotations import parse_lease_state
-from guards.kube.lease.holder import FINISHED
+from guards.kube.lease.holder import FINISHED_PHASES
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
 from guards.parameters import RoundParameters
@@ -223,7 +223,7 @@ def _step_phase(cluster: ManagementCluster, parameters: RoundParameters) -> str:
     if not supervisor:
         return ""
     step = read_retried_step(supervisor, nodes)
-    if step.phase in FINISHED:
+    if step.phase in FINISHED_PHASES:
         return step.phase
     wake_argo(cluster, parameters.workflow_namespace, step)
     return "Failed" if has_failed_permanently(step) else ""

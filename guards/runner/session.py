@@ -305,7 +305,7 @@ class NoLease:
 Session = LeaseSession | NoLease
 
 
-def release(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: Result) -> str:
+def release_lease(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: Result) -> str:
     """Release the Lease when the Workflow exits, and store the run's result in it if no step could.
 
     Transient errors are retried for OUTCOME_TIMEOUT. Return "" on success, or else an error text to append to the run's

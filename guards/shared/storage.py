@@ -47,7 +47,7 @@ TRIAL_ARGUMENT = "trial"
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class StorageEntry:
     """One storage system that a rollout must protect, with its settings."""
 
     kind: StorageKind
@@ -75,17 +75,17 @@ class Entry:
         return f"{name[:31]}-{digest[:8]}"
 
 
-_ENTRIES = TypeAdapter(tuple[Entry, ...], config={"defer_build": True})
+_ENTRIES = TypeAdapter(tuple[StorageEntry, ...], config={"defer_build": True})
 
 
-def encode_storage(entries: Iterable[Entry]) -> str:
+def encode_storage(entries: Iterable[StorageEntry]) -> str:
     """Return the run parameter `storage`."""
     entries = tuple(entries)
     return _ENTRIES.dump_json(entries).decode() if entries else ""
 
 
 @cache
-def parse_storage(text: str) -> tuple[Entry, ...]:
+def parse_storage(text: str) -> tuple[StorageEntry, ...]:
     """Parse the run parameter `storage`. Raises ValueError."""
     return _ENTRIES.validate_json(text) if text else ()
 

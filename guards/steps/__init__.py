@@ -13,15 +13,15 @@ from guards.shared.stages import CONCLUDE_STEP
 from guards.shared.suspension import WAIT_STEP
 from guards.steps.ending import run_conclude, run_report
 from guards.steps.environment import Environment
-from guards.steps.preflight import GATE_TRIES, POLL_AGAIN, run_preflight
-from guards.steps.startup import UNLISTED
+from guards.steps.preflight import GATE_TRIES, PREFLIGHT_POLL_INTERVAL, run_preflight
+from guards.steps.startup import UNLISTED_CLUSTER_MESSAGE
 from guards.steps.supervision import run_control_plane, run_wait, run_workers
 
 __all__ = [
     "GATE_TRIES",
-    "POLL_AGAIN",
+    "PREFLIGHT_POLL_INTERVAL",
     "STEPS",
-    "UNLISTED",
+    "UNLISTED_CLUSTER_MESSAGE",
     "Environment",
     "run_conclude",
     "run_control_plane",

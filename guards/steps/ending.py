@@ -31,7 +31,7 @@ from guards.runner.last_departures import record_last_departures
 from guards.runner.notifier import send_final_notification
 from guards.runner.requests import record_announcement, record_ending
 from guards.runner.revocation import revoke_all
-from guards.runner.session import release
+from guards.runner.session import release_lease
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import CALL_PARAMETER, Phase, encode_call, select_hook_names
 from guards.shared.remedies import inspection_remedy, new_run_remedy, safe_remedy
@@ -94,7 +94,7 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
     if result.exit is not Exit.USAGE:
         _copy_earlier_logs(environment, parameters)
         emit_end_event(cluster, clock, parameters, result)
-    problems.append(release(cluster, clock, parameters, result))
+    problems.append(release_lease(cluster, clock, parameters, result))
 
     lease_state = _read_lease_state(environment, parameters)
     environment.journal.write_counters(collect_run_metrics(lease_state or LeaseState(), parameters.workflow_uid))

@@ -25,7 +25,7 @@ from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.errors import NotFound
 from guards.kube.fields import get_str
-from guards.kube.lease.holder import FINISHED
+from guards.kube.lease.holder import FINISHED_PHASES
 from guards.parameters import Parameters, Scope
 from guards.runner.gatekeeper import why_gate_is_inactive
 from guards.runner.requests import admit_run
@@ -35,7 +35,7 @@ from guards.shared.semaphore import ENFORCED_OUTPUT
 from guards.steps.environment import Environment
 from guards.steps.startup import first_poll, has_lease, log_step_header, new_poller, peek_lease, read_workflow_state
 
-POLL_AGAIN = timedelta(seconds=10)
+PREFLIGHT_POLL_INTERVAL = timedelta(seconds=10)
 """The interval between polls while preflight waits."""
 GATE_TRIES = 8
 """The number of attempts, 5 s apart, to confirm that the admission gate is enforcing.
@@ -74,7 +74,7 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
         if cause := lost_visibility_failure(poll):
             return replace(Result.failed(Exit.TIMED_OUT, cause), decision=Decision.REFUSED)
         environment.journal.log_new_lines(poll.now, str(awaited))
-        poller.wait(POLL_AGAIN)
+        poller.wait(PREFLIGHT_POLL_INTERVAL)
         poll = build_poll(poll.run_state, poller.poll(), parameters)
 
 
@@ -127,6 +127,6 @@ def _describe_newer_run(environment: Environment, parameters: Parameters, snapsh
         newer = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, name)
     except NotFound:
         return None
-    if get_str(newer, "status", "phase") in FINISHED:  # it may have been stopped, so this run proceeds
+    if get_str(newer, "status", "phase") in FINISHED_PHASES:  # it may have been stopped, so this run proceeds
         return None
     return f"{name} ({control_plane} is at generation {control_plane.generation})"

@@ -34,7 +34,7 @@ from guards.shared.preconditions import parse_probes
 from guards.shared.remedies import safe_remedy
 from guards.steps.environment import Environment
 
-UNLISTED = (
+UNLISTED_CLUSTER_MESSAGE = (
     "Cluster {} is not in the exported rollout.yaml, so it has no Lease: watch mode, no remediation, and no state "
     "is kept between pods or runs; next: add it to clusters in rollout.yaml, capi-rollout export, and sync"
 )
@@ -104,7 +104,7 @@ def has_lease(environment: Environment, parameters: Parameters, poller: Poller, 
     missing = poller.call_with_retries(lambda: missing_lease_permissions(environment.cluster, parameters, verbs))
     unlisted = bool(missing) and poller.call_with_retries(lambda: is_cluster_unlisted(environment.cluster, parameters))
     if unlisted:
-        environment.journal.log_line(environment.clock.now(), UNLISTED.format(parameters.cluster_name))
+        environment.journal.log_line(environment.clock.now(), UNLISTED_CLUSTER_MESSAGE.format(parameters.cluster_name))
         return False
     _raise_if_missing(missing)
     return True

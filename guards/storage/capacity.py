@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from guards.shared.naming import KEY_PREFIX
 from guards.shared.remedies import Remedy, Risk
-from guards.shared.storage import Entry
+from guards.shared.storage import StorageEntry
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,13 +31,13 @@ class Capacity:
     """What the system itself says about a shortage."""
 
 
-def capacity_annotation(entry: Entry) -> str:
+def capacity_annotation(entry: StorageEntry) -> str:
     """Return the annotation `MACHINE:COUNT` of a successor's Node, by which an operator accepts fewer disks."""
     return f"{KEY_PREFIX}{entry.name}-capacity"
 
 
 def find_capacity_shortage(
-    entry: Entry, values: Mapping[str, str], capacities: Iterable[Capacity], annotations: Mapping[str, str]
+    entry: StorageEntry, values: Mapping[str, str], capacities: Iterable[Capacity], annotations: Mapping[str, str]
 ) -> tuple[str, tuple[Remedy, ...]] | None:
     """Return the cause and the remedies if capacity is missing. `annotations` are those of the successor's Node."""
     machine = values["machine"]

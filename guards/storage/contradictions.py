@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from guards.shared.remedies import Remedy, safe_remedy
-from guards.shared.storage import Disks, Entry
+from guards.shared.storage import Disks, StorageEntry
 from guards.storage.profile import profile_of
 
 
@@ -50,7 +50,7 @@ class Contradiction:
 SIDERO_ERASURE = DiskErasure(Disks.WIPED, "Sidero erases every disk of a host")
 
 
-def find_contradictions(entry: Entry, circumstances: RemovalCircumstances) -> Iterator[Contradiction]:
+def find_contradictions(entry: StorageEntry, circumstances: RemovalCircumstances) -> Iterator[Contradiction]:
     """Yield each way in which the removal of one machine with data would contradict the entry."""
     erasure = circumstances.erasure
     if erasure and erasure.disks is not entry.disks:

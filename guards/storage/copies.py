@@ -11,11 +11,11 @@ from importlib import import_module
 from guards.kube.api.client import Client
 from guards.shared.remedies import Remedy
 from guards.shared.rules import RuleId
-from guards.shared.storage import Entry
+from guards.shared.storage import StorageEntry
 
 
 @dataclass(frozen=True, slots=True)
-class LastCopy:
+class NodeHold:
     """Data that would have no copy left if one Node's disks were wiped, or another reason to hold that Node."""
 
     node: str
@@ -45,12 +45,12 @@ class Shortage:
 
 
 @dataclass(frozen=True, slots=True)
-class Copies:
+class StorageReport:
     """What one storage system reports to the preconditions."""
 
     covered: frozenset[str] = frozenset()
     """The claims, as `NAMESPACE/NAME`, whose node-local volumes this system looks after."""
-    last: tuple[LastCopy, ...] = ()
+    last: tuple[NodeHold, ...] = ()
     """The reasons to hold Nodes: last copies, and settings under which a replacement could not finish."""
     lifted: frozenset[str] = frozenset()
     """The PodDisruptionBudgets, as `NAMESPACE/NAME`, that the system's operator lifts during a drain.
@@ -68,9 +68,9 @@ class Copies:
     """The Nodes on whose own disks the system keeps data."""
 
 
-def copies_of(entry: Entry, reader: Client) -> Copies:
+def copies_of(entry: StorageEntry, reader: Client) -> StorageReport:
     """Read a system's state with the read-only account. Raises KubeError."""
-    copies: Copies = import_module(f"guards.storage.{entry.kind}.copies").copies(entry, reader)
+    copies: StorageReport = import_module(f"guards.storage.{entry.kind}.copies").copies(entry, reader)
     return copies
 
 
@@ -86,6 +86,6 @@ class Wipe:
     """When the removal of the host's machine began."""
 
 
-def find_wipe_losses(wipe: Wipe, entry: Entry, reader: Client) -> list[LastCopy]:
+def find_wipe_losses(wipe: Wipe, entry: StorageEntry, reader: Client) -> list[NodeHold]:
     """Return the data whose last good copy may be on the host. Raises KubeError."""
     return list(import_module(f"guards.storage.{entry.kind}.freed").find_wipe_losses(wipe, entry, reader))

@@ -29,14 +29,14 @@ from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.hooks import HOOK_INPUTS, SKIP_COMMAND_INPUT, STORAGE_ENTRY_INPUT, Phase
 from guards.shared.refusal import REFUSAL_OUTPUT, Refusal, encode_refusal
 from guards.shared.remedies import in_workload_cluster
-from guards.shared.storage import ACCESS_ARGUMENT, TRIAL_ARGUMENT, Entry, parse_storage
+from guards.shared.storage import ACCESS_ARGUMENT, TRIAL_ARGUMENT, StorageEntry, parse_storage
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET, storage_secret_name
 from guards.storage.accounts import Accounts
 from guards.storage.profile import profile_of, retry_timeout_seconds
 from guards.storage.retry import retry
-from guards.storage.sequence import Sequence
-from guards.storage.steps import Call, Refused, system_of
+from guards.storage.sequence import StepSequence
+from guards.storage.steps import Refused, StepContext, system_of
 from guards.storage.trial import run_storage_trial
 
 MAX_MESSAGE_LENGTH = 1_200
@@ -87,12 +87,12 @@ class Pod:
     def _make_accounts(self, values: Mapping[str, str], folder: Path) -> Accounts:
         return Accounts(values=values, secrets=mounted_secret_reader(self.secrets), folder=folder, sleep=self.sleep)
 
-    def _run_trial(self, entry: Entry, phase: Phase, values: Mapping[str, str]) -> str:
+    def _run_trial(self, entry: StorageEntry, phase: Phase, values: Mapping[str, str]) -> str:
         with TemporaryDirectory() as folder:
             accounts = self._make_accounts(values, Path(folder))
             return run_storage_trial(entry, phase, accounts, _log)
 
-    def _run_phase(self, entry: Entry, phase: Phase, values: Mapping[str, str], *, only_access: bool) -> str:
+    def _run_phase(self, entry: StorageEntry, phase: Phase, values: Mapping[str, str], *, only_access: bool) -> str:
         """Verify the permissions, run the phase and return the hook's result. With `only_access`, only verify."""
         profile = profile_of(entry)
         changer_secret = storage_secret_name(entry.kind)
@@ -130,7 +130,7 @@ class Pod:
                 if is_before_removal and not only_access:
                     accounts.require(call.reader, KUBECONFIGS_SECRET, profile.reads)
 
-            call = Call(
+            call = StepContext(
                 entry=entry,
                 values=values,
                 reader=client(KUBECONFIGS_SECRET),
@@ -141,7 +141,7 @@ class Pod:
             retry(call, self.monotonic, verify_permissions, deadline)
             if only_access:
                 return ""
-            sequence = Sequence(phase, call, system_of(entry), profile, self.monotonic)
+            sequence = StepSequence(phase, call, system_of(entry), profile, self.monotonic)
             return sequence.run(deadline)
 
     def _report_refusal(self, refusal: Refused, values: Mapping[str, str], *, is_trial: bool) -> None:

@@ -10,7 +10,7 @@ from importlib import import_module
 
 from guards.shared.check_specs import Check
 from guards.shared.hooks import Phase
-from guards.shared.storage import Entry
+from guards.shared.storage import StorageEntry
 from guards.shared.workload_access import AccessRule
 
 STEP_READ_GRANTS = (AccessRule(group="", resources=("nodes",), verbs=("get",)),)
@@ -55,14 +55,14 @@ class Profile:
         return any(step.changes for step in self.steps.values())
 
 
-def retry_timeout_seconds(entry: Entry, phase: Phase) -> int:
+def retry_timeout_seconds(entry: StorageEntry, phase: Phase) -> int:
     """Return for how many seconds a step retries after a refusal."""
     if phase is Phase.AFTER_MACHINE:
         return entry.grace_seconds + _AFTER_MACHINE_RETRY_SECONDS
     return _RETRY_SECONDS
 
 
-def profile_of(entry: Entry) -> Profile:
+def profile_of(entry: StorageEntry) -> Profile:
     """Load the `profile` module of the entry's storage system, and return the entry's profile."""
     profile: Profile = import_module(f"guards.storage.{entry.kind}.profile").profile(entry)
     return profile

@@ -14,7 +14,7 @@ from dataclasses import asdict, dataclass
 from pydantic import TypeAdapter
 
 from guards.shared.hooks import MAX_HOOK_RESULT_BYTES, OTHER_RECORDS_INPUT
-from guards.shared.storage import Entry
+from guards.shared.storage import StorageEntry
 from guards.storage.steps import Refused, StorageRecord
 
 VERSION = 1
@@ -56,12 +56,12 @@ class Receipt:
         return text
 
 
-def receipt_owner(entry: Entry, values: Mapping[str, str]) -> tuple[str, str, str, str]:
+def receipt_owner(entry: StorageEntry, values: Mapping[str, str]) -> tuple[str, str, str, str]:
     """Return the entry, cluster, Machine and Node that a step runs for."""
     return entry.name, f"{values['namespace']}/{values['cluster']}", values["machine"], values["node"]
 
 
-def read_receipt(entry: Entry, values: Mapping[str, str]) -> Receipt:
+def read_receipt(entry: StorageEntry, values: Mapping[str, str]) -> Receipt:
     """Return the receipt in the value `prepared`. Raises Refused unless it is of this entry and this machine."""
     subject = f"the record of what {entry.kind} kept on {values['machine']}"
     if not values["prepared"]:
@@ -87,7 +87,7 @@ def _parse_receipt(text: str) -> Receipt:
     return TypeAdapter(Receipt).validate_json(text, strict=True)
 
 
-def read_other_receipts(entry: Entry, values: Mapping[str, str]) -> list[Receipt]:
+def read_other_receipts(entry: StorageEntry, values: Mapping[str, str]) -> list[Receipt]:
     """Return the receipts of the replacement's other machines that had data.
 
     A replacement has several machines if a successor did not work, and was replaced in turn.

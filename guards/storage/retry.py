@@ -5,7 +5,7 @@ from typing import TypeVar
 
 from guards.kube.errors import Forbidden, KubeError
 from guards.shared.cli_hints import cli_hint
-from guards.storage.steps import Call, Refused
+from guards.storage.steps import Refused, StepContext
 
 T = TypeVar("T")
 
@@ -15,7 +15,7 @@ MAX_DENIALS = 3
 """The number of consecutive 401 or 403 responses that end the step. A starting API server can send a few."""
 
 
-def retry(call: Call, monotonic: Callable[[], float], attempt: Callable[[], T], deadline: float) -> T:
+def retry(call: StepContext, monotonic: Callable[[], float], attempt: Callable[[], T], deadline: float) -> T:
     """Repeat `attempt` until it succeeds. Raises Refused if a refusal is final, or lasts until the deadline."""
     last_logged = ""
     denials = 0

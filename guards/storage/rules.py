@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from guards.shared.hooks import GONE_AT_INPUT
-from guards.shared.storage import Disks, Entry
+from guards.shared.storage import Disks, StorageEntry
 from guards.storage.receipt import Receipt
 
 
@@ -39,7 +39,7 @@ class ReplacementNodes:
     """When the step first saw `new` in this state. A later timestamp on it comes from a clock that is ahead."""
 
 
-def expects_disks_back(entry: Entry, values: Mapping[str, str]) -> bool:
+def expects_disks_back(entry: StorageEntry, values: Mapping[str, str]) -> bool:
     """Return whether the machine's disks are expected back, so that nothing is ever discarded.
 
     That is so with `disks: kept`, and after an in-place update, in which the machine is its own successor.
@@ -48,7 +48,7 @@ def expects_disks_back(entry: Entry, values: Mapping[str, str]) -> bool:
 
 
 def find_discard_objection(
-    entry: Entry, values: Mapping[str, str], receipt: Receipt, nodes: ReplacementNodes, now: datetime
+    entry: StorageEntry, values: Mapping[str, str], receipt: Receipt, nodes: ReplacementNodes, now: datetime
 ) -> str:
     """Return why the recorded copies must not be discarded now. Empty if their system may decide.
 

@@ -26,8 +26,8 @@ from guards.storage.rules import NodeState, ReplacementNodes, expects_disks_back
 from guards.storage.steps import (
     MAX_EVIDENCE_AGE_SECONDS,
     Action,
-    Call,
     Refused,
+    StepContext,
     StorageRecord,
     StorageSystem,
     find_node,
@@ -42,11 +42,11 @@ PROMPT_DELAY_SECONDS = 240.0
 
 
 @dataclass(frozen=True, slots=True)
-class Sequence:
+class StepSequence:
     """One run of the step, for one phase and one machine."""
 
     phase: Phase
-    call: Call
+    call: StepContext
     system: StorageSystem
     profile: Profile
     monotonic: Callable[[], float]
@@ -119,7 +119,7 @@ class Sequence:
 
         self._release(receipt.record, max(deadline, self.monotonic() + FINAL_RELEASE_SECONDS))
 
-    def _for_machine(self, receipt: Receipt, receipts: Iterable[Receipt]) -> "Sequence":
+    def _for_machine(self, receipt: Receipt, receipts: Iterable[Receipt]) -> "StepSequence":
         """Return the step for one of a replacement's machines, with the records of the others."""
         values = {**self.call.values, "machine": receipt.machine, "node": receipt.node}
         other_records = tuple(other.record for other in receipts if other is not receipt)
@@ -145,7 +145,7 @@ class Sequence:
         `first_seen` collects, across attempts, when each state of the new Node was first read.
         """
 
-        def remaining_actions(call: Call, record: StorageRecord) -> list[Action]:
+        def remaining_actions(call: StepContext, record: StorageRecord) -> list[Action]:
             old_node = self._read_node(receipt.node)
             new_node = self._read_node(call.values["successor_node"])
             now = call.reader.now()
@@ -196,7 +196,7 @@ class Sequence:
             return Refused(cause, command=refusal.command, remedies=refusal.remedies)
         return refusal
 
-    def _apply_actions(self, decide: Callable[[Call, T], list[Action]], record: T) -> list[Action]:
+    def _apply_actions(self, decide: Callable[[StepContext, T], list[Action]], record: T) -> list[Action]:
         """Apply and return the actions of `decide`. Raises Refused once their evidence is stale."""
         started_at = self.monotonic()
         actions = decide(self.call, record)

@@ -19,24 +19,24 @@ import guards.storage.rook.freed
 import guards.storage.rook.profile
 import guards.storage.rook.steps
 from guards.kube.api.client import Client
-from guards.shared.storage import Entry
-from guards.storage.copies import Copies, LastCopy, Wipe
+from guards.shared.storage import StorageEntry
+from guards.storage.copies import NodeHold, StorageReport, Wipe
 from guards.storage.profile import Profile
 from guards.storage.steps import StorageSystem
 
-PROFILES: list[Callable[[Entry], Profile]] = [
+PROFILES: list[Callable[[StorageEntry], Profile]] = [
     guards.storage.cloudnativepg.profile.profile,
     guards.storage.linstor.profile.profile,
     guards.storage.longhorn.profile.profile,
     guards.storage.rook.profile.profile,
 ]
-COPIES: list[Callable[[Entry, Client], Copies]] = [
+COPIES: list[Callable[[StorageEntry, Client], StorageReport]] = [
     guards.storage.cloudnativepg.copies.copies,
     guards.storage.linstor.copies.copies,
     guards.storage.longhorn.copies.copies,
     guards.storage.rook.copies.copies,
 ]
-LOSSES: list[Callable[[Wipe, Entry, Client], Iterable[LastCopy]]] = [
+LOSSES: list[Callable[[Wipe, StorageEntry, Client], Iterable[NodeHold]]] = [
     guards.storage.cloudnativepg.freed.find_wipe_losses,
     guards.storage.linstor.freed.find_wipe_losses,
     guards.storage.longhorn.freed.find_wipe_losses,

@@ -17,7 +17,7 @@ from guards.kube.errors import NotFound
 from guards.kube.ports import Object
 from guards.shared import sentences
 from guards.shared.remedies import Remedy, safe_remedy
-from guards.shared.storage import Entry
+from guards.shared.storage import StorageEntry
 from guards.storage.capacity import Capacity
 from guards.storage.volumes import NODE
 
@@ -40,13 +40,13 @@ class Refused(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Call:
+class StepContext:
     """The inputs of one storage step: its entry, the hook's values and its clients.
 
     Every request of its clients has a timeout.
     """
 
-    entry: Entry
+    entry: StorageEntry
     values: Mapping[str, str]
     """The values of a hook, such as `node` and `successor_node`."""
     reader: Client
@@ -77,44 +77,44 @@ StorageRecord = dict[str, Any]
 class StorageSystem(Protocol):
     """The functions of a system's `steps` module. Those that return actions only read, and may raise Refused."""
 
-    def record(self, call: Call) -> StorageRecord:
+    def record(self, call: StepContext) -> StorageRecord:
         """Before the machine goes: return the identities of what the system keeps on its Node."""
 
     def describe(self, record: StorageRecord) -> str:
         """Name what `discard` would destroy, for a drill."""
 
-    def prepare(self, call: Call, record: StorageRecord) -> list[Action]:
+    def prepare(self, call: StepContext, record: StorageRecord) -> list[Action]:
         """Before the machine goes: return actions such as setting Ceph's `noout`. They never destroy data."""
 
-    def discard(self, call: Call, record: StorageRecord) -> list[Action]:
+    def discard(self, call: StepContext, record: StorageRecord) -> list[Action]:
         """With wiped disks: return what is left to do for the recorded copies, on evidence read by this call.
 
         It is called once the Machine is gone and the grace period has passed, and never after an in-place update. The
         step applies the actions at once and calls it again, until it returns none.
         """
 
-    def await_return(self, call: Call, record: StorageRecord) -> None:
+    def await_return(self, call: StepContext, record: StorageRecord) -> None:
         """With kept disks, or after an in-place update: raise Refused until the recorded copies are back."""
 
-    def capacity(self, call: Call, record: StorageRecord) -> list[Capacity]:
+    def capacity(self, call: StepContext, record: StorageRecord) -> list[Capacity]:
         """After `discard` or `await_return`: count the successor's usable disks. Not called after a scale-down."""
 
-    def prompt(self, call: Call, record: StorageRecord) -> list[Action]:
+    def prompt(self, call: StepContext, record: StorageRecord) -> list[Action]:
         """If capacity stays missing: return actions that make the system rescan the new disks. Called at most once."""
 
-    def release(self, call: Call, record: StorageRecord | None) -> list[Action]:
+    def release(self, call: StepContext, record: StorageRecord | None) -> list[Action]:
         """Return the actions that undo `prepare`.
 
         It is called after the machine, even if that step fails, and at the end of a run with `record=None`.
         """
 
 
-def system_of(entry: Entry) -> StorageSystem:
+def system_of(entry: StorageEntry) -> StorageSystem:
     """Load the `steps` module of the entry's storage system."""
     return cast(StorageSystem, import_module(f"guards.storage.{entry.kind}.steps"))
 
 
-def find_node(call: Call, name: str) -> Object | None:
+def find_node(call: StepContext, name: str) -> Object | None:
     """Return a Node of the workload cluster. None if there is none of that name, or the name is empty."""
     if not name:
         return None

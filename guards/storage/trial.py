@@ -13,18 +13,18 @@ from guards.checks.session import require_read_only
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, KubeError
 from guards.shared.hooks import Phase
-from guards.shared.storage import Disks, Entry
+from guards.shared.storage import Disks, StorageEntry
 from guards.shared.trials import NODES_INPUT
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.accounts import Accounts
 from guards.storage.profile import profile_of
-from guards.storage.steps import Call, Refused, StorageSystem, system_of
+from guards.storage.steps import Refused, StepContext, StorageSystem, system_of
 
 MAX_DRILL_NODES = 30
 """The number of Nodes that a drill reads. Each takes several requests."""
 
 
-def run_storage_trial(entry: Entry, phase: Phase, accounts: Accounts, log: Callable[[str], None]) -> str:
+def run_storage_trial(entry: StorageEntry, phase: Phase, accounts: Accounts, log: Callable[[str], None]) -> str:
     """Run the trial, and return what the step would destroy on the Nodes that a drill names. Raises Refused.
 
     A run names no Nodes, and its trial sends no request. Otherwise an unreachable workload cluster would fail the run,
@@ -41,7 +41,7 @@ def run_storage_trial(entry: Entry, phase: Phase, accounts: Accounts, log: Calla
             accounts.require(reader, KUBECONFIGS_SECRET, profile_of(entry).reads)
             if phase is not Phase.AFTER_MACHINE:  # no other phase destroys anything
                 return ""
-            call = Call(
+            call = StepContext(
                 entry=entry,
                 values=accounts.values,
                 reader=reader,
@@ -56,7 +56,7 @@ def run_storage_trial(entry: Entry, phase: Phase, accounts: Accounts, log: Calla
             raise Refused(str(error)) from error
 
 
-def describe_data_at_stake(call: Call, system: StorageSystem, nodes: list[str]) -> Iterator[str]:
+def describe_data_at_stake(call: StepContext, system: StorageSystem, nodes: list[str]) -> Iterator[str]:
     """Yield a line for each Node on which the system keeps something."""
     destroys = call.entry.disks is Disks.WIPED and profile_of(call.entry).changes_anything
     verb = "destroy" if destroys else "destroy nothing, and wait for"

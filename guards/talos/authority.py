@@ -9,7 +9,7 @@ import ssl
 from guards.core.evidence import FailedQuery, NoAnswerReason
 from guards.talos.certificate import parse_der
 from guards.talos.connection import Connection
-from guards.talos.no_answer import build_unanswered, requires_client_certificate
+from guards.talos.no_answer import build_failed_query, requires_client_certificate
 
 MAINTENANCE_COMMON_NAME = "maintenance-service.talos.dev"
 """Common name in a Talos machine's certificate in maintenance mode (constants.MaintenanceServiceCommonName)."""
@@ -34,7 +34,7 @@ async def inspect_certificate(connection: Connection, failure: FailedQuery) -> F
     if diagnosis is None:
         return failure
     category, detail = diagnosis
-    return build_unanswered(connection, category, detail)
+    return build_failed_query(connection, category, detail)
 
 
 def _unverified_context() -> ssl.SSLContext:

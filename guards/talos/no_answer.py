@@ -60,10 +60,10 @@ def classify_failure(error: Exception, connection: Connection) -> FailedQuery:
     Unexpected errors count as BROKEN, because UNREACHABLE can lead to a reboot or deletion of the machine.
     """
     category, detail = _classify(_underlying_error(error, connection.lost), connection.operation)
-    return build_unanswered(connection, category, detail)
+    return build_failed_query(connection, category, detail)
 
 
-def build_unanswered(connection: Connection, category: NoAnswerReason, detail: str) -> FailedQuery:
+def build_failed_query(connection: Connection, category: NoAnswerReason, detail: str) -> FailedQuery:
     """Build the result for a failed Talos API call.
 
     Its message has the form `ADDRESS: OPERATION: WHAT HAPPENED, expected WHAT SHOULD HAVE HAPPENED`.

@@ -18,7 +18,7 @@ from guards.shared.naming import lease_name, permit_name
 from guards.simulator import LAB, Simulation
 from guards.simulator.simulation import RUN_NAMESPACE
 from guards.storage.receipt import VERSION, Receipt
-from guards.storage.steps import Call, system_of
+from guards.storage.steps import StepContext, system_of
 from tests.guards.storage.longhorn.world import World as Longhorn
 from tests.guards.storage.rook.scripted import Scripted
 from tests.rollouts.hosts.scenes import Scene
@@ -180,7 +180,7 @@ def host_rebooted() -> Cluster:
     return lab
 
 
-def storage_calls() -> dict[str, Call]:
+def storage_calls() -> dict[str, StepContext]:
     """Return a call of the step before a machine for each storage system, on a Node that holds data."""
     longhorn = Longhorn()
     longhorn.volume("data", "w1", "w2")
@@ -188,7 +188,7 @@ def storage_calls() -> dict[str, Call]:
     return {call.entry.kind: call for call in calls}
 
 
-def _receipt(call: Call) -> str:
+def _receipt(call: StepContext) -> str:
     owner = call.entry.name, "default/homelab", "w-1", call.values["node"]
     return Receipt(VERSION, *owner, "uid", "boot", system_of(call.entry).record(call)).text()
 

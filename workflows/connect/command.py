@@ -9,7 +9,6 @@ import typer
 from guards.exits import Exit
 from workflows.terminal.confirm import confirm
 from workflows.terminal.console import (
-    CommandError,
     OutputFormat,
     OutputOption,
     handle_command_errors,
@@ -31,6 +30,7 @@ from workflows.terminal.options import (
     connect_management_cluster,
     load_site,
 )
+from workflows.terminal.problem import CommandError
 from workflows.terminal.target import build_target
 from workflows.yamls.header import was_exported_by_a_program
 

@@ -12,7 +12,7 @@ from guards.core.wording import join_truncated
 from guards.kube.access import Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError, NotServed
-from guards.shared.storage import DEFAULT_NAMESPACES, Disks, Entry, StorageKind
+from guards.shared.storage import DEFAULT_NAMESPACES, Disks, StorageEntry, StorageKind
 from guards.storage.profile import profile_of
 from guards.storage.unguarded.decision import VolumePolicy
 from guards.storage.unguarded.signs import MARKER_KINDS, namespace_with_data
@@ -29,7 +29,7 @@ MAX_CLAIMS = 5
 class DetectedStorage:
     """The storage of a workload cluster that the config file does not cover."""
 
-    systems: tuple[Entry, ...] = ()
+    systems: tuple[StorageEntry, ...] = ()
     """A proposed `storage` entry for each system that has none. Its `disks` is a placeholder for the user's choice."""
     claims: tuple[str, ...] = ()
     """The claims with a node-local volume that no system looks after."""
@@ -64,7 +64,7 @@ def local_claims_note(claims: Sequence[str], *, held: bool) -> str:
     return f"these claims have node-local volumes: {join_truncated(claims, MAX_CLAIMS)}. {effect}"
 
 
-def format_storage_entry(entry: Entry) -> str:
+def format_storage_entry(entry: StorageEntry) -> str:
     """Return the line for `storage`. It is invalid until the user chooses `disks`."""
     namespace = "" if entry.namespace == DEFAULT_NAMESPACES[entry.kind] else f', namespace: "{entry.namespace}"'
     return f"- {{kind: {entry.kind}{namespace}, disks: {'|'.join(Disks)}}}"
@@ -72,7 +72,7 @@ def format_storage_entry(entry: Entry) -> str:
 
 def detect(client: Client, policy: VolumePolicy = NEW_CONFIG_POLICY, pools: Collection[str] = ()) -> DetectedStorage:
     """Read a workload cluster. A failed request only makes the result incomplete."""
-    proposed: list[Entry] = []
+    proposed: list[StorageEntry] = []
     volumes = VolumeSurvey()
     read_errors = []
     for kind in MARKER_KINDS:
@@ -91,7 +91,7 @@ def detect(client: Client, policy: VolumePolicy = NEW_CONFIG_POLICY, pools: Coll
     )
 
 
-def _missing_entries(kind: StorageKind, in_use: set[str], configured: Collection[Entry]) -> list[Entry]:
+def _missing_entries(kind: StorageKind, in_use: set[str], configured: Collection[StorageEntry]) -> list[StorageEntry]:
     """Propose an entry for each namespace in `in_use` that has none. An entry without a namespace covers them all."""
     covered = {entry.namespace for entry in configured if entry.kind is kind}
     if "" in covered:
@@ -101,7 +101,7 @@ def _missing_entries(kind: StorageKind, in_use: set[str], configured: Collection
     # A system without a default namespace, such as CloudNativePG, gets one entry for all namespaces.
     if uncovered and not covered and not DEFAULT_NAMESPACES[kind]:
         uncovered = {""}
-    return [Entry(kind, Disks.WIPED, namespace) for namespace in sorted(uncovered)]
+    return [StorageEntry(kind, Disks.WIPED, namespace) for namespace in sorted(uncovered)]
 
 
 def _namespaces_in_use(client: Client, kind: StorageKind) -> set[str]:

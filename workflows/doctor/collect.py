@@ -30,7 +30,7 @@ from workflows.doctor.kinds import (
     STORAGE_CLASS,
     ObjectKey,
 )
-from workflows.live.checks import CheckEvaluation, try_checks
+from workflows.live.checks import CheckEvaluation, evaluate_checks_once
 from workflows.live.mode import PolicyTestResult
 from workflows.manifests import rbac
 from workflows.site import Cluster, Site
@@ -139,7 +139,7 @@ def _try_health_checks(client: Client, site: Site) -> tuple[CheckEvaluation, ...
     checks = []
     for cluster in site.enforced:
         checks += [(cluster.namespace, cluster.name, check) for check in collect_cluster_checks(site, cluster)]
-    return try_checks(client, site.argo.namespace, checks)
+    return evaluate_checks_once(client, site.argo.namespace, checks)
 
 
 def _prove_all(

@@ -9,7 +9,6 @@ import typer
 from guards.exits import Exit
 from workflows.exporter.for_commands import export_files
 from workflows.terminal.console import (
-    CommandError,
     OutputFormat,
     OutputOption,
     handle_command_errors,
@@ -19,6 +18,7 @@ from workflows.terminal.console import (
 )
 from workflows.terminal.no_effect import unused_flag_warnings
 from workflows.terminal.options import DEFAULT_SITE_FILE, load_site
+from workflows.terminal.problem import CommandError
 
 if TYPE_CHECKING:
     from workflows.exporter.files import Exported

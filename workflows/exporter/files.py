@@ -30,7 +30,6 @@ from workflows.exporter.hook_notes import collect_hook_warnings
 from workflows.exporter.overlay import (
     BUNDLE_FOLDER,
     CLUSTER_FILES,
-    GENERATED_HEADER,
     OVERLAY_ROOT,
     TEMPLATE_FILE,
     exported_folders,
@@ -47,7 +46,7 @@ from workflows.site import Cluster, Pool, Site, SiteError
 from workflows.site.check_levels import missing_cel_warning
 from workflows.site.model import as_site, is_changed_by_program
 from workflows.yamls import plain as yamls
-from workflows.yamls.header import PROGRAM_EXPORT_NOTICE, TEMPLATE_PATH
+from workflows.yamls.header import GENERATED_HEADER, PROGRAM_EXPORT_NOTICE, TEMPLATE_PATH
 
 __all__ = ["Exported", "HandWritten", "OtherImage", "Todo", "Unreadable", "Unwritable", "export", "export_to"]
 

@@ -14,7 +14,6 @@ from workflows.exporter.disk import read_normalized
 from workflows.exporter.errors import OtherImage, Unreadable
 from workflows.exporter.overlay import (
     DRILL_FILE,
-    GENERATED_HEADER,
     KUSTOMIZATION_FILE,
     TEMPLATE_FILE,
     kustomization_paths,
@@ -25,6 +24,7 @@ from workflows.manifests.metadata import Manifest
 from workflows.site import Site
 from workflows.site.installation import LEGACY_DEFAULT_IMAGE
 from workflows.yamls import plain as yamls
+from workflows.yamls.header import GENERATED_HEADER
 
 
 class Kustomization(NamedTuple):

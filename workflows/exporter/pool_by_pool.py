@@ -7,9 +7,10 @@ import re
 from collections.abc import Iterable, Iterator
 
 from workflows.exporter.changes import Change
-from workflows.exporter.overlay import CLUSTER_FILES, GENERATED_HEADER
+from workflows.exporter.overlay import CLUSTER_FILES
 from workflows.site import Site
 from workflows.yamls import plain as yamls
+from workflows.yamls.header import GENERATED_HEADER
 
 CONTENT_HASH = re.compile(r"-[0-9a-f]{8}$")
 """The content hash at the end of a TalosConfigTemplate's name."""

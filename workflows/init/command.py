@@ -10,7 +10,7 @@ from guards import __version__
 from guards.exits import Exit
 from guards.kube.access import INFRA_GROUP, infrastructure_kind
 from workflows.terminal.confirm import is_interactive
-from workflows.terminal.console import CommandError, handle_command_errors, print_message, print_warnings
+from workflows.terminal.console import handle_command_errors, print_message, print_warnings
 from workflows.terminal.no_effect import unused_flag_warnings
 from workflows.terminal.notes import merge_notes
 from workflows.terminal.options import (
@@ -23,6 +23,7 @@ from workflows.terminal.options import (
     StepImageOption,
     connect_management_cluster,
 )
+from workflows.terminal.problem import CommandError
 
 if TYPE_CHECKING:
     from workflows.init.config_file import CreatedConfig

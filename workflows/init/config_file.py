@@ -15,9 +15,10 @@ from workflows.init import argo, found, management, register, storage, text
 from workflows.init.found import Cluster, Runs
 from workflows.init.text import SCHEMA_FILE
 from workflows.site import Image, schema
-from workflows.terminal.console import CommandError, print_message
+from workflows.terminal.console import print_message
 from workflows.terminal.notes import ClusterNote, merge_notes
 from workflows.terminal.options import load_site
+from workflows.terminal.problem import CommandError
 
 
 @dataclass(frozen=True, slots=True)

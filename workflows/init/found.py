@@ -13,7 +13,7 @@ from guards.kube.errors import Malformed, NotServed
 from guards.kube.fields import get_label, get_str
 from guards.kube.ports import Object
 from guards.shared.naming import CLUSTER_LABEL
-from guards.shared.storage import Entry
+from guards.shared.storage import StorageEntry
 from guards.shared.values import Reference
 from workflows.doctor.kinds import ALL_NAMESPACES
 from workflows.holding.deployments import find_provider_deployments
@@ -52,7 +52,7 @@ class Cluster:
 
     Ignored if it does not use Talos.
     """
-    storage: tuple[Entry, ...] = ()
+    storage: tuple[StorageEntry, ...] = ()
     """The storage systems that were detected in the workload cluster."""
 
     def __str__(self) -> str:

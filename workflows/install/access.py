@@ -18,8 +18,9 @@ from workflows.connect.request import ConnectRequest, require_url
 from workflows.connect.workload import WorkloadCluster
 from workflows.install.steps import InstallStep
 from workflows.site import Cluster, Site
-from workflows.terminal.console import CommandError, print_message
+from workflows.terminal.console import print_message
 from workflows.terminal.notes import ClusterNote
+from workflows.terminal.problem import CommandError
 from workflows.yamls.header import was_exported_by_a_program
 
 

@@ -9,7 +9,6 @@ import typer
 
 from guards.exits import Exit
 from workflows.terminal.console import (
-    CommandError,
     OutputFormat,
     colour_lines,
     handle_command_errors,
@@ -34,6 +33,7 @@ from workflows.terminal.options import (
     connect_management_cluster,
     load_site,
 )
+from workflows.terminal.problem import CommandError
 
 if TYPE_CHECKING:
     from guards.kube.api.client import Client

@@ -21,8 +21,9 @@ from workflows.init import register
 from workflows.install import gates, objects
 from workflows.install.steps import InstallStep
 from workflows.site import Site
-from workflows.terminal.console import CommandError, print_message
+from workflows.terminal.console import print_message
 from workflows.terminal.options import load_site
+from workflows.terminal.problem import CommandError
 
 KUBECTL_TIMEOUT_SECONDS = 300
 """The seconds after which kubectl counts as hung."""

@@ -6,8 +6,9 @@ from textwrap import wrap
 
 from guards.kube.errors import KubeError
 from workflows.terminal.confirm import confirm
-from workflows.terminal.console import CommandError, print_message
+from workflows.terminal.console import print_message
 from workflows.terminal.notes import Note, merge_notes
+from workflows.terminal.problem import CommandError
 
 DETAIL_WIDTH = 116
 

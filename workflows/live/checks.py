@@ -54,7 +54,7 @@ def make_secret_reader(cluster: ManagementCluster, run_namespace: str) -> Secret
     return read
 
 
-def try_checks(
+def evaluate_checks_once(
     client: Client, run_namespace: str, checks: Iterable[tuple[str, str, Check]]
 ) -> tuple[CheckEvaluation, ...]:
     """Evaluate (namespace, cluster name, check) entries in parallel. Their Secrets are read from `run_namespace`."""

@@ -45,7 +45,7 @@ class _StepPod(NamedTuple):
     """The container that has failed or timed out. Empty if none has started."""
 
 
-def hook_log(cluster: LogSource, namespace: str, run: Run | None) -> HookLog | None:
+def read_hook_log(cluster: LogSource, namespace: str, run: Run | None) -> HookLog | None:
     """Return the log of the first hook that failed in the run. None if none did, or if it has printed nothing."""
     if run is None or run.failed_hook is None:
         return None

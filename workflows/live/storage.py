@@ -7,7 +7,7 @@ from guards.checks.session import WorkloadCluster
 from guards.kube.errors import KubeError
 from guards.kube.ports import ManagementCluster
 from guards.shared.remedies import in_workload_cluster
-from guards.shared.storage import Entry, parse_storage
+from guards.shared.storage import StorageEntry, parse_storage
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.copies import Shortage, copies_of
@@ -39,7 +39,7 @@ def missing_copy_notices(cluster: ManagementCluster, situation: Situation) -> It
             yield _shortage_warning(entry, missing)
 
 
-def _shortage_warning(entry: Entry, missing: tuple[Shortage, ...]) -> Insight:
+def _shortage_warning(entry: StorageEntry, missing: tuple[Shortage, ...]) -> Insight:
     details = [shortage.text for shortage in missing[:MAX_LISTED_SHORTAGES]]
     if len(missing) > MAX_LISTED_SHORTAGES:
         details.append(f"{len(missing) - MAX_LISTED_SHORTAGES} more objects of {entry.name} lack copies")

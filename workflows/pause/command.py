@@ -10,8 +10,9 @@ from guards.shared.naming import PAUSED_ANNOTATION
 from guards.shared.text import printable
 from workflows.live.reader import RUN_ONLY_PARAMETERS, create_reader
 from workflows.terminal.confirm import print_and_confirm
-from workflows.terminal.console import CommandError, handle_command_errors, print_message
+from workflows.terminal.console import handle_command_errors, print_message
 from workflows.terminal.options import ClusterOptions, YesOption, parameter_flags
+from workflows.terminal.problem import CommandError
 from workflows.terminal.program import with_invoked_name
 
 if TYPE_CHECKING:

@@ -2,14 +2,15 @@
 
 from collections.abc import Collection, Iterator, Sequence
 
+from guards.core.gate.machines.accounting import is_pool_held
 from guards.core.model import Pool, Snapshot
 from guards.core.poll import Poll, is_ready
-from guards.core.rollout.rules.pause_commands import is_pool_held, is_rolling, unpaused_rolling_pools
+from guards.core.rollout.rules.pause_commands import is_rolling, unpaused_rolling_pools
 from guards.exits import Exit
 from guards.parameters import BudgetScope, Scope
 from workflows.live.gate import active_overrides, is_gated
 from workflows.live.insight import cluster_command
-from workflows.terminal.console import CommandError
+from workflows.terminal.problem import CommandError
 
 
 def select_pools(snapshot: Snapshot, names: Sequence[str]) -> tuple[Pool, ...]:

@@ -12,7 +12,6 @@ from guards.parameters import REPAIR_PARAMETERS, Scope
 from guards.shared.text import printable
 from workflows.live.reader import create_reader
 from workflows.terminal.console import (
-    CommandError,
     OutputFormat,
     create_console,
     handle_command_errors,
@@ -23,6 +22,7 @@ from workflows.terminal.console import (
 from workflows.terminal.helm import HelmOption, find_helm
 from workflows.terminal.no_effect import passed_flags, unused_flag_warnings
 from workflows.terminal.options import ClusterOptions, parameter_flags
+from workflows.terminal.problem import CommandError
 
 if TYPE_CHECKING:
     from workflows.live.insight import Insight
@@ -100,7 +100,7 @@ def plan(  # noqa: PLR0913
 def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "RangeAnalysis":
     """Analyze the git range in the current folder, and turn each failure into an error with the next command."""
     from guards.kube.errors import Malformed
-    from workflows.plan.files import NoPools, read
+    from workflows.plan.files import NoPools, analyze_git_range
     from workflows.verify.deadline import VERIFY_TIMEOUT_SECONDS, limit_resources
     from workflows.verify.git import NoCommit
     from workflows.verify.settings import BadSettings
@@ -108,7 +108,7 @@ def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "
 
     try:
         with limit_resources(VERIFY_TIMEOUT_SECONDS):
-            return read(".", commits, helm, unrelated)
+            return analyze_git_range(".", commits, helm, unrelated)
     except YamlLimitExceeded as error:
         text = f"--git {commits}: more than {error}, nothing was compared. Next: capi-rollout verify ."
         raise CommandError(Exit.USAGE, text) from error
@@ -127,10 +127,10 @@ def _preview_cluster(
     """Poll the cluster. Return the preview of a run, and the notices about its checks, drains, hooks and storage."""
     from guards.kube.lease.lock import UnreadableLease
     from workflows.plan.ahead import preview_run, read_certificate_expiry
-    from workflows.plan.checks import check_insights
-    from workflows.plan.hooks import hook_insights
-    from workflows.plan.storage import in_place_insights, storage_insights
-    from workflows.plan.undrained import undrained_insights
+    from workflows.plan.checks import health_check_notices
+    from workflows.plan.hooks import planned_hook_notices
+    from workflows.plan.storage import in_place_update_notices, storage_entry_notices
+    from workflows.plan.undrained import undrained_node_notices
 
     target = selection.resolve_target()
     print_warnings(target.flag_warnings)
@@ -145,10 +145,13 @@ def _preview_cluster(
             raise CommandError(error.exit, str(error)) from error
         preview = replace(preview, credential_expiry=read_certificate_expiry(client.connection.endpoint.certificate))
 
-        step_notices = (*hook_insights(target.parameters.hooks), *storage_insights(target.parameters.storage))
-        in_place_notices = in_place_insights(client, target.parameters.storage or preview.poll.parameters.storage)
-        drain_notices = undrained_insights(client, preview)
-        check_notices = check_insights(client, preview.situation, target.parameters)
+        step_notices = (
+            *planned_hook_notices(target.parameters.hooks),
+            *storage_entry_notices(target.parameters.storage),
+        )
+        in_place_notices = in_place_update_notices(client, target.parameters.storage or preview.poll.parameters.storage)
+        drain_notices = undrained_node_notices(client, preview)
+        check_notices = health_check_notices(client, preview.situation, target.parameters)
         return preview, (*check_notices, *drain_notices, *in_place_notices, *step_notices)
 
 

@@ -7,7 +7,7 @@ from guards.shared.hooks import Phase, parse_hooks, select_hook_names
 from workflows.live.insight import Insight, Level
 
 
-def hook_insights(encoded_hooks: str) -> Iterator[Insight]:
+def planned_hook_notices(encoded_hooks: str) -> Iterator[Insight]:
     """Yield one note that lists the hooks in the run parameter `hooks`, if there are any."""
     phases = []
     for phase in Phase:

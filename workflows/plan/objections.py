@@ -75,7 +75,7 @@ def _adjust_level(finding: VerifyFinding, postponed_pools: set[str], *, gated: b
     return finding
 
 
-def as_insight(finding: VerifyFinding) -> Insight:
+def notice_from_verify_finding(finding: VerifyFinding) -> Insight:
     """Convert a finding of `verify` to a notice that begins with its file and line."""
     place = f"{finding.place.path}:{finding.place.line}"
     text = finding.text if finding.object == finding.place.path else finding.sentence
@@ -83,7 +83,7 @@ def as_insight(finding: VerifyFinding) -> Insight:
     return Insight(level=Level(finding.level), rule=finding.rule, what=message, commands=(finding.next,))
 
 
-def removal_insights(
+def removal_notices(
     after: Tree,
     before: Tree,
     removals: dict[ClusterKey, list[PoolReduction]],
@@ -131,7 +131,7 @@ def _control_plane_size_errors(after: Tree, removals: dict[ClusterKey, list[Pool
                 )
 
 
-def upgrade_insights(changes: list[PoolChange], *, gated: bool) -> Iterator[Insight]:
+def version_upgrade_notices(changes: list[PoolChange], *, gated: bool) -> Iterator[Insight]:
     """Warn about the workers that the range changes together with the version of their control plane."""
     upgraded_scopes = {change.pool.scope for change in changes if change.old_version != change.pool.version}
     if Scope.CONTROL_PLANE not in upgraded_scopes:

@@ -12,7 +12,7 @@ from guards.kube.fields import describe_object
 from guards.kube.ports import ManagementCluster
 from guards.shared.check_specs import ObjectCheck
 from guards.shared.durations import format_duration
-from guards.shared.storage import Disks, Entry, parse_storage
+from guards.shared.storage import Disks, StorageEntry, parse_storage
 from guards.shared.workload_access import AccessRule
 from guards.storage.profile import STEP_READ_GRANTS, Profile, profile_of
 from workflows.live.feature_gates import DEPLOYMENT, IN_PLACE_DRAIN_WARNING, IN_PLACE_FEATURE, has_feature_gate
@@ -22,14 +22,14 @@ from workflows.site.storage_expansion import storage_entry_checks
 CORE_PROVIDER_SELECTOR = "cluster.x-k8s.io/provider=cluster-api"
 
 
-def storage_insights(encoded_storage: str) -> Iterator[Insight]:
+def storage_entry_notices(encoded_storage: str) -> Iterator[Insight]:
     """Yield notes on the checks, steps, waivers and permissions of each entry in the run parameter `storage`."""
     for entry in parse_storage(encoded_storage):
         for text in _describe_entry(entry):
             yield Insight(level=Level.INFO, what=f"{entry.name}: {text}")
 
 
-def in_place_insights(cluster: ManagementCluster, encoded_storage: str) -> Iterator[Insight]:
+def in_place_update_notices(cluster: ManagementCluster, encoded_storage: str) -> Iterator[Insight]:
     """Warn if a cluster has storage entries while Cluster API's core controller may update machines in place."""
     if not encoded_storage:
         return
@@ -56,7 +56,7 @@ def _in_place_unknown(reason: str) -> Insight:
     )
 
 
-def _describe_entry(entry: Entry) -> Iterator[str]:
+def _describe_entry(entry: StorageEntry) -> Iterator[str]:
     """Yield a summary of the entry, and a line each for its checks, steps, waivers and permissions."""
     profile = profile_of(entry)
     checks = storage_entry_checks(entry)
@@ -79,7 +79,7 @@ def _describe_entry(entry: Entry) -> Iterator[str]:
             yield f"{title}: {'; '.join(lines)}"
 
 
-def _summarize_entry(entry: Entry, profile: Profile) -> str:
+def _summarize_entry(entry: StorageEntry, profile: Profile) -> str:
     namespaces = f"namespace {entry.namespace}" if entry.namespace else "all namespaces"
     discards = entry.disks is Disks.WIPED and profile.changes_anything
     fate = f"discarded after {_format_seconds(entry.grace_seconds)}" if discards else "never discarded"

@@ -66,7 +66,7 @@ class _Application(NamedTuple):
     name: str
 
 
-def undrained_insights(management: Client, preview: RunPreview) -> Iterator[Insight]:
+def undrained_node_notices(management: Client, preview: RunPreview) -> Iterator[Insight]:
     """Warn if the rollout replaces control-plane machines whose applications get no drain."""
     snapshot = preview.poll.snapshot
     control_planes = [pool for pool in preview.poll.pools if pool.scope is Scope.CONTROL_PLANE]

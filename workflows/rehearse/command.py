@@ -10,16 +10,10 @@ from typer.core import TyperCommand
 
 from guards.exits import Exit
 from guards.parameters import REPAIR_PARAMETERS
-from workflows.terminal.console import (
-    CommandError,
-    OutputFormat,
-    handle_command_errors,
-    print_message,
-    print_output,
-    print_warnings,
-)
+from workflows.terminal.console import OutputFormat, handle_command_errors, print_message, print_output, print_warnings
 from workflows.terminal.no_effect import passed_flags, unused_flag_warnings
 from workflows.terminal.options import ClusterOptions, parameter_flags, parse_run_parameters
+from workflows.terminal.problem import CommandError
 
 if TYPE_CHECKING:
     from workflows.rehearse.blueprint import Blueprint

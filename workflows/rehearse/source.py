@@ -13,8 +13,9 @@ from workflows.rehearse import blueprint, live, snapshots
 from workflows.rehearse.blueprint import Blueprint
 from workflows.rehearse.own import EXAMPLE_CLUSTER
 from workflows.site import Site
-from workflows.terminal.console import CommandError, print_message
+from workflows.terminal.console import print_message
 from workflows.terminal.options import DEFAULT_SITE_FILE, ClusterOptions, Target, load_site
+from workflows.terminal.problem import CommandError
 
 FROM_CLUSTER_HINT = "Next: add --from-cluster"
 

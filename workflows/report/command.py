@@ -7,9 +7,10 @@ import typer
 
 from guards.exits import Exit
 from workflows.live.reader import RUN_ONLY_PARAMETERS, create_reader
-from workflows.terminal.console import CommandError, OutputFormat, handle_command_errors, print_output
+from workflows.terminal.console import OutputFormat, handle_command_errors, print_output
 from workflows.terminal.layout import terminal_width
 from workflows.terminal.options import ClusterOptions, parameter_flags
+from workflows.terminal.problem import CommandError
 from workflows.terminal.program import with_invoked_name
 
 EXAMPLES = """\b
@@ -44,7 +45,7 @@ def report(
     ] = False,
 ) -> None:
     """Summarize a finished run: which machines were replaced, when, and what caused delays."""
-    from workflows.live.hook_log import hook_log
+    from workflows.live.hook_log import read_hook_log
     from workflows.live.run import read_run
     from workflows.report.compose import build_report
     from workflows.report.markdown import render_markdown
@@ -62,7 +63,7 @@ def report(
         # A hook's log can hold secrets, and Markdown and HTML are made to be passed on.
         log = None
         if output is ReportFormat.TEXT or everything:
-            log = hook_log(client, run_data.situation.namespace, read_run(run_data.workflow))
+            log = read_hook_log(client, run_data.situation.namespace, read_run(run_data.workflow))
         document = build_report(run_data, log)
 
     if output is ReportFormat.JSON:

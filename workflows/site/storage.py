@@ -7,7 +7,7 @@ from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
 from guards.library.arguments import Unchecked
 from guards.shared.durations import parse_duration
-from guards.shared.storage import DEFAULT_NAMESPACES, Disks, Entry, StorageKind
+from guards.shared.storage import DEFAULT_NAMESPACES, Disks, StorageEntry, StorageKind
 from workflows.site.forms import (
     DISKS_PATTERN,
     PATTERN_DESCRIPTIONS,
@@ -67,10 +67,10 @@ class Storage(ConfigSection):
             )
         return entry
 
-    def spec(self) -> Entry:
+    def spec(self) -> StorageEntry:
         kind = StorageKind(self.kind)
         seconds = int(parse_duration(self.grace).total_seconds())
-        return Entry(kind, Disks(self.disks), self.namespace or DEFAULT_NAMESPACES[kind], seconds)
+        return StorageEntry(kind, Disks(self.disks), self.namespace or DEFAULT_NAMESPACES[kind], seconds)
 
 
 def _reject_duplicates(entries: tuple[Storage, ...]) -> tuple[Storage, ...]:

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from guards.shared.check_specs import MISSING_VOLUME_PREFIX, Check, LinstorCheck
 from guards.shared.hooks import Phase
-from guards.shared.storage import Entry, StorageKind
+from guards.shared.storage import StorageEntry, StorageKind
 from guards.storage.profile import HOOK_MARGIN_SECONDS, profile_of, retry_timeout_seconds
 from workflows.site.clusters import Cluster
 from workflows.site.hooks import Hook, HookContainer
@@ -27,7 +27,7 @@ class StorageHook(Hook):
     """Whether, in at least one cluster, this step only reads while the step of another phase modifies the system."""
 
 
-def cluster_storage_entries(site: SiteKeys, cluster: Cluster) -> tuple[Entry, ...]:
+def cluster_storage_entries(site: SiteKeys, cluster: Cluster) -> tuple[StorageEntry, ...]:
     """Return a cluster's storage systems: the top-level ones, replaced or extended by its own. Empty in watch mode."""
     if not site.enforces(cluster):
         return ()
@@ -49,7 +49,7 @@ def require_disjoint_storage(site: SiteKeys) -> None:
                 )
 
 
-def storage_entry_checks(entry: Entry) -> tuple[Check, ...]:
+def storage_entry_checks(entry: StorageEntry) -> tuple[Check, ...]:
     """Return an entry's checks, named ENTRY/CHECK. A user's check cannot have a slash, so the names never clash."""
     return tuple(replace(check, name=f"{entry.name}/{check.name}") for check in profile_of(entry).checks)
 
@@ -91,11 +91,11 @@ def storage_hooks(site: SiteKeys, phase: Phase) -> Iterator[StorageHook]:
 
     Entries of the same name share one template, which gets the longest timeout and the most rights that any needs.
     """
-    all_entries: list[Entry] = []
+    all_entries: list[StorageEntry] = []
     for cluster in site.clusters:
         all_entries += cluster_storage_entries(site, cluster)
 
-    by_name: dict[str, set[Entry]] = {}
+    by_name: dict[str, set[StorageEntry]] = {}
     for entry in dict.fromkeys(all_entries):
         if phase in profile_of(entry).steps:
             by_name.setdefault(entry.name, set()).add(entry)

@@ -10,7 +10,6 @@ from guards.kube.access import CLUSTER
 from workflows.live.reader import RUN_ONLY_PARAMETERS, create_reader
 from workflows.status.watching import watch_run
 from workflows.terminal.console import (
-    CommandError,
     OutputFormat,
     StreamFormat,
     create_console,
@@ -22,6 +21,7 @@ from workflows.terminal.console import (
 )
 from workflows.terminal.layout import terminal_width, wrap_text
 from workflows.terminal.options import ClusterOptions, parameter_flags
+from workflows.terminal.problem import CommandError
 from workflows.terminal.program import with_invoked_name
 
 STATUS_EXAMPLES = """\b
@@ -146,7 +146,7 @@ def explain(
     output: Annotated[StreamFormat, typer.Option("-o", "--output", help="Output format.")] = StreamFormat.TABLE,
 ) -> None:
     """Explain why a rollout is held or stalled, and print the commands to run next."""
-    from workflows.live.hook_log import hook_log
+    from workflows.live.hook_log import read_hook_log
     from workflows.live.last_failure import last_failure
     from workflows.live.mutex import read_mutex_notices
     from workflows.live.safeguards import blocking_volume_notices
@@ -156,7 +156,7 @@ def explain(
     target = which.resolve_target()
     with which.connect() as client:
         situation = create_reader(client, target).poll()
-        log = hook_log(client, situation.namespace, situation.run) if last_failure(situation) else None
+        log = read_hook_log(client, situation.namespace, situation.run) if last_failure(situation) else None
         blocker_notices = (*read_mutex_notices(client, situation), *blocking_volume_notices(client, situation))
         diagnosis = build_advice(situation, tuple(missing_copy_notices(client, situation)), blocker_notices, log)
 

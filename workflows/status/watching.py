@@ -35,7 +35,7 @@ def watch_run(  # noqa: PLR0913 - the options of two commands
     `on_poll` is called after each poll. `timeout` limits only the watching: the run continues after it.
     """
     from guards.core.undone import with_undone_steps
-    from workflows.live.hook_log import hook_log
+    from workflows.live.hook_log import read_hook_log
     from workflows.live.next_run import cli_command
     from workflows.live.stopped import list_undone_steps, remedies_after_stop
     from workflows.status.ending import format_ending
@@ -71,5 +71,5 @@ def watch_run(  # noqa: PLR0913 - the options of two commands
     is_from_the_run = last_situation.run is not None and result is last_situation.run.result
     if result.exit is Exit.DONE or not is_from_the_run:
         return result, []
-    log = hook_log(client, last_situation.namespace, last_situation.run)
+    log = read_hook_log(client, last_situation.namespace, last_situation.run)
     return result, format_ending(result, log, explain_command)

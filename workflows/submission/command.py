@@ -13,7 +13,6 @@ from guards.exits import Exit
 from workflows.live.reader import create_reader
 from workflows.status.watching import watch_run
 from workflows.terminal.console import (
-    CommandError,
     OutputFormat,
     OutputOption,
     create_console,
@@ -26,6 +25,7 @@ from workflows.terminal.console import (
 )
 from workflows.terminal.layout import terminal_width
 from workflows.terminal.options import ClusterOptions, parameter_flags, parse_timeout
+from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ from typing import Annotated
 import typer
 
 from guards.exits import Exit
-from workflows.terminal.console import CommandError
+from workflows.terminal.problem import CommandError
 
 HelmOption = Annotated[bool, typer.Option("--helm", help="Render local charts with `helm template`.")]
 

@@ -15,7 +15,8 @@ from guards.exits import Exit
 from guards.kube.errors import NotConfigured, Unauthenticated, Unreachable
 from guards.parameters import DEFAULT_REMEDIATIONS, USER_PARAMETER_SPECS, ParameterSpec
 from guards.shared.durations import parse_duration
-from workflows.terminal.console import CommandError, print_message
+from workflows.terminal.console import print_message
+from workflows.terminal.problem import CommandError
 from workflows.terminal.target import ARGO_NAMESPACE as ARGO_NAMESPACE
 from workflows.terminal.target import Target as Target
 from workflows.terminal.target import build_target, split_cluster_argument

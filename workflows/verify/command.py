@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from guards.exits import Exit
-from workflows.terminal.console import CommandError, handle_command_errors, print_message
+from workflows.terminal.console import handle_command_errors, print_message
 from workflows.terminal.helm import HelmOption, find_helm
+from workflows.terminal.problem import CommandError
 from workflows.terminal.program import with_invoked_name
 from workflows.verify import shell
 from workflows.verify.form import ReportFormat

@@ -1,7 +1,7 @@
 """Load a GitOps repository into a `Tree`: parse its files, and work out what applies which of them.
 
-An *applier* is an Argo CD Application, a Flux Kustomization, a HelmRelease or a plain folder. A folder that no Argo CD
-or Flux object refers to may be applied by hand, or may only be a sample. This module decides which to assume.
+A folder that no Argo CD or Flux object refers to may be applied by hand, or may only be a sample. This module decides
+which to assume.
 """
 
 import os

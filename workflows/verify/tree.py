@@ -1,7 +1,4 @@
-"""The model of a GitOps repository: its files, the objects built from them, and what applies those objects.
-
-An *applier* is an Argo CD Application, a Flux Kustomization, a HelmRelease or a plain folder.
-"""
+"""The model of a GitOps repository: its files, the objects built from them, and what applies those objects."""
 
 import json
 import os

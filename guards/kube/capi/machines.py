@@ -46,7 +46,7 @@ from guards.kube.fields import (
     require_str,
 )
 from guards.kube.ports import Object
-from guards.parameters import Scope, required_condition_types
+from guards.parameters import Role, Scope, required_condition_types
 from guards.shared.naming import (
     CONTROL_PLANE_LABEL,
     DELETE_MACHINE,
@@ -114,7 +114,7 @@ def parse_machine(item: Object, version: str, required_conditions: tuple[str, ..
     infrastructure_ready = _is_provisioned(item, version) and not causes.is_infrastructure_unready(item, version)
 
     control_plane = get_label(item, CONTROL_PLANE_LABEL) is not None
-    scope = Scope.CONTROL_PLANE if control_plane else Scope.WORKERS
+    scope: Role = Scope.CONTROL_PLANE if control_plane else Scope.WORKERS
     required_types = required_condition_types(required_conditions, scope)
     awaits_bootstrap_data = not node and causes.awaits_bootstrap_data(item, version)
 

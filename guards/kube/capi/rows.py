@@ -15,7 +15,7 @@ from guards.kube.capi.control_planes.adapter import ControlPlaneState
 from guards.kube.capi.references import parse_reference
 from guards.kube.capi.templates import (
     Fingerprints,
-    Template,
+    MachineTemplate,
     parse_machine_template,
     read_source_template,
     talos_fingerprints,
@@ -48,7 +48,7 @@ from guards.shared.naming import KEY_PREFIX, PAUSED_ANNOTATION, SKIP_CHECKS
 from guards.shared.values import Reference
 
 NO_REFERENCE = Reference(group="", kind="", name="")
-NO_TEMPLATE = Template(
+NO_TEMPLATE = MachineTemplate(
     version="", bootstrap=NO_REFERENCE, data_secret=None, infrastructure=NO_REFERENCE, failure_domain=""
 )
 NO_STATE = ControlPlaneState(version="", infrastructure=NO_REFERENCE)
@@ -72,7 +72,7 @@ class PoolRow:
     created_at: datetime
     status_replicas: int
     changed_at: datetime | None = None
-    template: Template = NO_TEMPLATE
+    template: MachineTemplate = NO_TEMPLATE
     """The machine template. Set only for a MachineDeployment or a MachineSet."""
     move_sources: tuple[str, ...] = ()
     """The MachineSets whose Machines move to this one for an in-place update. Stale unless this one is up to date."""

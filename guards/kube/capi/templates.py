@@ -143,7 +143,7 @@ def read_source_template(item: Object) -> Reference | None:
 
 
 @dataclass(frozen=True, slots=True)
-class Template:
+class MachineTemplate:
     """The fields of a MachineDeployment's or MachineSet's machine template whose change triggers a rollout.
 
     All others (labels, drain timeouts, minReadySeconds, readinessGates, taints …) are updated in place.
@@ -168,8 +168,8 @@ _DATA_SECRET_PATH = (*_SPEC_PATH, "bootstrap", "dataSecretName")
 _INFRASTRUCTURE_PATH = (*_SPEC_PATH, "infrastructureRef")
 
 
-def parse_machine_template(item: Object) -> Template:
-    return Template(
+def parse_machine_template(item: Object) -> MachineTemplate:
+    return MachineTemplate(
         version=get_str(item, *_VERSION_PATH),
         bootstrap=parse_reference(item, *_BOOTSTRAP_PATH),
         data_secret=None if get_field(item, *_DATA_SECRET_PATH) is None else get_str(item, *_DATA_SECRET_PATH),
@@ -178,18 +178,18 @@ def parse_machine_template(item: Object) -> Template:
     )
 
 
-def template_fingerprint(template: Template, rollout_after: datetime | None) -> str:
+def template_fingerprint(template: MachineTemplate, rollout_after: datetime | None) -> str:
     """Return a hash that changes whenever Cluster API would replace the machines, whatever the API version."""
     references = [(ref.kind_and_group, ref.name) for ref in (template.bootstrap, template.infrastructure)]
     return _hash([template.version, template.data_secret, template.failure_domain, references, str(rollout_after)])
 
 
-def template_differences(actual: Template, desired: Template) -> tuple[str, ...]:
+def template_differences(actual: MachineTemplate, desired: MachineTemplate) -> tuple[str, ...]:
     """Return one entry per differing template field, such as `version v1.35.0, wanted v1.35.1`."""
     return tuple(_template_differences(actual, desired))
 
 
-def _template_differences(actual: Template, desired: Template) -> Iterator[str]:
+def _template_differences(actual: MachineTemplate, desired: MachineTemplate) -> Iterator[str]:
     if actual.version != desired.version:
         yield f"version {actual.version or 'absent'}, wanted {desired.version or 'absent'}"
     if actual.bootstrap != desired.bootstrap:
@@ -202,7 +202,7 @@ def _template_differences(actual: Template, desired: Template) -> Iterator[str]:
         yield f"failureDomain {actual.failure_domain or 'absent'}, wanted {desired.failure_domain or 'absent'}"
 
 
-def describe_revert_values(earlier: Template, current: Template) -> tuple[str, ...]:
+def describe_revert_values(earlier: MachineTemplate, current: MachineTemplate) -> tuple[str, ...]:
     """Return what a revert to the earlier template must restore, in the words of the pool's manifest."""
     values = []
     if earlier.version != current.version:

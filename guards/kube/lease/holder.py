@@ -11,7 +11,7 @@ from guards.kube.errors import Forbidden, NotFound
 from guards.kube.fields import get_str
 from guards.kube.ports import ManagementCluster
 
-FINISHED = ("Succeeded", "Failed", "Error")
+FINISHED_PHASES = ("Succeeded", "Failed", "Error")
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +56,6 @@ def why_still_held(cluster: ManagementCluster, holder: str, *, namespace: str, n
             """--type merge -p '{"spec":{"holderIdentity":""}}'"""
         )
 
-    if get_str(workflow, "metadata", "uid") != run.uid or get_str(workflow, "status", "phase") in FINISHED:
+    if get_str(workflow, "metadata", "uid") != run.uid or get_str(workflow, "status", "phase") in FINISHED_PHASES:
         return None
     return f"Lease {name} is held by Workflow {run.namespace}/{run.workflow}, which is running"

@@ -6,7 +6,7 @@ on another Node has the same data. This module reads the state, and `holds` deci
 
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
 from guards.kube.api.client import Client
-from guards.shared.storage import Entry
+from guards.shared.storage import StorageEntry
 from guards.storage.cloudnativepg.holds import (
     find_blocked_drains,
     find_last_copies,
@@ -14,12 +14,12 @@ from guards.storage.cloudnativepg.holds import (
     find_shortages,
 )
 from guards.storage.cloudnativepg.objects import read_state
-from guards.storage.copies import Copies
+from guards.storage.copies import StorageReport
 from guards.storage.unguarded.reading import read_volumes_on_disks
 from guards.storage.volumes import NODE, read_node
 
 
-def copies(entry: Entry, reader: Client) -> Copies:
+def copies(entry: StorageEntry, reader: Client) -> StorageReport:
     """Read the PostgreSQL Clusters and the node-local volumes, and return what the preconditions need to know."""
     nodes = reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node)
     volumes = read_volumes_on_disks(reader, nodes)
@@ -28,7 +28,7 @@ def copies(entry: Entry, reader: Client) -> Copies:
     covered_claims = frozenset(str(claim) for claim in state.claims if state.cluster_of(claim))
     node_holds = (*find_last_copies(state, volumes), *find_blocked_drains(state, volumes))
     data_nodes = frozenset(local.node for local in volumes if local.volume.claim in covered_claims)
-    return Copies(
+    return StorageReport(
         covered=covered_claims,
         last=node_holds,
         lifted=find_lifted_budgets(state),

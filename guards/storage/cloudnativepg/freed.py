@@ -9,15 +9,15 @@ from dataclasses import replace
 
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
 from guards.kube.api.client import Client
-from guards.shared.storage import Entry
+from guards.shared.storage import StorageEntry
 from guards.storage.cloudnativepg.holds import find_last_copies
 from guards.storage.cloudnativepg.objects import read_state
-from guards.storage.copies import LastCopy, Wipe
+from guards.storage.copies import NodeHold, Wipe
 from guards.storage.unguarded.reading import read_volumes_on_disks
 from guards.storage.volumes import NODE, read_node
 
 
-def find_wipe_losses(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
+def find_wipe_losses(wipe: Wipe, entry: StorageEntry, reader: Client) -> Iterator[NodeHold]:
     """Return the claims on the host whose PostgreSQL Cluster could not go on without them."""
     nodes = reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node)
     state = read_state(reader, entry.namespace, nodes)

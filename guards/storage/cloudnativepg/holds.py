@@ -10,13 +10,13 @@ from guards.shared.remedies import Remedy, Risk, inspection_remedy, safe_remedy
 from guards.storage.cloudnativepg.model import Cluster, Instance, PostgresState
 from guards.storage.cloudnativepg.profile import HIBERNATION
 from guards.storage.cloudnativepg.rules import find_instances_on_node
-from guards.storage.copies import LastCopy, Shortage
+from guards.storage.copies import NodeHold, Shortage
 from guards.storage.volumes import LocalVolume
 
 SHARED_NODE_DOCS = "docs/storage.md#several-instances-on-one-node"
 
 
-def find_last_copies(state: PostgresState, volumes: Collection[LocalVolume]) -> Iterator[LastCopy]:
+def find_last_copies(state: PostgresState, volumes: Collection[LocalVolume]) -> Iterator[NodeHold]:
     """Yield a claim of each instance whose Cluster could not go on without that instance's Node."""
     for node in sorted({volume.node for volume in volumes}):
         lost_instances = [recorded.instance for recorded in find_instances_on_node(node, state, volumes)]
@@ -30,7 +30,7 @@ def find_last_copies(state: PostgresState, volumes: Collection[LocalVolume]) -> 
             if objection := _explain_last_copy(state, cluster, lost_instances):
                 cause, fix = objection
                 text = f"claim {claim} on Node {node} may be the last copy of PostgreSQL Cluster {cluster}, {cause}"
-                yield LastCopy(node, str(claim), text, remedies=(fix,))
+                yield NodeHold(node, str(claim), text, remedies=(fix,))
 
 
 def _explain_last_copy(
@@ -58,7 +58,7 @@ def _add_instance_remedy(cluster: Cluster) -> Remedy:
     return safe_remedy(f"add an instance of {cluster} on another Node", command)
 
 
-def find_blocked_drains(state: PostgresState, volumes: Collection[LocalVolume]) -> Iterator[LastCopy]:
+def find_blocked_drains(state: PostgresState, volumes: Collection[LocalVolume]) -> Iterator[NodeHold]:
     """Yield each Node whose drain a Cluster's PodDisruptionBudgets would block for ever."""
     local_claims = {local.volume.claim_uid for local in volumes}
     pinned = {claim.instance for claim in state.claims if claim.uid in local_claims}
@@ -68,7 +68,7 @@ def find_blocked_drains(state: PostgresState, volumes: Collection[LocalVolume]) 
             if objection := _explain_blocked_drain(cluster, evicted, evicted & pinned):
                 cause, remedies = objection
                 text = f"PostgreSQL Cluster {cluster} has {cause}, so its budget blocks the drain of Node {node}"
-                yield LastCopy(
+                yield NodeHold(
                     node, str(cluster), text, remedies=remedies, rule="storage-setup", only_blocks_drain=True
                 )
 

@@ -6,7 +6,7 @@ every such Cluster has all its instances Ready, or is hibernated (stopped on pur
 
 from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.hooks import Phase
-from guards.shared.storage import Disks, Entry
+from guards.shared.storage import Disks, StorageEntry
 from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET, LOCAL_VOLUME_ACCESS, AccessRule
 from guards.storage.profile import Profile, Step
 
@@ -36,7 +36,7 @@ _ALL_VOLUMES_WARNING = (
 )
 
 
-def profile(entry: Entry) -> Profile:
+def profile(entry: StorageEntry) -> Profile:
     """Return what an entry `{kind: cloudnativepg}` under `storage` in rollout.yaml expands to."""
     wiped = entry.disks is Disks.WIPED
     clusters_check = ObjectCheck(

@@ -18,7 +18,7 @@ from guards.storage.capacity import Capacity
 from guards.storage.cloudnativepg import rules, successor
 from guards.storage.cloudnativepg.model import InstanceObject, PostgresState, RecordedInstance
 from guards.storage.cloudnativepg.objects import JOB, list_instance_objects, read_state
-from guards.storage.steps import Action, Call, Refused, StorageRecord
+from guards.storage.steps import Action, Refused, StepContext, StorageRecord
 from guards.storage.unguarded.reading import read_volumes_on_disks
 from guards.storage.volumes import NODE, POD, VOLUME, Volume, read_node, read_volume
 
@@ -29,7 +29,7 @@ _MAX_POLLS = 8
 """Limits the wait for a dead Node, so that the step still has time to delete the instances of other Clusters."""
 
 
-def record(call: Call) -> StorageRecord:
+def record(call: StepContext) -> StorageRecord:
     """Return the PostgreSQL instances that have a volume on the machine's disks, as JSON values."""
     volumes = read_volumes_on_disks(call.reader)
     instances = rules.find_instances_on_node(call.values["node"], _read_state(call), volumes)
@@ -43,29 +43,29 @@ def describe(record: StorageRecord) -> str:
     return f"the instances {names} with their volumes"
 
 
-def prepare(call: Call, record: StorageRecord) -> list[Action]:
+def prepare(call: StepContext, record: StorageRecord) -> list[Action]:
     """Return no actions, because the operator switches the primary over when its Node is cordoned."""
     return []
 
 
-def prompt(call: Call, record: StorageRecord) -> list[Action]:
+def prompt(call: StepContext, record: StorageRecord) -> list[Action]:
     """Return no actions, because the operator creates a missing instance without being asked."""
     return []
 
 
-def release(call: Call, record: StorageRecord | None) -> list[Action]:
+def release(call: StepContext, record: StorageRecord | None) -> list[Action]:
     """Return no actions, because `prepare` leaves nothing to undo."""
     return []
 
 
-def await_return(call: Call, record: StorageRecord) -> None:
+def await_return(call: StepContext, record: StorageRecord) -> None:
     """Raise Refused until each recorded instance is Ready again."""
     state = _read_state(call)
     for recorded in _parse_record(record):
         rules.require_return(state, recorded)
 
 
-def capacity(call: Call, record: StorageRecord) -> list[Capacity]:
+def capacity(call: StepContext, record: StorageRecord) -> list[Capacity]:
     """Count, for each affected Cluster, the instances that have their volumes."""
     state = _read_state(call)
     lost_instances = _parse_record(record)
@@ -73,7 +73,7 @@ def capacity(call: Call, record: StorageRecord) -> list[Capacity]:
     return list(successor.measure_capacities(state, lost_instances, volumes))
 
 
-def discard(call: Call, record: StorageRecord) -> list[Action]:
+def discard(call: StepContext, record: StorageRecord) -> list[Action]:
     """Return the next deletions for the recorded instances."""
     lost_instances = _parse_record(record)
     state = _read_state(call)
@@ -109,7 +109,7 @@ def _nodes_of_primaries(state: PostgresState, lost_instances: Collection[Recorde
 
 
 def _plan_deletions(
-    call: Call,
+    call: StepContext,
     state: PostgresState,
     recorded: RecordedInstance,
     lost_instances: Collection[RecordedInstance],
@@ -139,7 +139,7 @@ def _plan_deletions(
         yield from _plan_volume_deletions(call, state, recorded)
 
 
-def _plan_volume_deletions(call: Call, state: PostgresState, recorded: RecordedInstance) -> Iterator[Action]:
+def _plan_volume_deletions(call: StepContext, state: PostgresState, recorded: RecordedInstance) -> Iterator[Action]:
     """Yield the deletions of the instance's PersistentVolumes. Raise Refused until its claims are gone."""
     for claim in state.claims:
         if claim.uid in recorded.claims:
@@ -151,7 +151,7 @@ def _plan_volume_deletions(call: Call, state: PostgresState, recorded: RecordedI
         yield _delete_action(call, VOLUME, volume)
 
 
-def _delete_action(call: Call, kind: Kind, item: InstanceObject | Volume) -> Action:
+def _delete_action(call: StepContext, kind: Kind, item: InstanceObject | Volume) -> Action:
     """Return the action that deletes an object, unless the object has changed since it was read."""
     namespace = item.instance.namespace if isinstance(item, InstanceObject) else ""
     subject = f"{kind} {item if namespace else item.name}"
@@ -166,7 +166,7 @@ def _delete_action(call: Call, kind: Kind, item: InstanceObject | Volume) -> Act
     return Action(f"delete {subject}", apply)
 
 
-def _nodes_with_heartbeat(call: Call, awaited_nodes: set[str]) -> set[str]:
+def _nodes_with_heartbeat(call: StepContext, awaited_nodes: set[str]) -> set[str]:
     """Watch the Node Leases until all `awaited_nodes` have renewed theirs, and return the Nodes that did so in time.
 
     Timestamps are only compared for equality, so a Node with a wrong clock does not affect the result.
@@ -187,7 +187,7 @@ def _parse_renewal(lease: Object) -> tuple[str, datetime | None]:
     return require_str(lease, "metadata", "name"), get_time(lease, "spec", "renewTime")
 
 
-def _read_state(call: Call) -> PostgresState:
+def _read_state(call: StepContext) -> PostgresState:
     return read_state(call.reader, call.entry.namespace, call.reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node))
 
 

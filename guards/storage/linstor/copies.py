@@ -11,8 +11,8 @@ from guards.checks.linstor.health import describe_shortage
 from guards.checks.linstor.reading import read_state
 from guards.checks.linstor.state import LinstorState
 from guards.kube.api.client import Client
-from guards.shared.storage import Entry
-from guards.storage.copies import Copies, Shortage
+from guards.shared.storage import StorageEntry
+from guards.storage.copies import Shortage, StorageReport
 from guards.storage.linstor import holds, setup
 
 _SNAPSHOT_LIST_SCHEMA = TypeAdapter(list[controller.SnapshotRow])
@@ -20,7 +20,7 @@ _UNRESTORABLE_FLAGS = frozenset({"DELETE", "FAILED_DEPLOYMENT", "FAILED_DISCONNE
 """LINSTOR's flags for a snapshot that is being deleted, or whose creation has failed."""
 
 
-def copies(entry: Entry, reader: Client) -> Copies:
+def copies(entry: StorageEntry, reader: Client) -> StorageReport:
     """Read LINSTOR's state, and return its claims, the holds on its Nodes, and its degraded volumes."""
     state = read_state(reader, entry.namespace)
     snapshots = read_snapshots(reader, state)
@@ -34,7 +34,7 @@ def copies(entry: Entry, reader: Client) -> Copies:
     data_nodes = frozenset(node.name for node in state.nodes.values() if node.pools)
     warnings = setup.find_warnings(state, entry.disks, has_snapshots=bool(snapshots))
 
-    return Copies(
+    return StorageReport(
         covered=covered_claims,
         data_nodes=data_nodes,
         last=node_holds,

@@ -13,19 +13,19 @@ from collections.abc import Iterator
 from guards.checks.linstor.reading import read_state
 from guards.checks.linstor.state import Replica, Volume
 from guards.kube.api.client import Client
-from guards.shared.storage import Entry
-from guards.storage.copies import LastCopy, Wipe
+from guards.shared.storage import StorageEntry
+from guards.storage.copies import NodeHold, Wipe
 from guards.storage.linstor import holds
 from guards.storage.linstor.copies import read_snapshots
 
 
-def find_wipe_losses(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
+def find_wipe_losses(wipe: Wipe, entry: StorageEntry, reader: Client) -> Iterator[NodeHold]:
     """Yield each volume and snapshot that has no good copy on a Node that stays."""
     state = read_state(reader, entry.namespace)
     for volume in state.volumes:
         if not _survives_wipe(volume, wipe):
             text = f"{volume} has no up-to-date, connected copy on another Node"
-            yield LastCopy(wipe.node, volume.name, text, remedies=(holds.inspect_replicas_remedy(state, volume),))
+            yield NodeHold(wipe.node, volume.name, text, remedies=(holds.inspect_replicas_remedy(state, volume),))
 
     remaining_nodes = holds.find_working_nodes(state) - wipe.leaving_nodes
     for snapshot in read_snapshots(reader, state):

@@ -12,7 +12,7 @@ from guards.checks.linstor.controller import EVACUATION_ACTION, SnapshotRow
 from guards.checks.linstor.state import LinstorState, Replica, Volume
 from guards.shared.check_specs import MISSING_VOLUME_PREFIX
 from guards.shared.remedies import Remedy, Step, inspection_remedy, safe_remedy
-from guards.storage.copies import LastCopy
+from guards.storage.copies import NodeHold
 
 TIME_TO_CONNECT = timedelta(minutes=5)
 """How long before a Node's failure a replica elsewhere must have existed, to count as synchronized with that Node.
@@ -22,7 +22,7 @@ The margin allows for a failure that Kubernetes has noticed late.
 _STATES_WITHOUT_DATA = frozenset({"Inconsistent", "Diskless"})
 
 
-def find_volume_holds(state: LinstorState) -> Iterator[LastCopy]:
+def find_volume_holds(state: LinstorState) -> Iterator[NodeHold]:
     """Yield a hold for each volume and Node whose removal could lose that volume's data."""
     for volume in state.volumes:
         if not volume.replicas:
@@ -32,7 +32,7 @@ def find_volume_holds(state: LinstorState) -> Iterator[LastCopy]:
                 yield hold
 
 
-def find_snapshot_holds(state: LinstorState, rows: Iterable[SnapshotRow]) -> Iterator[LastCopy]:
+def find_snapshot_holds(state: LinstorState, rows: Iterable[SnapshotRow]) -> Iterator[NodeHold]:
     """Yield the last copy of each snapshot. A rebuilt replica does not get the snapshots of its predecessor."""
     usable_nodes = find_working_nodes(state)
     for snapshot in rows:
@@ -50,13 +50,13 @@ def find_working_nodes(state: LinstorState) -> set[str]:
     return usable_nodes
 
 
-def make_snapshot_hold(state: LinstorState, snapshot: SnapshotRow, node: str) -> LastCopy:
+def make_snapshot_hold(state: LinstorState, snapshot: SnapshotRow, node: str) -> NodeHold:
     """Return the hold on a Node that has the last copy of a snapshot."""
     name = f"{snapshot.resource_name}/{snapshot.name}"
     fix = safe_remedy(f"back up snapshot {name}, and then delete it")
     list_command = state.cli_command(f"snapshot list -r {snapshot.resource_name}")
     inspect = inspection_remedy(f"find the copies of snapshot {name}", list_command)
-    return LastCopy(node, name, f"LINSTOR snapshot {name} is on no other working Node", remedies=(inspect, fix))
+    return NodeHold(node, name, f"LINSTOR snapshot {name} is on no other working Node", remedies=(inspect, fix))
 
 
 def inspect_replicas_remedy(state: LinstorState, volume: Volume) -> Remedy:
@@ -128,29 +128,29 @@ def _had_time_to_connect(copy: Replica, replica: Replica) -> bool:
     return max(copy.created_at, registered_at) + TIME_TO_CONNECT <= down_since
 
 
-def _find_replica_hold(state: LinstorState, volume: Volume, replica: Replica) -> LastCopy | None:
+def _find_replica_hold(state: LinstorState, volume: Volume, replica: Replica) -> NodeHold | None:
     """Return a hold on the replica's Node, or None if the volume survives that Node's removal."""
     node = replica.node
     # Piraeus deletes the volumes that are attached to the Node, and that needs no disk there.
     if volume.deleted_by_evacuation and node.satellite and node.satellite.deletion_policy == "Evacuate":
         text = f"Piraeus deletes {volume} and its claim when it evacuates a Node on which it is attached"
         fix = safe_remedy(f"remove {EVACUATION_ACTION} from the PersistentVolume or resource group of {volume}")
-        return LastCopy(node.name, volume.name, text, remedies=(fix,))
+        return NodeHold(node.name, volume.name, text, remedies=(fix,))
 
     if not replica.has_disk or _has_another_copy(volume, replica):
         return None
     if not volume.replicated:
         fix = safe_remedy(f"move the data of {volume} to a volume whose StorageClass uses DRBD")
-        return LastCopy(node.name, volume.name, f"{volume} does not use DRBD, so it has no other copy", remedies=(fix,))
+        return NodeHold(node.name, volume.name, f"{volume} does not use DRBD, so it has no other copy", remedies=(fix,))
 
     text = f"{volume} has no up-to-date, connected copy on another Node"
     may_have_several_replicas = len(volume.disks) > 1 or volume.desired_copies > 1 or volume.count_unknown
     if may_have_several_replicas:
-        return LastCopy(node.name, volume.name, text, remedies=(inspect_replicas_remedy(state, volume),))
-    return LastCopy(node.name, volume.name, text, remedies=(replica_count_remedy(state, volume, count=2),))
+        return NodeHold(node.name, volume.name, text, remedies=(inspect_replicas_remedy(state, volume),))
+    return NodeHold(node.name, volume.name, text, remedies=(replica_count_remedy(state, volume, count=2),))
 
 
-def _hold_all_storage_nodes(state: LinstorState, volume: Volume) -> Iterator[LastCopy]:
+def _hold_all_storage_nodes(state: LinstorState, volume: Volume) -> Iterator[NodeHold]:
     """Hold every node with disks for a volume of which LINSTOR lists no replica.
 
     LINSTOR omits the replicas to which it denies access, so the data may be on any of those nodes.
@@ -162,4 +162,4 @@ def _hold_all_storage_nodes(state: LinstorState, volume: Volume) -> Iterator[Las
 
     for node in state.nodes.values():
         if node.pools:
-            yield LastCopy(node.name, volume.name, text, remedies=(inspect_replicas_remedy(state, volume), fix, waive))
+            yield NodeHold(node.name, volume.name, text, remedies=(inspect_replicas_remedy(state, volume), fix, waive))

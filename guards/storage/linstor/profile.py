@@ -6,7 +6,7 @@ through the API server's service proxy.
 
 from guards.shared.check_specs import LINSTOR_SERVICE, Check, LinstorCheck
 from guards.shared.hooks import Phase
-from guards.shared.storage import Entry
+from guards.shared.storage import StorageEntry
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule
 from guards.storage.profile import Profile, Step
 
@@ -16,7 +16,7 @@ _PROXY_ACCESS_WARNING = (
 )
 
 
-def profile(entry: Entry) -> Profile:
+def profile(entry: StorageEntry) -> Profile:
     """Return what an entry `{kind: linstor}` under `storage` in rollout.yaml expands to."""
     # A dead machine fails this check until it is replaced, so a repair skips the check. The precondition `last-copy`
     # still holds a dead machine that has the only copy of some data.

@@ -20,7 +20,7 @@ from guards.shared.durations import format_duration
 from guards.shared.remedies import Remedy, Step, inspection_remedy, safe_remedy
 from guards.shared.resources import LINSTOR_SATELLITES
 from guards.shared.storage import Disks
-from guards.storage.copies import LastCopy
+from guards.storage.copies import NodeHold
 from guards.storage.linstor.holds import inspect_replicas_remedy, replica_count_remedy
 
 EVACUATION_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/linstor-wait-for-complete-evacuation"
@@ -33,7 +33,7 @@ _PoolKey = tuple[str, str]
 """The name of a node, and the name of a storage pool on it."""
 
 
-def find_setup_holds(state: LinstorState, disks: Disks) -> Iterator[LastCopy]:
+def find_setup_holds(state: LinstorState, disks: Disks) -> Iterator[NodeHold]:
     """Yield a hold for each Node whose replacement could not finish under its deletion policy."""
     for node in state.nodes.values():
         yield from _check_node(node, disks)
@@ -77,7 +77,7 @@ def find_warnings(state: LinstorState, disks: Disks, *, has_snapshots: bool) -> 
         yield "linstor/snapshots", text
 
 
-def _check_node(node: Node, disks: Disks) -> Iterator[LastCopy]:
+def _check_node(node: Node, disks: Disks) -> Iterator[NodeHold]:
     """Yield the obstacles that follow from a node's satellite and pools, whichever volumes it has."""
     if _deletion_policy(node) == "Evacuate":  # Piraeus hooks the Machine even if the satellite has no pool
         yield _talos_control_plane_hold(node, disks)
@@ -98,7 +98,7 @@ def _check_node(node: Node, disks: Disks) -> Iterator[LastCopy]:
         yield from _check_new_registration(node, node.satellite, disks)
 
 
-def _talos_control_plane_hold(node: Node, disks: Disks) -> LastCopy:
+def _talos_control_plane_hold(node: Node, disks: Disks) -> NodeHold:
     """Return the hold for evacuating a Node that the Talos provider deletes before its Machine.
 
     Piraeus finds a Machine only through its Node, so it would never remove its deletion hooks.
@@ -112,7 +112,7 @@ def _talos_control_plane_hold(node: Node, disks: Disks) -> LastCopy:
     return replace(_setup_hold(node, "linstor/control-plane", text, fix), only_if_node_goes_at_once=True)
 
 
-def _check_retain_policy(node: Node, disks: Disks) -> Iterator[LastCopy]:
+def _check_retain_policy(node: Node, disks: Disks) -> Iterator[NodeHold]:
     """Yield a hold if the policy `Retain` would leave a wiped pool unusable.
 
     Piraeus builds a volume group or zpool only for a pool that LINSTOR does not know yet.
@@ -127,7 +127,7 @@ def _check_retain_policy(node: Node, disks: Disks) -> Iterator[LastCopy]:
         yield _setup_hold(node, "linstor/retain", text, fix)
 
 
-def _check_new_registration(node: Node, satellite: Satellite, disks: Disks) -> Iterator[LastCopy]:
+def _check_new_registration(node: Node, satellite: Satellite, disks: Disks) -> Iterator[NodeHold]:
     """Yield the obstacles for a node whose successor registers with LINSTOR as a new node.
 
     With `Delete` and `Evacuate`, LINSTOR forgets the node, and the successor gets only what Piraeus sets up.
@@ -158,7 +158,7 @@ def _check_new_registration(node: Node, satellite: Satellite, disks: Disks) -> I
         yield replace(_setup_hold(node, "linstor/hooks", text, fix), unless_annotated=EVACUATION_HOOK)
 
 
-def _unknown_count_hold(state: LinstorState, volume: Volume, replica: Replica) -> LastCopy:
+def _unknown_count_hold(state: LinstorState, volume: Volume, replica: Replica) -> NodeHold:
     text = f"no StorageClass gives the placementCount of {volume}, so a run cannot tell when it is rebuilt"
     fix = safe_remedy(
         f"create the StorageClass of {volume} with its placementCount, and without nodeList or clientList"
@@ -167,7 +167,7 @@ def _unknown_count_hold(state: LinstorState, volume: Volume, replica: Replica) -
     return _setup_hold(replica.node, volume.name, text, inspect_replicas_remedy(state, volume), *remedies)
 
 
-def _check_rebuild(state: LinstorState, volume: Volume, replica: Replica) -> Iterator[LastCopy]:
+def _check_rebuild(state: LinstorState, volume: Volume, replica: Replica) -> Iterator[NodeHold]:
     """Yield a hold if nothing would replace this replica under the policy `Delete`.
 
     After `node lost`, only balancing adds a replica, and only up to the group's count.
@@ -197,7 +197,7 @@ def _check_rebuild(state: LinstorState, volume: Volume, replica: Replica) -> Ite
 
 def _check_evacuation(
     state: LinstorState, volume: Volume, replica: Replica, reserved_kib: Counter[_PoolKey]
-) -> Iterator[LastCopy]:
+) -> Iterator[NodeHold]:
     """Yield a hold if the policy `Evacuate` could not move this replica to another node.
 
     Piraeus waits until the node is empty, and LINSTOR only logs a replica that it cannot move.
@@ -254,5 +254,5 @@ def _deletion_policy(node: Node) -> str:
     return node.satellite.deletion_policy if node.satellite else ""
 
 
-def _setup_hold(node: Node, name: str, text: str, *remedies: Remedy) -> LastCopy:
-    return LastCopy(node.name, name, text, remedies=remedies, rule="storage-setup")
+def _setup_hold(node: Node, name: str, text: str, *remedies: Remedy) -> NodeHold:
+    return NodeHold(node.name, name, text, remedies=remedies, rule="storage-setup")

@@ -7,10 +7,10 @@ afterwards wait until the successor has the same pools.
 from guards.checks.linstor.reading import read_state
 from guards.storage.capacity import Capacity
 from guards.storage.linstor.successor import measure_capacity, require_no_leftover
-from guards.storage.steps import Action, Call, Refused, StorageRecord
+from guards.storage.steps import Action, Refused, StepContext, StorageRecord
 
 
-def record(call: Call) -> StorageRecord:
+def record(call: StepContext) -> StorageRecord:
     """Return the names of the storage pools on the machine's Node."""
     node = read_state(call.reader, call.entry.namespace).nodes.get(call.values["node"])
     return {"pools": sorted(node.pools)} if node and node.pools else {}
@@ -20,18 +20,18 @@ def describe(record: StorageRecord) -> str:
     return f"the storage pools {', '.join(_parse_pool_names(record))}"
 
 
-def prepare(call: Call, record: StorageRecord) -> list[Action]:
+def prepare(call: StepContext, record: StorageRecord) -> list[Action]:
     """Return no actions, because LINSTOR needs no preparation for a machine's removal."""
     return []
 
 
-def discard(call: Call, record: StorageRecord) -> list[Action]:
+def discard(call: StepContext, record: StorageRecord) -> list[Action]:
     """Wait until Piraeus has dropped or moved the old Node's replicas, as its `deletionPolicy` says."""
     await_return(call, record)
     return []
 
 
-def await_return(call: Call, record: StorageRecord) -> None:
+def await_return(call: StepContext, record: StorageRecord) -> None:
     """Raise Refused while LINSTOR still has replicas on the old Node.
 
     A successor with the same Node name passes at once. `capacity` then waits for its pools, and the health check for
@@ -41,18 +41,18 @@ def await_return(call: Call, record: StorageRecord) -> None:
     require_no_leftover(state, call.values["node"], call.values["successor_node"])
 
 
-def capacity(call: Call, record: StorageRecord) -> list[Capacity]:
+def capacity(call: StepContext, record: StorageRecord) -> list[Capacity]:
     """Count the recorded storage pools that are usable on the successor."""
     state = read_state(call.reader, call.entry.namespace)
     return [measure_capacity(state, _parse_pool_names(record), call.values["successor_node"])]
 
 
-def prompt(call: Call, record: StorageRecord) -> list[Action]:
+def prompt(call: StepContext, record: StorageRecord) -> list[Action]:
     """Return no actions, because Piraeus sets up the successor's storage pools without being asked."""
     return []
 
 
-def release(call: Call, record: StorageRecord | None) -> list[Action]:
+def release(call: StepContext, record: StorageRecord | None) -> list[Action]:
     """Return no actions, because `prepare` leaves nothing to undo."""
     return []
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from guards.kube.ports import Object
 from guards.storage.longhorn.profile import GROUP
-from guards.storage.longhorn.record import Recorded
+from guards.storage.longhorn.record import RecordedNode
 from guards.storage.longhorn.state import INHERITED_ANNOTATION, Disk, Node, Replica, disk_path
 
 
@@ -81,7 +81,7 @@ def disable_disks(node: Node, disks: list[Disk]) -> Patch:
     return _guarded_patch(f"disable scheduling on {_describe_disks(node, disks)}", node, disks, operations)
 
 
-def swap_disks(node: Node, disks: list[Disk], old: Recorded) -> Patch:
+def swap_disks(node: Node, disks: list[Disk], old: RecordedNode) -> Patch:
     """Replace disabled disks by new ones at their paths, in one patch, so that an interruption loses none.
 
     They need new names, because Longhorn remembers the UUID of each name.
@@ -94,7 +94,7 @@ def swap_disks(node: Node, disks: list[Disk], old: Recorded) -> Patch:
     return _guarded_patch(f"replace {_describe_disks(node, disks)}", node, disks, operations)
 
 
-def inherit_disks(node: Node, old: Recorded) -> Patch:
+def inherit_disks(node: Node, old: RecordedNode) -> Patch:
     """Give a new Longhorn Node the disks, tags and scheduling of its predecessor. It keeps what it already has."""
     existing_by_path = {disk.path: disk for disk in node.disks}
     specs = {disk.name: disk.spec for disk in node.disks}

@@ -2,15 +2,15 @@
 
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden
-from guards.shared.storage import Disks, Entry
-from guards.storage.copies import Copies, LastCopy
+from guards.shared.storage import Disks, StorageEntry
+from guards.storage.copies import NodeHold, StorageReport
 from guards.storage.longhorn import holds
 from guards.storage.longhorn.drains import find_blocked_drains
 from guards.storage.longhorn.profile import DRAIN_POLICY, OFFLINE_REBUILDING
 from guards.storage.longhorn.reading import read_setting, read_state
 
 
-def copies(entry: Entry, reader: Client) -> Copies:
+def copies(entry: StorageEntry, reader: Client) -> StorageReport:
     """Read Longhorn's state, and return what the preconditions need to know.
 
     A volume holds a machine if it would block the drain (`drains`) or, with wiped disks, could lose data (`holds`).
@@ -18,7 +18,7 @@ def copies(entry: Entry, reader: Client) -> Copies:
     state = read_state(reader, entry.namespace)
     keeps_disks = entry.disks is Disks.KEPT
 
-    node_holds: list[LastCopy] = []
+    node_holds: list[NodeHold] = []
     if not keeps_disks:
         offline_rebuilding = read_setting(reader, entry.namespace, OFFLINE_REBUILDING)
         node_holds += holds.find_wipe_holds(state, offline_rebuilding)
@@ -34,7 +34,7 @@ def copies(entry: Entry, reader: Client) -> Copies:
         unchecked.append((f"{entry.namespace}/{DRAIN_POLICY}", text))
 
     covered_claims = frozenset(volume.claim for volume in state.volumes.values() if volume.claim)
-    return Copies(
+    return StorageReport(
         covered=covered_claims,
         last=tuple(node_holds),
         missing=tuple(holds.find_shortages(state)),

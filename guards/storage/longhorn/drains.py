@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.shared.remedies import Remedy, Risk, Step, safe_remedy
-from guards.storage.copies import LastCopy
+from guards.storage.copies import NodeHold
 from guards.storage.longhorn.changes import merge_command
 from guards.storage.longhorn.holds import add_replica_remedy, make_volume_hold, volumes_with_replicas
 from guards.storage.longhorn.profile import DRAIN_POLICY
@@ -22,7 +22,7 @@ _EVICTS_LAST = "block-for-eviction-if-contains-last-replica"
 _ALLOWS_IF_STOPPED = "allow-if-replica-is-stopped"
 
 
-def find_blocked_drains(state: LonghornState, policy: str, *, kept: bool) -> Iterator[LastCopy]:
+def find_blocked_drains(state: LonghornState, policy: str, *, kept: bool) -> Iterator[NodeHold]:
     """Yield a hold for each volume and Node whose drain would never end under this `node-drain-policy`.
 
     `kept` says that the entry has `disks: kept`.
@@ -45,7 +45,7 @@ def find_blocked_drains(state: LonghornState, policy: str, *, kept: bool) -> Ite
 
 def _check_last_replica(
     state: LonghornState, volume: Volume, node: str, policy: str, *, kept: bool
-) -> Iterator[LastCopy]:
+) -> Iterator[NodeHold]:
     """Yield a hold if the policy blocks the drain of the only Node that has a healthy replica of the volume."""
     # The replica of a detached volume is stopped, and that of a strict-local one stops when its workload is evicted.
     may_keep_running = volume.state != "detached" and not volume.strict_local
@@ -65,7 +65,7 @@ def _check_last_replica(
         yield _as_setup_hold(make_volume_hold(node, volume, text, add_replica_remedy(state, volume), stop))
 
 
-def _as_setup_hold(last_copy: LastCopy) -> LastCopy:
+def _as_setup_hold(last_copy: NodeHold) -> NodeHold:
     """Return the hold as a `storage-setup` one, which loses no data and only blocks the drain."""
     return replace(last_copy, rule="storage-setup", only_blocks_drain=True)
 

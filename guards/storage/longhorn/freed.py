@@ -8,13 +8,13 @@ from collections.abc import Iterator
 
 from guards.kube.api.client import Client
 from guards.shared.remedies import safe_remedy
-from guards.shared.storage import Entry
-from guards.storage.copies import LastCopy, Wipe
+from guards.shared.storage import StorageEntry
+from guards.storage.copies import NodeHold, Wipe
 from guards.storage.longhorn import holds
 from guards.storage.longhorn.reading import read_state
 
 
-def find_wipe_losses(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
+def find_wipe_losses(wipe: Wipe, entry: StorageEntry, reader: Client) -> Iterator[NodeHold]:
     """Yield each volume that has no healthy replica on a remaining Node, and may have data on the host."""
     state = read_state(reader, entry.namespace)
     had_disks = wipe.node in state.nodes and bool(state.nodes[wipe.node].disks)

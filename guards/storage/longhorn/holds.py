@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from guards.shared.remedies import Remedy, Step, inspection_remedy, safe_remedy
-from guards.storage.copies import LastCopy, Shortage
+from guards.storage.copies import NodeHold, Shortage
 from guards.storage.longhorn.changes import kubectl_command, merge_command
 from guards.storage.longhorn.profile import SINGLE_REPLICA_DOCS
 from guards.storage.longhorn.state import LonghornState, Replica, Volume, resolve_setting
@@ -16,7 +16,7 @@ from guards.storage.longhorn.state import LonghornState, Replica, Volume, resolv
 _OFFLINE_REBUILD_SPEC = {"offlineRebuilding": "enabled"}
 
 
-def find_wipe_holds(state: LonghornState, offline_rebuilding: str) -> Iterator[LastCopy]:
+def find_wipe_holds(state: LonghornState, offline_rebuilding: str) -> Iterator[NodeHold]:
     """Yield a hold for each volume and Node that must not be wiped. `offline_rebuilding` is the global setting."""
     for volume, replicas in volumes_with_replicas(state):
         yield from _check_replicas(state, volume, replicas, offline_rebuilding)
@@ -29,7 +29,7 @@ def find_wipe_holds(state: LonghornState, offline_rebuilding: str) -> Iterator[L
 
 def _check_replicas(
     state: LonghornState, volume: Volume, replicas: list[Replica], offline_rebuilding: str
-) -> Iterator[LastCopy]:
+) -> Iterator[NodeHold]:
     """Yield a hold for each Node whose replica of this volume must not be wiped now."""
     copies = [replica for replica in replicas if state.is_copy(replica)]
     nodes_with_copy = {replica.node for replica in copies}
@@ -115,6 +115,6 @@ def _await_rebuild_remedy(state: LonghornState, volume: Volume) -> Remedy:
     return inspection_remedy(f"wait for the rebuild of {volume}, which needs a Ready Node with room", replicas)
 
 
-def make_volume_hold(node: str, volume: Volume, text: str, *remedies: Remedy) -> LastCopy:
+def make_volume_hold(node: str, volume: Volume, text: str, *remedies: Remedy) -> NodeHold:
     """Return a hold on `node`. `text` completes the sentence "Longhorn volume NAME ..."."""
-    return LastCopy(node, volume.claim or volume.name, f"Longhorn volume {volume} {text}", remedies=remedies)
+    return NodeHold(node, volume.claim or volume.name, f"Longhorn volume {volume} {text}", remedies=remedies)

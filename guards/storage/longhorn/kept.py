@@ -7,13 +7,13 @@ each refusal contains the commands for a person to run.
 
 from guards.storage.longhorn import changes
 from guards.storage.longhorn.changes import Change, format_change, format_changes, kubectl_command
-from guards.storage.longhorn.record import Recorded
+from guards.storage.longhorn.record import RecordedNode
 from guards.storage.longhorn.state import LonghornState, Node, disk_path, is_block_device
 from guards.storage.longhorn.wiped import has_inherited, plan_node_removal, require_live_node
 from guards.storage.steps import Refused
 
 
-def require_return(state: LonghornState, old: Recorded, successor: str) -> None:
+def require_return(state: LonghornState, old: RecordedNode, successor: str) -> None:
     """Raise Refused until each recorded disk is Ready on some Node, or a person has removed it with its replicas."""
     if not old.disks:
         return
@@ -49,7 +49,7 @@ def _is_missing(state: LonghornState, uuid: str) -> bool:
     return bool(state.locate_disk(uuid)) or any(replica.disk_uuid == uuid for replica in state.replicas)
 
 
-def _lacks_tags(node: Node, old: Recorded) -> bool:
+def _lacks_tags(node: Node, old: RecordedNode) -> bool:
     """Return whether the Node, or one of the recorded disks, lacks a tag that it had before the removal."""
     if not set(old.tags).issubset(node.tags):
         return True
@@ -61,7 +61,7 @@ def _lacks_tags(node: Node, old: Recorded) -> bool:
     return False
 
 
-def _lost_disks_advice(state: LonghornState, old: Recorded, missing_uuids: list[str]) -> str:
+def _lost_disks_advice(state: LonghornState, old: RecordedNode, missing_uuids: list[str]) -> str:
     """Return the advice for disks that never come back."""
     lost_replicas = [replica for replica in state.replicas if replica.disk_uuid in missing_uuids]
     if volumes := state.volumes_without_copy(lost_replicas):
@@ -83,7 +83,7 @@ def _lost_disks_advice(state: LonghornState, old: Recorded, missing_uuids: list[
     return f"If they are lost, have Longhorn rebuild their replicas{_formatting_warning(old)}: {' && '.join(steps)}"
 
 
-def _formatting_warning(old: Recorded) -> str:
+def _formatting_warning(old: RecordedNode) -> str:
     """Return a parenthesis that warns of Longhorn formatting block devices, or "" if none were recorded."""
     devices = [disk_path(disk.spec) for disk in old.disks if is_block_device(disk.spec)]
     return f" (Longhorn formats any other device that it finds at {', '.join(devices)})" if devices else ""

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.hooks import Phase
-from guards.shared.storage import Disks, Entry
+from guards.shared.storage import Disks, StorageEntry
 from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET, AccessRule
 from guards.storage.profile import Profile, Step
 
@@ -38,7 +38,7 @@ _MANAGERS_READY_CEL = (
 )
 
 
-def profile(entry: Entry) -> Profile:
+def profile(entry: StorageEntry) -> Profile:
     """Return what an entry `{kind: longhorn}` under `storage` in rollout.yaml expands to."""
     namespace = entry.namespace
     wiped = entry.disks is Disks.WIPED

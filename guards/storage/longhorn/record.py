@@ -34,7 +34,7 @@ class RecordedDisk(BaseModel):
         return spec
 
 
-class Recorded(BaseModel):
+class RecordedNode(BaseModel):
     """A Longhorn Node as it was before its machine was removed."""
 
     model_config = ConfigDict(frozen=True, strict=True)
@@ -59,14 +59,16 @@ def make_record(node: Node) -> StorageRecord:
         spec = {key: disk.spec[key] for key in _INHERITED_FIELDS if disk.spec.get(key) not in (None, "", [])}
         disks.append(RecordedDisk(uuid=disk.uuid, schedulable=disk.schedulable, spec=spec))
 
-    recorded = Recorded(node=node.name, uid=node.uid, schedulable=node.schedulable, tags=list(node.tags), disks=disks)
+    recorded = RecordedNode(
+        node=node.name, uid=node.uid, schedulable=node.schedulable, tags=list(node.tags), disks=disks
+    )
     return recorded.model_dump()
 
 
-def parse_record(record: StorageRecord) -> Recorded:
+def parse_record(record: StorageRecord) -> RecordedNode:
     """Parse the result of `make_record`. Raises Refused if it is invalid."""
     try:
-        return Recorded.model_validate(record)
+        return RecordedNode.model_validate(record)
     except ValidationError as error:
         field = ".".join(map(str, error.errors()[0]["loc"]))
         message = f"The record of the Longhorn Node is invalid at {field}. Next: replace its disks by hand"

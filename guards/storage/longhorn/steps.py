@@ -17,10 +17,10 @@ from guards.storage.longhorn.record import make_record, parse_record
 from guards.storage.longhorn.state import Replica
 from guards.storage.longhorn.successor import measure_capacity
 from guards.storage.longhorn.wiped import plan_next_changes
-from guards.storage.steps import Action, Call, StorageRecord
+from guards.storage.steps import Action, StepContext, StorageRecord
 
 
-def record(call: Call) -> StorageRecord:
+def record(call: StepContext) -> StorageRecord:
     """Return the disks and tags of the machine's Longhorn Node, or an empty record if it has no such Node."""
     for node in call.reader.list(NODE, call.entry.namespace, ANY_LABELS, parse_node):
         if node.name == call.values["node"]:
@@ -33,12 +33,12 @@ def describe(record: StorageRecord) -> str:
     return f"the replicas on the disks {disks}" if disks else "its Longhorn Node, which has no disk"
 
 
-def prepare(call: Call, record: StorageRecord) -> list[Action]:
+def prepare(call: StepContext, record: StorageRecord) -> list[Action]:
     """Longhorn needs nothing before a drain."""
     return []
 
 
-def discard(call: Call, record: StorageRecord) -> list[Action]:
+def discard(call: StepContext, record: StorageRecord) -> list[Action]:
     """Return the next changes that remove the wiped replicas and disks, and set up the successor's disks."""
     recorded = parse_record(record)
     namespace = call.entry.namespace
@@ -60,29 +60,29 @@ def discard(call: Call, record: StorageRecord) -> list[Action]:
     return [Action(change.text, partial(_apply_change, call, change)) for change in changes]
 
 
-def await_return(call: Call, record: StorageRecord) -> None:
+def await_return(call: StepContext, record: StorageRecord) -> None:
     """Raise Refused until the recorded disks are Ready again."""
     state = read_state(call.reader, call.entry.namespace)
     require_return(state, parse_record(record), call.values["successor_node"])
 
 
-def capacity(call: Call, record: StorageRecord) -> list[Capacity]:
+def capacity(call: StepContext, record: StorageRecord) -> list[Capacity]:
     """Count the usable disks that have taken the place of the recorded ones."""
     state = read_state(call.reader, call.entry.namespace)
     return [measure_capacity(state, parse_record(record), call.values["successor_node"])]
 
 
-def prompt(call: Call, record: StorageRecord) -> list[Action]:
+def prompt(call: StepContext, record: StorageRecord) -> list[Action]:
     """Return no actions, because Longhorn reads the successor's disks without being asked."""
     return []
 
 
-def release(call: Call, record: StorageRecord | None) -> list[Action]:
+def release(call: StepContext, record: StorageRecord | None) -> list[Action]:
     """Return no actions, because `prepare` leaves nothing to undo."""
     return []
 
 
-def _apply_change(call: Call, change: Change) -> None:
+def _apply_change(call: StepContext, change: Change) -> None:
     """Apply a change to exactly the state of the object that it was decided on."""
     client = call.changer()
     namespace = call.entry.namespace

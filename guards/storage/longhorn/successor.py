@@ -10,11 +10,11 @@ from guards.shared.remedies import Remedy, inspection_remedy, safe_remedy
 from guards.storage.capacity import Capacity
 from guards.storage.longhorn.changes import kubectl_command
 from guards.storage.longhorn.profile import MANAGER_NAME
-from guards.storage.longhorn.record import Recorded
+from guards.storage.longhorn.record import RecordedNode
 from guards.storage.longhorn.state import LonghornState
 
 
-def measure_capacity(state: LonghornState, old: Recorded, successor: str) -> Capacity:
+def measure_capacity(state: LonghornState, old: RecordedNode, successor: str) -> Capacity:
     """Count the disks that take replicas: the successor's, and recorded ones that have moved to another Node."""
     usable_count = 0
     for node_name in state.nodes:

@@ -17,7 +17,7 @@ from guards.shared.remedies import Remedy, inspection_remedy
 from guards.storage.longhorn import changes
 from guards.storage.longhorn.changes import Change, Patch, format_change, format_changes, kubectl_command, merge_command
 from guards.storage.longhorn.profile import MANAGER_NAME, SINGLE_REPLICA_DOCS
-from guards.storage.longhorn.record import Recorded
+from guards.storage.longhorn.record import RecordedNode
 from guards.storage.longhorn.state import (
     INHERITED_ANNOTATION,
     MANAGER_SETTLE_TIME,
@@ -30,7 +30,7 @@ from guards.storage.longhorn.state import (
 from guards.storage.steps import Refused
 
 
-def plan_next_changes(state: LonghornState, old: Recorded, successor: str) -> list[Change]:
+def plan_next_changes(state: LonghornState, old: RecordedNode, successor: str) -> list[Change]:
     """Return the changes of the first unfinished stage, or none once all is done. Raise Refused to wait.
 
     `successor` is the name of the successor's Node, or empty if no Node is to inherit, as after a scale-down.
@@ -59,12 +59,12 @@ def require_live_node(state: LonghornState, name: str) -> Node:
     return node
 
 
-def has_inherited(node: Node, old: Recorded) -> bool:
+def has_inherited(node: Node, old: RecordedNode) -> bool:
     """Return whether this is the recorded Longhorn Node itself, or has already been given its disks and tags."""
     return old.uid in (node.uid, node.annotations.get(INHERITED_ANNOTATION))
 
 
-def _plan_inheritance(state: LonghornState, old: Recorded, node: Node) -> Patch | None:
+def _plan_inheritance(state: LonghornState, old: RecordedNode, node: Node) -> Patch | None:
     """Return the patch that gives the successor the recorded disks, or None once Longhorn has read them all."""
     _require_synced(state, node)
     if not has_inherited(node, old):
@@ -140,7 +140,7 @@ def _recreate_database_remedies(state: LonghornState, lost_replicas: list[Replic
     return []
 
 
-def _plan_disk_replacement(state: LonghornState, old: Recorded, dead_disks: set[str]) -> list[Change]:
+def _plan_disk_replacement(state: LonghornState, old: RecordedNode, dead_disks: set[str]) -> list[Change]:
     """Return the next change that replaces these disks by empty ones."""
     for node in state.nodes.values():
         if state.is_gone(node):  # `plan_node_removal` deletes it with its disks
@@ -157,7 +157,7 @@ def _plan_disk_replacement(state: LonghornState, old: Recorded, dead_disks: set[
     return []
 
 
-def plan_node_removal(state: LonghornState, old: Recorded) -> list[Change]:
+def plan_node_removal(state: LonghornState, old: RecordedNode) -> list[Change]:
     """Return the next change that removes the recorded Longhorn Node, if its Kubernetes Node is gone."""
     node = state.nodes.get(old.node)
     if node is None or node.uid != old.uid or node.name in state.kubernetes_nodes:

@@ -12,8 +12,8 @@ from collections import Counter
 from guards.kube.access import ANY_LABELS, Kind
 from guards.kube.api.client import Client
 from guards.kube.ports import Object
-from guards.shared.storage import Disks, Entry
-from guards.storage.copies import Copies, Shortage
+from guards.shared.storage import Disks, StorageEntry
+from guards.storage.copies import Shortage, StorageReport
 from guards.storage.rook import holds, setup
 from guards.storage.rook.objects import (
     CEPH_CLUSTER,
@@ -35,7 +35,7 @@ POOL_OWNER_KINDS = (
 """The kinds of Rook's objects that define Ceph pools."""
 
 
-def copies(entry: Entry, reader: Client) -> Copies:
+def copies(entry: StorageEntry, reader: Client) -> StorageReport:
     """Read Rook's objects, and return its claims, the holds on its Nodes, and the copies that Ceph lacks."""
     namespace = entry.namespace
     covered_claims = _covered_claims(entry, reader)
@@ -68,10 +68,12 @@ def copies(entry: Entry, reader: Client) -> Copies:
         node_holds += holds.hold_osd_nodes(namespace, setup.missing_toolbox_obstacle(namespace), pinned_osds)
 
     data_nodes = frozenset(osd.node for osd in osds if osd.pinned)
-    return Copies(covered=covered_claims, last=tuple(node_holds), missing=tuple(shortages), data_nodes=data_nodes)
+    return StorageReport(
+        covered=covered_claims, last=tuple(node_holds), missing=tuple(shortages), data_nodes=data_nodes
+    )
 
 
-def _covered_claims(entry: Entry, reader: Client) -> frozenset[str]:
+def _covered_claims(entry: StorageEntry, reader: Client) -> frozenset[str]:
     """Return the claims, as `NAMESPACE/NAME`, of the Ceph daemons that a rollout can handle by itself."""
     selectors = [MONITOR_SELECTOR]
     if entry.disks is not Disks.WIPED:  # the claim of a wiped OSD would have to go, and the step deletes none

@@ -16,8 +16,8 @@ from guards.kube.api.client import Client
 from guards.kube.fields import get_time
 from guards.kube.ports import Object
 from guards.shared.remedies import inspection_remedy
-from guards.shared.storage import Entry
-from guards.storage.copies import LastCopy, Wipe
+from guards.shared.storage import StorageEntry
+from guards.storage.copies import NodeHold, Wipe
 from guards.storage.rook import holds
 from guards.storage.rook.copies import POOL_OWNER_KINDS, count_monitors, read_daemons
 from guards.storage.rook.objects import (
@@ -38,12 +38,12 @@ _ALARMING_CODES = ("OBJECT_UNFOUND", "PG_DAMAGED", "PG_AVAILABILITY", "MGR_DOWN"
 """The health codes that one missing host does not explain. Rook reports `error` if it cannot reach Ceph."""
 
 
-def find_wipe_losses(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
+def find_wipe_losses(wipe: Wipe, entry: StorageEntry, reader: Client) -> Iterator[NodeHold]:
     """Yield each reason why Ceph may still need a monitor or an OSD on the host."""
     namespace = entry.namespace
     inspect = inspection_remedy("see what Ceph lacks", ceph_command(namespace, "health detail"))
     for name, text in (*_check_monitors(wipe, namespace, reader), *_check_osds(wipe, namespace, reader)):
-        yield LastCopy(wipe.node, f"{namespace}/{name}", text, remedies=(inspect,))
+        yield NodeHold(wipe.node, f"{namespace}/{name}", text, remedies=(inspect,))
 
 
 def _check_monitors(wipe: Wipe, namespace: str, reader: Client) -> Iterator[tuple[str, str]]:

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from guards.kube.ports import Object
 from guards.shared.remedies import inspection_remedy, safe_remedy
-from guards.storage.copies import LastCopy, Shortage
+from guards.storage.copies import NodeHold, Shortage
 from guards.storage.rook import setup
 from guards.storage.rook.objects import (
     Daemon,
@@ -18,7 +18,7 @@ from guards.storage.rook.objects import (
 )
 
 
-def find_quorum_holds(namespace: str, monitors: Sequence[Daemon], deployment_count: int) -> Iterator[LastCopy]:
+def find_quorum_holds(namespace: str, monitors: Sequence[Daemon], deployment_count: int) -> Iterator[NodeHold]:
     """Yield the Nodes without whose monitors no majority is Ready. Rook needs one to replace a monitor.
 
     A monitor whose pod has no Node still counts towards the total, so that comes from the Deployments too.
@@ -31,10 +31,10 @@ def find_quorum_holds(namespace: str, monitors: Sequence[Daemon], deployment_cou
             fix = safe_remedy(
                 "wait if a monitor is down, or set the CephCluster's spec.mon.count to 3, on different Nodes"
             )
-            yield LastCopy(node, f"{namespace}/rook-ceph-mon", text, remedies=(fix,))
+            yield NodeHold(node, f"{namespace}/rook-ceph-mon", text, remedies=(fix,))
 
 
-def find_pool_holds(kind: str, owner: Object, osds_per_node: Mapping[str, int]) -> Iterator[LastCopy]:
+def find_pool_holds(kind: str, owner: Object, osds_per_node: Mapping[str, int]) -> Iterator[NodeHold]:
     """Yield the Nodes that may have more copies or shards of an object than one of the owner's pools can lose."""
     name = f"{owner['metadata']['namespace']}/{owner['metadata']['name']}"
     for node, osd_count in sorted(osds_per_node.items()):
@@ -42,7 +42,7 @@ def find_pool_holds(kind: str, owner: Object, osds_per_node: Mapping[str, int]) 
             if cause := _describe_weakness(pool, osd_count):
                 text = f"{kind} {name} {cause}, so Node {node} may hold its only copy"
                 fix = safe_remedy(f"give the pool of {name} size 3 and failureDomain host")
-                yield LastCopy(node, name, text, remedies=(fix,))
+                yield NodeHold(node, name, text, remedies=(fix,))
                 break
 
 
@@ -72,11 +72,11 @@ def _describe_weakness(pool: Object, osds_on_node: int) -> str:
     return ""
 
 
-def hold_osd_nodes(namespace: str, obstacle: setup.Obstacle, osds: Sequence[Daemon]) -> Iterator[LastCopy]:
+def hold_osd_nodes(namespace: str, obstacle: setup.Obstacle, osds: Sequence[Daemon]) -> Iterator[NodeHold]:
     """Turn a fault in Rook's setup into a hold on each Node that has one of these OSDs."""
     name, cause, remedies = obstacle
     for node in sorted({osd.node for osd in osds}):
-        yield LastCopy(node, f"{namespace}/{name}", cause, remedies=remedies, rule="storage-setup")
+        yield NodeHold(node, f"{namespace}/{name}", cause, remedies=remedies, rule="storage-setup")
 
 
 def find_shortages(namespace: str, state: Health) -> Iterator[Shortage]:

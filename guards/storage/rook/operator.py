@@ -14,7 +14,7 @@ from guards.kube.errors import KubeError
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
 from guards.shared.text import printable
-from guards.storage.steps import Action, Call
+from guards.storage.steps import Action, StepContext
 from guards.storage.volumes import POD
 
 OPERATOR_SELECTOR = "app=rook-ceph-operator"
@@ -46,7 +46,7 @@ def _parse_pod(item: Object) -> _Pod:
     )
 
 
-def plan_restart(call: Call) -> list[Action]:
+def plan_restart(call: StepContext) -> list[Action]:
     """Return what restarts the operator. Empty if it is in another namespace, or is preparing the successor now."""
     namespace = call.entry.namespace
     if any(pod.phase == "Running" for pod in _list_prepare_pods(call)):
@@ -59,7 +59,7 @@ def plan_restart(call: Call) -> list[Action]:
     return actions
 
 
-def describe_prepare_job(call: Call) -> str:
+def describe_prepare_job(call: StepContext) -> str:
     """Return what the latest prepare job on the successor said about its disks, or that there was none."""
     pods = _list_prepare_pods(call)
     if not pods:
@@ -90,7 +90,7 @@ def _extract_causes(log: str) -> list[str]:
     return list(dict.fromkeys(causes))
 
 
-def _list_prepare_pods(call: Call) -> list[_Pod]:
+def _list_prepare_pods(call: StepContext) -> list[_Pod]:
     """Return the pods of Rook's prepare jobs on the successor's Node."""
     pods = call.reader.list(POD, call.entry.namespace, PREPARE_JOB_SELECTOR, _parse_pod)
     return [pod for pod in pods if pod.node == call.values["successor_node"]]

@@ -4,7 +4,7 @@ import json
 
 from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.hooks import Phase
-from guards.shared.storage import Disks, Entry
+from guards.shared.storage import Disks, StorageEntry
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule
 from guards.storage.profile import Profile, Step
 
@@ -49,7 +49,7 @@ _EXEC_ACCESS_WARNING = (
 )
 
 
-def profile(entry: Entry) -> Profile:
+def profile(entry: StorageEntry) -> Profile:
     """Return what an entry `{kind: rook}` under `storage` in rollout.yaml expands to."""
     namespace = entry.namespace
     wiped = entry.disks is Disks.WIPED

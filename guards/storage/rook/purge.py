@@ -14,10 +14,10 @@ from guards.storage.rook.evidence import find_removal_risk, read_osd_map
 from guards.storage.rook.maps import Osd, OsdMap, find_other_down_osds, format_osds
 from guards.storage.rook.objects import DEPLOYMENT, OsdDeployment, RecordedOsds
 from guards.storage.rook.toolbox import Toolbox
-from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Action, Call, Refused
+from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Action, Refused, StepContext
 
 
-def leaving_osd_uuids(call: Call, recorded: RecordedOsds) -> list[str]:
+def leaving_osd_uuids(call: StepContext, recorded: RecordedOsds) -> list[str]:
     """Return the UUIDs of the OSDs on all machines that the replacement removes. The data must need none of them."""
     uuids = list(recorded.osds)
     for record in call.other_records:
@@ -26,7 +26,11 @@ def leaving_osd_uuids(call: Call, recorded: RecordedOsds) -> list[str]:
 
 
 def plan_purges(
-    call: Call, toolbox: Toolbox, current_map: OsdMap, recorded: RecordedOsds, deployments: Sequence[OsdDeployment]
+    call: StepContext,
+    toolbox: Toolbox,
+    current_map: OsdMap,
+    recorded: RecordedOsds,
+    deployments: Sequence[OsdDeployment],
 ) -> list[Action]:
     """Return actions to purge the recorded OSDs that Ceph still has. Raise Refused if one may be needed."""
     osds = current_map.find_osds(recorded.osds)
@@ -54,7 +58,7 @@ def plan_purges(
     return [Action(f"purge {osd} ({osd.uuid})", partial(_purge, call, toolbox, recorded, osd)) for osd in purgeable]
 
 
-def _purge(call: Call, toolbox: Toolbox, recorded: RecordedOsds, osd: Osd) -> None:
+def _purge(call: StepContext, toolbox: Toolbox, recorded: RecordedOsds, osd: Osd) -> None:
     """Archive an OSD's crash reports, and purge it.
 
     The reports go first, because they name the OSD by its number, which a new OSD can get after the purge.
@@ -76,7 +80,11 @@ def _purge(call: Call, toolbox: Toolbox, recorded: RecordedOsds, osd: Osd) -> No
 
 
 def plan_cleanup(
-    call: Call, toolbox: Toolbox, current_map: OsdMap, recorded: RecordedOsds, deployments: Sequence[OsdDeployment]
+    call: StepContext,
+    toolbox: Toolbox,
+    current_map: OsdMap,
+    recorded: RecordedOsds,
+    deployments: Sequence[OsdDeployment],
 ) -> Iterator[Action]:
     """Yield the actions that remove the CRUSH hosts, Deployments and keys of purged OSDs."""
     # The hosts go first, because deleting a Deployment makes Rook's operator prepare the empty disks.

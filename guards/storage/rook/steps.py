@@ -30,10 +30,10 @@ from guards.storage.rook.objects import (
 )
 from guards.storage.rook.toolbox import Toolbox, open_toolbox, require_toolbox
 from guards.storage.rules import expects_disks_back
-from guards.storage.steps import Action, Call, Refused, StorageRecord, find_node
+from guards.storage.steps import Action, Refused, StepContext, StorageRecord, find_node
 
 
-def record(call: Call) -> StorageRecord:
+def record(call: StepContext) -> StorageRecord:
     """Return the identities of the Ceph cluster, and of the OSDs that are pinned to the machine's Node."""
     namespace = call.entry.namespace
     node = call.values["node"]
@@ -62,7 +62,7 @@ def describe(record: StorageRecord) -> str:
     return f"the OSDs {', '.join(_parse_record(record).osds)}"
 
 
-def prepare(call: Call, record: StorageRecord) -> list[Action]:
+def prepare(call: StepContext, record: StorageRecord) -> list[Action]:
     """With kept disks, return the actions that set `noout`. Otherwise raise Refused if Ceph needs the OSDs."""
     recorded = _parse_record(record)
     toolbox = open_toolbox(call)
@@ -78,7 +78,7 @@ def prepare(call: Call, record: StorageRecord) -> list[Action]:
     return []
 
 
-def discard(call: Call, record: StorageRecord) -> list[Action]:
+def discard(call: StepContext, record: StorageRecord) -> list[Action]:
     """Return the actions that purge the recorded OSDs or, once all are purged, remove their leftovers."""
     recorded = _parse_record(record)
     toolbox = open_toolbox(call)
@@ -89,7 +89,7 @@ def discard(call: Call, record: StorageRecord) -> list[Action]:
     return list(purge.plan_cleanup(call, toolbox, current_map, recorded, deployments))
 
 
-def await_return(call: Call, record: StorageRecord) -> None:
+def await_return(call: StepContext, record: StorageRecord) -> None:
     """Raise Refused until each recorded OSD is running again, or has been purged by a person."""
     recorded = _parse_record(record)
     toolbox = open_toolbox(call)
@@ -106,7 +106,7 @@ def _is_back(toolbox: Toolbox, osd: Osd) -> bool:
     return bool(toolbox.run("tell", str(osd), "version", partial=True).strip())
 
 
-def capacity(call: Call, record: StorageRecord) -> list[Capacity]:
+def capacity(call: StepContext, record: StorageRecord) -> list[Capacity]:
     """Count the OSDs that run on the successor."""
     recorded = _parse_record(record)
     new_node = _read_successor(call)
@@ -118,7 +118,7 @@ def capacity(call: Call, record: StorageRecord) -> list[Capacity]:
     return [osds]
 
 
-def prompt(call: Call, record: StorageRecord) -> list[Action]:
+def prompt(call: StepContext, record: StorageRecord) -> list[Action]:
     """Return the actions that make Rook look at the successor's empty disks again."""
     recorded = _parse_record(record)
     toolbox = open_toolbox(call)
@@ -128,7 +128,7 @@ def prompt(call: Call, record: StorageRecord) -> list[Action]:
     return [*key_removals, *operator.plan_restart(call)]
 
 
-def release(call: Call, record: StorageRecord | None) -> list[Action]:
+def release(call: StepContext, record: StorageRecord | None) -> list[Action]:
     """Return the actions that clear our `noout` from the recorded OSDs, or from all if `record` is None."""
     if call.entry.disks is Disks.WIPED or record == {}:  # `prepare` has set no flag
         return []
@@ -137,7 +137,7 @@ def release(call: Call, record: StorageRecord | None) -> list[Action]:
     return noout.plan_clear_flags(toolbox, parse_osd_map(toolbox.read("osd", "dump")), uuids)
 
 
-def _read_node_labels(call: Call, name: str) -> dict[str, str]:
+def _read_node_labels(call: StepContext, name: str) -> dict[str, str]:
     node = find_node(call, name)
     if node is None:
         call.say(f"Node {name} is gone; assuming that its hostname label was its name")
@@ -145,7 +145,7 @@ def _read_node_labels(call: Call, name: str) -> dict[str, str]:
     return get_metadata_map(node, "labels")
 
 
-def _read_successor(call: Call) -> successor.SuccessorNode:
+def _read_successor(call: StepContext) -> successor.SuccessorNode:
     namespace = call.entry.namespace
     node = call.values.get("successor_node", "")
     labels = _read_node_labels(call, node) if node else {}
@@ -161,7 +161,7 @@ def _read_successor(call: Call) -> successor.SuccessorNode:
     )
 
 
-def _list_osd_deployments(call: Call) -> list[OsdDeployment]:
+def _list_osd_deployments(call: StepContext) -> list[OsdDeployment]:
     return call.reader.list(DEPLOYMENT, call.entry.namespace, OSD_SELECTOR, parse_osd_deployment)
 
 

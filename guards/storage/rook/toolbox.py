@@ -15,7 +15,7 @@ from guards.shared.text import printable
 from guards.storage.rook.objects import TOOLBOX_SELECTOR, ceph_command
 from guards.storage.rook.pod_exec import CommandResult, Container, execute
 from guards.storage.rook.setup import missing_toolbox_obstacle
-from guards.storage.steps import Call, Refused
+from guards.storage.steps import Refused, StepContext
 from guards.storage.volumes import POD, is_ready
 
 COMMAND_TIMEOUT_SECONDS = 30
@@ -78,14 +78,14 @@ class Toolbox:
         return f"`{ceph_command(self.namespace, command)}`"
 
 
-def open_toolbox(call: Call) -> Toolbox:
+def open_toolbox(call: StepContext) -> Toolbox:
     """Open a session in a Ready toolbox pod, with the account that may change Ceph."""
     container = require_toolbox(call)
     endpoint = call.changer().connection.endpoint
     return Toolbox(call.entry.namespace, lambda command, seconds: execute(endpoint, container, command, seconds))
 
 
-def require_toolbox(call: Call) -> Container:
+def require_toolbox(call: StepContext) -> Container:
     """Return a Ready toolbox, or raise Refused. It needs only the read-only account."""
     namespace = call.entry.namespace
     for container in call.reader.list(POD, namespace, TOOLBOX_SELECTOR, _ready_container):

@@ -20,7 +20,7 @@ from guards.parameters import Parameters
 from guards.shared.check_specs import Check, decode_checks
 from guards.shared.preconditions import Probe, is_waived, parse_probes
 from guards.shared.rules import RuleId
-from guards.shared.storage import Entry, parse_storage
+from guards.shared.storage import StorageEntry, parse_storage
 from guards.shared.volumes import Data, VolumeDeclaration, parse_volumes
 from guards.storage.unguarded.drivers import NFS_IN_CLUSTER, Backend, DataLocation, system_name
 from guards.storage.volumes import Volume
@@ -40,7 +40,7 @@ class VolumePolicy:
     """Whether the precondition for node-local volumes is on."""
     all_volumes: bool = False
     """Whether every volume must be accounted for, so that each question holds the run."""
-    entries: tuple[Entry, ...] = ()
+    entries: tuple[StorageEntry, ...] = ()
     declarations: tuple[VolumeDeclaration, ...] = ()
     checks: tuple[Check, ...] = ()
     """The user's own checks. The checks of a `storage` entry are left out, as they cover only that system."""

@@ -11,7 +11,7 @@ from guards.kube.access import BOOTSTRAP_GROUP, CAPI_GROUP, CONTROL_PLANE_GROUP,
 from guards.kube.ports import Object
 from tests.guards.judge.pools import part, successor
 from tests.support.verify.trees import committed, written
-from workflows.plan.files import read
+from workflows.plan.files import analyze_git_range
 
 
 def arguments(flags: Mapping[str, str]) -> list[dict[str, str]]:
@@ -76,4 +76,4 @@ def planned(folder: Path, before: list[Object], after: list[Object], rule: str) 
     """Return the level of each finding of one rule in `plan --git`."""
     committed(written(folder, {"all.yaml": yaml.safe_dump_all(before)}))
     written(folder, {"all.yaml": yaml.safe_dump_all(after)})
-    return [str(each.level) for each in read(str(folder), "HEAD").notices if each.rule == rule]
+    return [str(each.level) for each in analyze_git_range(str(folder), "HEAD").notices if each.rule == rule]

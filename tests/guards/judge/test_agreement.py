@@ -37,7 +37,7 @@ from tests.support.verify.trees import committed, report, written
 from workflows.exporter import export, patch_checks
 from workflows.exporter.patch_checks import check_patches
 from workflows.manifests import cluster as manifests
-from workflows.plan.files import read
+from workflows.plan.files import analyze_git_range
 from workflows.site import Site, SiteError
 from workflows.verify.rules import successors as in_verify
 
@@ -189,7 +189,9 @@ def disagreements(commit: Commit, folder: Path, talosctl: Path, fired: set[tuple
     commands: dict[str, Callable[[], bool | None]] = {
         "export": lambda: export_rejects(commit),
         "verify": lambda: any(each.rule in IDS and each.level == "error" for each in report(folder).findings),
-        "plan": lambda: any(each.rule in IDS and each.level == "error" for each in read(str(folder), "HEAD").notices),
+        "plan": lambda: any(
+            each.rule in IDS and each.level == "error" for each in analyze_git_range(str(folder), "HEAD").notices
+        ),
         "run": lambda: bool(run_rejects(commit, talosctl)),
     }
     wrong = []

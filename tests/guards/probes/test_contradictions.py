@@ -12,9 +12,9 @@ from guards.core.poll import Poll
 from guards.kube.errors import Forbidden
 from guards.probes.prober import Prober
 from guards.shared.preconditions import Probe
-from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
+from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
 from guards.storage.contradictions import RemovalCircumstances, find_contradictions
-from guards.storage.copies import Copies
+from guards.storage.copies import StorageReport
 from tests.support.core.builders import NOON
 from tests.support.gate.polls import OLD, make_poll, record
 from tests.support.probes.workers import Stored, stored
@@ -36,7 +36,8 @@ def probed(monkeypatch):
 
     def probed(entry=KEPT, kind="MetalMachine", *, on="w-2", modes=("", ""), health_checks=(), **state) -> Poll:
         monkeypatch.setattr(
-            "guards.probes.volumes.read_storage_reports", lambda _: [Copies(data_nodes=frozenset({f"node-{on}"}))]
+            "guards.probes.volumes.read_storage_reports",
+            lambda _: [StorageReport(data_nodes=frozenset({f"node-{on}"}))],
         )
         poll = make_poll(**{"w": OLD, "preconditions": "storage", "storage": encode_storage([entry])} | state)
         objects = []
@@ -70,11 +71,11 @@ def warnings(poll: Poll) -> list[str]:
 
 @pytest.mark.parametrize("system", StorageKind)
 def test_kept_disks_under_sidero_hold_the_machine_with_data_until_waived(probed, system):
-    kept, waiver = Entry(system, Disks.KEPT), f"storage-setup/{system}/kept"
+    kept, waiver = StorageEntry(system, Disks.KEPT), f"storage-setup/{system}/kept"
     assert held(probed(kept)) == [f"w-2 {waiver}"]
     assert held(probed(kept, waive=waiver)) == []
     assert held(probed(kept, "TinkerbellMachine")) == []
-    assert held(probed(Entry(system, Disks.WIPED))) == []
+    assert held(probed(StorageEntry(system, Disks.WIPED))) == []
 
 
 def test_hold_is_announced_unless_it_is_due_or_a_rebuild_may_end_it(probed):
@@ -96,7 +97,7 @@ def test_hold_is_announced_unless_it_is_due_or_a_rebuild_may_end_it(probed):
 )
 def test_metal3_cleans_unless_that_is_known_to_be_disabled(probed, of_machine, of_host, is_cleaned):
     assert bool(held(probed(KEPT, "Metal3Machine", modes=(of_machine, of_host)))) is is_cleaned
-    wiped = probed(Entry(StorageKind.ROOK, Disks.WIPED), "Metal3Machine", modes=(of_machine, of_host))
+    wiped = probed(StorageEntry(StorageKind.ROOK, Disks.WIPED), "Metal3Machine", modes=(of_machine, of_host))
     assert (held(wiped), warnings(wiped)) == ([], [] if is_cleaned else ["rook/wiped"])
 
 
@@ -120,5 +121,5 @@ def test_removal_that_skips_a_safeguard_warns_once_and_holds_nothing(probed, sta
 
 def test_each_way_to_delete_a_machine_without_a_permit_has_a_remedy():
     circumstances = RemovalCircumstances(remediation_deletes=True, health_checks=("workers",))
-    warnings = find_contradictions(Entry(StorageKind.ROOK, Disks.WIPED), circumstances)
+    warnings = find_contradictions(StorageEntry(StorageKind.ROOK, Disks.WIPED), circumstances)
     assert [len(warning.remedies) for warning in warnings] == [1, 1]

@@ -10,7 +10,7 @@ from guards.kube.errors import Unreachable
 from guards.shared.check_specs import encode_checks
 from guards.shared.preconditions import validate_waiver
 from guards.shared.sentences import format_with_remedies
-from guards.shared.storage import Disks, Entry, StorageKind
+from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.shared.volumes import Data, VolumeDeclaration
 from guards.shared.workload_access import EXTERNAL_CEPH_ACCESS, LOCAL_VOLUME_ACCESS
 from guards.storage.cloudnativepg.profile import profile
@@ -128,7 +128,7 @@ def test_single_replica_is_not_offered_the_drivers_check_and_can_be_waived(world
 
 def test_entry_judges_single_replicas_itself(world):
     world.claim("data", SINGLE)
-    entry = Entry(StorageKind.LONGHORN, Disks.WIPED, "longhorn-system")
+    entry = StorageEntry(StorageKind.LONGHORN, Disks.WIPED, "longhorn-system")
     policy = VolumePolicy(all_volumes=True, entries=(entry,), declarations=(OF_LONGHORN,), checks=(check(),))
     assert read_unguarded(world.account(LOCAL_VOLUME_ACCESS), policy).questions == ()
 
@@ -169,7 +169,7 @@ def test_system_without_volumes_holds_until_it_has_an_answer(world, plural, name
 def test_account_of_an_earlier_release_sees_a_system_by_its_pods(world, kind, labels):
     world.add("pods", "one", "disks", {"labels": labels})
     assert [(question.backend.kind, question.backend.namespace) for question in questions(world)] == [(kind, "disks")]
-    assert questions(world, Entry(kind, Disks.WIPED, "disks")) == ()
+    assert questions(world, StorageEntry(kind, Disks.WIPED, "disks")) == ()
 
 
 def test_systems_that_cannot_be_read_hold(world, monkeypatch):

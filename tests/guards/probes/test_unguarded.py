@@ -6,7 +6,7 @@ import pytest
 
 from guards.core.explain.findings import unchecked_preconditions
 from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
-from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
+from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
 from guards.shared.volumes import Data, VolumeDeclaration, encode_volumes
 from guards.shared.workload_access import LOCAL_VOLUME_ACCESS
 from guards.storage.unguarded.advice import question_remedies
@@ -18,7 +18,7 @@ from tests.support.gate.objections import against
 from tests.support.gate.polls import OLD, cases, machine_of, make_poll
 from tests.support.gate.preconditions import permitted
 from tests.support.storage.cloudnativepg import KEPT, VOLUMES, World, on, serve
-from workflows.plan.preconditions import precondition_insights
+from workflows.plan.preconditions import unmet_precondition_notices
 
 RULE = "unguarded-volume"
 LONGHORN, LINSTOR, ROOK = "driver.longhorn.io", "linstor.csi.linbit.com", "rook-ceph.rbd.csi.ceph.com"
@@ -169,14 +169,14 @@ def test_a_single_replica_on_a_known_node_holds_only_that_machine_for_an_earlier
 
 def test_a_run_takes_its_entries_from_the_storage_parameter(world):
     world.claim("data", csi(LONGHORN))
-    storage = encode_storage([Entry(StorageKind.LONGHORN, Disks.WIPED, "longhorn-system")])
+    storage = encode_storage([StorageEntry(StorageKind.LONGHORN, Disks.WIPED, "longhorn-system")])
     assert questions(world, *VolumePolicy.from_parameters(make_poll(storage=storage).parameters).entries) == ()
 
 
 def test_an_entry_covers_only_its_own_system(world):
     world.claim("a", csi(LONGHORN))
     world.claim("b", csi(LINSTOR))
-    (question,) = questions(world, Entry(StorageKind.LONGHORN, Disks.WIPED, "elsewhere"))
+    (question,) = questions(world, StorageEntry(StorageKind.LONGHORN, Disks.WIPED, "elsewhere"))
     assert question.name == LINSTOR
 
 
@@ -199,7 +199,7 @@ def test_a_database_entry_covers_its_local_volumes_but_not_a_storage_system_belo
 )
 def test_a_rook_entry_covers_only_the_ceph_of_its_namespace(world, source):
     world.claim("data", {"csi": source})
-    entry = Entry(StorageKind.ROOK, Disks.WIPED, "rook-ceph")
+    entry = StorageEntry(StorageKind.ROOK, Disks.WIPED, "rook-ceph")
     assert [question.backend.namespace for question in questions(world, entry)] == ["second"]
     assert questions(world, replace(entry, namespace="second")) == ()
 
@@ -288,7 +288,7 @@ def test_volumes_that_cannot_be_listed_hold_even_if_the_local_ones_are_waived():
 )
 def test_plan_asks_once_and_fails_only_if_a_rollout_would_be_held(world, state, level):
     world.claim("data", NFS)
-    assert [insight.level for insight in precondition_insights(probed(**state)) if insight.rule == RULE] == [level]
+    assert [insight.level for insight in unmet_precondition_notices(probed(**state)) if insight.rule == RULE] == [level]
 
 
 @pytest.mark.thorough
@@ -341,7 +341,7 @@ def test_a_failed_read_ends_no_hold_of_an_earlier_config_that_waives_local_volum
     poll = make_poll(preconditions="localVolumes", w=OLD, waive="local-volume/*")
     of_the_pod = prober(poll)
     of_the_pod.with_results(poll.snapshot)
-    monkeypatch.setattr("guards.probes.volumes.from_workload", lambda *_: "no result within 4s")
+    monkeypatch.setattr("guards.probes.volumes.read_workload_cluster", lambda *_: "no result within 4s")
     assert bool(held(replace(poll, snapshot=of_the_pod.with_results(poll.snapshot, fresh=True)))) == is_held
 
 

@@ -21,7 +21,7 @@ from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storag
 from guards.storage import pod, trial
 from guards.storage.accounts import Accounts
 from guards.storage.profile import Profile, Step
-from guards.storage.steps import Call, Refused
+from guards.storage.steps import Refused, StepContext
 from tests.guards.storage.test_sequence import MACHINE, WIPED, node
 from tests.support.api.faulty import reply
 from tests.support.checks.sources import KEY, TOKEN, Source
@@ -179,7 +179,7 @@ def test_permission_is_reviewed_for_its_namespace_and_each_name(tmp_path):
 
 @pytest.mark.parametrize(("count", "more"), [(30, []), (31, ["1 more Nodes were not read"])])
 def test_trial_reads_thirty_nodes(count, more):
-    call = Call(WIPED, MACHINE, Mock(), Mock(), pytest.fail, print)
+    call = StepContext(WIPED, MACHINE, Mock(), Mock(), pytest.fail, print)
     lines = trial.describe_data_at_stake(call, Mock(record=lambda _: {}), [f"node-{number}" for number in range(count)])
     assert list(lines) == ["rook keeps nothing on the 30 Nodes that were read", *more]
 
@@ -191,7 +191,7 @@ def offline(tmp_path, monkeypatch):
     parts.sequence.return_value.run.return_value = "receipt"
     monkeypatch.setattr(Accounts, "client", Mock())
     monkeypatch.setattr(Accounts, "require", parts.require)
-    monkeypatch.setattr(pod, "Sequence", parts.sequence)
+    monkeypatch.setattr(pod, "StepSequence", parts.sequence)
     for module in (pod, trial):
         monkeypatch.setattr(module, "profile_of", lambda entry: PROFILE)
         monkeypatch.setattr(module, "require_read_only", Mock())

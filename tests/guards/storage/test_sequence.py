@@ -12,14 +12,14 @@ import pytest
 from guards.kube.errors import Forbidden, NotFound, Unreachable
 from guards.shared.hooks import GONE_AT_INPUT, HOOK_INPUTS, OTHER_RECORDS_INPUT, Phase
 from guards.shared.remedies import Risk, inspection_remedy, safe_remedy
-from guards.shared.storage import Disks, Entry, StorageKind
+from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.storage.capacity import Capacity, find_capacity_shortage
 from guards.storage.profile import Profile, Step, retry_timeout_seconds
-from guards.storage.sequence import Sequence
-from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Action, Call, Refused
+from guards.storage.sequence import StepSequence
+from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Action, Refused, StepContext
 
 START = datetime(2030, 1, 1, tzinfo=UTC)
-WIPED = Entry(StorageKind.ROOK, Disks.WIPED, "rook-ceph", 300)
+WIPED = StorageEntry(StorageKind.ROOK, Disks.WIPED, "rook-ceph", 300)
 KEPT = replace(WIPED, disks=Disks.KEPT)
 PROFILE = Profile((), {phase: Step("", changes=True) for phase in Phase}, manual="purge them yourself")
 MACHINE = {"namespace": "default", "cluster": "homelab", "machine": "w-1", "node": "host"}
@@ -43,7 +43,7 @@ def node(uid: str, boot: str = "", ready: str = "True", since: float = 0, create
 class World:
     """The workload cluster, the clock and the storage system."""
 
-    entry: Entry = WIPED
+    entry: StorageEntry = WIPED
     seconds: float = 0
     nodes: dict = field(default_factory=lambda: {"host": node("old")})
     disks: list = field(default_factory=lambda: ["a", "b"])
@@ -60,11 +60,11 @@ class World:
     prompts: list = field(default_factory=list)
 
     def run(self, phase: Phase, **values: str) -> str:
-        call = Call(
+        call = StepContext(
             self.entry, dict.fromkeys(HOOK_INPUTS, "") | MACHINE | values, self, lambda: self, self.sleep, print
         )
         end = self.seconds + retry_timeout_seconds(self.entry, phase)
-        return Sequence(phase, call, self, PROFILE, lambda: self.seconds).run(end)
+        return StepSequence(phase, call, self, PROFILE, lambda: self.seconds).run(end)
 
     def before(self, **nodes: dict) -> "World":
         """Run the step before the machine, and then replace the Nodes."""

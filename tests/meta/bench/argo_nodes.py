@@ -11,11 +11,11 @@ import uuid
 from datetime import datetime, timedelta
 
 from guards.shared.hooks import GONE_AT_INPUT, SKIP_COMMAND_INPUT, Phase, encode_call
-from guards.shared.storage import Disks, Entry, StorageKind, encode_storage, storage_step_inputs
+from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage, storage_step_inputs
 from guards.storage.receipt import Receipt
 from workflows.manifests.rounds import MAX_BATCH_DEPTH, ROUNDS_PER_BATCH
 
-ROOK = Entry(StorageKind.ROOK, Disks.WIPED, "rook-ceph")
+ROOK = StorageEntry(StorageKind.ROOK, Disks.WIPED, "rook-ceph")
 OSDS = 4
 _ORDER = (
     "id", "name", "displayName", "type", "templateName", "templateScope", "phase", "boundaryID", "message", "startedAt",

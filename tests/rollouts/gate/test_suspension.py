@@ -23,7 +23,7 @@ def closed(monkeypatch: pytest.MonkeyPatch, cluster: Cluster, period: timedelta,
         if cluster.seconds >= since and poll.snapshot.server_time < until:
             yield Wait("window", "closed", until=until, suspends=True)
 
-    monkeypatch.setattr("guards.core.gate.waits.SCHEDULED", (feature,))
+    monkeypatch.setattr("guards.core.gate.waits.SCHEDULE_WAITS", (feature,))
 
 
 def test_resuming_a_suspended_run_before_its_wait_is_over_grants_no_permit_and_suspends_it_again(

@@ -17,7 +17,7 @@ from tests.support.rollouts.harness import CP, W
 from tests.support.status.world import parameters, reader
 from tests.support.storage.cloudnativepg import CLAIMS, World, on, serve
 from workflows.live.mode import Mode
-from workflows.live.waits import wait_insight
+from workflows.live.waits import build_wait_warning
 from workflows.plan.ahead import preview_run
 from workflows.plan.document import build_live_plan
 
@@ -54,7 +54,7 @@ def test_a_waiver_is_a_last_resort_and_the_next_run_keeps_the_scope(monkeypatch)
     (page,) = lab.urgent
     assert re.search(r"submit .*--scope workers", page.text)
     (wait,) = parse_lease_state(lab.get(LEASE, "default", lease_name("homelab"))).progress.waits
-    first, *others = wait_insight(make_poll(run_state={"waits": (wait,)}), wait.finding).remedies
+    first, *others = build_wait_warning(make_poll(run_state={"waits": (wait,)}), wait.finding).remedies
     assert not first.is_last_resort
     assert [each.is_last_resort for each in others if "preconditions.waive" in each.steps[0].text] == [True]
 

@@ -133,7 +133,10 @@ def compare(seed: int) -> Counter[str]:
         comparison.on_poll(lines)
         say(journal, now, *lines)
 
-    with patch.object(Journal, "log_new_lines", recording), patch("workflows.plan.checks.try_checks", unreachable):
+    with (
+        patch.object(Journal, "log_new_lines", recording),
+        patch("workflows.plan.checks.evaluate_checks_once", unreachable),
+    ):
         history = simulate(draw_without_outage(seed), comparison.on_event).history
     assert not history.crash, f"seed {seed}: {history.crash}"
     assert not comparison.faults, "\n".join([f"seed {seed}", *comparison.faults[:4]])

@@ -11,7 +11,7 @@ from guards.core.undone import describe_undone_steps
 from guards.kube.access import LEASE
 from guards.kube.errors import Forbidden
 from guards.shared.naming import BACKSTOP_SUBMITTER
-from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
+from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
 from tests.rollouts.stops.scenes import AFTER_MACHINE, WithHooks, in_the_first_machine
 from tests.support.gate.builders import NOON
 from tests.support.hooks.argo import AFTER
@@ -155,7 +155,7 @@ def test_superseded_run_hides_no_failure(has_expired):
 
 
 def test_storage_step_is_told_from_a_hook():
-    rook = Entry(StorageKind.ROOK, Disks.WIPED)
+    rook = StorageEntry(StorageKind.ROOK, Disks.WIPED)
     settings = {"storage": encode_storage([rook]), "hooks": json.dumps({"": {AFTER: [rook.name]}})}
     record = Replacement(
         name="w-1", pool="workers/w", cause=Cause.PERMIT, opened_at=NOON, departed_at=NOON, pending=(Departure("w-1"),)

@@ -5,12 +5,12 @@ from dataclasses import replace
 from guards.core.freed import DataRisk, FreedHost, HostStage, ServerState
 from guards.core.poll import Poll
 from guards.shared.remedies import safe_remedy
-from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
+from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
 from guards.shared.values import Installation
 from tests.support.core.builders import NOON, WORKERS
 from tests.support.gate.polls import heartbeats, make_poll, record, with_snapshot
 
-ROOK = encode_storage([Entry(StorageKind.ROOK, Disks.WIPED)])
+ROOK = encode_storage([StorageEntry(StorageKind.ROOK, Disks.WIPED)])
 RISK = DataRisk("pool-a", "pool-a has no other copy", (safe_remedy("repair pool-a", "repair"),))
 ANSWER = Installation("10.0.0.1", "s-0", "old", "v1.12.4", boot_time=1000)
 RELEASED_SERVER = ServerState(

@@ -10,7 +10,7 @@ from tests.support.verify.trees import CLUSTER, KUSTOMIZED, committed, newer, wr
 from workflows import template
 from workflows.manifests.admission.objects import POLICY_FILE, build_gate_files
 from workflows.plan.document import Commits, of_files
-from workflows.plan.files import read
+from workflows.plan.files import analyze_git_range
 from workflows.plan.range_analysis import RangeAnalysis
 from workflows.site import load
 
@@ -20,7 +20,7 @@ GATED = f"{CLUSTER}---\n{yaml.safe_dump_all(build_gate_files(SITE)[POLICY_FILE])
 
 def change(folder: Path, before: str, after: dict[str, str]) -> RangeAnalysis:
     committed(written(folder, KUSTOMIZED | {"lab/all.yaml": before}))
-    return read(str(written(folder, after)), "HEAD")
+    return analyze_git_range(str(written(folder, after)), "HEAD")
 
 
 def planned(folder: Path, cluster: dict | None = None, pool: str = "workers", **settings: object) -> Commits:

@@ -5,7 +5,7 @@ from pathlib import Path
 from tests.support.verify.pruning import FLUX
 from tests.support.verify.trees import CLUSTER, committed, written
 from workflows.plan.document import Commits, Plan
-from workflows.plan.files import read
+from workflows.plan.files import analyze_git_range
 from workflows.plan.markdown import render_markdown
 from workflows.plan.range_analysis import RangeAnalysis
 from workflows.plan.screen import plans_of, render_plan
@@ -20,7 +20,7 @@ AUTOSCALED = "".join(
 
 def compare(folder: Path, before: Manifests, after: Manifests) -> RangeAnalysis:
     committed(written(folder, before))
-    return read(str(written(folder, after)), "HEAD")
+    return analyze_git_range(str(written(folder, after)), "HEAD")
 
 
 def commit(folder: Path, after: str, before: str = CLUSTER, by: str = FLUX) -> RangeAnalysis:

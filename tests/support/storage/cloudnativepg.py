@@ -15,7 +15,7 @@ from guards.kube.access import Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import Conflict, Forbidden, NotFound
 from guards.kube.ports import Object
-from guards.shared.storage import Disks, Entry, StorageKind
+from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.shared.workload_access import (
     DISRUPTION_BUDGET_ACCESS,
     EXTERNAL_CEPH_ACCESS,
@@ -23,11 +23,11 @@ from guards.shared.workload_access import (
     AccessRule,
 )
 from guards.storage.cloudnativepg.profile import profile
-from guards.storage.steps import Call
+from guards.storage.steps import StepContext
 from tests.support.storage.grants import is_granted
 
-WIPED = Entry(StorageKind.CLOUDNATIVEPG, Disks.WIPED)
-KEPT = Entry(StorageKind.CLOUDNATIVEPG, Disks.KEPT)
+WIPED = StorageEntry(StorageKind.CLOUDNATIVEPG, Disks.WIPED)
+KEPT = StorageEntry(StorageKind.CLOUDNATIVEPG, Disks.KEPT)
 CLAIMS, VOLUMES = "persistentvolumeclaims", "persistentvolumes"
 HOSTNAME = "kubernetes.io/hostname"
 
@@ -130,10 +130,10 @@ class World:
     def account(self, grants: Iterable[AccessRule]) -> Client:
         return cast(Client, Account(self, tuple(grants)))
 
-    def call(self, node: str = "w2", entry: Entry = WIPED) -> Call:
+    def call(self, node: str = "w2", entry: StorageEntry = WIPED) -> StepContext:
         rights = profile(entry)
         changer = self.account(rights.changes)
-        return Call(entry, {"node": node}, self.account(rights.reads), lambda: changer, self.sleep, print)
+        return StepContext(entry, {"node": node}, self.account(rights.reads), lambda: changer, self.sleep, print)
 
 
 @dataclass

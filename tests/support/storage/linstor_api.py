@@ -9,18 +9,18 @@ from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.api.transport import Limits
 from guards.shared.hooks import HOOK_INPUTS, Phase
-from guards.shared.storage import Disks, Entry, StorageKind
+from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.shared.workload_access import AccessRule
 from guards.storage.profile import STEP_READ_GRANTS, profile_of
-from guards.storage.sequence import Sequence
-from guards.storage.steps import Call, system_of
+from guards.storage.sequence import StepSequence
+from guards.storage.steps import StepContext, system_of
 from tests.support.cli.fakeapi import FakeApi, not_found, status
 from tests.support.storage.grants import is_granted
 from tests.support.storage.linstor import NAMESPACE, Json, Linstor
 from tests.support.storage.linstor_metrics import metrics
 
-WIPED = Entry(StorageKind.LINSTOR, Disks.WIPED, NAMESPACE)
-KEPT = Entry(StorageKind.LINSTOR, Disks.KEPT, NAMESPACE)
+WIPED = StorageEntry(StorageKind.LINSTOR, Disks.WIPED, NAMESPACE)
+KEPT = StorageEntry(StorageKind.LINSTOR, Disks.KEPT, NAMESPACE)
 PROXY = f"/api/v1/namespaces/{NAMESPACE}/services/linstor-controller:3370/proxy"
 
 
@@ -95,14 +95,14 @@ class LinstorApi(FakeApi):
         return is_granted(self.grants, verb, group, resource, ("", namespace), name)
 
 
-def run_step(client: Client, entry: Entry, phase: Phase, values: Mapping[str, str]) -> str:
+def run_step(client: Client, entry: StorageEntry, phase: Phase, values: Mapping[str, str]) -> str:
     """Run the real storage step without any patience, and return its result. Raises Refused."""
 
     def never(*_: object) -> Any:
         raise AssertionError("the step waits, or asks for the client that may write")
 
-    call = Call(entry, dict.fromkeys(HOOK_INPUTS, "") | dict(values), client, never, never, print)
-    return Sequence(phase, call, system_of(entry), profile_of(entry), lambda: 0).run(0)
+    call = StepContext(entry, dict.fromkeys(HOOK_INPUTS, "") | dict(values), client, never, never, print)
+    return StepSequence(phase, call, system_of(entry), profile_of(entry), lambda: 0).run(0)
 
 
 def _stored(item: Json) -> Json:

@@ -9,7 +9,7 @@ from ci.cluster.settings import API_PORT, NODE_IP
 from guards.core.rounds import HookRun
 from guards.kube.argo.rounds import read_hook_runs
 from guards.shared.hooks import Phase, encode_call
-from guards.shared.storage import Entry, encode_storage, storage_step_inputs
+from guards.shared.storage import StorageEntry, encode_storage, storage_step_inputs
 from guards.shared.workload_access import AccessRule
 from tests.system.cluster.gate.lab import CLUSTER, ENDED
 from tests.system.cluster.management import Management, Object, Run, wait_for
@@ -30,7 +30,7 @@ class Steps:
         return self.site.argo.namespace
 
     @property
-    def entry(self) -> Entry:
+    def entry(self) -> StorageEntry:
         return cluster_storage_entries(self.site, self.site.clusters[0])[0]
 
     def apply(self, api: str, kind: str, name: str, **body: object) -> None:

@@ -142,7 +142,7 @@ def test_report_has_a_hooks_log_in_text_and_in_documents_only_on_request(
     with cluster.lock:
         put(cluster.person, run("Failed", node("report", "Failed", "main: Error (exit code 3): the hook failed")))
     log = HookLog(hook="afterMachine hook purge", lines=("no usable disk",))
-    monkeypatch.setattr("workflows.live.hook_log.hook_log", lambda *_: log)
+    monkeypatch.setattr("workflows.live.hook_log.read_hook_log", lambda *_: log)
     forms = ("text", "json", "markdown", "html", "json --all", "markdown --all", "html --all")
     shown = [form for form in forms if "no usable disk" in on("report", "-o", *form.split()).stdout]
     assert shown == ["text", "markdown --all", "html --all"]

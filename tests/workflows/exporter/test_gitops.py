@@ -10,8 +10,8 @@ import pytest
 import yaml
 
 from workflows.exporter.files import OtherImage, Unreadable, export
-from workflows.exporter.overlay import GENERATED_HEADER
 from workflows.site import Site
+from workflows.yamls.header import GENERATED_HEADER
 
 MANAGEMENT = Path("overlay/management")
 MINE = {

@@ -9,8 +9,9 @@ import pytest
 
 from ci import reference
 from workflows.exporter.files import HandWritten, export
-from workflows.exporter.overlay import GENERATED_HEADER, render_initial_kustomizations, render_overlay
+from workflows.exporter.overlay import render_initial_kustomizations, render_overlay
 from workflows.site import Site
+from workflows.yamls.header import GENERATED_HEADER
 
 RUNBOOK_FILES = (
     "argo-workflows/capi-rollout-workflowtemplate.yaml",

@@ -10,9 +10,9 @@ from typer.testing import CliRunner
 from workflows import export
 from workflows.cli import app
 from workflows.exporter.changes import Change
-from workflows.exporter.overlay import GENERATED_HEADER
 from workflows.exporter.pool_by_pool import exported_pool_names, restrict_to_pool
 from workflows.site import Site
+from workflows.yamls.header import GENERATED_HEADER
 
 FOLDER = Path("overlay/management/homelab")
 POOLS = ("homelab-control-plane", "homelab-workers", "more")

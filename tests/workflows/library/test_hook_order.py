@@ -10,7 +10,7 @@ from tests.workflows.library.test_simulate import ONE, TWO
 from tests.workflows.library.test_simulate import site as site
 from workflows import Site, simulate
 from workflows.manifests import hooks, trials
-from workflows.plan.hooks import hook_insights
+from workflows.plan.hooks import planned_hook_notices
 
 pytestmark = pytest.mark.thorough
 
@@ -40,13 +40,13 @@ def test_run_parameter_and_plan_have_the_order_of_the_template(config):
     listed = config.parameters_of("default", "lab")["hooks"]
     assert list(select_hook_names(listed, Phase.AFTER_MACHINE, ["workers/web"])) == ORDER
     assert select_hook_names(listed, Phase.AFTER_MACHINE, ["control-plane"]) == ("mount", "storage-rook", "healthy")
-    (insight,) = hook_insights(listed)
+    (insight,) = planned_hook_notices(listed)
     assert insight.what.endswith("afterMachine mount, label (workers/web), storage-rook, healthy, smoke (workers/web)")
 
 
 def test_plan_keeps_the_order_of_a_pool_that_shares_its_hooks():
     pools = {"x": ["a"], "y": ["b"], "z": ["b", "a"]}
-    (insight,) = hook_insights(json.dumps({pool: {"afterMachine": names} for pool, names in pools.items()}))
+    (insight,) = planned_hook_notices(json.dumps({pool: {"afterMachine": names} for pool, names in pools.items()}))
     assert insight.what == "hooks: afterMachine b (y, z), a (x, z)"
 
 

@@ -12,7 +12,7 @@ from guards.shared.log_tail import (
     flatten_hook_message,
     tail_hook_log,
 )
-from workflows.live.hook_log import NODE_ID_ANNOTATION, format_hook_log, hook_log
+from workflows.live.hook_log import NODE_ID_ANNOTATION, format_hook_log, read_hook_log
 
 RUN = SimpleNamespace(name="run-1", failed_hook=("afterMachine hook purge", "n-2"))
 OF_ARGO = 'time="2026-01-05T00:00:00Z" level=info msg="sub-process exited" argo=true\nError: exit status 1\n'
@@ -47,7 +47,7 @@ class Pods:
     ],
 )
 def test_log_is_that_of_the_failed_container_of_the_last_attempt(states: dict, container: str) -> None:
-    assert format_hook_log(hook_log(Pods(**states), "argo", RUN)) == [
+    assert format_hook_log(read_hook_log(Pods(**states), "argo", RUN)) == [
         "The log of afterMachine hook purge ends with:",
         f"  | pod-n-2/log?container={container}",
         "  | \ufffd",
@@ -55,7 +55,7 @@ def test_log_is_that_of_the_failed_container_of_the_last_attempt(states: dict, c
 
 
 def test_pod_that_never_started_has_no_log() -> None:
-    assert hook_log(Pods(main={"waiting": {"reason": "ErrImagePull"}}), "argo", RUN) is None
+    assert read_hook_log(Pods(main={"waiting": {"reason": "ErrImagePull"}}), "argo", RUN) is None
 
 
 def test_deleted_pod_and_missing_permission_are_reported() -> None:
@@ -64,8 +64,8 @@ def test_deleted_pod_and_missing_permission_are_reported() -> None:
 
     start, pods = "The log of afterMachine hook purge cannot be read: ", Pods(main=FAILED)
     pods.get_raw = refuse
-    assert format_hook_log(hook_log(pods, "argo", RUN)) == [f"{start}cannot get pods/log"]
-    assert format_hook_log(hook_log(Pods("n-3"), "argo", RUN)) == [f"{start}its pod no longer exists"]
+    assert format_hook_log(read_hook_log(pods, "argo", RUN)) == [f"{start}cannot get pods/log"]
+    assert format_hook_log(read_hook_log(Pods("n-3"), "argo", RUN)) == [f"{start}its pod no longer exists"]
 
 
 def test_lines_are_bounded_and_have_no_control_characters() -> None:

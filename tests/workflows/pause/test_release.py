@@ -9,7 +9,7 @@ from guards.core.poll import Poll
 from guards.core.run_state import RunState
 from tests.support.core.builders import CP, NOON, WORKERS, old, parameters, pool, snapshot
 from workflows.pause.release import find_parallel_pools, release_pool_command, select_pools
-from workflows.terminal.console import CommandError
+from workflows.terminal.problem import CommandError
 
 POOLS = tuple(
     replace(each, paused=(str(each),)) for each in (pool(CP), pool(WORKERS), pool(WORKERS, name="gpu", uid="gpu"))

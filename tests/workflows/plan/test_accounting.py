@@ -10,7 +10,7 @@ from tests.support.plan.removals import NONE, Manifests, compare, outputs
 from tests.support.verify import topology
 from tests.support.verify.trees import CLUSTER, application, committed, flux, git, newer, written
 from workflows.plan.document import Commits, of_files
-from workflows.plan.files import read
+from workflows.plan.files import analyze_git_range
 from workflows.plan.markdown import render_markdown
 from workflows.plan.screen import render_plan
 
@@ -340,7 +340,7 @@ def test_listed_path_hides_no_machine_that_is_seen_to_be_replaced(tmp_path: Path
 
 def test_path_can_also_be_listed_for_one_call(tmp_path: Path) -> None:
     assert compare(tmp_path, *UNREAD["new chart"]).unevaluated
-    assert read(str(tmp_path), "HEAD", unrelated=("apps",)).unevaluated == {}
+    assert analyze_git_range(str(tmp_path), "HEAD", unrelated=("apps",)).unevaluated == {}
 
 
 def test_each_file_has_its_own_status_and_the_text_lists_them_on_request(tmp_path: Path) -> None:
@@ -364,7 +364,7 @@ def test_deleted_file_symlink_and_submodule_are_accounted_for(commits: str, tmp_
         git(tmp_path, "commit", "-qam", "x")
         written(tmp_path, {"shared/host.yaml": HOST.replace("address: a", "address: b")})
         (tmp_path / "NOTES.md").unlink(missing_ok=True)
-    found = of_files(read(str(tmp_path), commits))
+    found = of_files(analyze_git_range(str(tmp_path), commits))
     assert statuses(found) == {"NOTES.md": "unrelated", "shared/host.yaml": "unread", "vendor": "unread"}
 
 
@@ -376,7 +376,7 @@ def test_file_name_that_is_not_unicode_is_printed(tmp_path: Path) -> None:
 def test_change_outside_the_folder_is_unread(tmp_path: Path) -> None:
     committed(written(tmp_path, TREE | APP))
     written(tmp_path, {"by.yaml": flux("lab", "lab", ", patches: [a]")})
-    assert statuses(of_files(read(str(tmp_path / "lab"), "HEAD"))) == {"by.yaml": "unread"}
+    assert statuses(of_files(analyze_git_range(str(tmp_path / "lab"), "HEAD"))) == {"by.yaml": "unread"}
 
 
 CHART = {
@@ -407,7 +407,7 @@ def test_rendered_chart_is_understood_unless_helm_sees_less_than_the_applier(
     more, after, status, tool, tmp_path
 ) -> None:
     written(committed(written(tmp_path, CHART | more)), after)
-    assert statuses(of_files(read(str(tmp_path), "HEAD", tool("helm")))) == dict.fromkeys(after, status)
+    assert statuses(of_files(analyze_git_range(str(tmp_path), "HEAD", tool("helm")))) == dict.fromkeys(after, status)
 
 
 @pytest.mark.parametrize(
@@ -424,4 +424,4 @@ def test_rendered_chart_is_understood_unless_helm_sees_less_than_the_applier(
 def test_chart_that_reads_the_clock_gets_no_all_clear(action, values, status, tool, tmp_path) -> None:
     committed(written(tmp_path, CHART | {"chart/templates/a.yaml": "# {{" + action + "}}\n"}))
     written(tmp_path, {"chart/values.yaml": values})
-    assert statuses(of_files(read(str(tmp_path), "HEAD", tool("helm")))) == {"chart/values.yaml": status}
+    assert statuses(of_files(analyze_git_range(str(tmp_path), "HEAD", tool("helm")))) == {"chart/values.yaml": status}

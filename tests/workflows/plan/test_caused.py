@@ -7,7 +7,7 @@ import pytest
 from tests.support.plan.removals import Manifests, compare
 from tests.support.verify.trees import CLUSTER, committed, flux, said, written
 from workflows.plan.document import of_files
-from workflows.plan.files import read
+from workflows.plan.files import analyze_git_range
 from workflows.plan.range_analysis import RangeAnalysis
 
 pytestmark = pytest.mark.thorough
@@ -52,13 +52,13 @@ def test_error_is_shown_once_and_only_for_the_range_that_causes_it(case: str, tm
 
     committed(tmp_path)
     shifted = {path: f"# a comment\n{text}" for path, text in mistake.items()}
-    assert errors(read(str(written(tmp_path, shifted)), "HEAD")) == []
+    assert errors(analyze_git_range(str(written(tmp_path, shifted)), "HEAD")) == []
 
 
 def test_old_error_in_a_renamed_file_is_not_new(tmp_path: Path) -> None:
     committed(written(tmp_path, TREE | {"web/a.yaml": TEMPLATE}))
     (tmp_path / "web/a.yaml").rename(tmp_path / "web/b.yaml")
-    assert errors(read(str(tmp_path), "HEAD")) == []
+    assert errors(analyze_git_range(str(tmp_path), "HEAD")) == []
 
 
 def test_old_error_does_not_hide_the_same_one_in_another_file(tmp_path: Path) -> None:

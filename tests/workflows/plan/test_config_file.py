@@ -8,7 +8,7 @@ from tests.support.cli.fixtures import ROOT
 from tests.support.verify.trees import committed, written
 from workflows.exporter import export
 from workflows.plan.document import Commits, of_files
-from workflows.plan.files import read
+from workflows.plan.files import analyze_git_range
 
 pytestmark = pytest.mark.thorough
 
@@ -37,7 +37,7 @@ def planned(folder: Path, path: str, old: str, new: str, *, exported: bool = Fal
     written(folder, {path: text.replace(old, new)})
     if exported:
         export(folder / "rollout.yaml", folder)
-    return of_files(read(str(folder), "HEAD"))
+    return of_files(analyze_git_range(str(folder), "HEAD"))
 
 
 @pytest.mark.parametrize("case", EDITS)
@@ -46,7 +46,7 @@ def test_setting_of_machines_is_unread_until_it_is_exported(case: str, folder: P
     assert (found.unread, [each.status for each in found.files]) == ((f"{folder}/rollout.yaml",), ["unread"])
     assert [each.commands[0].split()[1] for each in found.insights] == ["export"]
     export(folder / "rollout.yaml", folder)
-    found = of_files(read(str(folder), "HEAD"))
+    found = of_files(analyze_git_range(str(folder), "HEAD"))
     assert (len(found.clusters), found.unread, {each.status for each in found.files}) == (1, (), {"understood"})
 
 

@@ -7,7 +7,7 @@ import pytest
 from tests.support.verify import topology
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, committed, git, newer, written
 from workflows.live.insight import Level
-from workflows.plan.files import NoPools, read
+from workflows.plan.files import NoPools, analyze_git_range
 from workflows.plan.range_analysis import RangeAnalysis
 
 PATCH = "machine: {install: {disk: /dev/sda}}"
@@ -25,7 +25,7 @@ def edited(*edits: tuple[str, str], text: str = CLUSTER) -> dict[str, str]:
 def change(folder: Path, files: dict[str, str]) -> RangeAnalysis:
     """Commit a complete cluster, write these files on top without committing, and return the changes."""
     committed(written(folder, KUSTOMIZED))
-    return read(str(written(folder, files)), "HEAD")
+    return analyze_git_range(str(written(folder, files)), "HEAD")
 
 
 def why(found: RangeAnalysis) -> dict[str, tuple[str, ...]]:
@@ -78,7 +78,7 @@ def test_plan_shows_the_index_of_a_changed_talos_patch_but_not_its_content(
     """Check that a changed Talos patch is identified only by its list index, without even the keys inside it."""
     two = TALOS.replace("}", f", {field}: {patches}}}")
     committed(written(tmp_path, KUSTOMIZED | edited((TALOS, two))))
-    found = read(str(written(tmp_path, edited((TALOS, two.replace("a: 2", "a: 3"))))), "HEAD")
+    found = analyze_git_range(str(written(tmp_path, edited((TALOS, two.replace("a: 2", "a: 3"))))), "HEAD")
     assert why(found) == {"homelab-cp": (f"controlPlaneConfig.controlplane.{field}[1]",)}
 
 
@@ -112,20 +112,23 @@ def test_revision_ranges_follow_git_semantics(tmp_path: Path) -> None:
     committed(written(tmp_path, newer("storage")))
     git(tmp_path, "checkout", "-q", "feature")
     written(tmp_path, newer("cp"))
-    pools = {commits: sorted(why(read(str(tmp_path), commits))) for commits in ("main..", "main..feature", "HEAD")}
+    pools = {
+        commits: sorted(why(analyze_git_range(str(tmp_path), commits)))
+        for commits in ("main..", "main..feature", "HEAD")
+    }
     assert pools == {
         "main..": ["homelab-workers"],
         "main..feature": ["homelab-workers"],
         "HEAD": ["homelab-cp", "homelab-workers"],  # back to the version before, and the edit
     }
-    assert sorted(why(read(str(tmp_path), "feature..main"))) == ["homelab-storage"]
-    assert why(read(str(tmp_path), "HEAD..")) == {}
+    assert sorted(why(analyze_git_range(str(tmp_path), "feature..main"))) == ["homelab-storage"]
+    assert why(analyze_git_range(str(tmp_path), "HEAD..")) == {}
 
 
 def test_folder_without_pools_raises_no_pools(tmp_path: Path) -> None:
     committed(written(tmp_path, SETTINGS))
     with pytest.raises(NoPools):
-        read(str(tmp_path), "HEAD")
+        analyze_git_range(str(tmp_path), "HEAD")
 
 
 @pytest.mark.thorough
@@ -140,7 +143,7 @@ def test_commit_is_infeasible_if_it_rolls_out_several_machine_deployments_or_max
 def test_plan_accepts_an_old_nonzero_max_surge_in_a_pool_that_the_commit_does_not_roll_out(tmp_path: Path) -> None:
     surging = CLUSTER.replace('"0%"', "1")
     committed(written(tmp_path, KUSTOMIZED | {"lab/all.yaml": surging}))
-    assert errors(read(str(written(tmp_path, newer("storage", text=surging))), "HEAD")) == set()
+    assert errors(analyze_git_range(str(written(tmp_path, newer("storage", text=surging))), "HEAD")) == set()
 
 
 @pytest.mark.thorough
@@ -156,7 +159,7 @@ def test_plan_does_not_validate_a_cluster_that_the_commit_leaves_unchanged(tmp_p
     other = {"south/all.yaml": CLUSTER.replace("homelab", "south").replace('"0%"', "1")}
     other["south/kustomization.yaml"] = KUSTOMIZED["lab/kustomization.yaml"]
     committed(written(tmp_path, KUSTOMIZED | other))
-    found = read(str(written(tmp_path, newer("workers"))), "HEAD")
+    found = analyze_git_range(str(written(tmp_path, newer("workers"))), "HEAD")
     assert (list(why(found)), found.notices) == (["homelab-workers"], ())
 
 
@@ -172,7 +175,7 @@ def test_plan_command_rejects_a_minor_upgrade_that_would_deadlock_the_argo_cd_sy
 ) -> None:
     both = edited(("v1.36.1", "v1.37.0"), text=newer("storage", "v1.36.0")["lab/all.yaml"])
     committed(written(tmp_path, KUSTOMIZED | newer("storage", "v1.36.0") | {"argocd/cm.yaml": "a: 1\n"}))
-    found = read(str(written(tmp_path, both)), "HEAD")
+    found = analyze_git_range(str(written(tmp_path, both)), "HEAD")
     assert {each.rule for each in found.notices} >= {"health-override", ""}
     (waits,) = (each.what for each in found.notices if not each.rule)
     assert waits.startswith("MachineDeployment homelab-workers: a deleted worker")
@@ -197,11 +200,11 @@ def test_cluster_class_pools_are_replaced_on_version_or_template_change(tmp_path
     committed(written(tmp_path, topology.TREE))
     newer = topology.changed("lab.yaml", "v1.36.1", "v1.36.2")
     version = ("topology.version v1.36.1 → v1.36.2",)
-    found = why(read(str(written(tmp_path, newer)), "HEAD"))
+    found = why(analyze_git_range(str(written(tmp_path, newer)), "HEAD"))
     assert found == dict.fromkeys(("lab-control-plane", "lab-one", "lab-two"), version)
     committed(tmp_path)
     other = topology.changed("class.yaml", "name: config", "name: config-2")
     written(tmp_path, other | {"config-2.yaml": topology.config("config-2", "v1.12")})
-    found = why(read(str(tmp_path), "HEAD"))
+    found = why(analyze_git_range(str(tmp_path), "HEAD"))
     reason = (f"ClusterClass or topology change in {tmp_path}/class.yaml:16",)
     assert found == dict.fromkeys(("lab-one", "lab-two"), reason)

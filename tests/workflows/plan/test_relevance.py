@@ -7,7 +7,7 @@ import pytest
 from tests.support.plan.removals import Manifests, compare, outputs
 from tests.support.verify.trees import CLUSTER, REPOSITORY, application, committed, flux, git, newer, written
 from workflows.plan.document import Commits, of_files
-from workflows.plan.files import read
+from workflows.plan.files import analyze_git_range
 from workflows.plan.repeats import MAX_REASONS, truncate_reasons
 from workflows.plan.screen import render_plan
 
@@ -183,7 +183,7 @@ def test_uncommitted_manifests_are_named_if_the_range_leaves_them_out(
     commits: str, edit: Manifests, named: bool, tmp_path: Path
 ) -> None:
     committed(written(committed(written(tmp_path, TREE)), {"README.md": "Notes\n"}))
-    notes = read(str(written(tmp_path, edit)), commits).notes
+    notes = analyze_git_range(str(written(tmp_path, edit)), commits).notes
     assert any(path in note for note in notes for path in edit) is named
 
 
@@ -198,11 +198,11 @@ def test_applied_path_is_looked_up_in_each_commit_and_not_on_disk(tmp_path: Path
     git(tmp_path, "remote", "add", "origin", REPOSITORY)
     git(tmp_path, "mv", "old", "lab")
     committed(written(tmp_path, BUMP | {"app.yaml": application()}))
-    plan = of_files(read(str(tmp_path), "HEAD~.."))
+    plan = of_files(analyze_git_range(str(tmp_path), "HEAD~.."))
     assert ([pool.name for pool in plan.clusters[0].pools], plan.unread) == (["homelab-workers"], ())
     committed(written(tmp_path, {"app.yaml": application(source="path: old")}))  # git has left no such folder
     (tmp_path / "old").mkdir()
-    assert ("build", "error") in rules(of_files(read(str(tmp_path), "HEAD~..")))
+    assert ("build", "error") in rules(of_files(analyze_git_range(str(tmp_path), "HEAD~..")))
 
 
 @pytest.mark.thorough

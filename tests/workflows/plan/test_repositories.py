@@ -14,7 +14,7 @@ from tests.support.verify import topology
 from tests.support.verify.trees import CLUSTER, application, committed, flux, newer, report, written
 from tests.workflows.plan.test_files import errors, why
 from workflows.plan.document import of_files
-from workflows.plan.files import read
+from workflows.plan.files import analyze_git_range
 from workflows.plan.screen import format_headline
 
 pytestmark = pytest.mark.thorough
@@ -168,7 +168,10 @@ def test_helm_chart_is_planned_from_its_rendered_output_only_if_a_helm_binary_is
     helm.chmod(0o755)
     folder = committed(written(tmp_path / "tree", CHART))
     committed(written(folder, {"chart/templates/all.yaml": newer("workers")["lab/all.yaml"]}))
-    rendered, unrendered = of_files(read(str(folder), commits, str(helm))), of_files(read(str(folder), commits))
+    rendered, unrendered = (
+        of_files(analyze_git_range(str(folder), commits, str(helm))),
+        of_files(analyze_git_range(str(folder), commits)),
+    )
     assert (format_headline(rendered.clusters[0]).partition(";")[0], rendered.unread) == (
         "feasible: 4 machines to replace",
         (),
@@ -209,7 +212,7 @@ def test_plan_reports_that_it_cannot_evaluate_a_changed_version_or_values_of_an_
     before = INPUTS[case]
     assert of_files(compare(tmp_path, before, {"README.md": "Notes\n"})).unread == ()
     for after in ({path: text.replace(*UPGRADE) for path, text in before.items()}, before | {"by.yaml": ""}):
-        (name,) = of_files(read(str(written(tmp_path, after)), "HEAD")).unread
+        (name,) = of_files(analyze_git_range(str(written(tmp_path, after)), "HEAD")).unread
         assert name.endswith("edge")
 
 

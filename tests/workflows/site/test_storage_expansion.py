@@ -8,7 +8,7 @@ import yaml
 from guards.flags import read_parameters
 from guards.shared.check_specs import decode_checks
 from guards.shared.hooks import Phase, select_hook_names
-from guards.shared.storage import Disks, Entry, StorageKind, parse_storage
+from guards.shared.storage import Disks, StorageEntry, StorageKind, parse_storage
 from guards.shared.workload_access import KUBECONFIGS_SECRET, storage_secret_name
 from guards.storage.profile import profile_of, retry_timeout_seconds
 from tests.support.export.hooked import EXAMPLE, NOTIFY, by_name
@@ -62,8 +62,11 @@ def test_entry_of_a_cluster_replaces_the_one_for_the_same_namespace_and_watch_mo
     own = [ROOK | {"disks": "kept", "grace": "1m"}, ROOK | {"namespace": "second"}]
     site = site_with(ROOK, clusters=({}, {"storage": own}, {"enforce": False}))
     assert [cluster_storage_entries(site, each) for each in site.clusters] == [
-        (Entry(StorageKind.ROOK, Disks.WIPED, "rook-ceph", 300),),
-        (Entry(StorageKind.ROOK, Disks.KEPT, "rook-ceph", 60), Entry(StorageKind.ROOK, Disks.WIPED, "second", 300)),
+        (StorageEntry(StorageKind.ROOK, Disks.WIPED, "rook-ceph", 300),),
+        (
+            StorageEntry(StorageKind.ROOK, Disks.KEPT, "rook-ceph", 60),
+            StorageEntry(StorageKind.ROOK, Disks.WIPED, "second", 300),
+        ),
         (),
     ]
     assert site.own_parameters(site.clusters[2]) == {}
@@ -126,7 +129,7 @@ def test_plan_shows_the_expansion_in_every_form(tmp_path: Path) -> None:
         " ".join(render_markdown(found)),
         " ".join(line for line, _ in render_plan(found, 999)),
     )
-    tested = profile_of(Entry(StorageKind.ROOK, Disks.WIPED, "rook-ceph")).tested
+    tested = profile_of(StorageEntry(StorageKind.ROOK, Disks.WIPED, "rook-ceph")).tested
     for text in (
         f"storage-rook: namespace rook-ceph, disks wiped, copies are discarded after 5m; {tested}",
         "storage-rook: checks: storage-rook/",

@@ -152,7 +152,7 @@ def test_plan_command_exits_2_if_reading_a_git_commit_exceeds_the_memory_limit(m
     def greedy(*_: str) -> None:
         raise MemoryError
 
-    monkeypatch.setattr("workflows.plan.files.read", greedy)
+    monkeypatch.setattr("workflows.plan.files.analyze_git_range", greedy)
     result = CliRunner().invoke(app, ["plan", "--git", "HEAD"])
     assert result.exit_code == 2
     assert "more than 2,048 MiB of memory" in result.stderr

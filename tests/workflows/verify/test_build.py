@@ -72,7 +72,7 @@ def test_build_error_suggests_kustomize_build_or_an_editor_command(
 @pytest.mark.parametrize("prints", ["", "helm template lab"])
 @pytest.mark.parametrize("level", Level)
 def test_finding_for_unverifiable_content_suggests_a_command_to_render_and_verify_it(level: Level, prints: str) -> None:
-    """An `add_unsupported` warning means that external objects were not loaded, so it marks the build as
+    """An `unread` warning means that external objects were not loaded, so it marks the build as
     incomplete (`partial`).
     """
     build = Build("lab", build_command=prints)

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import written
-from workflows.terminal.console import CommandError
 from workflows.terminal.helm import find_helm
+from workflows.terminal.problem import CommandError
 from workflows.verify import charts
 from workflows.verify.charts import Charts, Release
 from workflows.verify.findings import VerifyFinding

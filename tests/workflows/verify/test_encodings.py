@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import CLUSTER, committed, flux, report, said, written
-from workflows.plan.files import read
+from workflows.plan.files import analyze_git_range
 from workflows.verify import files
 from workflows.yamls.reading import MAX_YAML_DEPTH
 
@@ -26,7 +26,7 @@ def test_crlf_and_byte_order_mark_do_not_change_findings(mark: str, newline: str
     expected = report(committed(written(tmp_path, TREE))).findings
     written(tmp_path, {path: mark + text.replace("\n", newline) for path, text in TREE.items()})
     assert ([each.rule for each in expected], report(tmp_path).findings) == (["max-surge"], expected)
-    found = read(str(tmp_path), "HEAD")
+    found = analyze_git_range(str(tmp_path), "HEAD")
     assert (found.rollouts, found.removals) == ({}, {})
     # Flux may read its ignore file differently now, and with it the file that it ignores.
     assert [each.rule for each in found.notices] == ["unread"] * 2
@@ -46,7 +46,7 @@ def test_file_size_limit_also_applies_to_files_read_from_git_commits(
     monkeypatch.setattr(files, "MAX_FILE_BYTES", len(CLUSTER))
     committed(written(tmp_path, {"all.yaml": CLUSTER}))
     committed(written(tmp_path, {"large.yaml": "#" * (len(CLUSTER) + 1)}))
-    assert [each.rule for each in read(str(tmp_path), "HEAD~1..").notices] == ["not-yaml"]
+    assert [each.rule for each in analyze_git_range(str(tmp_path), "HEAD~1..").notices] == ["not-yaml"]
 
 
 @pytest.mark.parametrize(("text", "cause"), [("a:\n\tb: 1\n", "a tab"), ("a:\xa01\nb: 2\n", "U+00A0")])

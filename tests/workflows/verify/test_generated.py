@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, committed, newer, report, written
-from workflows.plan.files import read
+from workflows.plan.files import analyze_git_range
 from workflows.yamls.header import GENERATED_HEADER, LEGACY_GENERATED_HEADER
 
 SURGING = CLUSTER.replace("maxSurge: 0", "maxSurge: 1")
@@ -39,4 +39,4 @@ def test_a_file_of_your_own_is_still_opened() -> None:
 def test_plan_suggests_the_config_file_too() -> None:
     committed(written(Path(), KUSTOMIZED | {"lab/all.yaml": GENERATED_HEADER + CLUSTER, "rollout.yaml": ""}))
     written(Path(), newer("cp", text=GENERATED_HEADER + SURGING))
-    assert {each.commands for each in read(".", "HEAD").notices if each.rule == "max-surge"} == {(HERE,)}
+    assert {each.commands for each in analyze_git_range(".", "HEAD").notices if each.rule == "max-surge"} == {(HERE,)}

@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from tests.support.verify.trees import CLUSTER, SETTINGS, application, committed, ruled, written
-from workflows.plan.files import read
+from workflows.plan.files import analyze_git_range
 from workflows.verify.rules.successors import check_successors as patches
 
 OPERATIONS = [{"op": "add", "path": "/machine/install/disk", "value": "/dev/vda"}]
@@ -102,7 +102,7 @@ def test_plan_rejects_a_talos_upgrade_that_is_incompatible_with_the_config_patch
     committed(written(tmp_path, files | SETTINGS))
 
     def errors(text: str) -> list[str]:
-        objections = read(str(written(tmp_path, {"lab/all.yaml": text})), "HEAD").notices
+        objections = analyze_git_range(str(written(tmp_path, {"lab/all.yaml": text})), "HEAD").notices
         return [each.what for each in objections if each.rule == "talos-patch" and each.level == "error"]
 
     assert errors(old.replace("v1.34.1", "v1.34.2")) == []

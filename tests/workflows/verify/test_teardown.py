@@ -11,7 +11,7 @@ from tests.support.verify.pruning import ARGO, FLUX
 from tests.support.verify.trees import CLUSTER, REPOSITORY, application, committed, flux, loaded, report, written
 from workflows.manifests.admission import objects
 from workflows.plan.document import of_files
-from workflows.plan.files import read
+from workflows.plan.files import analyze_git_range
 from workflows.verify.appliers.pruning import PruneOutcome, predict_pruning
 from workflows.verify.findings import VerifyFinding
 from workflows.verify.judge import CHANGE_RULES
@@ -224,7 +224,7 @@ def test_verify_and_plan_fail_and_plan_lists_the_machines_as_deleted(tmp_path: P
     committed(written(tmp_path, change(tmp_path, BASE | PROTECTED)))
     written(tmp_path, change(tmp_path, after))
     assert [str(each.level) for each in report(tmp_path).findings if each.rule == "teardown"] == ERROR
-    plan = of_files(read(str(tmp_path), "HEAD"))
+    plan = of_files(analyze_git_range(str(tmp_path), "HEAD"))
     assert (plan.exit, {each.rule for each in plan.insights if each.level == "error"}) == (3, {"teardown"})
     assert sorted(deleted(plan)) == ["homelab-cp", "homelab-storage", "homelab-workers"]
     assert not any("The machines stay" in each for each in outputs(plan))

@@ -7,7 +7,7 @@ from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.argo.queue import in_queue_since
 from guards.kube.argo.run_status import is_suspended
 from guards.kube.fields import creation_time, describe_object, get_label, get_str, get_time
-from guards.kube.lease.holder import FINISHED, Holder
+from guards.kube.lease.holder import FINISHED_PHASES, Holder
 from guards.kube.ports import Object
 from guards.shared.durations import format_duration
 from guards.shared.naming import lease_name
@@ -28,7 +28,7 @@ def check_blocking_runs(facts: DoctorFacts) -> Iterator[ResultRow]:
     namespace = facts.site.argo.namespace
     open_runs = {}
     for run in facts.list_objects(WORKFLOW, namespace):
-        if get_str(run, "status", "phase") not in FINISHED:
+        if get_str(run, "status", "phase") not in FINISHED_PHASES:
             open_runs[get_str(run, "metadata", "name")] = run
 
     rows = []

@@ -1,8 +1,5 @@
 """Account for every file that a git range changes. A file counts as unread until its effect is known.
 
-An applier is an Argo CD Application, a Flux object or a folder that applies manifests. A doubt is a change whose effect
-on machines cannot be predicted.
-
 Reading order:
 
 - `model`: the range, a difference between two objects, and a doubt.

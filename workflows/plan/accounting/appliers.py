@@ -1,7 +1,6 @@
 """Decide what a change of an applier, or of its files, can do beyond the objects that were rendered.
 
-An applier is an Argo CD Application, a Flux object or a folder that applies manifests. Comparing its rendered objects
-at both commits can miss a change in two ways:
+Comparing its rendered objects at both commits can miss a change in two ways:
 
 - It may apply objects that `plan` has never seen, as after a version bump of a remote chart. The result is a `Doubt`.
 - Its objects are known, but a field that `plan` does not evaluate may alter them. The result is a `BlindSpot`.

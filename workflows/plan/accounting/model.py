@@ -1,9 +1,8 @@
 """The data types with which `plan` accounts for each file that a git range changes.
 
-An applier is an Argo CD Application, a Flux object or a plain folder that applies manifests. `plan` renders every
-applier at both ends of the `GitRange`, and each object that is not the same is a `Difference`. Rendering is not always
-complete: a variable may come from a Secret, for example. An object can then change in the cluster although its rendered
-manifest stays the same, and a `BlindSpot` says why.
+`plan` renders every applier at both ends of the `GitRange`, and each object that is not the same is a `Difference`.
+Rendering is not always complete: a variable may come from a Secret, for example. An object can then change in the
+cluster although its rendered manifest stays the same, and a `BlindSpot` says why.
 
 A change that may reach a machine in a way that `plan` cannot predict becomes a `Doubt`. In the end, each changed file
 gets a `FileAccount`, which says that it is understood, unrelated to machines, or unread because of a doubt.

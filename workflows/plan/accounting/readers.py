@@ -1,8 +1,8 @@
 """Find the changed files that each applier reads, and pair the appliers of the two commits.
 
-An applier is an Argo CD Application, a Flux object or a folder that applies manifests. An `ApplierChange` joins its two
-versions. A file can affect it directly, as a manifest or a patch of its build. A file can also affect it from upstream,
-as when a parent Kustomization patches the applier's own manifest or the ConfigMap with its variables.
+An `ApplierChange` joins its two versions. A file can affect it directly, as a manifest or a patch of its build. A file
+can also affect it from upstream, as when a parent Kustomization patches the applier's own manifest or the ConfigMap
+with its variables.
 """
 
 import os

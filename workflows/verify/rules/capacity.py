@@ -1,8 +1,8 @@
 """Count the hosts on which the machines of each pool can run.
 
 A total is not enough, because a pool's `hostSelector` can confine it to some of the hosts. Three control-plane machines
-that select three hosts cannot lose one, however many worker hosts are free. A `Demand` pairs a set of hosts with the
-pools that have no others, so that the caller can compare the two numbers.
+that select three hosts cannot lose one, however many worker hosts are free. A `HostDemand` pairs a set of hosts with
+the pools that have no others, so that the caller can compare the two numbers.
 """
 
 from collections.abc import Iterator, Sequence
@@ -47,7 +47,7 @@ class Pool(NamedTuple):
         return True
 
 
-class Demand(NamedTuple):
+class HostDemand(NamedTuple):
     """Some pools, and the only hosts on which their machines can run."""
 
     pools: list[Pool]
@@ -81,7 +81,7 @@ def find_pools_and_hosts(tree: Tree, applied: AppliedObject) -> tuple[list[Pool]
     return pools, hosts
 
 
-def compute_demands(pools: Sequence[Pool], hosts: Sequence[Object]) -> Iterator[Demand]:
+def compute_demands(pools: Sequence[Pool], hosts: Sequence[Object]) -> Iterator[HostDemand]:
     """Yield the demand on the hosts that each pool selects, and then on all hosts.
 
     For example, if pool A selects the hosts 1 to 4 and pool B only 1 and 2, then A's four hosts must hold the machines
@@ -97,8 +97,8 @@ def compute_demands(pools: Sequence[Pool], hosts: Sequence[Object]) -> Iterator[
             # A pool that selects no host of the tree may have hosts that are labelled elsewhere.
             if selection <= names and (selection or not names):
                 confined.append(pool)
-        yield Demand(confined, names)
-    yield Demand(list(pools), {host.name for host in hosts})
+        yield HostDemand(confined, names)
+    yield HostDemand(list(pools), {host.name for host in hosts})
 
 
 def _find_pools(tree: Tree, applied: AppliedObject, machine_kind: str) -> Iterator[Pool]:

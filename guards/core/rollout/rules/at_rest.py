@@ -8,7 +8,7 @@ from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.rollout.rules.budget import control_plane_violations
 from guards.core.rollout.rules.down_machines import is_down_unexpectedly
-from guards.core.rollout.rules.outlook import has_work
+from guards.core.rollout.rules.outlook import has_permits_or_hooks_left
 from guards.core.rollout.tracking.completion import is_outdated, pending_topology_change
 from guards.core.rollout.tracking.connectivity import counts_as_down
 from guards.parameters import Scope
@@ -28,7 +28,7 @@ def is_at_rest(poll: Poll) -> bool:
     for pool in poll.pools:
         if is_outdated(poll.snapshot, pool) or pending_topology_change(poll.snapshot, pool):
             return False
-    if has_work(poll) or poll.snapshot.cluster.deleting:
+    if has_permits_or_hooks_left(poll) or poll.snapshot.cluster.deleting:
         return False
     return not any(control_plane_violations(poll))
 

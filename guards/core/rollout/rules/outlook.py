@@ -50,7 +50,7 @@ def has_repairs(poll: Poll) -> bool:
     return _has_due_hooks(poll)
 
 
-def has_work(poll: Poll) -> bool:
+def has_permits_or_hooks_left(poll: Poll) -> bool:
     """Return whether the run still has a permit to grant or a hook to run.
 
     This can be true even when all machines are up to date.

@@ -18,7 +18,7 @@ from guards.core.wording import join_truncated
 from guards.parameters import SCOPES, Scope
 
 
-def lifecycle_rank(machine: Machine) -> LifecycleStage:
+def lifecycle_stage_of(machine: Machine) -> LifecycleStage:
     """Return the lifecycle stage that the machine is in."""
     if machine.deleting_since is not None:
         return LifecycleStage.DELETING
@@ -50,7 +50,7 @@ def note_milestones(poll: Poll) -> RunState:
 
 
 def _furthest_milestone(before: Milestone | None, machine: Machine, now: datetime) -> Milestone:
-    reached = lifecycle_rank(machine)
+    reached = lifecycle_stage_of(machine)
     if before is not None and before.rank >= reached:
         return before
     return Milestone(name=machine.name, scope=machine.scope, rank=reached, at=now, pool=machine.pool)

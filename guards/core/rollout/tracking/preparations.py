@@ -87,7 +87,7 @@ def _find_blamed_hooks(poll: Poll, preparations: dict[str, Preparation]) -> dict
     return blamed
 
 
-def may_leave(poll: Poll, machine: str) -> bool:
+def is_removable_now(poll: Poll, machine: str) -> bool:
     """Return whether a controller can remove the machine now, with or without a permit."""
     for pool in poll.snapshot.pools:
         if any(removable.name == machine for removable in machines_about_to_go(poll, pool)):
@@ -145,7 +145,7 @@ def _update_preparation(poll: Poll, machine_name: str, preparation: Preparation)
     stable_at = preparation.stable_at
     is_settling = stable_at is not None and now < stable_at and all(map(_is_stable_for_wait, obstacles))
     # Argo reports the end of a hook only after Resume, so a suspension counts even if the hook seems to be running.
-    is_unhindered = is_running or is_settling or may_leave(poll, machine_name)
+    is_unhindered = is_running or is_settling or is_removable_now(poll, machine_name)
     is_excused = is_unhindered and not poll.run_state.workflow.suspended
     awaits_only_hooks = {wait.rule for wait in obstacles} == {"hook"}
     return replace(

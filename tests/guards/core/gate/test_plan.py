@@ -5,7 +5,7 @@ import pytest
 from guards.core.gate.plan import Turn, all_holds, current_set_names, is_in_step, permits_to_grant, plan
 from guards.core.outcomes import Outcome, ProbeResults, Status
 from guards.core.replacements import Departure
-from guards.core.rollout.rules.outlook import find_dead_end, has_repairs, has_work
+from guards.core.rollout.rules.outlook import find_dead_end, has_permits_or_hooks_left, has_repairs
 from guards.core.run_state import WorkflowState
 from guards.core.verdict import Finding
 from guards.shared.preconditions import Probe
@@ -107,7 +107,7 @@ WORK = {
 @pytest.mark.parametrize(("state", "work", "repairs"), **cases(WORK))
 def test_run_has_work_left_while_a_pool_in_its_scope_needs_a_machine_removed_or_repaired(state, work, repairs):
     poll = make_poll(**state)
-    assert (has_work(poll), has_repairs(poll)) == (work, repairs)
+    assert (has_permits_or_hooks_left(poll), has_repairs(poll)) == (work, repairs)
 
 
 RESTORED = {"run_state": {"restored": "Machines"}}
@@ -165,7 +165,7 @@ def test_pool_counts_as_permanently_blocked_if_waiting_cannot_fix_the_cause(rule
 def test_after_machine_hooks_may_run_once_the_new_machines_node_is_ready(successor, due):
     stored = [record("w", "w-1", pending=(Departure("w-0"),))]
     poll = make_poll(w=f"{successor} new new", records=stored, hooks='{"": {"afterMachine": ["purge"]}}')
-    assert (has_work(poll), has_repairs(poll)) == (due, due)
+    assert (has_permits_or_hooks_left(poll), has_repairs(poll)) == (due, due)
 
 
 @pytest.mark.parametrize(("revoked", "allowed"), [(10, ()), (80, ("cp-1",))])

@@ -9,7 +9,7 @@ from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.rules.pause_commands import pause_commands, unpaused_rolling_pools
 from guards.core.rollout.rules.spec_changes import find_fatal_changes, spec_change_verdict
-from guards.core.rollout.tracking.milestones import lifecycle_rank, note_milestones
+from guards.core.rollout.tracking.milestones import lifecycle_stage_of, note_milestones
 from guards.core.run_state import LifecycleStage, Milestone, Progress, RunState
 from guards.core.verdict import Verdict
 from tests.support.core.builders import (
@@ -111,7 +111,7 @@ def test_lifecycle_stages_of_a_machine_are_numbered_in_order_from_creation_to_de
         machine("w-1"),
         deleting("w-1", ready=Ready.TRUE),
     )
-    assert [lifecycle_rank(each) for each in way] == [0, 1, 2, 3, 4]
+    assert [lifecycle_stage_of(each) for each in way] == [0, 1, 2, 3, 4]
 
 
 def test_time_of_last_progress_is_tracked_separately_for_the_control_plane_and_the_workers() -> None:

@@ -148,7 +148,7 @@ def test_report_step_mentions_both_errors_if_releasing_the_lease_and_sending_the
 ) -> None:
     world = bench("second-failure")
     ended(world, world.run())
-    monkeypatch.setattr("guards.steps.ending.release", lambda *_: "; the Lease could not be released")
+    monkeypatch.setattr("guards.steps.ending.release_lease", lambda *_: "; the Lease could not be released")
     assert "released; notification not sent: " in step(world, receiver(tmp_path), "report").sentence
 
 

@@ -22,7 +22,7 @@ from guards.kube.access import LEASE, WORKFLOW, Kind
 from guards.kube.errors import Conflict, Forbidden, KubeError, Malformed, Unreachable
 from guards.output.journal import Journal
 from guards.parameters import Parameters, Scope
-from guards.runner.session import LeaseSession, release
+from guards.runner.session import LeaseSession, release_lease
 from guards.simulator import faults
 from guards.simulator.simulation import Simulation
 from tests.support.core.builders import down, machine, old, pool, snapshot
@@ -343,7 +343,7 @@ def test_storing_a_steps_result_keeps_remediation_records_written_by_another_pro
 
 
 def ended(pod: Pod, exit: Exit = Exit.REFUSED, sentence: str = "two machines are down") -> str:
-    return release(pod, pod.world, pod.parameters, Result(exit, sentence))  # type: ignore[arg-type]
+    return release_lease(pod, pod.world, pod.parameters, Result(exit, sentence))  # type: ignore[arg-type]
 
 
 def failing(error: KubeError, seconds: float, since: float) -> Callable[[float], KubeError | None]:

@@ -14,12 +14,12 @@ from guards.shared.remedies import Risk
 from guards.shared.sentences import format_with_remedies
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.cloudnativepg.profile import profile
-from guards.storage.copies import Copies, LastCopy, copies_of
+from guards.storage.copies import NodeHold, StorageReport, copies_of
 from tests.support.golden_cases import assert_golden
 from tests.support.storage.cloudnativepg import CLAIMS, KEPT, VOLUMES, WIPED, World, on, ready
 
 
-def copies(world: World) -> Copies:
+def copies(world: World) -> StorageReport:
     return copies_of(KEPT, world.account(profile(KEPT).reads))
 
 
@@ -108,7 +108,7 @@ def test_a_single_instance_on_a_dead_node_does_not_block_the_drain_that_repairs_
 WINDOW = {"nodeMaintenanceWindow": {"inProgress": True, "reusePVC": True}}
 
 
-def undrainable(world: World) -> list[LastCopy]:
+def undrainable(world: World) -> list[NodeHold]:
     return [each for each in copies(world).last if each.rule == "storage-setup" and each.only_blocks_drain]
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from guards.storage.cloudnativepg import steps
 from guards.storage.receipt import VERSION, Receipt, read_receipt, receipt_owner
-from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Call, Refused, StorageRecord
+from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Refused, StepContext, StorageRecord
 from tests.support.storage.cloudnativepg import CLAIMS, KEPT, VOLUMES, WIPED, World, on, ready
 
 INSTANCE = [f"{CLAIMS}/pg-2", f"{CLAIMS}/pg-2-wal", "pods/pg-2"]
@@ -24,7 +24,7 @@ def replaced(world: World | None = None, node: str = "w2") -> tuple[World, Stora
     return world, record
 
 
-def discard(call: Call, record: StorageRecord) -> None:
+def discard(call: StepContext, record: StorageRecord) -> None:
     for _ in range(5):
         if not (actions := steps.discard(call, record)):
             return

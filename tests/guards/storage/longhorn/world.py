@@ -18,14 +18,14 @@ from guards.kube.access import LEASE, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import Conflict, Forbidden, Invalid, NotFound
 from guards.kube.ports import Object
-from guards.shared.storage import Disks, Entry, StorageKind
+from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.shared.workload_access import AccessRule
 from guards.storage import volumes as core
-from guards.storage.copies import Copies, copies_of
+from guards.storage.copies import StorageReport, copies_of
 from guards.storage.longhorn import steps
 from guards.storage.longhorn.reading import NODE, REPLICA, SETTING, VOLUME
 from guards.storage.profile import profile_of
-from guards.storage.steps import Action, Call, Refused, StorageRecord
+from guards.storage.steps import Action, Refused, StepContext, StorageRecord
 from tests.support.storage.grants import is_granted
 
 NAMESPACE = "storage"
@@ -49,7 +49,7 @@ class World:
     """Three Nodes, `w1` to `w3`, with one disk each. A test replaces `w1`."""
 
     def __init__(self, disks: Disks = Disks.WIPED) -> None:
-        self.entry = Entry(StorageKind.LONGHORN, disks, NAMESPACE)
+        self.entry = StorageEntry(StorageKind.LONGHORN, disks, NAMESPACE)
         self.time = datetime(2026, 6, 1, tzinfo=UTC)
         self.objects: dict[Kind, dict[str, Object]] = {
             kind: {} for kind in (NODE, REPLICA, VOLUME, SETTING, LEASE, core.NODE, core.POD)
@@ -129,11 +129,11 @@ class World:
 
     # -- what a test runs
 
-    def call(self) -> Call:
+    def call(self) -> StepContext:
         profile = profile_of(self.entry)
         reader, changer = (cast(Client, Account(self, grants)) for grants in (profile.reads, profile.changes))
         values = {"node": "w1", "successor_node": self.successor}
-        return Call(self.entry, values, reader, lambda: changer, self.sleep, print)
+        return StepContext(self.entry, values, reader, lambda: changer, self.sleep, print)
 
     def actions(self, record: StorageRecord) -> list[Action]:
         return steps.discard(self.call(), record)
@@ -154,7 +154,7 @@ class World:
             self.discard(record) if wiped else steps.await_return(self.call(), record)
         return str(refusal.value)
 
-    def copies(self) -> Copies:
+    def copies(self) -> StorageReport:
         return copies_of(self.entry, self.call().reader)
 
     def type(self, message: str) -> None:

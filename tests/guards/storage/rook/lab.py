@@ -27,14 +27,14 @@ from guards.kube.api.connect import connect
 from guards.kube.errors import NotServed
 from guards.kube.ports import Object
 from guards.shared.hooks import GONE_AT_INPUT, STORAGE_ENTRY_INPUT, Phase
-from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
+from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
 from guards.storage.pod import Pod
 from guards.storage.profile import profile_of
 from guards.storage.retry import RETRY_PAUSE_SECONDS
 from guards.storage.rook.objects import CEPH_CLUSTER, DEPLOYMENT, OSD_SELECTOR, OsdDeployment, parse_osd_deployment
 from guards.storage.rook.toolbox import Toolbox, open_toolbox
-from guards.storage.steps import Call
+from guards.storage.steps import StepContext
 from guards.storage.volumes import NODE, POD
 from tests.guards.storage.rook import samples
 from tests.guards.storage.rook.kubelet import kubelet, process
@@ -77,7 +77,7 @@ class Ended:
 class Lab:
     def __init__(self, folder: Path, ceph: Ceph, kubeconfig: Path, admin: Client, disks: Disks) -> None:
         self.folder, self.ceph, self.kubeconfig, self.admin = folder, ceph, kubeconfig, admin
-        self.entry = Entry(StorageKind.ROOK, disks, NAMESPACE, grace_seconds=0)
+        self.entry = StorageEntry(StorageKind.ROOK, disks, NAMESPACE, grace_seconds=0)
         self.profile = profile_of(self.entry)
 
     # -- the product
@@ -135,7 +135,7 @@ class Lab:
 
     def toolbox(self) -> Toolbox:
         with self.client(CHANGER) as changer:
-            return open_toolbox(Call(self.entry, {}, self.admin, lambda: changer, print, print))
+            return open_toolbox(StepContext(self.entry, {}, self.admin, lambda: changer, print, print))
 
     # -- Ceph
 

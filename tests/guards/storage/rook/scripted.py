@@ -9,11 +9,11 @@ from typing import Any
 from guards.kube.access import Kind
 from guards.kube.errors import Forbidden, NotFound
 from guards.kube.ports import Object
-from guards.shared.storage import Disks, Entry, StorageKind
+from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.shared.workload_access import AccessRule
 from guards.storage.rook.pod_exec import CommandResult
 from guards.storage.rook.profile import profile
-from guards.storage.steps import Action, Call
+from guards.storage.steps import Action, StepContext
 from tests.guards.storage.rook.samples import NAMESPACE, osd_deployment
 from tests.support.storage.grants import is_granted
 
@@ -72,12 +72,12 @@ class Scripted:
         self.deadlines: dict[str, int] = {}
         self.connection = SimpleNamespace(endpoint=None)
 
-    def call(self, disks: Disks = Disks.WIPED, node: str = "a", successor: str | None = None) -> Call:
+    def call(self, disks: Disks = Disks.WIPED, node: str = "a", successor: str | None = None) -> StepContext:
         values = {"node": node, "successor_node": node if successor is None else successor}
         values |= {"machine": "old", "successor": "new" if values["successor_node"] else ""}
-        entry = Entry(StorageKind.ROOK, disks, NAMESPACE)
+        entry = StorageEntry(StorageKind.ROOK, disks, NAMESPACE)
         self.rights = profile(entry)
-        return Call(entry, values, self, lambda: self, lambda _: None, print)
+        return StepContext(entry, values, self, lambda: self, lambda _: None, print)
 
     def applied(self, actions: Sequence[Action]) -> list[str]:
         assert self.changes == [], "deciding changed something"

@@ -4,7 +4,7 @@ import pytest
 
 from guards.kube.ports import Object
 from guards.shared.storage import Disks
-from guards.storage.copies import Copies
+from guards.storage.copies import StorageReport
 from guards.storage.rook.copies import copies
 from tests.guards.storage.rook.samples import NAMESPACE, osd_deployment
 from tests.guards.storage.rook.scripted import Scripted, pod
@@ -20,7 +20,7 @@ def daemon(app: str, name: str, node: str, phase: str = "Running") -> Object:
     return made if phase == "Running" else made | {"status": {"phase": phase}}
 
 
-def found(disks: Disks, **objects: list[Object]) -> Copies:
+def found(disks: Disks, **objects: list[Object]) -> StorageReport:
     rook = Scripted()
     rook.objects |= objects
     return copies(rook.call(disks).entry, rook)

@@ -7,7 +7,7 @@ import pytest
 from guards.checks.expression import Expression
 from guards.kube.ports import Object
 from guards.shared.preconditions import is_waived, validate_waiver
-from guards.shared.storage import Disks, Entry, StorageKind
+from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.rook.profile import HEALTHY_CEL, RECOVERED_CEL, profile
 from tests.guards.storage.rook.samples import reported
@@ -53,13 +53,13 @@ def test_rooks_blocking_budgets_hold_the_rollout_but_are_waived_as_preconditions
 ) -> None:
     budget = {"metadata": {"name": name}, "status": {"expectedPods": pods}}
     assert (Expression(RECOVERED_CEL).explain_failure(budget, NOW) is None) is passes
-    waivers = map(validate_waiver, profile(Entry(StorageKind.ROOK, Disks.KEPT, "ceph")).waivers)
+    waivers = map(validate_waiver, profile(StorageEntry(StorageKind.ROOK, Disks.KEPT, "ceph")).waivers)
     assert is_waived(waivers, "disruption-budget", f"ceph/{name}") is (name != "rook-ceph-osd")
 
 
 @pytest.mark.parametrize(("disks", "deletes"), [(Disks.WIPED, True), (Disks.KEPT, False)])
 def test_only_the_changing_account_may_exec_and_only_with_wiped_disks_delete(disks: Disks, deletes: bool) -> None:
-    found = profile(Entry(StorageKind.ROOK, disks, "ceph"))
+    found = profile(StorageEntry(StorageKind.ROOK, disks, "ceph"))
     assert {verb for each in found.reads for verb in each.verbs} == {"get", "list"}
     assert not any("/" in resource for each in found.reads for resource in each.resources)
     assert {each.namespace for each in found.changes} == {"ceph"}
@@ -72,7 +72,7 @@ def test_only_the_changing_account_may_exec_and_only_with_wiped_disks_delete(dis
     [("health", "ceph.rook.io/v1", "CephCluster", False), ("recovery", "policy/v1", "PodDisruptionBudget", True)],
 )
 def test_checks_read_rooks_namespace_in_the_workload_cluster(name, api_version, kind, may_be_absent) -> None:
-    checks = profile(Entry(StorageKind.ROOK, Disks.WIPED, "ceph")).checks
+    checks = profile(StorageEntry(StorageKind.ROOK, Disks.WIPED, "ceph")).checks
     (source,) = (check.source for check in checks if check.name == name)
     assert source.secret == KUBECONFIGS_SECRET
     assert source.namespace == "ceph"

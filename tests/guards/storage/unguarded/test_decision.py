@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from guards.shared.check_specs import Check, PrometheusCheck
-from guards.shared.storage import Disks, Entry, StorageKind
+from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.shared.volumes import Data, VolumeDeclaration
 from guards.shared.workload_access import EXTERNAL_CEPH_ACCESS, LOCAL_VOLUME_ACCESS, STORAGE_SYSTEM_ACCESS
 from guards.storage.unguarded import advice
@@ -131,7 +131,7 @@ def test_covered_volume_holds_nothing_and_costs_no_further_request() -> None:
 def test_entry_for_one_system_hides_no_other() -> None:
     world = World()
     world.add("linstorsatellites", "w1")
-    policy = replace(POLICY, entries=(Entry(StorageKind.LONGHORN, Disks.WIPED),))
+    policy = replace(POLICY, entries=(StorageEntry(StorageKind.LONGHORN, Disks.WIPED),))
     assert [question.name for question in read([], policy, world).questions] == ["system/linstor"]
 
 

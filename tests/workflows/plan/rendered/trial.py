@@ -15,7 +15,7 @@ from tests.workflows.plan.rendered.parts import URL
 from tests.workflows.plan.rendered.reference import Applied, Failed, what_matters
 from tests.workflows.plan.rendered.repositories import Repository, Texts, edited
 from workflows.plan.document import of_files
-from workflows.plan.files import read
+from workflows.plan.files import analyze_git_range
 
 CLEAR, UNKNOWN, FOUND = "all-clear", "cannot tell", "names machines or refuses"
 MATTERS, HARMLESS, BROKEN = "matters", "harmless", "does not build"
@@ -72,7 +72,7 @@ def trial(seed: int, programs: dict[str, str], folder: Path) -> Outcome:
 
 def _answer(folder: Path, commits: str, helm: str | None) -> tuple[str, str]:
     try:
-        found = of_files(read(str(folder), commits, helm))
+        found = of_files(analyze_git_range(str(folder), commits, helm))
     except Malformed as error:  # the command exits with code 3
         return FOUND, str(error)
     if found.clusters or found.exit:

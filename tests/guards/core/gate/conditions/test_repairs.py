@@ -15,7 +15,7 @@ from guards.core.gate.conditions.repairs import (
 )
 from guards.core.gate.machines.removals import predict_removals
 from guards.core.heartbeats import Heartbeats
-from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
+from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
 from tests.support.core.builders import after
 from tests.support.gate import polls
 from tests.support.gate.polls import (
@@ -149,7 +149,7 @@ def test_repair_waits_for_the_first_read_of_the_node_leases(beats, expected):
 
 
 def test_empty_worker_needs_a_name_only_if_it_is_doubted_or_recorded():
-    kept = encode_storage([Entry(StorageKind.ROOK, Disks.KEPT)])
+    kept = encode_storage([StorageEntry(StorageKind.ROOK, Disks.KEPT)])
     for state in ({"w": f"{EMPTY} old", "storage": kept}, {"w": EMPTY, **recorded("w-1")}):
         poll = repairing(**state)
         assert "w-1" in why_name_is_required(poll, machine_of(poll, "w-1"))

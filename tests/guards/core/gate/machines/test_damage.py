@@ -16,7 +16,7 @@ from guards.core.gate.machines.damage import (
     why_possibly_not_empty,
 )
 from guards.core.gate.machines.removals import Loss, Removal, predict_removals
-from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
+from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
 from tests.support.core.builders import after
 from tests.support.gate import polls
 from tests.support.gate.polls import (
@@ -52,7 +52,7 @@ def recorded(*entries: str) -> dict:
 
 
 def storage(disks: Disks) -> dict:
-    return {"storage": encode_storage([Entry(StorageKind.ROOK, disks)])}
+    return {"storage": encode_storage([StorageEntry(StorageKind.ROOK, disks)])}
 
 
 LAST_COPIES = {
