@@ -20,9 +20,9 @@ def is_wording(body: str) -> bool:
     "body",
     [
         'return "two words"',
-        'return f"it lacks {few(disks, 7)}"',
+        'return f"it lacks {join_truncated(disks, 7)}"',
         'return "is down" if count < 7 else "are down"',
-        'shown = disks[:7]; text = few(shown); return "it lacks " + text',
+        'shown = disks[:7]; text = join_truncated(shown); return "it lacks " + text',
     ],
 )
 def test_part_of_a_sentence_is_wording(body: str) -> None:

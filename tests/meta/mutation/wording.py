@@ -14,12 +14,13 @@ from tests.meta.mutation.functions import Definition, Span
 _PROSE = re.compile(r"[A-Za-z]{2} | [A-Za-z]{2}|[,;:.] ")
 _COMMAND = re.compile(r"\b(kubectl|talosctl|clusterctl|argo|capi-rollout|ceph|linstor) |(^| )--?[a-z]")
 _TAKES_DATA = re.compile(
-    r"command|kubectl|by_hand|^re\.|\.(\w+with|r?split|r?partition|remove\w+|replace|get|run|read)$"
+    r"command|kubectl|format_change|^re\.|\.(\w+with|r?split|r?partition|remove\w+|replace|get|run|read)$"
 )
 """The functions for which a string with spaces is a command, a key or a pattern."""
 _FORMATTERS = {
     *("join", "len", "max", "min", "sorted", "str", "strip", "sum"),
-    *("are", "few", "format_duration", "named", "names", "plural", "printable"),
+    *("format_count", "format_duration", "format_names", "format_osds", "join_machine_names", "join_truncated"),
+    *("escape_unprintable", "names_with_verb", "printable"),
 }
 """The only functions that wording may call. Any other might change something."""
 

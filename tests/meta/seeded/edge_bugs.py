@@ -23,7 +23,7 @@ BUGS = (
     Bug("e-proxy-beside-a-kubeconfig", KUBECONFIG, "    fresh.proxy = None", "    pass",
         EDGE + "connect.py::test_proxy_comes_from_proxy_url_and_not_from_official_client_defaults[None]"),
     Bug("e-authority-for-ever", POOLS, "self.ssl_context = tls_context(endpoint, self.cert_reqs)",
-        "self.ssl_context = Plain.kept = getattr(Plain, 'kept', None) or tls_context(endpoint, self.cert_reqs)",
+        "self.ssl_context = EndpointConnection.kept = getattr(self, 'kept', None) or tls_context(endpoint, self.cert_reqs)",
         EDGE + "tls.py::test_replaced_ca_file_is_used_by_next_connection"),
     Bug("e-real-user", KUBECONFIG, ", headers=headers)", ")",
         EDGE + "impersonation.py::test_each_impersonation_value_is_sent_as_separate_header"),

@@ -32,7 +32,7 @@ BUGS = (
     Bug(
         "t-an-acknowledgement-greets",
         CONNECTION,
-        "flags & _ACK",
+        "flags & _ACK_FLAG",
         "False",
         "tests/guards/talos/test_foreign_servers.py::test_http2_protocol_violation_is_classified_as_a_broken_response[acknowledged]",
     ),

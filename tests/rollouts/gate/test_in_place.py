@@ -141,7 +141,7 @@ def test_second_in_place_update_of_a_machine_gets_no_permit_if_the_run_has_lost_
 ) -> None:
     poll = make_poll(updated("cp-1", -300, **OUTDATED), old("cp-2"), old("cp-3"), gate=Gate((SPENT,)))
     write, journal, session = Mock(), Mock(), Mock(step=CP, why_not_held="")
-    session.fence = Mock(lost_reason="", confirm_unchanged=lambda: alone, lease_state=LeaseState())
+    session.lock = Mock(lost_reason="", confirm_unchanged=lambda: alone, lease_state=LeaseState())
     monkeypatch.setattr(permit_writer, "write_gate", write)
     monkeypatch.setattr(permit_writer, "is_stored", Mock(return_value=False))
     monkeypatch.setattr(gatekeeper, "try_publish_attention", Mock())

@@ -26,7 +26,8 @@ pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 LASTS = "import time; time.sleep(600)"
 ENDS = (
     "import datetime, guards.output.journal as j, guards.core.verdict as v;"
-    "end = j.Journal.of_pod(dict()).end(datetime.datetime.now(), v.Result(%d, %r, %r)); raise SystemExit(end.exit)"
+    "end = j.Journal.for_pod(dict()).finish(datetime.datetime.now(), v.Result(%d, %r, %r));"
+    "raise SystemExit(end.exit)"
 )
 WELL, BADLY = ENDS % (0, "all is well", "converged"), ENDS % (3, "two are down", "refused")
 

@@ -93,8 +93,8 @@ def test_workflow_template_has_no_unused_or_missing_templates(built: Template) -
 
 
 def test_all_step_templates_declare_the_same_input_parameters_as_the_preflight_template(built: Template) -> None:
-    """All steps need identical inputs, because `applied_values` reads the settings from the first template that has
-    them.
+    """All steps need identical inputs, because `read_installed_parameters` reads the settings from the first
+    template that has them.
     """
     pods = [each for each in built["spec"]["templates"] if "script" in each and each["name"] not in ("next", "stage")]
     assert all(each["inputs"] == part(built, "preflight")["inputs"] for each in pods)

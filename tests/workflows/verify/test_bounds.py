@@ -123,7 +123,7 @@ try:
     with deadline.limit_resources(deadline.VERIFY_TIMEOUT_SECONDS):
         print(len(bytes(2**25)))
         bytes(2**27)
-except deadline.TooMany as error:
+except deadline.YamlLimitExceeded as error:
     print(error, resource.getrlimit(resource.RLIMIT_DATA) == before)
 """
 """A script that holds more than the memory limit before the limit is set.
