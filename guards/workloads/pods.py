@@ -79,7 +79,7 @@ def read_pod(pod: Object, now: datetime) -> Pod:
     ready_since = get_time(ready_condition, "lastTransitionTime") if is_ready else None
 
     containers = _container_statuses(pod)
-    is_crashing = any(_is_crash_looping(container, now) for container in containers)
+    works = is_ready and not has_ended and not any(_is_crash_looping(container, now) for container in containers)
     waiting_reasons = {get_str(container, "state", "waiting", "reason") for container in containers}
     claims = (get_str(volume, "persistentVolumeClaim", "claimName") for volume in get_list(pod, "spec", "volumes"))
     return Pod(
@@ -91,7 +91,7 @@ def read_pod(pod: Object, now: datetime) -> Pod:
         owner_name=owner_name,
         is_recreated=keeps_running and owner_kind not in ("Pod", "Node", "Job"),
         has_ended=has_ended,
-        works=is_ready and not has_ended and not is_crashing,
+        works=works,
         ready_for=now - ready_since if ready_since else None,
         awaits_volumes=phase == "Pending" and waiting_reasons <= {"ContainerCreating", "PodInitializing"},
         reason=_explain_status(pod, now),
